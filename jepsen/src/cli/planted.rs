@@ -12,8 +12,9 @@ use quorate_testbed::program::until_interrupted;
 use super::child::{self, Run};
 use super::random_seed;
 
-/// Maximum number of runs for each bug. A bug shows only if a fault occurs at the right moment.
-const MAX_RUNS: u64 = 3;
+/// Maximum number of runs for each bug. A bug shows only if a fault occurs at the right moment. The first run that
+/// finds it is the last, so a high limit costs time only if the checkers are blind.
+const MAX_RUNS: u64 = 8;
 /// Maximum duration of a run with `--quick`.
 const QUICK_SECONDS: u64 = 12;
 

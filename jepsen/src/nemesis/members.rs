@@ -10,21 +10,18 @@ use futures::future::LocalBoxFuture;
 use quorate_proto::v1::{AddMemberRequest, Member, RemoveMemberRequest};
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::wait::until;
-use rand::Rng;
 use rand::rngs::StdRng;
-use tokio::time::sleep;
 
+use super::network::leave_behind;
 use super::replicas::{Victims, names, none_free, restore};
 use super::{Evidence, Fault, Kind};
+use crate::lab::rules::Rules;
 use crate::lab::world::World;
 
 const CALL: Duration = Duration::from_secs(5);
 /// How long to wait for a replica that lost its disk to become a voter. During other faults it may take longer, and the
 /// run continues meanwhile.
 const REJOINS: Duration = Duration::from_secs(10);
-
-/// How long a replica is paused, so that it misses acknowledged writes.
-const BEHIND: Duration = Duration::from_millis(1_200);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
@@ -49,7 +46,8 @@ pub fn kinds() -> Vec<Kind> {
             name: "wipe-while-another-is-down",
             groups: &["wipe"],
             about: "Of the replicas with the newest entries, one loses its disk and one is down. The first must not form a majority with a replica that lags behind.",
-            lasts_ms: (500, 2_000),
+            // Long enough for the two that are left to elect a leader, if they wrongly can.
+            lasts_ms: (2_000, 3_000),
             faked_clock: false,
             new: || Box::new(WipeAlone::default()),
         },
@@ -175,6 +173,7 @@ impl Fault for Wipe {
 struct WipeAlone {
     lost: Option<Lost>,
     taken: Vec<usize>,
+    cut: Option<Rules>,
 }
 
 impl Fault for WipeAlone {
@@ -189,19 +188,15 @@ impl Fault for WipeAlone {
             let Some(members) = complete_members(world).await.filter(|_| sound) else {
                 return Ok(Vec::new());
             };
-            let taken = world.reserve(fault, 3, rng);
-            let [behind, mut down, mut lost] = taken[..] else {
+            let mut taken = Victims::Leader.reserve(world, fault, rng).await;
+            taken.extend(world.reserve(fault, 2, rng));
+            let [down, behind, lost] = taken[..] else {
                 world.free(&taken);
                 return Ok(Vec::new());
             };
-            if rng.random_bool(0.5) {
-                std::mem::swap(&mut down, &mut lost);
-            }
-            world.cluster.pause(behind)?;
-            sleep(BEHIND).await;
+            self.cut = Some(leave_behind(world, down, &[behind]).await?);
             world.cluster.kill(down)?;
             self.lost = Some(lose(world, lost, &members)?);
-            world.cluster.resume(behind)?;
             world.cluster.restart(lost)?;
             self.taken = taken;
             Ok(names(world, &[lost, down]))
@@ -211,6 +206,9 @@ impl Fault for WipeAlone {
 
     fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
         async move {
+            if let Some(cut) = self.cut.take() {
+                cut.end().await?;
+            }
             let Some(lost) = self.lost.take() else { return Ok(none_free()) };
             // A cluster of three has no majority, so that the replica has to wait. In one of five it may have joined.
             let waits =

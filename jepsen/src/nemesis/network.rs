@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use anyhow::Result;
+
 use super::Evidence;
 use crate::lab::link::{Link, Port};
+use crate::lab::rules::{Act, Rules};
 use crate::lab::world::World;
 
 /// Links in one direction, as the positions of sender and receiver.
@@ -12,6 +15,9 @@ pub(super) type Pairs = BTreeSet<(usize, usize)>;
 
 /// How long to look for the leader. During other faults there may be none for long.
 const FIND_LEADER: Duration = Duration::from_secs(3);
+
+/// How long clients write while followers are cut off from the leader.
+const FALL_BEHIND: Duration = Duration::from_millis(1_200);
 
 /// The hosts of a run, by position.
 #[derive(Clone, Copy, Debug)]
@@ -55,6 +61,18 @@ pub(super) fn links(world: &World, pairs: &Pairs) -> Vec<Link> {
         .iter()
         .map(|(from, to)| Link { from: ports[*from].clone(), to: ports[*to].clone() })
         .collect()
+}
+
+/// Cuts followers off from the leader, and returns when they lack acknowledged entries. They do so until the rules
+/// end. A pause would not do: the entries would wait in their sockets, and arrive even after the leader's death.
+pub(super) async fn leave_behind(
+    world: &World,
+    leader: usize,
+    followers: &[usize],
+) -> Result<Rules> {
+    let rules = Rules::begin(links(world, &between(&[leader], followers)), Act::Drop).await?;
+    tokio::time::sleep(FALL_BEHIND).await;
+    Ok(rules)
 }
 
 /// Describes links, both directions as one.

@@ -1,7 +1,6 @@
 //! An older copy of a replica's disk is put back, as when a volume is restored from a snapshot.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::FutureExt;
@@ -9,17 +8,15 @@ use futures::future::LocalBoxFuture;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
-use tokio::time::sleep;
 
 use super::members::{complete_members, disks_are_sound};
-use super::network::Hosts;
+use super::network::{Hosts, leave_behind};
 use super::replicas::{STOPPED, names, none_free, restore};
 use super::{Evidence, Fault, Kind};
+use crate::lab::rules::Rules;
 use crate::lab::world::World;
 
 const NAME: &str = "old-disk";
-/// How long only the leader and the replica with the old disk acknowledge new entries.
-const LACKS: Duration = Duration::from_millis(1_200);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
@@ -27,7 +24,7 @@ pub fn kinds() -> Vec<Kind> {
         name: NAME,
         groups: &["rollback"],
         about: "A replica gets an older copy of its disk while the leader, which knows that entries are missing, is paused.",
-        lasts_ms: (1_500, 4_000),
+        lasts_ms: (2_500, 4_000),
         faked_clock: false,
         new: || Box::new(OldDisk::default()),
     }]
@@ -37,6 +34,7 @@ pub fn kinds() -> Vec<Kind> {
 struct OldDisk {
     /// The replica with the old disk, then the leader, then the others.
     replicas: Vec<usize>,
+    cut: Option<Rules>,
 }
 
 /// Copies the replica's disk. The replica is killed for that and started again.
@@ -51,21 +49,15 @@ async fn copy(world: &mut World, replica: usize) -> Result<PathBuf> {
 impl OldDisk {
     /// Only the leader and the replica with the old disk acknowledge entries for a while; then the disk is put back, and
     /// the leader is paused. The replicas that answer now lack those entries.
-    async fn put_back(&self, world: &mut World) -> Result<()> {
+    async fn put_back(&mut self, world: &mut World) -> Result<()> {
         let [old, leader, others @ ..] = &self.replicas[..] else { return Ok(()) };
         let copy = copy(world, *old).await?;
         // The rest still is a majority.
         let behind = &others[..world.cluster.size() / 2];
-        for replica in behind {
-            world.cluster.pause(*replica)?;
-        }
-        sleep(LACKS).await;
+        self.cut = Some(leave_behind(world, *leader, behind).await?);
         world.cluster.restore_disk(*old, &copy)?;
         std::fs::remove_dir_all(copy)?;
         world.cluster.pause(*leader)?;
-        for replica in behind {
-            world.cluster.resume(*replica)?;
-        }
         world.cluster.restart(*old)
     }
 }
@@ -96,6 +88,9 @@ impl Fault for OldDisk {
     fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
         async move {
             let [old, leader, ..] = self.replicas[..] else { return Ok(none_free()) };
+            if let Some(cut) = self.cut.take() {
+                cut.end().await?;
+            }
             world.cluster.resume(leader)?;
             let name = world.cluster.endpoint(old).name.clone();
             // The leader tells it what its disk lacks. It stops, or it fetches the entries before it votes.
