@@ -69,7 +69,8 @@ reasons! {
     AddressOutsidePools = "ADDRESS_OUTSIDE_POOLS", Refused;
     /// The ADD is older than a DEL or abort of its attachment; metadata `fence`.
     Fenced = "FENCED", Refused;
-    /// A newer sandbox of the same pod interface has the addresses; metadata `container_id`.
+    /// A newer sandbox of the same pod interface has the addresses; metadata `container_id`. With
+    /// the metadata `replaces`, it is an older one that the request did not name in that field.
     Superseded = "SUPERSEDED", Refused;
     /// The node's epoch is out of date; metadata `epoch` is the highest one that the cluster has
     /// seen.

@@ -178,12 +178,13 @@ impl<RT: Runtime> Edge<RT> {
     /// Proposes a command, and returns what the state machine decided, which can be a refusal.
     pub async fn decide(
         &self,
-        command: command::Command,
+        mut command: command::Command,
         call: Call<RT>,
     ) -> Result<(Revision, Outcome), Status> {
+        let version = self.replica.machine.read(|state| state.cluster().version);
+        codec::batch::drop_newer_fields(&mut command, version);
         let command = Command { command: Some(command) };
         codec::command::command(&command).map_err(|error| status::malformed(&error))?;
-        let version = self.replica.machine.read(|state| state.cluster().version);
         if version == 0 {
             return Err(self.not_initialized());
         }

@@ -138,7 +138,9 @@ fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
         Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
         Refusal::Fenced { .. } => (Code::FailedPrecondition, Reason::Fenced),
-        Refusal::Superseded { .. } => (Code::FailedPrecondition, Reason::Superseded),
+        Refusal::Superseded { .. } | Refusal::TakeoverUnconfirmed { .. } => {
+            (Code::FailedPrecondition, Reason::Superseded)
+        }
         Refusal::StaleEpoch { .. } => (Code::FailedPrecondition, Reason::StaleEpoch),
         Refusal::Retired { .. } => (Code::FailedPrecondition, Reason::NodeRetired),
         Refusal::Recovering => (Code::FailedPrecondition, Reason::Recovering),
@@ -181,6 +183,9 @@ fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         }
         Refusal::Fenced { fence } => vec![("fence", fence.to_string())],
         Refusal::Superseded { container_id } => vec![("container_id", container_id.clone())],
+        Refusal::TakeoverUnconfirmed { container_id } => {
+            vec![("container_id", container_id.clone()), ("replaces", container_id.clone())]
+        }
         Refusal::StaleEpoch { epoch } => vec![("epoch", epoch.to_string())],
         Refusal::Retired { node, machine_id } => {
             vec![("node", node.to_string()), ("machine_id", machine_id.clone())]

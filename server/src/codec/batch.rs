@@ -58,7 +58,18 @@ pub fn encode(clock: ClusterTime, wall_ms: u64, commands: Vec<storage::Command>)
     Bytes::from(batch.encode_to_vec())
 }
 
-/// The lowest cluster version that supports everything in a command.
+/// Removes the fields of a node's request that this cluster version does not have. Plugins may be newer than the cluster,
+/// and their pods must start all the same.
+pub fn drop_newer_fields(command: &mut storage::command::Command, version: u32) {
+    if version > FIRST {
+        return;
+    }
+    if let storage::command::Command::Allocate(request) = command {
+        request.replaces = None;
+    }
+}
+
+/// The lowest cluster version that supports a command, once [`drop_newer_fields`] has been applied.
 pub fn version_of(command: &storage::Command) -> u32 {
     use storage::command::Command;
     match &command.command {

@@ -106,6 +106,7 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         netns: netns(request.netns.as_ref())?,
         boot_id: optional_name("boot_id", &request.boot_id)?,
         machine_id: optional_name("machine_id", &request.machine_id)?,
+        replaces: request.replaces.as_ref().map(|id| optional_name("replaces", id)).transpose()?,
     })
 }
 

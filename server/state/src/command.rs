@@ -116,6 +116,8 @@ pub struct Allocate {
     pub boot_id: String,
     /// Machine id of the node.
     pub machine_id: String,
+    /// Container id of the only sandbox that this ADD may take over; `None` for any older one.
+    pub replaces: Option<String>,
 }
 
 impl Allocate {

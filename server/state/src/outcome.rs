@@ -190,6 +190,15 @@ pub enum Refusal {
         /// Id of the newer container.
         container_id: String,
     },
+    /// An older sandbox has the addresses, and the ADD did not name it in `replaces`.
+    #[error(
+        "an older sandbox of this pod ({container_id}) has the addresses of this interface: repeat the ADD with its \
+         id in `replaces`"
+    )]
+    TakeoverUnconfirmed {
+        /// Id of the older container.
+        container_id: String,
+    },
     /// The node's epoch is too low: its epoch file was lost, or the node was retired.
     #[error(
         "the node's epoch is out of date: the cluster has seen {epoch}; the plugin retries with a higher one"

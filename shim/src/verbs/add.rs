@@ -34,6 +34,9 @@ const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) }
 /// Most epochs that one ADD begins. More than one is needed if another run raises the epoch at the same time.
 const MAX_EPOCHS: u32 = 2;
 
+/// Most older sandboxes that one ADD names. More than one is needed if a late ADD of another one comes in between.
+const MAX_TAKEOVERS: u32 = 3;
+
 pub(super) async fn run(
     invocation: &mut Invocation,
     summary: &mut CallSummary,
@@ -196,11 +199,33 @@ fn request(
         netns: Some(netns),
         boot_id: session.boot_id.clone(),
         machine_id: session.node.machine_id.clone(),
+        replaces: Some(String::new()),
     }
 }
 
 impl Call {
+    /// Sends the ADD. If an older sandbox of the pod has the addresses, sends it again with that sandbox's id: this
+    /// shows the cluster that the ADD is not a late one from before the node was restored from a snapshot.
     async fn allocate(
+        &self,
+        session: &mut Session,
+        request: &v1::AllocateRequest,
+    ) -> Result<v1::AllocateResponse, StampedError> {
+        let mut answer = self.send(session, request).await;
+        for _takeover in 0..MAX_TAKEOVERS {
+            let Err(StampedError::Call(refusal)) = &answer else { break };
+            let Some(older) = refusal.metadata.get("replaces").cloned() else { break };
+            let is_unknown = refusal.effect == Effect::Unknown;
+            let request = v1::AllocateRequest { replaces: Some(older), ..request.clone() };
+            answer = self.send(session, &request).await;
+            if let (true, Err(StampedError::Call(error))) = (is_unknown, &mut answer) {
+                error.effect = Effect::Unknown;
+            }
+        }
+        answer
+    }
+
+    async fn send(
         &self,
         session: &mut Session,
         request: &v1::AllocateRequest,

@@ -220,3 +220,22 @@ fn gc_keeps_an_address_that_another_live_container_uses() {
     gc(&node, json!({"cni.dev/valid-attachments": []})).assert_silent();
     assert_eq!(left(&server), ["witness"]);
 }
+
+#[test]
+fn an_add_names_the_older_sandbox_only_when_the_cluster_asks() {
+    let unconfirmed = || refuse(Reason::Superseded, "replaces", "older");
+    let server = Server::with(move |call| match call {
+        Call::Allocate(request) if request.replaces.as_deref() != Some("older") => unconfirmed(),
+        _ => Reply::Healthy,
+    });
+    node(&server).add_one().assert_ok();
+    let [Call::Allocate(first), Call::Allocate(second)] = &server.calls()[..] else {
+        panic!("{}", server.names());
+    };
+    assert_eq!(first.replaces.as_deref(), Some(""));
+    assert_eq!(first.stamp, second.stamp);
+
+    let server = Server::with(move |_call| unconfirmed());
+    node(&server).add_one().assert_error(11);
+    assert_eq!(server.names(), "allocate allocate allocate allocate");
+}

@@ -19,6 +19,8 @@ use crate::runtime::world;
 
 /// How often one invocation raises a stale epoch.
 pub(super) const MOST_RAISES: usize = 3;
+/// How many older sandboxes one ADD names.
+const MOST_TAKEOVERS: usize = 3;
 /// How much longer than its budget an invocation may take: the delay of the last answer.
 const SLACK: Duration = Duration::from_millis(20);
 
@@ -77,11 +79,7 @@ pub(super) async fn add(
         };
         let call = process.begin(action, budget + SLACK);
         let request = allocate(node, attachment, uid, stamp);
-        let answer: Result<v1::AllocateResponse, CallError> =
-            call::call(node, request, deadline, |mut client, request| async move {
-                client.allocate(request).await
-            })
-            .await;
+        let answer = send_add(node, request, deadline).await;
         let failed = match answer {
             Ok(answer) => {
                 node.files().breaker = None;
@@ -130,6 +128,31 @@ pub(super) async fn add(
         return None;
     }
     None
+}
+
+/// Sends an ADD, and again with the id of the pod's older sandbox if the cluster asks for that.
+async fn send_add(
+    node: &Node,
+    request: v1::AllocateRequest,
+    deadline: Moment,
+) -> Result<v1::AllocateResponse, CallError> {
+    let send = |older: String| {
+        let request = v1::AllocateRequest { replaces: Some(older), ..request.clone() };
+        call::call(node, request, deadline, |mut client, request| async move {
+            client.allocate(request).await
+        })
+    };
+    let mut answer = send(String::new()).await;
+    for _ in 0..MOST_TAKEOVERS {
+        let Err(refused) = &answer else { break };
+        let Some(older) = refused.metadata.get("replaces").cloned() else { break };
+        let is_unknown = refused.effect == Effect::Unknown;
+        answer = send(older).await;
+        if let (true, Err(failed)) = (is_unknown, &mut answer) {
+            failed.effect = Effect::Unknown;
+        }
+    }
+    answer
 }
 
 fn record(node: &Node, uid: &str, stamp: Stamp, answer: &v1::AllocateResponse) -> LedgerRecord {

@@ -27,9 +27,8 @@ impl Apply<'_> {
         self.check_machine(&attachment.node, &request.machine_id)?;
         let sandbox = self.state.allocations.of_pod(attachment, &pod.uid);
         let other = sandbox.filter(|sandbox| sandbox.attachment != *attachment);
-        if let Some(newer) = other.as_ref().filter(|other| *stamp <= other.latest) {
-            let container_id = newer.attachment.container_id.clone();
-            return Err(Refusal::Superseded { container_id });
+        if let Some(other) = &other {
+            check_takeover(request, other)?;
         }
         let own = self.state.allocations.get(attachment);
         if let Some(known) = own.as_ref().or(other.as_ref())
@@ -155,6 +154,21 @@ impl Apply<'_> {
             dns,
         }
     }
+}
+
+/// Refuses an ADD that must not end the other sandbox of its pod interface.
+///
+/// The stamp alone does not prove that the ADD is the newer one: it may have been sent before its
+/// node was restored from a snapshot. Such an ADD cannot name a sandbox that was made afterwards.
+fn check_takeover(request: &Allocate, other: &Allocation) -> Result<(), Refusal> {
+    let container_id = other.attachment.container_id.clone();
+    if request.stamp <= other.latest {
+        return Err(Refusal::Superseded { container_id });
+    }
+    if request.replaces.as_ref().is_some_and(|named| *named != container_id) {
+        return Err(Refusal::TakeoverUnconfirmed { container_id });
+    }
+    Ok(())
 }
 
 /// The old sandbox's addresses as picks of this request, if each slot accepts the address at its

@@ -37,6 +37,11 @@ impl Model {
         {
             return Err(Kind::Superseded(key.container_id.clone()));
         }
+        if let (Some((key, _)), Some(named)) = (&other, &ask.replaces)
+            && key.container_id != *named
+        {
+            return Err(Kind::TakeoverUnconfirmed(key.container_id.clone()));
+        }
         if self.holdings.contains_key(&ask.attachment) {
             return Ok(self.repeat(ask, other.map(|(key, _)| key), revision));
         }

@@ -38,6 +38,7 @@ pub(crate) enum Kind {
     AddressOutsidePools(IpAddr),
     Fenced(Stamp),
     Superseded(String),
+    TakeoverUnconfirmed(String),
     StaleEpoch(u64),
     Retired(String),
     UnknownNode,
@@ -108,6 +109,9 @@ impl From<&Refusal> for Kind {
             Refusal::AddressOutsidePools { address, .. } => Kind::AddressOutsidePools(*address),
             Refusal::Fenced { fence } => Kind::Fenced(*fence),
             Refusal::Superseded { container_id } => Kind::Superseded(container_id.clone()),
+            Refusal::TakeoverUnconfirmed { container_id } => {
+                Kind::TakeoverUnconfirmed(container_id.clone())
+            }
             Refusal::StaleEpoch { epoch } => Kind::StaleEpoch(*epoch),
             Refusal::Retired { machine_id, .. } => Kind::Retired(machine_id.clone()),
             Refusal::UnknownNode(_) => Kind::UnknownNode,

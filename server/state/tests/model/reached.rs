@@ -6,7 +6,7 @@ use quorate_state::types::PoolKey;
 use super::{Expected, Kind, Model};
 
 /// Everything that the random sequences must reach.
-pub(crate) const EVERY_NAME: [&str; 51] = [
+pub(crate) const EVERY_NAME: [&str; 52] = [
     "fresh",
     "repeated",
     "released",
@@ -43,6 +43,7 @@ pub(crate) const EVERY_NAME: [&str; 51] = [
     "outside",
     "fenced",
     "superseded",
+    "takeover unconfirmed",
     "stale epoch",
     "retired machine",
     "gateway in use",
@@ -100,6 +101,7 @@ impl Kind {
             Kind::AddressOutsidePools(_) => "outside",
             Kind::Fenced(_) => "fenced",
             Kind::Superseded(_) => "superseded",
+            Kind::TakeoverUnconfirmed(_) => "takeover unconfirmed",
             Kind::StaleEpoch(_) => "stale epoch",
             Kind::Retired(_) => "retired machine",
             Kind::UnknownNode => "unknown node",

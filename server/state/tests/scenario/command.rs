@@ -4,6 +4,7 @@
 //!   `SLOTS` are read from left to right: `range=CIDR` or `pool=NAME` begins a slot, `or-range=` or
 //!   `or-pool=` adds an alternative to it. `first= last= exclude=A,B gateway= whole lenient` apply
 //!   to the range before them, `in=SPACE` to the slot. `C{1..3}` anywhere makes three commands.
+//!   `replaces=C` names the only older sandbox that it may take over.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
@@ -153,7 +154,7 @@ impl Runner {
             &[
                 &WHO[..],
                 &["requested", "pod", "uid", "boot", "pool", "or-pool", "range", "or-range"],
-                &["first", "last", "exclude", "gateway", "whole", "lenient", "in"],
+                &["first", "last", "exclude", "gateway", "whole", "lenient", "in", "replaces"],
             ]
             .concat(),
         )?;
@@ -175,6 +176,7 @@ impl Runner {
             netns: Netns::default(),
             boot_id: boot(words, self.stamp(words)?),
             machine_id: words.text_or("machine", "m1"),
+            replaces: words.text("replaces").map(str::to_owned),
         })))
     }
 

@@ -209,6 +209,8 @@ impl World {
             netns: Netns::default(),
             boot_id: boot(self.now(&ask.who.key().node.name, ask.stamp)),
             machine_id: machine(ask.machine),
+            // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
+            replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
         }))
     }
 
