@@ -370,7 +370,7 @@ impl NodeFile {
     }
 }
 
-fn ip(endpoint: &Endpoint) -> Option<IpAddr> {
+pub(crate) fn ip(endpoint: &Endpoint) -> Option<IpAddr> {
     let (host, _port) = endpoint.address.rsplit_once(':')?;
     host.trim_start_matches('[').trim_end_matches(']').parse().ok()
 }

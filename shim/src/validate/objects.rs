@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::source::{Source, get, short, text};
 use super::syntax;
+use crate::config::fields::spelling_in;
 
 /// The `cniVersion` that operators write into the definitions that they generate.
 const OPERATORS_VERSION: &str = "0.3.1";
@@ -27,6 +28,11 @@ impl Source {
             }
         }
         if kind == "NetworkAttachmentDefinition" {
+            if let Some(key) = spelling_in(&spec, "config").filter(|key| *key != "config") {
+                let why =
+                    format!("Kubernetes does not know spec.{key}: write config in lower case");
+                return self.add_broken(&whole, why);
+            }
             let Some(config) = value_of(&spec, "config") else {
                 let why =
                     "has no spec.config, so Multus looks for a file of that name on each node";

@@ -14,7 +14,7 @@ use crate::config::range::is_link_local;
 use crate::config::remark::{Level, Remark};
 use crate::config::usable::Usable;
 use crate::config::{Addressing, Error, Network};
-use crate::{log, stdin};
+use crate::{log, node, stdin};
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -97,6 +97,11 @@ impl NetworkReport {
         if let Some(level) = network.log_level.as_ref().filter(|text| log::level(text).is_none()) {
             let text = "is unknown, using \"warn\": write error, warn, info, debug or trace";
             self.warnings.push(Remark::warning("ipam.log_level", text).of(level));
+        }
+        // An ADD finds this when it puts them in the place of the node file's endpoints.
+        for named in network.servers.endpoints.iter().filter(|one| node::ip(one).is_none()) {
+            let remedy = "the plugin does not use DNS: give the IP address";
+            self.errors.push(Fault::about("ipam.endpoints", &named.to_string(), remedy));
         }
         self.version(network.version);
         let plan = Plan::of(network, addressing);

@@ -91,3 +91,16 @@ fn a_misspelled_key_reaches_whoever_looks_at_either_output() {
     let answer = judge(&beside.to_string(), false, false);
     assert!(answer.stdout.contains("exclude=[] is beside ipam"), "{answer:?}");
 }
+
+#[test]
+fn what_would_fail_on_a_node_is_an_error() {
+    let ipam = json!({"range": "10.0.0.0/24", "endpoints": ["q0=localhost:7600"]});
+    let answer = judge(&json!({"name": "n", "ipam": ipam}).to_string(), false, false);
+    assert!(answer.code == 2 && answer.stdout.contains("does not use DNS"), "{answer:?}");
+
+    let config = json!({"name": "n", "ipam": {"range": "10.0.0.0/24"}}).to_string();
+    let object = json!({"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
+        "metadata": {"name": "n"}, "spec": {"Config": config}});
+    let answer = judge(&object.to_string(), false, false);
+    assert!(answer.code == 2 && answer.stdout.contains("spec.Config"), "{answer:?}");
+}
