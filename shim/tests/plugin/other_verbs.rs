@@ -107,7 +107,7 @@ pub(crate) fn alive() -> v1::Netns {
 }
 
 pub(crate) fn gone() -> v1::Netns {
-    v1::Netns { path: "/proc/4294967295/ns/net".into(), device: 4, inode: 4_026_531_840 }
+    v1::Netns { path: "/proc/4294967295/ns/net".into(), ..alive() }
 }
 
 pub(crate) fn gc(node: &Node, lists: Value) -> crate::support::Outcome {
