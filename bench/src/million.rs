@@ -130,6 +130,7 @@ fn pod(number: u64) -> AllocateRequest {
             namespace: format!("team-{}", number % 100),
             name: format!("web-{:09x}-{:05x}", bits >> 92, number % 0xf_ffff),
             uid: uuid(bits),
+            identity: None,
         }),
         netns: Some(Netns {
             path: format!("/var/run/netns/cni-{}", uuid(bits.rotate_left(32))),

@@ -221,6 +221,9 @@ pub(crate) enum Error {
          `quoratectl cluster version`"
     )]
     Incomplete(&'static str),
+    /// The leader ignored a part of the request.
+    #[error("the leader's release is too old to {0}: upgrade the replicas")]
+    LeaderTooOld(&'static str),
     /// Time was up in the middle of a list.
     #[error(
         "the list is longer than could be read within {budget:.1?} ({read} entries): repeat it with a longer --timeout"
@@ -304,6 +307,7 @@ impl Error {
             | Error::DisksLost { .. }
             | Error::Unborn
             | Error::Incomplete(_)
+            | Error::LeaderTooOld(_)
             | Error::PageLoop
             | Error::Write(_)
             | Error::Json(_)

@@ -86,13 +86,29 @@ pub(crate) fn grid<const N: usize>(
     rows: impl IntoIterator<Item = [Value; N]>,
     empty: &str,
 ) -> String {
+    grid_of(style, header.map(Some), rows, empty)
+}
+
+/// The same, without the columns that have no title.
+pub(crate) fn grid_of<const N: usize>(
+    style: Style,
+    titles: [Option<&str>; N],
+    rows: impl IntoIterator<Item = [Value; N]>,
+    empty: &str,
+) -> String {
     let mut table = blank(style);
-    let mut header: Vec<Cell> = header.into_iter().map(Cell::new).collect();
+    let mut header: Vec<Cell> = titles.into_iter().flatten().map(Cell::new).collect();
     if style.colour {
         header = header.into_iter().map(|cell| cell.add_attribute(Attribute::Bold)).collect();
     }
     table.set_header(header);
-    table.add_rows(rows.into_iter().map(|row| row.map(|value| value.cell(style))));
+    for row in rows {
+        table.add_row(
+            row.into_iter()
+                .zip(titles)
+                .filter_map(|(value, title)| title.map(|_| value.cell(style))),
+        );
+    }
     if table.is_empty() { empty.to_owned() } else { finish(table) }
 }
 

@@ -55,6 +55,16 @@ pub(crate) fn duration_ms(ms: u64) -> String {
     }
 }
 
+/// A duration in its largest unit, rounded down, such as `29d`.
+pub(crate) fn roughly(ms: u64) -> String {
+    match ms / 1_000 {
+        seconds @ ..120 => format!("{seconds}s"),
+        seconds @ 120..7_200 => format!("{}m", seconds / 60),
+        seconds @ 7_200..172_800 => format!("{}h", seconds / 3_600),
+        seconds => format!("{}d", seconds / 86_400),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{duration_ms, escape, escape_json};

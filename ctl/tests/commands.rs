@@ -109,7 +109,7 @@ fn attachment(node: &str, container_id: &str) -> v1::Attachment {
 
 fn pod(name: &str) -> v1::Pod {
     let uid = "0e6b9b4e-2f0d-4a51-8f5c-0d8c2d3a1b77".into();
-    v1::Pod { namespace: "shop".into(), name: name.into(), uid }
+    v1::Pod { namespace: "shop".into(), name: name.into(), uid, identity: None }
 }
 
 fn allocation(name: &str, container_id: &str) -> v1::Allocation {
@@ -139,6 +139,7 @@ fn addresses() -> Vec<v1::AddressInfo> {
         address: address.into(),
         space: "default".into(),
         allocation: Some(allocation(name, container_id)),
+        ..Default::default()
     };
     vec![
         info("10.20.0.11", "db-0", "0123456789abcdef0123456789abcdef"),
@@ -169,6 +170,7 @@ fn address() -> v1::GetAddressResponse {
             event(v1::EventKind::Released, 31, 1_772_236_800_000, "web-7"),
             event(v1::EventKind::Allocated, 20, 1_772_150_400_000, "web-7"),
         ],
+        ..Default::default()
     }
 }
 
@@ -466,6 +468,34 @@ async fn reservations_are_created_and_deleted() {
     assert!(asked[0].contains(r#"last: "10.20.0.15", identity: "shop/db-0""#), "{asked:?}");
     let deletion = asked.last().unwrap();
     assert!(deletion.contains(r#"first: "10.20.0.9", last: "10.20.0.9""#), "{asked:?}");
+}
+
+#[tokio::test]
+async fn a_reservation_warns_if_it_fits_other_pods_than_expected() {
+    let node = |cluster: &str| v1::NodeInfo {
+        node: Some(v1::Node { cluster: cluster.into(), name: "n".into() }),
+        ..Default::default()
+    };
+    let replica = Replica { nodes: vec![node("east"), node("west")], ..replica("leader", "q1") };
+    for (identity, version, warning) in [
+        ("shop/db-0", 2, "every Kubernetes cluster (east, west)"),
+        ("eats/shop/db-0", 2, "fits no pod yet"),
+        ("east/shop/db-0", 1, "cluster upgrade"),
+        ("east/shop/db-0", 2, ""),
+    ] {
+        replica.status.lock().unwrap().cluster_version = version;
+        let ended =
+            against(&replica, &["reservation", "create", "10.20.0.8", "--identity", identity])
+                .await;
+        assert_eq!((ended.code, ended.stderr.is_empty()), (0, warning.is_empty()), "{identity}");
+        assert!(ended.stderr.contains(warning), "{}", ended.stderr);
+    }
+}
+
+#[tokio::test]
+async fn addresses_in_use_that_an_old_leader_lists_are_not_shown_as_resting() {
+    let ended = against(&replica("leader", "q1"), &["address", "list", "--resting"]).await;
+    assert!(ended.stdout.is_empty() && ended.stderr.contains("too old"), "{}", ended.stderr);
 }
 
 #[tokio::test]

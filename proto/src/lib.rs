@@ -7,8 +7,10 @@
 //! - [`reason`]: the reason codes in `google.rpc.ErrorInfo`.
 //! - [`limits`]: how large the fields of a request may be.
 //! - [`space`]: names of address spaces that both ends must build alike.
+//! - [`identity`]: the name under which a pod is known across restarts.
 
 pub mod backup;
+pub mod identity;
 pub mod limits;
 pub mod reason;
 pub mod space;

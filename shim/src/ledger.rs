@@ -41,6 +41,9 @@ pub struct Record {
     pub pod_name: String,
     /// UID of the pod.
     pub pod_uid: String,
+    /// The key `identity` of its configuration, if that was set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
     /// Incarnation of the cluster that assigned the addresses; empty if unknown.
     #[serde(default)]
     pub incarnation: String,
@@ -257,6 +260,7 @@ mod tests {
             pod_namespace: String::new(),
             pod_name: String::new(),
             pod_uid: String::new(),
+            identity: None,
             incarnation: "i".into(),
             is_of_ledger: true,
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::raft::v1 as raft;
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec, TransferLeaderRequest};
+use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;
@@ -40,7 +40,7 @@ impl Pods {
     /// paused.
     async fn with_old_copy() -> Result<(Pods, PathBuf)> {
         let mut pods = Pods::start(3).await?;
-        pods.lead(0).await?;
+        pods.cluster.make_leader(0).await?;
         let copy = pods.copy(1).await?;
         pods.cluster.pause(2)?;
         for _ in 0..3 {
@@ -75,17 +75,6 @@ impl Pods {
             self.try_add(Duration::from_millis(500)).await?;
         }
         Ok(())
-    }
-
-    async fn lead(&self, i: usize) -> Result<()> {
-        let name = self.cluster.endpoint(i).name.clone();
-        let request = TransferLeaderRequest { name };
-        until("the leadership to move", PATIENCE, async || {
-            self.cluster.client().transfer_leader(request.clone(), CALL).await?;
-            ensure!(self.cluster.leader().await? == i);
-            anyhow::Ok(())
-        })
-        .await
     }
 
     /// Copies the disk of a replica, which then runs on.
@@ -153,7 +142,7 @@ async fn the_answer_of_a_replica_that_missed_writes_is_not_enough() -> Result<()
     // That replica may even be the leader of the copy's term, and have everything that the copy has.
     for paused_one_leads in [false, true] {
         let mut pods = Pods::start(3).await?;
-        pods.lead(if paused_one_leads { 2 } else { 0 }).await?;
+        pods.cluster.make_leader(if paused_one_leads { 2 } else { 0 }).await?;
         let copy = pods.copy(1).await?;
         pods.cluster.pause(2)?;
         until("the others to elect a leader", PATIENCE, async || {
@@ -257,7 +246,7 @@ async fn a_majority_starts_without_a_dead_replica() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_disk_also_asks_the_members_that_it_lists() -> Result<()> {
     let mut pods = Pods::start(3).await?;
-    pods.lead(0).await?;
+    pods.cluster.make_leader(0).await?;
     let copy = pods.copy(1).await?;
     for _ in 0..5 {
         pods.add(CALL).await?;
@@ -277,7 +266,7 @@ async fn an_old_disk_also_asks_the_members_that_it_lists() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_replica_stops_if_the_leader_knows_more_of_its_disk() -> Result<()> {
     let mut pods = Pods::start(3).await?;
-    pods.lead(0).await?;
+    pods.cluster.make_leader(0).await?;
     let (leader, follower) = (pods.cluster.status(0).await?, pods.cluster.status(1).await?);
     let vote = raft::Vote { term: leader.term, leader: leader.id, committed: true };
     let header = leader.header.context("no header")?;
@@ -305,7 +294,7 @@ async fn a_running_replica_stops_if_the_leader_knows_more_of_its_disk() -> Resul
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_missed_a_change_of_members_can_form_a_majority() -> Result<()> {
     let mut pods = Pods::start(5).await?;
-    pods.lead(0).await?;
+    pods.cluster.make_leader(0).await?;
     pods.cluster.terminate(1).await?;
     for name in ["quorate-3", "quorate-4"] {
         pods.cluster.ctl(&["member", "remove", name])?;

@@ -8,12 +8,10 @@ use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_proto::raft::v1::{IdentifyRequest, JoinRequest};
 use quorate_proto::v1::{
     AddMemberRequest, CreatePoolRequest, InitClusterRequest, InitMember, PoolSpec,
-    TransferLeaderRequest,
 };
 use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
 
 const POOL: &str = "blue";
 const CALL: Duration = Duration::from_secs(10);
@@ -28,16 +26,6 @@ async fn add(cluster: &Cluster, container: &str) -> Result<()> {
     let attachment = requests::attachment("n", POOL, container);
     cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
     Ok(())
-}
-
-async fn lead(cluster: &Cluster, i: usize) -> Result<()> {
-    let request = TransferLeaderRequest { name: cluster.endpoint(i).name.clone() };
-    until("the leadership to move", PATIENCE, async || {
-        cluster.client().transfer_leader(request.clone(), CALL).await?;
-        ensure!(cluster.leader().await? == i);
-        anyhow::Ok(())
-    })
-    .await
 }
 
 /// Restarts one replica with the binaries of another build.
@@ -141,7 +129,7 @@ async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
     let copy = cluster.copy_disk(1, "copy")?;
     restart_with_build(&mut cluster, 1, &released)?;
     cluster.ready().await?;
-    lead(&cluster, 0).await?;
+    cluster.make_leader(0).await?;
     for i in 0..5 {
         add(&cluster, &format!("c{i}")).await?;
     }

@@ -42,6 +42,7 @@ pages! {
     backup_and_recovery
     certificates
     from_whereabouts
+    identities
     index
     install
     limits_and_figures

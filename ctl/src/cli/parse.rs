@@ -156,9 +156,13 @@ pub(crate) fn node(text: &str) -> Result<(String, String), ParseError> {
     pair(text, "CLUSTER/NODE")
 }
 
-/// `NAMESPACE/NAME` of a pod, checked and kept.
+/// `NAMESPACE/NAME` or `CLUSTER/NAMESPACE/NAME` of a pod, checked and kept.
 pub(crate) fn identity(text: &str) -> Result<String, ParseError> {
-    pair(text, "NAMESPACE/NAME").map(|(namespace, name)| format!("{namespace}/{name}"))
+    let parts: Vec<&str> = text.split('/').collect();
+    if !(2..=3).contains(&parts.len()) || parts.contains(&"") {
+        return Err(ParseError::Pair("[CLUSTER/]NAMESPACE/NAME"));
+    }
+    Ok(text.to_owned())
 }
 
 fn pair(text: &str, form: &'static str) -> Result<(String, String), ParseError> {
@@ -245,7 +249,8 @@ mod tests {
     fn pairs_have_one_slash() {
         assert_eq!(node("c/n"), Ok(("c".into(), "n".into())));
         assert_eq!(identity("ns/db-0"), Ok("ns/db-0".into()));
-        for text in ["", "c", "/n", "c/", "a/b/c"] {
+        assert!(node("a/b/c").is_err() && identity("a/b/c").is_ok());
+        for text in ["", "c", "/n", "c/", "a/b/c/d"] {
             assert!(node(text).is_err() && identity(text).is_err(), "{text}");
         }
     }

@@ -18,8 +18,8 @@ pub(crate) enum ReservationCommand {
     },
     /// Keep an address or a range back, or reserve it for a pod
     ///
-    /// A reserved address is assigned to no pod, or only to the one that --identity names, so that a pod of a
-    /// StatefulSet keeps its address. A pod that has the address already keeps it until it ends.
+    /// A reserved address is assigned to no pod, or only to the one that --identity names, even if the pool
+    /// is full. A pod that has the address already keeps it until it ends.
     ///
     /// A warning on stderr says so if no pool of the space has the address.
     #[command(after_help = "\
@@ -32,8 +32,9 @@ Example:
         /// Address space of the reservation
         #[arg(long, default_value = "default")]
         space: String,
-        /// The pod that may have the address
-        #[arg(long, value_parser = parse::identity, value_name = "NAMESPACE/NAME")]
+        /// The pod or identity that may have the address, such as dev/virt-launcher-web for the virtual machine
+        /// web. Without CLUSTER it fits that name in every Kubernetes cluster
+        #[arg(long, value_parser = parse::identity, value_name = "[CLUSTER/]NAMESPACE/NAME")]
         identity: Option<String>,
         /// Reason for the reservation, for other operators
         #[arg(long, default_value = "", hide_default_value = true)]

@@ -1,5 +1,6 @@
 //! `quoratectl address …`
 
+use std::io::IsTerminal;
 use std::net::IpAddr;
 
 use quorate_proto::v1;
@@ -10,27 +11,67 @@ use crate::cli::{AddressCommand, parse::Range};
 use crate::error::{Error, Result};
 use crate::output;
 use crate::session::Session;
-use crate::view::{AddressDetail, AddressList};
+use crate::view::{AddressDetail, AddressList, RestingList};
 
 pub(super) async fn run(session: &Session, command: AddressCommand) -> Result<()> {
     match command {
-        AddressCommand::List { space, pool, node } => {
+        AddressCommand::List { space, pool, node, resting } => {
             let node = node.map(|(cluster, name)| v1::Node { cluster, name });
             let pool = pool.unwrap_or_default();
-            let list = in_use(session, space, &pool, node.as_ref()).await?;
-            output::write(session.format, &list)
+            list(
+                session,
+                space,
+                &v1::ListAddressesRequest { pool, node, resting, ..Default::default() },
+            )
+            .await
         }
         AddressCommand::Show { address, space } => show(session, space, address).await,
     }
 }
 
-/// Addresses that are in use. The service lists one space at a time.
-pub(super) async fn in_use(
+async fn list(
     session: &Session,
     space: Option<String>,
-    pool: &str,
-    node: Option<&v1::Node>,
-) -> Result<AddressList> {
+    filter: &v1::ListAddressesRequest,
+) -> Result<()> {
+    let Found { infos, several_spaces, some_rest } = find(session, space, filter).await?;
+    if filter.resting {
+        // Replicas of 0.1.0 ignore the flag, and list the addresses that are in use.
+        if infos.iter().any(|info| info.rest.is_none()) {
+            return Err(Error::LeaderTooOld("list resting addresses"));
+        }
+        return output::write(session.format, &RestingList::new(infos, several_spaces));
+    }
+    output::write(session.format, &AddressList::new(infos, several_spaces))?;
+    // Only for people: scripts may take anything on stderr for a problem.
+    if some_rest && std::io::stdout().is_terminal() {
+        print_note("note: some released addresses are resting; --resting shows for whom");
+    }
+    Ok(())
+}
+
+/// The addresses that a node holds.
+pub(super) async fn of_node(session: &Session, node: v1::Node) -> Result<AddressList> {
+    let filter = v1::ListAddressesRequest { node: Some(node), ..Default::default() };
+    let found = find(session, None, &filter).await?;
+    Ok(AddressList::new(found.infos, found.several_spaces))
+}
+
+/// The result of a search for addresses.
+struct Found {
+    infos: Vec<v1::AddressInfo>,
+    several_spaces: bool,
+    /// Whether one of the pools has resting addresses.
+    some_rest: bool,
+}
+
+/// Reads all pages. The service lists one space at a time.
+async fn find(
+    session: &Session,
+    space: Option<String>,
+    filter: &v1::ListAddressesRequest,
+) -> Result<Found> {
+    let pool = filter.pool.as_str();
     let deadline = Instant::now() + session.budget();
     let mut pools =
         spaces::pools(session, space.as_deref().unwrap_or(""), session.budget()).await?;
@@ -49,11 +90,9 @@ pub(super) async fn in_use(
         let found = pages::all(until(deadline), |page_token, left| {
             let request = v1::ListAddressesRequest {
                 space: space.clone(),
-                pool: pool.to_owned(),
-                node: node.cloned(),
                 page_size: pages::PAGE_SIZE,
                 page_token,
-                ..v1::ListAddressesRequest::default()
+                ..filter.clone()
             };
             async move {
                 let answer = session.client.list_addresses(request, left).await;
@@ -63,7 +102,8 @@ pub(super) async fn in_use(
         });
         infos.extend(found.await?);
     }
-    Ok(AddressList::new(infos, spaces.len() > 1))
+    let some_rest = pools.iter().any(|pool| pool.cooling > 0);
+    Ok(Found { infos, several_spaces: spaces.len() > 1, some_rest })
 }
 
 async fn show(session: &Session, space: String, address: IpAddr) -> Result<()> {

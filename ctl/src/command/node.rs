@@ -62,8 +62,7 @@ async fn show(session: &Session, cluster: String, name: String) -> Result<()> {
     let Some(node) = nodes.into_iter().find(|node| node.is(&cluster, &name)) else {
         return Err(Error::UnknownNode(format!("{cluster}/{name}")));
     };
-    let named = v1::Node { cluster, name };
-    let addresses = address::in_use(session, None, "", Some(&named)).await?;
+    let addresses = address::of_node(session, v1::Node { cluster, name }).await?;
     output::write(session.format, &NodeDetail { node, addresses })
 }
 

@@ -1,9 +1,12 @@
 //! `quoratectl reservation …`
 
+use std::collections::BTreeSet;
+
+use quorate_proto::identity::LAUNCHER_PREFIX;
 use quorate_proto::v1;
 use tokio::time::Instant;
 
-use super::{print_note, spaces, until};
+use super::{node, print_note, spaces, until};
 use crate::cli::{ReservationCommand, parse::Range};
 use crate::error::{Error, Result};
 use crate::output;
@@ -18,12 +21,17 @@ pub(super) async fn run(session: &Session, command: ReservationCommand) -> Resul
                 space: space.clone(),
                 first: range.first.to_string(),
                 last: range.last.to_string(),
-                identity: identity.unwrap_or_default(),
+                identity: identity.clone().unwrap_or_default(),
                 note,
                 revision: None,
             };
             create(session, reservation).await?;
             warn_if_outside(session, range, &space).await;
+            if let Some(identity) = identity
+                && let Err(error) = warn_about_identity(session, &identity).await
+            {
+                print_note(&format!("note: could not check which pods it fits: {error}"));
+            }
             Ok(())
         }
         ReservationCommand::Delete { range, space } => delete(session, range, space).await,
@@ -82,6 +90,35 @@ async fn warn_if_outside(session: &Session, range: Range, space: &str) {
         warning.push_str(&format!(". Pools of other spaces do: {others}. Choose one with --space"));
     }
     print_note(&warning);
+}
+
+/// Warns if the identity fits pods of several Kubernetes clusters, or cannot fit any yet.
+async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
+    let nodes = node::list(session).await?;
+    let clusters: BTreeSet<String> = nodes.iter().map(|node| node.cluster().to_owned()).collect();
+    let known = spaces::joined(&clusters);
+    let cluster = identity.rsplitn(3, '/').nth(2);
+    match cluster {
+        None if clusters.len() > 1 => print_note(&format!(
+            "warning: this fits {identity} of every Kubernetes cluster ({known}), and the first pod to start gets the \
+             address. To name one, delete the reservation and create it with --identity CLUSTER/{identity}"
+        )),
+        Some(cluster) if !clusters.is_empty() && !clusters.contains(cluster) => {
+            print_note(&format!(
+                "warning: no node of a Kubernetes cluster {cluster} is known, so this fits no pod yet. Known: {known}"
+            ))
+        }
+        _ => {}
+    }
+    if cluster.is_some() || identity.contains(&format!("/{LAUNCHER_PREFIX}")) {
+        let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
+        if status.map_err(Error::call("the cluster's version was not read"))?.cluster_version == 1 {
+            print_note(
+                "warning: until `quoratectl cluster upgrade`, only the NAMESPACE/NAME of a pod fits that pod",
+            );
+        }
+    }
+    Ok(())
 }
 
 async fn delete(session: &Session, range: Range, space: String) -> Result<()> {

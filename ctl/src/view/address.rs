@@ -1,77 +1,13 @@
-//! Addresses, their owners and their history.
+//! One address, with its owners and its history.
 
 use quorate_proto::v1;
 use serde::Serialize;
 
-use super::parts::{Allocation, Attachment, Pod, Revision, shown};
+use super::parts::{Allocation, Attachment, Pod, Rest, Revision, shown, some};
 use super::reservation::Reservation;
 use crate::output::{Style, Value, View, fields, grid};
-use crate::text::{escape, or_dash};
+use crate::text::{escape, or_dash, roughly};
 use crate::utc;
-
-/// An address that is in use.
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct AddressEntry {
-    address: String,
-    space: String,
-    pool: Option<String>,
-    #[serde(flatten)]
-    allocation: Allocation,
-}
-
-/// Addresses that are in use.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct AddressList {
-    addresses: Vec<AddressEntry>,
-    /// Whether the table has a column for the space.
-    #[serde(skip)]
-    spaces: bool,
-}
-
-impl AddressList {
-    /// `spaces` says whether the addresses may be of several spaces.
-    pub(crate) fn new(infos: Vec<v1::AddressInfo>, spaces: bool) -> AddressList {
-        let entry = |info: v1::AddressInfo| {
-            let allocation = Allocation::from(info.allocation.unwrap_or_default());
-            let pool = allocation.pool_of(&info.space, &info.address).map(str::to_owned);
-            AddressEntry { address: info.address, space: info.space, pool, allocation }
-        };
-        AddressList { addresses: infos.into_iter().map(entry).collect(), spaces }
-    }
-}
-
-impl View for AddressList {
-    fn table(&self, style: Style) -> String {
-        let row = |entry: &AddressEntry| -> [Value; 8] {
-            let attachment = &entry.allocation.attachment;
-            [
-                escape(&entry.address).into(),
-                shown(entry.pool.as_ref()).into(),
-                entry.allocation.pod.to_string().into(),
-                attachment.node.to_string().into(),
-                or_dash(&attachment.network).into(),
-                or_dash(&attachment.ifname).into(),
-                attachment.short_container().into(),
-                shown(entry.allocation.since.as_ref()).into(),
-            ]
-        };
-        let header = ["ADDRESS", "POOL", "POD", "NODE", "NETWORK", "IFNAME", "CONTAINER", "SINCE"];
-        let empty = "no addresses";
-        if !self.spaces {
-            return grid(style, header, self.addresses.iter().map(row), empty);
-        }
-        let [address, pool, pod, node, network, ifname, container, since] = header;
-        let header = ["SPACE", address, pool, pod, node, network, ifname, container, since];
-        let row = |entry: &AddressEntry| -> [Value; 9] {
-            let [address, pool, pod, node, network, ifname, container, since] = row(entry);
-            let space = escape(&entry.space).into();
-            [space, address, pool, pod, node, network, ifname, container, since]
-        };
-        grid(style, header, self.addresses.iter().map(row), empty)
-    }
-}
 
 /// A change of the owner of an address.
 #[derive(Clone, Debug, Serialize)]
@@ -83,11 +19,21 @@ struct Event {
     #[serde(flatten)]
     attachment: Attachment,
     pod: Pod,
+    /// The pod that got a lost address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost_to: Option<Pod>,
     revision: Option<Revision>,
 }
 
-impl From<v1::Event> for Event {
-    fn from(event: v1::Event) -> Event {
+impl Event {
+    /// One of the events of `history`.
+    fn new(event: v1::Event, history: &[v1::Event]) -> Event {
+        let took_it = |other: &&v1::Event| {
+            (event.kind(), other.kind()) == (v1::EventKind::Lost, v1::EventKind::Allocated)
+                && other.revision == event.revision
+        };
+        let lost_to =
+            history.iter().find(took_it).map(|other| other.pod.clone().unwrap_or_default());
         let kind = match event.kind() {
             v1::EventKind::Unspecified => "unknown",
             v1::EventKind::Allocated => "allocated",
@@ -96,13 +42,23 @@ impl From<v1::Event> for Event {
             v1::EventKind::TakenOver => "taken-over",
             v1::EventKind::Collected => "collected",
             v1::EventKind::Retired => "retired",
+            v1::EventKind::Lost => "lost",
         };
         Event {
             kind,
             at: utc::rfc3339(event.wall_ms),
             attachment: event.attachment.unwrap_or_default().into(),
             pod: event.pod.unwrap_or_default().into(),
+            lost_to: lost_to.map(Pod::from),
             revision: event.revision.map(Revision::from),
+        }
+    }
+
+    fn in_words(&self) -> String {
+        match self.lost_to.as_ref().map(Pod::to_string).as_deref() {
+            None => self.kind.to_owned(),
+            Some("-") => "lost to another container".to_owned(),
+            Some(pod) => format!("lost to {pod}"),
         }
     }
 }
@@ -118,7 +74,12 @@ pub(crate) struct AddressDetail {
     in_pool: bool,
     /// Pools whose network has the address.
     pools: Vec<String>,
+    /// For whom it waits, or will wait once it is released.
+    identity: Option<String>,
     allocation: Option<Allocation>,
+    /// The other launcher pods that have it.
+    shared_with: Vec<Allocation>,
+    rest: Option<Rest>,
     reservation: Option<Reservation>,
     /// Newest first.
     history: Vec<Event>,
@@ -140,9 +101,16 @@ impl AddressDetail {
             state,
             in_pool: !answer.pools.is_empty(),
             pools: answer.pools,
+            identity: some(answer.identity),
             allocation: answer.allocation.map(Allocation::from),
+            shared_with: answer.shared_with.into_iter().map(Allocation::from).collect(),
+            rest: answer.rest.map(Rest::from),
             reservation: answer.reservation.map(Reservation::from),
-            history: answer.history.into_iter().map(Event::from).collect(),
+            history: answer
+                .history
+                .iter()
+                .map(|event| Event::new(event.clone(), &answer.history))
+                .collect(),
         }
     }
 
@@ -184,12 +152,23 @@ impl View for AddressDetail {
             rows.extend(reservation.rows());
         }
         if let Some(allocation) = &self.allocation {
+            rows.extend(self.identity.iter().map(|identity| ("Identity", escape(identity).into())));
             rows.extend(AddressDetail::held(allocation));
+        }
+        for Allocation { pod, attachment, .. } in &self.shared_with {
+            rows.push(("Shared with", format!("{pod} on {}", attachment.node).into()));
+        }
+        if let Some(rest) = &self.rest {
+            if let Some(identity) = &self.identity {
+                let interface = format!("{identity}, interface {}", rest.released_by.ifname);
+                rows.push(("Waits for", escape(&interface).into()));
+            }
+            rows.push(("Free in", roughly(rest.left_ms).into()));
         }
         let row = |event: &Event| -> [Value; 7] {
             [
                 shown(event.at.as_ref()).into(),
-                event.kind.into(),
+                event.in_words().into(),
                 event.pod.to_string().into(),
                 event.attachment.node.to_string().into(),
                 or_dash(&event.attachment.network).into(),

@@ -3,6 +3,7 @@
 
 mod accepted;
 mod address;
+mod address_list;
 mod backup;
 mod certs;
 mod cluster;
@@ -21,7 +22,8 @@ use crate::output::{Style, View};
 use crate::text::escape;
 
 pub(crate) use accepted::{KnownMachine, NodeAccepted};
-pub(crate) use address::{AddressDetail, AddressList};
+pub(crate) use address::AddressDetail;
+pub(crate) use address_list::{AddressList, RestingList};
 pub(crate) use backup::Backup;
 pub(crate) use certs::{Certificate, CertificateList};
 pub(crate) use cluster::ClusterStatus;

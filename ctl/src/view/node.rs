@@ -74,6 +74,10 @@ impl Node {
         self.cluster == cluster && self.name == name
     }
 
+    pub(crate) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
     pub(crate) fn full_name(&self) -> String {
         full_name(&self.cluster, &self.name)
     }

@@ -101,6 +101,22 @@ impl Attachment {
     }
 }
 
+/// The rest of a released address.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Rest {
+    pub(super) released_by: Attachment,
+    pub(super) rested_ms: u64,
+    pub(super) left_ms: u64,
+}
+
+impl From<v1::Rest> for Rest {
+    fn from(rest: v1::Rest) -> Rest {
+        let v1::Rest { released_by, rested_ms, left_ms } = rest;
+        Rest { released_by: released_by.unwrap_or_default().into(), rested_ms, left_ms }
+    }
+}
+
 /// The pod, as the container runtime named it. Null for what the runtime left out.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]

@@ -2,6 +2,8 @@ addresses:
 - address: 10.20.0.11
   space: default
   pool: prod
+  identity: null
+  shared: false
   node:
     cluster: east
     name: worker-17
@@ -42,6 +44,8 @@ addresses:
 - address: 10.20.0.12
   space: default
   pool: null
+  identity: null
+  shared: false
   node:
     cluster: east
     name: worker-17
@@ -82,6 +86,8 @@ addresses:
 - address: fd00:20::7
   space: default
   pool: storage
+  identity: null
+  shared: false
   node:
     cluster: east
     name: worker-17

@@ -3,6 +3,9 @@ space: blue
 state: free
 inPool: false
 pools: []
+identity: null
 allocation: null
+sharedWith: []
+rest: null
 reservation: null
 history: []

@@ -4,6 +4,7 @@ state: allocated
 inPool: true
 pools:
 - prod
+identity: null
 allocation:
   node:
     cluster: east
@@ -42,6 +43,8 @@ allocation:
     gateway: 10.20.0.1
     space: default
     pool: storage
+sharedWith: []
+rest: null
 reservation:
   space: default
   first: 10.20.0.11

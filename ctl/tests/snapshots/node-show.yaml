@@ -15,6 +15,8 @@ addresses:
 - address: 10.20.0.11
   space: default
   pool: prod
+  identity: null
+  shared: false
   node:
     cluster: east
     name: worker-17
@@ -55,6 +57,8 @@ addresses:
 - address: 10.20.0.12
   space: default
   pool: null
+  identity: null
+  shared: false
   node:
     cluster: east
     name: worker-17
@@ -95,6 +99,8 @@ addresses:
 - address: fd00:20::7
   space: default
   pool: storage
+  identity: null
+  shared: false
   node:
     cluster: east
     name: worker-17

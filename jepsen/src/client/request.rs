@@ -59,7 +59,8 @@ async fn send_as_node(client: &Client, call: &Call, budget: Duration) -> Sent {
                 stamp: Some(stamp_of(*stamp)),
                 slots: slots.iter().map(|pools| slot_of(pools)).collect(),
                 requested: requested.clone(),
-                pod: (!pod.is_empty()).then(|| pod_of(pod)),
+                pod: (!pod.is_empty()).then(|| pod_of(owner, pod)),
+                live_migration: true,
                 ..v1::AllocateRequest::default()
             };
             let response = client.allocate(request, budget).await?;
@@ -218,9 +219,17 @@ fn slot_of(pools: &[String]) -> v1::Slot {
     v1::Slot { choices: pools.iter().map(choice).collect(), ..v1::Slot::default() }
 }
 
-/// A pod whose name is its uid, so that a reservation can name it as `default/UID`.
-fn pod_of(uid: &str) -> v1::Pod {
-    v1::Pod { namespace: NAMESPACE.to_owned(), name: uid.to_owned(), uid: uid.to_owned() }
+/// The pod of an owner. Unless that has an identity, its name is its uid, so that a reservation can name it as
+/// `default/UID`, and no address waits for it.
+fn pod_of(owner: &Owner, uid: &str) -> v1::Pod {
+    let (name, identity) = match owner.container().split_once('.') {
+        Some((vm, number)) if owner.vm().is_some() => {
+            (format!("virt-launcher-{vm}-{number:x>5}"), None)
+        }
+        Some((name, _number)) => (name.to_owned(), None),
+        None => (uid.to_owned(), Some(String::new())),
+    };
+    v1::Pod { namespace: NAMESPACE.to_owned(), name, uid: uid.to_owned(), identity }
 }
 
 fn spec_of(pool: &Pool) -> v1::PoolSpec {

@@ -38,6 +38,21 @@ impl Owner {
         self.part(3)
     }
 
+    /// The name that outlives its pod, if its container is called `NAME.NUMBER`.
+    pub fn identity(&self) -> Option<&str> {
+        self.container().split_once('.').map(|(name, _number)| name)
+    }
+
+    /// The name of its virtual machine: an identity that begins with `vm`.
+    pub fn vm(&self) -> Option<&str> {
+        self.identity().filter(|name| name.starts_with("vm"))
+    }
+
+    /// Whether both count as one owner: they are equal, or launcher pods of one virtual machine.
+    pub fn is_one_with(&self, other: &Owner) -> bool {
+        self == other || self.vm().is_some() && self.vm() == other.vm()
+    }
+
     fn part(&self, n: usize) -> &str {
         self.0.split('/').nth(n).unwrap_or_default()
     }

@@ -1,7 +1,8 @@
 //! The gRPC services. Handlers translate between messages and the replica, and nothing else.
 //!
 //! - [`ipam`]: the service for nodes.
-//! - [`admin`]: the service for people and tools; its parts are `queries`, `members`, `operations` and `replica_status`.
+//! - [`admin`]: the service for people and tools; its parts are `addresses`, `queries`, `members`, `operations` and
+//!   `replica_status`.
 //! - [`raft`]: the service for other replicas.
 //! - [`access`]: which role may call what.
 //! - [`contacts`]: when each node called last.
@@ -9,6 +10,7 @@
 //! - [`mod@status`][]: errors as gRPC statuses.
 
 pub mod access;
+mod addresses;
 pub mod admin;
 pub mod contacts;
 pub mod ipam;

@@ -17,19 +17,24 @@ pub(super) fn size(asked: u32) -> usize {
     }
 }
 
-/// The first page of the items, and the token of the next page, which is empty after the last one.
+/// The first page of the items, and the token of the next page, which is empty after the last one. Items with the same
+/// token stay on one page, even if it gets longer than `size`.
 pub(super) fn cut<T>(
-    items: impl Iterator<Item = T>,
+    mut items: impl Iterator<Item = T>,
     size: usize,
     token: impl Fn(&T) -> String,
 ) -> (Vec<T>, String) {
-    let mut page: Vec<T> = items.take(size + 1).collect();
-    if page.len() <= size {
-        return (page, String::new());
+    let mut page: Vec<T> = items.by_ref().take(size).collect();
+    if page.len() == size {
+        let last = page.last().map(&token).unwrap_or_default();
+        for item in items {
+            if token(&item) != last {
+                return (page, last);
+            }
+            page.push(item);
+        }
     }
-    page.truncate(size);
-    let next = page.last().map(token).unwrap_or_default();
-    (page, next)
+    (page, String::new())
 }
 
 /// Makes a token of names, which contain no white space.
@@ -83,6 +88,13 @@ mod tests {
             after = Some(next.parse().unwrap());
         }
         assert_eq!(seen, all);
+    }
+
+    #[test]
+    fn items_with_the_same_token_stay_on_one_page() {
+        let page = |all: &[u32]| cut(all.iter().copied(), 2, ToString::to_string);
+        assert_eq!(page(&[1, 2, 2, 2, 3]), (vec![1, 2, 2, 2], "2".to_owned()));
+        assert_eq!(page(&[1, 2, 2]), (vec![1, 2, 2], String::new()));
     }
 
     #[test]

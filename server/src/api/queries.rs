@@ -1,21 +1,16 @@
-//! The `Admin` calls that only read the state.
+//! The `Admin` calls that read pools, reservations and nodes.
 
-use std::net::IpAddr;
-
-use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use quorate_state::types::PoolKey;
-use quorate_state::{AddressStatus, NodeSummary, State};
-use tonic::{Code, Status};
+use quorate_state::{NodeSummary, State};
+use tonic::Status;
 
 use super::contacts::Contact;
 use super::route::Edge;
 use super::{pages, status};
-use crate::codec::{command, parse, view};
+use crate::codec::{command, view};
 use crate::runtime::Runtime;
 
-/// Most lines of history in a response.
-const MAX_HISTORY: usize = 100;
 /// Most nodes of a page. Fewer than in other lists, because the allocations of each node are counted.
 const MAX_NODES: usize = 250;
 
@@ -45,89 +40,6 @@ impl<RT: Runtime> Edge<RT> {
             (keys.iter().filter_map(|key| pool_status(state, key)).collect(), next)
         });
         Ok(v1::ListPoolsResponse { header, pools, next_page_token })
-    }
-
-    pub(super) fn view_addresses(
-        &self,
-        request: &v1::ListAddressesRequest,
-    ) -> Result<v1::ListAddressesResponse, Status> {
-        let space = parse::space("space", &request.space).map_err(|e| status::malformed(&e))?;
-        let node = match &request.node {
-            Some(_) => Some(parse::node("node", &request.node).map_err(|e| status::malformed(&e))?),
-            None => None,
-        };
-        let after: Option<IpAddr> = match request.page_token.as_str() {
-            "" => None,
-            token => Some(token.parse().map_err(|_not| pages::bad_token(token))?),
-        };
-        let size = pages::size(request.page_size);
-        let (header, listed) = self.read(|state| {
-            let net = match request.pool.as_str() {
-                "" => None,
-                name => {
-                    let key = PoolKey { space: space.clone(), name: name.to_owned() };
-                    Some(state.pool(&key).ok_or_else(|| no_pool(key.clone()))?.spec.cidr)
-                }
-            };
-            let lowest = net.map_or(IpAddr::from([0, 0, 0, 0]), |net| net.network());
-            let from = after.map_or(lowest, |after| after.max(lowest));
-            let found = state
-                .owners_from(&space, from)
-                .skip_while(|(address, _)| after == Some(*address))
-                .take_while(|(address, _)| net.is_none_or(|net| *address <= net.broadcast()))
-                .filter(|(address, allocation)| {
-                    net.is_none_or(|net| net.contains(address))
-                        && node.as_ref().is_none_or(|node| allocation.attachment.node == *node)
-                })
-                .map(|(address, allocation)| (address, allocation.clone()));
-            Ok::<_, Status>(pages::cut(found, size, |(address, _)| address.to_string()))
-        });
-        let (page, next_page_token) = listed?;
-        let addresses = page.iter().map(|(address, allocation)| v1::AddressInfo {
-            address: address.to_string(),
-            space: space.clone(),
-            allocation: Some(view::allocation(allocation)),
-        });
-        let addresses = addresses.collect();
-        Ok(v1::ListAddressesResponse { header, addresses, next_page_token })
-    }
-
-    pub(super) fn view_address(
-        &self,
-        request: &v1::GetAddressRequest,
-    ) -> Result<v1::GetAddressResponse, Status> {
-        let space = parse::space("space", &request.space).map_err(|e| status::malformed(&e))?;
-        let address =
-            parse::address("address", &request.address).map_err(|e| status::malformed(&e))?;
-        let (header, (revision, found, reservation, pools)) = self.read(|state| {
-            (
-                state.cluster().revision,
-                state.address(&space, address),
-                state.reservation_of(&space, address).cloned(),
-                state.pools_of_address(&space, address),
-            )
-        });
-        let (state, allocation) = match found {
-            AddressStatus::Free => (v1::AddressState::Free, None),
-            AddressStatus::Allocated(allocation) => {
-                (v1::AddressState::Allocated, Some(view::allocation(&allocation)))
-            }
-            AddressStatus::Cooling(_) => (v1::AddressState::Cooling, None),
-            AddressStatus::Reserved(_) => (v1::AddressState::Reserved, None),
-            AddressStatus::Gateway => (v1::AddressState::Gateway, None),
-        };
-        let history = self.replica.machine.history(&space, address, MAX_HISTORY);
-        // Leave out events that happened after the state was read.
-        let history = history.map_err(history_failed)?;
-        let history = history.iter().filter(|event| event.revision <= revision);
-        Ok(v1::GetAddressResponse {
-            header,
-            state: state.into(),
-            allocation,
-            reservation: reservation.map(|reservation| view::reservation(&reservation)),
-            pools: pools.into_iter().map(|key| key.name).collect(),
-            history: history.map(view::event).collect(),
-        })
     }
 
     pub(super) fn view_reservations(
@@ -166,10 +78,6 @@ fn pool_status(state: &State, key: &PoolKey) -> Option<v1::PoolStatus> {
     Some(view::pool(state.pool(key)?, state.counters(key)?))
 }
 
-fn no_pool(key: PoolKey) -> Status {
+pub(super) fn no_pool(key: PoolKey) -> Status {
     status::refusal(&quorate_state::Refusal::PoolNotFound(key))
-}
-
-fn history_failed(error: impl std::fmt::Display) -> Status {
-    status::refused(Code::Internal, Reason::StorageFailed, &error)
 }

@@ -61,11 +61,21 @@ pub fn encode(clock: ClusterTime, wall_ms: u64, commands: Vec<storage::Command>)
 /// Removes the fields of a node's request that this cluster version does not have. Plugins may be newer than the cluster,
 /// and their pods must start all the same.
 pub fn drop_newer_fields(command: &mut storage::command::Command, version: u32) {
+    use storage::command::Command;
     if version > FIRST {
         return;
     }
-    if let storage::command::Command::Allocate(request) = command {
-        request.replaces = None;
+    match command {
+        Command::Allocate(request) => {
+            request.replaces = None;
+            request.live_migration = false;
+            request.pod.iter_mut().for_each(|pod| pod.identity = None);
+        }
+        Command::Report(request) => {
+            let pods = request.claims.iter_mut().filter_map(|claim| claim.pod.as_mut());
+            pods.for_each(|pod| pod.identity = None);
+        }
+        _ => {}
     }
 }
 

@@ -11,6 +11,7 @@ use quorate_state::command::{
 };
 use quorate_state::types::{AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp};
 
+use super::identity;
 use super::parse::{self, Malformed, bounded, optional_name, required};
 
 /// Default cool-down of a pool in milliseconds.
@@ -107,6 +108,7 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         boot_id: optional_name("boot_id", &request.boot_id)?,
         machine_id: optional_name("machine_id", &request.machine_id)?,
         replaces: request.replaces.as_ref().map(|id| optional_name("replaces", id)).transpose()?,
+        live_migration: request.live_migration,
     })
 }
 
@@ -301,6 +303,7 @@ pub fn pod(pod: Option<&v1::Pod>) -> Result<Pod, Malformed> {
         namespace: optional_name("pod.namespace", &pod.namespace)?,
         name: optional_name("pod.name", &pod.name)?,
         uid: optional_name("pod.uid", &pod.uid)?,
+        identity: pod.identity.as_deref().map(identity::of_pod).transpose()?,
     })
 }
 

@@ -1,44 +1,59 @@
-//! Checks the identity of a reservation: the full name of a Kubernetes pod.
-//!
-//! Only new requests are checked. Earlier releases accepted other identities, which stay valid in logs and states.
+//! Checks identities: that of a pod's configuration, and that of a reservation.
 
-use super::Malformed;
+use quorate_proto::identity::is_pod_name;
+
+use super::{Malformed, parse};
 
 /// Longest name of a namespace.
 const MAX_LABEL: usize = 63;
 
-/// Refuses an identity that no pod can have. An empty one means no identity.
+/// The identity that a pod's configuration gives it within its namespace. It may be empty.
+pub fn of_pod(identity: &str) -> Result<String, Malformed> {
+    if identity.contains('/') {
+        return Err(Malformed::new(
+            "pod.identity",
+            identity,
+            "must be a name without its namespace",
+        ));
+    }
+    parse::optional_name("pod.identity", identity)
+}
+
+/// Refuses the identity of a reservation if no pod can have it. An empty one means no identity.
+///
+/// Only new requests are checked. Earlier releases accepted other identities, which stay valid in logs and states.
 pub fn check(identity: &str) -> Result<(), Malformed> {
     let bad = |problem: &str| Err(Malformed::new("reservation.identity", identity, problem));
     if identity.is_empty() {
         return Ok(());
     }
-    let Some((namespace, name)) = identity.split_once('/') else {
-        return bad("must be the NAMESPACE/NAME of a pod, such as shop/db-0");
+    let (namespace, name) = match identity.split('/').collect::<Vec<_>>()[..] {
+        [namespace, name] => (namespace, name),
+        [cluster, namespace, name] if !cluster.is_empty() => (namespace, name),
+        _ => return bad("must be NAMESPACE/NAME or CLUSTER/NAMESPACE/NAME, such as shop/db-0"),
     };
     if identity.contains(['*', '?', '[']) {
         return bad(
-            "looks like a pattern, but a reservation is for a single pod. Use its full name, such as shop/db-0",
+            "looks like a pattern, but a reservation is for a single pod. Use its full name, such as shop/db-0, or for a \
+             virtual machine the name of its launcher pod without the random end, such as dev/virt-launcher-web",
         );
     }
-    if identity.chars().any(|c| c.is_ascii_uppercase()) {
+    if namespace.chars().chain(name.chars()).any(|c| c.is_ascii_uppercase()) {
         return bad(
             "has capital letters, which names of pods and namespaces cannot have; use lower case",
         );
     }
-    if !is_label(namespace) || namespace.len() > MAX_LABEL || !name.split('.').all(is_label) {
+    if !is_pod_name(namespace)
+        || namespace.contains('.')
+        || namespace.len() > MAX_LABEL
+        || !is_pod_name(name)
+    {
         return bad(
             "is not a valid pod name. A namespace has up to 63 characters of a-z, 0-9 and -. A pod name can also have dots. \
              Each part must begin and end with a letter or digit, such as shop/db-0",
         );
     }
     Ok(())
-}
-
-/// Whether this is a DNS label (RFC 1123) of any length. In the name of a pod, only the total length is limited.
-fn is_label(text: &str) -> bool {
-    let inside = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
-    !text.is_empty() && text.bytes().all(inside) && !text.starts_with('-') && !text.ends_with('-')
 }
 
 #[cfg(test)]
@@ -49,7 +64,14 @@ mod tests {
     fn only_valid_pod_names_are_accepted() {
         let long = "a".repeat(64);
         let label = "a".repeat(63);
-        for good in ["", "shop/db-0", "kube-system/a.b-1.c", "0/0", &format!("{label}/{long}")] {
+        for good in [
+            "",
+            "shop/db-0",
+            "kube-system/a.b-1.c",
+            "0/0",
+            "East/shop/db-0",
+            &format!("{label}/{long}"),
+        ] {
             assert_eq!(check(good), Ok(()), "{good}");
         }
         for (bad, rule) in [
@@ -63,7 +85,8 @@ mod tests {
             ("shop/-db", "not a valid"),
             ("shop/db-", "not a valid"),
             ("shop/db..0", "not a valid"),
-            ("shop/db/0", "not a valid"),
+            ("east/shop/db/0", "NAMESPACE/NAME"),
+            ("/shop/db-0", "NAMESPACE/NAME"),
             ("sh.op/db-0", "not a valid"),
             ("shop/dü", "not a valid"),
             (&format!("{long}/db-0"), "not a valid"),

@@ -166,6 +166,7 @@ pub fn event(message: &v1::Event) -> Result<Event, Malformed> {
         Ok(v1::EventKind::TakenOver) => EventKind::TakenOver,
         Ok(v1::EventKind::Collected) => EventKind::Collected,
         Ok(v1::EventKind::Retired) => EventKind::Retired,
+        Ok(v1::EventKind::Lost) => EventKind::Lost,
         Ok(v1::EventKind::Unspecified) | Err(prost::UnknownEnumValue(_)) => {
             let number = message.kind.to_string();
             return Err(Malformed::new("kind", &number, "is not a kind of event"));

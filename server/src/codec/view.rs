@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::outcome::{Event, EventKind};
-use quorate_state::record::{Allocation, Assigned, Pool, Reservation};
+use quorate_state::record::{Allocation, Assigned, Cooling, Pool, Reservation};
 use quorate_state::types::{
-    AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
+    AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
 };
 use quorate_state::{Difference, Full, NodeSummary, PoolCounters, ReportStatus, State};
 
@@ -42,7 +42,8 @@ pub fn attachment(key: &AttachmentKey) -> v1::Attachment {
 
 /// A pod.
 pub fn pod(pod: &Pod) -> v1::Pod {
-    v1::Pod { namespace: pod.namespace.clone(), name: pod.name.clone(), uid: pod.uid.clone() }
+    let Pod { namespace, name, uid, identity } = pod.clone();
+    v1::Pod { namespace, name, uid, identity }
 }
 
 fn netns(netns: &Netns) -> v1::Netns {
@@ -94,6 +95,16 @@ pub fn allocation(allocation: &Allocation) -> v1::Allocation {
         revision: Some(revision(allocation.revision)),
         made_wall_ms: allocation.made_wall_ms,
         addresses: allocation.addresses.iter().map(assigned).collect(),
+    }
+}
+
+/// The rest of an address at the time `now`.
+pub fn rest(cooling: &Cooling, now: ClusterTime) -> v1::Rest {
+    let ms = |from: ClusterTime, to: ClusterTime| to.0.saturating_sub(from.0) / 1_000_000;
+    v1::Rest {
+        released_by: Some(attachment(&cooling.attachment)),
+        rested_ms: ms(cooling.released, now),
+        left_ms: ms(now, cooling.until),
     }
 }
 
@@ -204,6 +215,7 @@ pub fn event(event: &Event) -> v1::Event {
         EventKind::TakenOver => v1::EventKind::TakenOver,
         EventKind::Collected => v1::EventKind::Collected,
         EventKind::Retired => v1::EventKind::Retired,
+        EventKind::Lost => v1::EventKind::Lost,
     };
     v1::Event {
         revision: Some(revision(event.revision)),

@@ -1,4 +1,4 @@
-//! Allocations, by attachment and by pod interface.
+//! Allocations, by attachment, by pod interface and by virtual machine.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::identity::VmInterface;
 use crate::packed::{self, Fields, Packed, PoolAddress};
 use crate::record::Allocation;
-use crate::types::{AttachmentKey, PoolKey};
+use crate::space::remove_from;
+use crate::types::{AttachmentKey, PoolKey, Revision};
 
 /// All allocations, packed. The sets share the bytes and order them by parts of themselves: copies
 /// of the keys of a million allocations would double the memory.
@@ -20,7 +22,9 @@ pub(crate) struct Allocations {
     /// Allocations of pods with a uid. A pod interface has at most one
     /// (docs/develop/semantics.md#one-pod-interface-one-address).
     by_pod: BTreeSet<ByPod>,
-    /// Number of addresses in use that each pool has given.
+    /// Allocations of launcher pods, in the order of their last changes.
+    by_vm: BTreeMap<VmInterface, BTreeSet<Launcher>>,
+    /// Number of addresses in use that each pool has given. A shared one counts for each pod.
     given: BTreeMap<PoolKey, u64>,
 }
 
@@ -41,8 +45,12 @@ impl Allocations {
         if let Some(twice) = by_pod.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(twice[1].packed.clone());
         }
+        let mut by_vm: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (vm, entry) in all.iter().filter_map(launcher) {
+            by_vm.entry(vm).or_default().insert(entry);
+        }
         let by_attachment = all.into_iter().map(ByAttachment).collect();
-        Ok(Allocations { by_attachment, by_pod: by_pod.into_iter().collect(), given })
+        Ok(Allocations { by_attachment, by_pod: by_pod.into_iter().collect(), by_vm, given })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -101,6 +109,11 @@ impl Allocations {
         self.by_pod.get(wanted).map(|entry| entry.packed.unpack())
     }
 
+    /// The allocations of a virtual machine's interface. The one that changed last comes first.
+    pub(crate) fn of_vm(&self, vm: &VmInterface) -> impl Iterator<Item = &Packed> + use<'_> {
+        self.by_vm.get(vm).into_iter().flatten().rev().map(|(_, entry)| &entry.0)
+    }
+
     /// Sets or removes an allocation, and returns the old one. The caller must also call
     /// [`Allocations::count`].
     pub(crate) fn set(
@@ -111,6 +124,12 @@ impl Allocations {
         let old = self.by_attachment.take(&packed::key(attachment)[..]).map(|entry| entry.0);
         if let Some(entry) = old.as_ref().and_then(ByPod::new) {
             self.by_pod.remove(&entry);
+        }
+        if let Some((vm, entry)) = old.as_ref().and_then(launcher) {
+            remove_from(&mut self.by_vm, &vm, &entry);
+        }
+        if let Some((vm, entry)) = new.and_then(launcher) {
+            self.by_vm.entry(vm).or_default().insert(entry);
         }
         if let Some(new) = new {
             self.by_attachment.insert(ByAttachment(new.clone()));
@@ -138,9 +157,17 @@ impl Allocations {
     }
 }
 
+/// The allocation of a launcher pod, with the revision of its last change.
+type Launcher = (Revision, ByAttachment);
+
+fn launcher(packed: &Packed) -> Option<(VmInterface, Launcher)> {
+    let Allocation { attachment, pod, revision, .. } = packed.unpack_launcher()?;
+    Some((VmInterface::of(&attachment, &pod)?, (revision, ByAttachment(packed.clone()))))
+}
+
 /// An allocation, ordered by its attachment.
 #[derive(Clone, Debug)]
-struct ByAttachment(Packed);
+pub(crate) struct ByAttachment(pub(crate) Packed);
 
 impl Borrow<[u8]> for ByAttachment {
     fn borrow(&self) -> &[u8] {

@@ -32,7 +32,7 @@ use crate::types::ClusterTime;
 use crate::write::Write;
 
 pub use availability::Full;
-pub use cooling::FORCED_REUSE_AFTER_MS;
+pub use cooling::{FORCED_REUSE_AFTER_MS, MAX_RESTING, WAIT_MS};
 pub use fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};
 pub use pool::INLINE_COOL_DOWN_MS;
 pub use shortage::Shortage;

@@ -79,7 +79,7 @@ impl Cidrs {
     }
 
     /// The networks that contain an address.
-    fn over(&self, family: Family, number: u128) -> impl Iterator<Item = &Cidr> {
+    pub(crate) fn over(&self, family: Family, number: u128) -> impl Iterator<Item = &Cidr> {
         self.lengths.keys().filter_map(move |len| {
             let first = family.network(number, *len);
             self.nets.get(&(*len, first))

@@ -118,6 +118,8 @@ pub struct Allocate {
     pub machine_id: String,
     /// Container id of the only sandbox that this ADD may take over; `None` for any older one.
     pub replaces: Option<String>,
+    /// A launcher pod gets the addresses of another launcher pod of its virtual machine.
+    pub live_migration: bool,
 }
 
 impl Allocate {
@@ -284,7 +286,7 @@ pub struct ReservationSpec {
     pub first: IpAddr,
     /// Last address.
     pub last: IpAddr,
-    /// `NAMESPACE/NAME` of the pod that may get the addresses; `None` for nobody.
+    /// `[CLUSTER/]NAMESPACE/NAME` of the pod that may get the addresses; `None` for nobody.
     pub identity: Option<String>,
     /// For people.
     pub note: String,

@@ -9,6 +9,7 @@
 //! - [`types`], [`command`], [`outcome`], [`record`], [`state`]: the data.
 //! - `apply`, with `apply/allocate` first, and [`range`]: the decisions.
 //! - [`version`]: decisions that depend on the cluster's version.
+//! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
 //!   `allocations`, `fences`.
@@ -20,6 +21,7 @@ mod cidrs;
 pub mod command;
 mod digest;
 mod fences;
+mod identity;
 mod intervals;
 pub mod invariants;
 mod load;
@@ -39,7 +41,8 @@ pub mod version;
 mod write;
 
 pub use apply::{
-    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, INLINE_COOL_DOWN_MS, MAX_FENCES_OF_NODE, Shortage,
+    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, INLINE_COOL_DOWN_MS, MAX_FENCES_OF_NODE,
+    MAX_RESTING, Shortage, WAIT_MS,
 };
 pub use command::Command;
 pub use invariants::Broken;

@@ -1,11 +1,12 @@
 //! Builds a state from records, and validates them: they come from a disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::thread;
 
 use crate::allocations::Allocations;
 use crate::digest;
+use crate::identity::VmInterface;
 use crate::number::{Family, number};
 use crate::packed::{self, Packed};
 use crate::range::{Bounds, usable_span};
@@ -216,7 +217,8 @@ fn spaces(
     let mut spaces = BTreeMap::new();
     for (name, mut addresses) in by_space {
         addresses.sort_unstable_by_key(|(address, _)| *address);
-        if let Some(twice) = addresses.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        let mut same_address = addresses.chunk_by(|one, next| one.0 == next.0);
+        if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !is_one_vm(owners)) {
             return Err(Corrupt::TwoOwners { space: name, address: twice[0].0 });
         }
         let mut space = Space::default();
@@ -229,6 +231,13 @@ fn spaces(
         spaces.insert(name, space);
     }
     Ok(spaces)
+}
+
+/// Whether these are different launcher pods of one virtual machine.
+fn is_one_vm(owners: &[(IpAddr, Packed)]) -> bool {
+    let vms: BTreeSet<_> = owners.iter().map(|(_, owner)| VmInterface::of_packed(owner)).collect();
+    let attachments: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.key()).collect();
+    vms.len() == 1 && !vms.contains(&None) && attachments.len() == owners.len()
 }
 
 fn key_of(allocation: &Packed) -> Key {

@@ -22,7 +22,7 @@ pub enum Done {
         /// False if the attachment had these addresses already.
         fresh: bool,
     },
-    /// The DEL or abort is committed. It freed these addresses.
+    /// The DEL or abort is committed. The attachment no longer has these addresses.
     Released(Vec<IpAddr>),
     /// These attachments were released.
     Collected(Vec<AttachmentKey>),
@@ -346,6 +346,9 @@ pub enum EventKind {
     Collected,
     /// Released because an operator retired the node.
     Retired,
+    /// It waited for an identity, and another pod got it or too many addresses were resting. The
+    /// event's pod has the name of that identity.
+    Lost,
 }
 
 /// What a command changed.

@@ -12,6 +12,7 @@ mod coding;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_proto::identity::LAUNCHER_PREFIX;
 use triomphe::ThinArc;
 
 use self::coding::{ID_DIGITS, Reader, Writer, half, is_id, write_hex};
@@ -63,6 +64,10 @@ impl Packed {
             out.stamp(latest);
         });
         out.number(revision.index).number(u64::from(revision.position)).number(*made_wall_ms);
+        // Last and without a flag, so that other allocations have the bytes of format version 1.
+        if let Some(identity) = &pod.identity {
+            out.text(identity);
+        }
         Packed::from_bytes(&out.0)
     }
 
@@ -121,7 +126,20 @@ impl Packed {
     /// Calls `each` with every address and the packed bytes of its pool, which [`pool`] unpacks.
     /// `None` if the bytes are invalid. Equal pools have equal bytes, so that a caller can unpack
     /// each pool once; a million times takes seconds.
-    pub(crate) fn each_address<'a>(&'a self, mut each: impl FnMut(&'a [u8], IpAddr)) -> Option<()> {
+    pub(crate) fn each_address<'a>(&'a self, each: impl FnMut(&'a [u8], IpAddr)) -> Option<()> {
+        self.read_addresses(each).map(drop)
+    }
+
+    /// Unpacks the allocation only if its pod's name begins like that of a launcher pod. `None` also
+    /// if the bytes are invalid.
+    pub(crate) fn unpack_launcher(&self) -> Option<Allocation> {
+        let mut bytes = self.read_addresses(|_pool, _address| {})?;
+        bytes.skip_text()?;
+        bytes.plain_beginning()?.starts_with(LAUNCHER_PREFIX.as_bytes()).then(|| self.read())?
+    }
+
+    /// As [`Packed::each_address`]. Returns the bytes after the addresses.
+    fn read_addresses<'a>(&'a self, mut each: impl FnMut(&'a [u8], IpAddr)) -> Option<Reader<'a>> {
         let mut bytes = Reader(self.as_bytes());
         let length = bytes.count()?;
         bytes.take(length)?;
@@ -136,7 +154,7 @@ impl Packed {
             bytes.dns()?;
             each(pool, address.addr());
         }
-        Some(())
+        Some(bytes)
     }
 
     /// Whether these are exactly the bytes that [`Packed::new`] would produce.
@@ -174,7 +192,8 @@ impl Packed {
         let revision =
             Revision { index: bytes.number()?, position: u32::try_from(bytes.number()?).ok()? };
         let made_wall_ms = bytes.number()?;
-        let pod = Pod { namespace, name, uid };
+        let identity = if bytes.0.is_empty() { None } else { Some(bytes.text()?) };
+        let pod = Pod { namespace, name, uid, identity };
         Some(Allocation {
             attachment,
             pod,

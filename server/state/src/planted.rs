@@ -27,11 +27,21 @@ pub enum Bug {
     VotesFromOldDisk,
     /// The leader does not notice that a replica has lost entries that it had acknowledged.
     LeavesBehind,
+    /// The pods of a StatefulSet are not expected to return.
+    IgnoresNumberedPods,
+    /// An address waits for its identity only during the cool-down.
+    WaitsBriefly,
+    /// A pod takes the address that an older pod of its name still has.
+    MovesByName,
+    /// The target pod of a migration gets an address of its own.
+    NeverShares,
+    /// The end of one launcher pod releases the address of all.
+    ReleasesShared,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Bug; 10] = [
+    pub const ALL: [Bug; 15] = [
         Bug::AddressOnTimeout,
         Bug::AcknowledgesBeforeCommit,
         Bug::ForgetsFence,
@@ -42,6 +52,11 @@ impl Bug {
         Bug::AppliesByOwnClock,
         Bug::VotesFromOldDisk,
         Bug::LeavesBehind,
+        Bug::IgnoresNumberedPods,
+        Bug::WaitsBriefly,
+        Bug::MovesByName,
+        Bug::NeverShares,
+        Bug::ReleasesShared,
     ];
 
     /// Name of the bug, for people and tests.
@@ -57,6 +72,11 @@ impl Bug {
             Bug::AppliesByOwnClock => "applies-by-own-clock",
             Bug::VotesFromOldDisk => "votes-from-old-disk",
             Bug::LeavesBehind => "leaves-behind",
+            Bug::IgnoresNumberedPods => "ignores-numbered-pods",
+            Bug::WaitsBriefly => "waits-briefly",
+            Bug::MovesByName => "moves-by-name",
+            Bug::NeverShares => "never-shares",
+            Bug::ReleasesShared => "releases-shared",
         }
     }
 

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use crate::command::{Claim, Claimed};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
-use crate::record::{Allocation, Key, Node, Pool, Record, Reservation};
+use crate::packed::Packed;
+use crate::record::{Allocation, Cooling, Key, Node, Pool, Record, Reservation};
 use crate::recovery::ReportStatus;
 use crate::space::{Side, Space};
 use crate::state::{AddressStatus, PoolCounters, State};
@@ -145,19 +146,51 @@ impl State {
     }
 
     /// Addresses in use in a space, from the address `from` on, each with its allocation. IPv4
-    /// comes first.
+    /// comes first. A shared address comes once for each launcher pod.
     pub fn owners_from<'a>(
         &'a self,
         space: &'a str,
         from: IpAddr,
     ) -> Box<dyn Iterator<Item = (IpAddr, Arc<Allocation>)> + 'a> {
-        let sides = self.spaces.get(space).into_iter().flat_map(sides_of);
-        let sides = sides.filter(move |(family, _)| *family >= Family::of(from));
-        Box::new(sides.flat_map(move |(family, side)| {
-            let from = if family == Family::of(from) { number(from) } else { 0 };
-            let owners = side.owners.range(from..=u128::MAX);
-            owners.map(move |(number, owner)| (family.address(number), owner.unpack()))
+        Box::new(self.sides_from(space, from).flat_map(|(family, side, from)| {
+            side.owners.range(from..=u128::MAX).flat_map(move |(number, _)| {
+                side.all_owners(number).map(move |owner| (family.address(number), owner.unpack()))
+            })
         }))
+    }
+
+    /// Resting addresses of a space, from the address `from` on. IPv4 comes first.
+    pub fn resting_from<'a>(
+        &'a self,
+        space: &'a str,
+        from: IpAddr,
+    ) -> Box<dyn Iterator<Item = (IpAddr, &'a Cooling)> + 'a> {
+        Box::new(self.sides_from(space, from).flat_map(|(family, side, from)| {
+            side.cooling.range(from..).map(move |(n, cooling)| (family.address(*n), &**cooling))
+        }))
+    }
+
+    /// The families of a space from that of an address on, each with the number to begin at.
+    fn sides_from(&self, space: &str, from: IpAddr) -> impl Iterator<Item = (Family, &Side, u128)> {
+        let sides = self.spaces.get(space).into_iter().flat_map(sides_of);
+        sides.filter(move |(family, _)| *family >= Family::of(from)).map(move |(family, side)| {
+            (family, side, if family == Family::of(from) { number(from) } else { 0 })
+        })
+    }
+
+    /// The owners of an address: none, one, or the launcher pods of one virtual machine.
+    pub fn owners_of(
+        &self,
+        space: &str,
+        address: IpAddr,
+    ) -> impl Iterator<Item = &Packed> + use<'_> {
+        let side = self.side(space, Family::of(address));
+        side.into_iter().flat_map(move |side| side.all_owners(number(address)))
+    }
+
+    /// Whether several launcher pods have an address.
+    pub fn is_shared(&self, space: &str, address: IpAddr) -> bool {
+        self.owners_of(space, address).nth(1).is_some()
     }
 
     /// The status of an address.
@@ -270,18 +303,21 @@ impl State {
         NodeSummary { epoch, dead_machines, report_status: self.report_status(&key), key, machines }
     }
 
-    /// Claimed addresses that are not assigned to their claimant, in the order of the claims.
+    /// Claimed addresses that are not assigned to their claimant or its virtual machine, in the order
+    /// of the claims.
     pub fn differences<'a>(&self, claims: impl IntoIterator<Item = &'a Claim>) -> Vec<Difference> {
         let differs = |claim: &'a Claim| {
             claim.addresses.iter().filter_map(move |Claimed { space, address }| {
                 let address = address.addr();
-                let side = self.side(space, Family::of(address));
-                let owner = side.and_then(|side| side.owners.get(number(address)));
-                let holder = owner.map(|owner| owner.unpack().attachment.clone());
-                (holder.as_ref() != Some(&claim.attachment)).then(|| Difference {
+                let owners = || self.owners_of(space, address).map(Packed::unpack);
+                let agrees = owners().any(|owner| {
+                    owner.attachment == claim.attachment
+                        || self.is_same_vm(&claim.attachment, &claim.pod, &owner)
+                });
+                (!agrees).then(|| Difference {
                     attachment: claim.attachment.clone(),
                     place: AddressKey { space: space.clone(), address },
-                    holder,
+                    holder: owners().next().map(|owner| owner.attachment.clone()),
                 })
             })
         };

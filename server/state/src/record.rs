@@ -182,7 +182,8 @@ pub struct Cooling {
     pub until: ClusterTime,
     /// The attachment that had it.
     pub attachment: AttachmentKey,
-    /// Uid of the attachment's pod; may be empty.
+    /// Uid of the attachment's pod, which may be empty; or the identity for which the address
+    /// [waits](crate::State::waits_for).
     pub pod_uid: String,
 }
 

@@ -3,17 +3,19 @@
 //! Everything here is derived from records. It changes only through [`State::write`](crate::State),
 //! which has one method for each kind of record.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::allocations::ByAttachment;
 use crate::cidrs::Cidrs;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::owners::Owners;
 use crate::packed::Packed;
 use crate::record::{Cooling, Pool, Reservation};
-use crate::types::AttachmentKey;
+use crate::types::{AttachmentKey, ClusterTime};
 
 /// An address space.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,18 +105,24 @@ impl Space {
     }
 }
 
+/// A cooling address with the time of its release. The last one released sorts first.
+pub(crate) type NewestFirst = (Reverse<ClusterTime>, u128);
+
 /// The addresses of one family in a space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Side {
     family: Family,
     /// Addresses that are in use or cooling down.
     pub(crate) taken: Intervals,
+    /// Of launcher pods that share an address, this has the first by attachment.
     pub(crate) owners: Owners,
+    /// All owners of the addresses that have several.
+    shared: BTreeMap<u128, BTreeSet<ByAttachment>>,
     pub(crate) cooling: BTreeMap<u128, Arc<Cooling>>,
-    /// Cooling addresses, by the attachment that released them, and by its pod uid and interface
-    /// name.
+    /// Cooling addresses, by the attachment that released them, and by its pod uid or identity
+    /// and its interface name.
     by_attachment: BTreeMap<AttachmentKey, BTreeSet<u128>>,
-    by_pod: BTreeMap<(String, String), BTreeSet<u128>>,
+    by_pod: BTreeMap<(String, String), BTreeSet<NewestFirst>>,
     /// Gateways that must not be handed out, with the number of pools that have them.
     pub(crate) gateways: BTreeMap<u128, u32>,
     /// Next hops of the pools' routes, with the number of pools that have them. Whether they may be
@@ -131,6 +139,7 @@ impl Side {
             family,
             taken: Intervals::default(),
             owners: Owners::default(),
+            shared: BTreeMap::new(),
             cooling: BTreeMap::new(),
             by_attachment: BTreeMap::new(),
             by_pod: BTreeMap::new(),
@@ -163,11 +172,19 @@ impl Side {
     /// Cooling addresses that this attachment or pod interface has released, in order.
     pub(crate) fn released_by(&self, attachment: &AttachmentKey, pod_uid: &str) -> BTreeSet<u128> {
         let mut numbers = self.by_attachment.get(attachment).cloned().unwrap_or_default();
-        if !pod_uid.is_empty() {
-            let pod = (pod_uid.to_owned(), attachment.ifname.clone());
-            numbers.extend(self.by_pod.get(&pod).into_iter().flatten());
-        }
+        numbers.extend(self.resting_for(pod_uid, &attachment.ifname).map(|(_, number)| number));
         numbers
+    }
+
+    /// Cooling addresses of an interface of this pod uid or identity, the last one released first.
+    pub(crate) fn resting_for(&self, pod: &str, ifname: &str) -> impl Iterator<Item = NewestFirst> {
+        self.by_pod.get(&(pod.to_owned(), ifname.to_owned())).into_iter().flatten().copied()
+    }
+
+    /// All owners of an address, in the order of their attachments.
+    pub(crate) fn all_owners(&self, number: u128) -> impl Iterator<Item = &Packed> {
+        let others = self.shared.get(&number).into_iter().flatten().skip(1);
+        self.owners.get(number).into_iter().chain(others.map(|other| &other.0))
     }
 
     /// Number of addresses in use in a range. Takes time for its intervals and cooling addresses,
@@ -181,16 +198,38 @@ impl Side {
         u64::try_from(owned).unwrap_or(u64::MAX)
     }
 
-    /// Sets the owner of an address, or replaces the allocation of its present owner.
+    /// Adds an owner of an address, or replaces the allocation of a present one.
     pub(crate) fn set_owner(&mut self, number: u128, owner: &Packed) {
-        if self.owners.insert(number, owner.clone()).is_none() {
+        let Some(present) = self.owners.insert(number, owner.clone()) else {
             self.taken.insert(number, number);
             self.cidrs.change_over(self.family, number, |cidr| cidr.allocated += 1);
+            return;
+        };
+        if present.key() != owner.key() || self.shared.contains_key(&number) {
+            let mut all = self.shared.remove(&number).unwrap_or_default();
+            all.insert(ByAttachment(present));
+            all.replace(ByAttachment(owner.clone()));
+            self.set_owners(number, all);
         }
     }
 
-    /// Sets the owners of an empty space. They must be sorted by number, without duplicates.
-    pub(crate) fn load_owners(&mut self, owners: Vec<(u128, Packed)>) {
+    /// Sets the owners of an address that is or was shared. There must be at least one.
+    fn set_owners(&mut self, number: u128, all: BTreeSet<ByAttachment>) {
+        if let Some(first) = all.first() {
+            self.owners.insert(number, first.0.clone());
+        }
+        if all.len() > 1 {
+            self.shared.insert(number, all);
+        }
+    }
+
+    /// Sets the owners of an empty space. They must be sorted by number.
+    pub(crate) fn load_owners(&mut self, mut owners: Vec<(u128, Packed)>) {
+        let mut others = Vec::new();
+        owners.dedup_by(|next, first| {
+            others.extend((next.0 == first.0).then(|| next.clone()));
+            next.0 == first.0
+        });
         for run in owners.chunk_by(|(one, _), (next, _)| one.checked_add(1) == Some(*next)) {
             if let [(first, _), ..] = run
                 && let [.., (last, _)] = run
@@ -199,11 +238,17 @@ impl Side {
             }
         }
         self.owners = Owners::of_sorted(owners.into_iter());
+        for (number, owner) in others {
+            self.set_owner(number, &owner);
+        }
     }
 
-    /// Removes the owner of an address.
-    pub(crate) fn remove_owner(&mut self, number: u128) {
-        if self.owners.remove(number).is_some() {
+    /// Removes one owner of an address.
+    pub(crate) fn remove_owner(&mut self, number: u128, owner: &Packed) {
+        if let Some(mut all) = self.shared.remove(&number) {
+            all.remove(owner.key());
+            self.set_owners(number, all);
+        } else if self.owners.remove(number).is_some() {
             self.taken.remove(number);
             self.cidrs.change_over(self.family, number, |cidr| cidr.allocated -= 1);
         }
@@ -215,9 +260,9 @@ impl Side {
             self.cidrs.change_over(self.family, number, |cidr| {
                 cidr.cooling.remove(&(old.released, number));
             });
-            remove_from(&mut self.by_attachment, &old.attachment, number);
+            remove_from(&mut self.by_attachment, &old.attachment, &number);
             if let Some(pod) = pod_interface(&old) {
-                remove_from(&mut self.by_pod, &pod, number);
+                remove_from(&mut self.by_pod, &pod, &(Reverse(old.released), number));
             }
         }
         if let Some(new) = new {
@@ -228,7 +273,7 @@ impl Side {
             });
             self.by_attachment.entry(new.attachment.clone()).or_default().insert(number);
             if let Some(pod) = pod_interface(new) {
-                self.by_pod.entry(pod).or_default().insert(number);
+                self.by_pod.entry(pod).or_default().insert((Reverse(new.released), number));
             }
         }
     }
@@ -294,10 +339,15 @@ fn pod_interface(cooling: &Cooling) -> Option<(String, String)> {
     (!uid.is_empty()).then(|| (uid.clone(), ifname.clone()))
 }
 
-fn remove_from<K: Ord>(index: &mut BTreeMap<K, BTreeSet<u128>>, key: &K, number: u128) {
-    if let Some(numbers) = index.get_mut(key) {
-        numbers.remove(&number);
-        if numbers.is_empty() {
+/// Removes an entry from an index, and its key if it was the last one.
+pub(crate) fn remove_from<K: Ord, T: Ord>(
+    index: &mut BTreeMap<K, BTreeSet<T>>,
+    key: &K,
+    entry: &T,
+) {
+    if let Some(entries) = index.get_mut(key) {
+        entries.remove(entry);
+        if entries.is_empty() {
             index.remove(key);
         }
     }

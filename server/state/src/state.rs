@@ -44,7 +44,7 @@ pub struct PoolCounters {
 pub enum AddressStatus {
     /// Available.
     Free,
-    /// In use.
+    /// In use. Of launcher pods that share it, this is the first by attachment.
     Allocated(Arc<Allocation>),
     /// Released, and cooling down.
     Cooling(Arc<Cooling>),

@@ -91,6 +91,8 @@ pub struct Pod {
     pub name: String,
     /// Pod uid. If it is empty, no newer sandbox takes the addresses over.
     pub uid: String,
+    /// The key `identity` of its configuration, if that is set.
+    pub identity: Option<String>,
 }
 
 /// The network namespace, as the plugin saw it. The numbers are 0 if it could not be read.

@@ -24,13 +24,20 @@ pub enum Rule {
     EndsEarlierEpochs,
     /// An IPv6 pool may have a link-local gateway such as fe80::1, which lies outside its network.
     LinkLocalGateways,
+    /// A released address waits for an identity that is expected to return, and the launcher pods
+    /// of a virtual machine may share addresses. Example: `db-0` has its address again after a
+    /// restart.
+    Identities,
 }
 
 impl Rule {
     /// The first cluster version with this rule.
     pub const fn since(self) -> u32 {
         match self {
-            Rule::KeepsNextHops | Rule::EndsEarlierEpochs | Rule::LinkLocalGateways => 2,
+            Rule::KeepsNextHops
+            | Rule::EndsEarlierEpochs
+            | Rule::LinkLocalGateways
+            | Rule::Identities => 2,
         }
     }
 }

@@ -167,10 +167,10 @@ impl State {
         self.allocations.count(&before, &after);
         for (pool, address) in &before {
             let stays = |(now, same): &PoolAddress| now.space == pool.space && same == address;
-            if !after.iter().any(stays) {
+            if let Some(owner) = old.as_ref().filter(|_| !after.iter().any(stays)) {
                 let number = number(*address);
                 self.change_side(&pool.space, Family::of(*address), |side| {
-                    side.remove_owner(number)
+                    side.remove_owner(number, owner)
                 });
             }
         }

@@ -227,6 +227,7 @@ fn claim(record: &Record, gone: bool) -> v1::Claim {
             namespace: record.pod_namespace.clone(),
             name: record.pod_name.clone(),
             uid: record.pod_uid.clone(),
+            identity: record.identity.clone(),
         }),
         gone,
         incarnation: record.incarnation.clone(),

@@ -14,6 +14,7 @@
 //! | `gateway` | both | of whereabouts' ranges of the same family, and of host-local's ranges that contain it |
 //! | `routes`, `dns`, `resolvConf`, `addresses` | all | copied into the result |
 //! | `args.cni.ips`, `runtimeConfig.ips`, `CNI_ARGS` `IP` | all | requested addresses |
+//! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
 //! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds and unknown keys are accepted |
 
 use std::net::IpAddr;
@@ -30,7 +31,7 @@ use super::remark::Remark;
 use super::requested::{self, Requested};
 use super::reserved::Reserved;
 use super::slots::{Origin, Slots};
-use super::{ignored_keys, result_fields, whereabouts};
+use super::{identity, ignored_keys, result_fields, whereabouts};
 use crate::cni::Version;
 use crate::cni::args::Args;
 use crate::cni::result::{self, Dns, Ip, Route};
@@ -44,6 +45,10 @@ pub struct Addressing {
     pub slots: Vec<v1::Slot>,
     /// Certain addresses that the pod should get.
     pub requested: Vec<IpAddr>,
+    /// `identity`, if it is set.
+    pub identity: Option<String>,
+    /// `liveMigration`.
+    pub live_migration: bool,
     /// `addresses`.
     pub fixed: Vec<Ip>,
     /// `gateway`. It also applies to stored pools without one.
@@ -85,7 +90,8 @@ impl Addressing {
             top.get("args").and_then(|args| args.get("cni")?.get("routes")).cloned();
         let runtime = top.object("runtimeConfig");
         let mut runtime = slots.keep(runtime);
-        let requested = requested::ips(top, &mut runtime, args, &mut slots.remarks);
+        let mut of_pod = slots.keep(top.object("args").and_then(|mut args| args.object("cni")));
+        let requested = requested::ips(&mut of_pod, &mut runtime, args, &mut slots.remarks);
         let Requested { ips: requested, by_args } = slots.keep(requested);
         let gateways = slots.keep(requested::gateways(args));
         let gateway = slots.keep(whereabouts::gateway(ipam));
@@ -114,6 +120,8 @@ impl Addressing {
             space,
             pool_conflicts: reserved.pool_conflicts(&requested),
             requested,
+            identity: slots.keep(identity::read(ipam, &mut of_pod)),
+            live_migration: slots.keep(ipam.flag("liveMigration")),
             fixed,
             gateway,
             routes,

@@ -47,7 +47,9 @@ pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
 }
 
 /// Keys that only exist in the `ipam` section.
-const OF_SECTION: [&str; 8] = [
+const OF_SECTION: [&str; 10] = [
+    "identity",
+    "liveMigration",
     "range",
     "range_start",
     "range_end",

@@ -4,7 +4,8 @@
 //! - [`Network`]: what every verb needs; [`servers`]: a network's own endpoints and certificates; [`flatfile`]: the
 //!   node-wide defaults of whereabouts.
 //! - [`addressing`]: what an ADD requests. [`slots`] has one entry for each address; [`whereabouts`] and
-//!   [`hostlocal`] read the two ways to write a [`range`]; [`requested`]: addresses requested by name.
+//!   [`hostlocal`] read the two ways to write a [`range`]; [`requested`]: addresses requested by name;
+//!   `identity`: the name for which they wait.
 //! - `reserved`: gateways and other addresses that pods must not get; [`pool_conflicts`]: warnings where a stored
 //!   pool could hand them out.
 //! - [`result_fields`]: routes, DNS and static addresses; [`prev_result`]: what CHECK and DEL bring back.
@@ -22,6 +23,7 @@ pub mod error;
 pub mod fields;
 pub mod flatfile;
 pub mod hostlocal;
+mod identity;
 pub mod ignored_keys;
 mod network;
 pub mod pool_conflicts;

@@ -23,19 +23,19 @@ pub struct Requested {
     pub by_args: bool,
 }
 
-/// Reads `args.cni.ips` and `ips` of `runtime`. `IP` of `CNI_ARGS` is used if `args.cni.ips` is not set, as the
+/// Reads `ips` of `args.cni` (`of_pod`) and of `runtime`. `IP` of `CNI_ARGS` is used if the first is not set, as the
 /// conventions of CNI say.
 ///
 /// # Errors
 /// If one is not an address, or there are too many.
 pub fn ips(
-    top: &mut Fields,
+    of_pod: &mut Fields,
     runtime: &mut Fields,
     args: &Args,
     remarks: &mut Vec<Remark>,
 ) -> Result<Requested, Error> {
     let mut texts: Vec<(&str, String)> = Vec::new();
-    let conventional = top.object("args")?.object("cni")?.strings("ips", MAX_SLOTS)?;
+    let conventional = of_pod.strings("ips", MAX_SLOTS)?;
     let by_args = conventional.is_empty();
     if by_args {
         texts.extend(listed(&args.ip).map(|text| ("CNI_ARGS IP", text.to_owned())));

@@ -103,6 +103,12 @@ impl Candidate {
             netns: Netns::look(&record.network_namespace()),
         }
     }
+
+    fn has(&self, wanted: &Held) -> bool {
+        self.addresses
+            .iter()
+            .any(|held| held.space == wanted.space && held.address() == wanted.address())
+    }
 }
 
 /// The answers of the node's container runtimes.
@@ -126,6 +132,8 @@ pub struct Evidence {
     pub listed_ns: u64,
     /// All records of the node's ledger.
     pub ledger: Vec<Candidate>,
+    /// The allocations that the cluster listed.
+    pub allocations: Vec<Candidate>,
     /// Younger attachments are kept: their sandbox may still be starting, and missing in the runtime's list.
     pub min_age_ns: u64,
     /// Sandboxes that the runtimes listed.
@@ -180,11 +188,15 @@ pub fn may_be_alive(record: &Candidate, boot_id: &str, visibility: &Visibility) 
 ///
 /// Example: sandbox S2 takes over the address of S1. Then the machine is restored from a snapshot in which S1 runs.
 /// For the cluster the address belongs to S2, which no longer exists, but S1 uses it.
+///
+/// A launcher pod that shares the address does not count: its own allocation keeps the address.
 pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
-    let is_held = |claimed: &Held| {
-        let is_same =
-            |held: &Held| held.space == claimed.space && held.address() == claimed.address();
-        candidate.addresses.iter().any(is_same)
+    let depends_on_it = |record: &Candidate| {
+        let mut common = record.addresses.iter().filter(|address| candidate.has(address));
+        common.any(|address| {
+            let shares = |own: &Candidate| own.attachment == record.attachment && own.has(address);
+            record.attachment == candidate.attachment || !evidence.allocations.iter().any(shares)
+        })
     };
     let may_use = |record: &Candidate| {
         // Uncertainty about the candidate itself was considered before. But its container may live in another
@@ -193,7 +205,7 @@ pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
         record.netns.state == NetnsState::Alive
             || !is_own && may_be_alive(record, &evidence.here.boot_id, &evidence.visibility)
     };
-    evidence.ledger.iter().any(|record| record.addresses.iter().any(is_held) && may_use(record))
+    evidence.ledger.iter().any(|record| depends_on_it(record) && may_use(record))
 }
 
 /// Whether more than half of this boot's attachments would be released at once. Then it is more likely that the

@@ -2,7 +2,8 @@
 //!
 //! In reading order: this file (arguments and exit codes); [`source`] and `objects`: find the networks in a file;
 //! `syntax`: explains syntax errors; [`report`]: checks one network; [`plan`]: what its ADD would do; `shared`:
-//! problems that only several networks together have; [`text`]: the output for people.
+//! problems that only several networks together have; [`pod`]: the identity of one pod; [`text`]: the
+//! output for people.
 //!
 //! It reads a configuration with the same code as an ADD. Deliberately absent: whether named pools exist and have
 //! free addresses, which only the cluster knows (`quoratectl pool list`). It also cannot know whether a pool keeps
@@ -10,6 +11,7 @@
 
 mod objects;
 pub mod plan;
+pub mod pod;
 pub mod report;
 mod shared;
 pub mod source;
@@ -22,6 +24,7 @@ use std::io::{self, Read};
 
 use serde_json::{Value, json};
 
+use pod::{PodIdentity, PodName};
 use report::NetworkReport;
 use source::Source;
 
@@ -31,7 +34,7 @@ const MAX_BYTES: u64 = 8 << 20;
 const HELP: &str = "\
 Shows what the plugin would do with a network configuration, without a cluster.
 
-Usage: quorate validate FILE|- [-o text|json] [--strict]
+Usage: quorate validate FILE|- [-o text|json] [--strict] [--pod NAMESPACE/NAME]
 
 FILE (or standard input, at most 8 MiB) contains one or more documents in JSON or YAML. Each can be a
 network configuration, a list of plugins (conflist), a NetworkAttachmentDefinition, an object of the
@@ -43,6 +46,7 @@ The flat file of whereabouts and the file in resolvConf are read from this machi
 Options:
   -o, --output text|json   text for people (default), or one JSON object
       --strict             exit with 1 if there are warnings
+      --pod NAMESPACE/NAME show the identity of this pod, and if it keeps its addresses
   -h, --help               this text
 
 Exit codes:
@@ -84,6 +88,7 @@ struct Options {
     file: String,
     json: bool,
     strict: bool,
+    pod: Option<PodName>,
 }
 
 /// Why the arguments are invalid.
@@ -97,6 +102,8 @@ enum UsageError {
     Unknown(String),
     #[error("the output format {0:?} is unknown: use text or json")]
     Output(String),
+    #[error("--pod {0:?} is not a pod: write NAMESPACE/NAME in lower case, such as shop/db-0")]
+    Pod(String),
 }
 
 impl Options {
@@ -112,6 +119,10 @@ impl Options {
             match name {
                 "-h" | "--help" => return Ok(None),
                 "--strict" => options.strict = true,
+                "--pod" => {
+                    let pod = value.or_else(|| rest.next().cloned()).unwrap_or_default();
+                    options.pod = Some(PodName::parse(&pod).ok_or(UsageError::Pod(pod))?);
+                }
                 "-o" | "--output" => {
                     match value.or_else(|| rest.next().cloned()).unwrap_or_default().as_str() {
                         "text" => options.json = false,
@@ -144,6 +155,10 @@ impl Options {
         };
         let mut reports: Vec<NetworkReport> = networks.into_iter().map(NetworkReport::of).collect();
         shared::pools(&mut reports);
+        for report in &mut reports {
+            let both = self.pod.as_ref().zip(report.plan.as_ref());
+            report.pod = both.map(|(pod, plan)| PodIdentity::of(pod, plan));
+        }
         if reports.is_empty() {
             let none = format!("{} contains no network for quorate", self.file);
             let others = skipped.join("; ");

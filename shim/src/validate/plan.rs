@@ -27,6 +27,10 @@ pub struct Plan {
     pub result: AddResult,
     /// Addresses that the configuration requests.
     pub requested: Vec<IpAddr>,
+    /// `identity`, if it is set.
+    pub identity: Option<String>,
+    /// `liveMigration`.
+    pub live_migration: bool,
     /// Time limit of an ADD, if configured.
     pub add: Option<Duration>,
     /// Time limit of a DEL, if configured.
@@ -97,6 +101,8 @@ impl Plan {
                 dns: addressing.dns,
             },
             requested: addressing.requested,
+            identity: addressing.identity,
+            live_migration: addressing.live_migration,
             add: network.add_timeout,
             del: network.del_timeout,
             node_file: network.node_file.unwrap_or_else(|| Path::new(node::DEFAULT).to_owned()),
@@ -153,6 +159,8 @@ impl Plan {
             "routes": self.routes(),
             "dns": dns(&self.result.dns),
             "requested": self.requested.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "identity": self.identity,
+            "liveMigration": self.live_migration,
             "addTimeoutMs": u64::try_from(add).unwrap_or(u64::MAX),
             "delTimeoutMs": u64::try_from(del).unwrap_or(u64::MAX),
             "nodeFile": self.node_file,

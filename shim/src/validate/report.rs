@@ -4,6 +4,7 @@ use quorate_proto::v1;
 use serde_json::{Map, Value, json};
 
 use super::plan::{Choice, Plan};
+use super::pod::PodIdentity;
 use super::shared::Link;
 use super::source::{FoundNetwork, text};
 use crate::cni::args::Args;
@@ -25,6 +26,8 @@ pub struct NetworkReport {
     pub name: String,
     /// What an ADD would do; `None` if the configuration cannot be read.
     pub plan: Option<Plan>,
+    /// The pod of `--pod`.
+    pub pod: Option<PodIdentity>,
     /// Explanations of keys that need no change.
     pub notes: Vec<Remark>,
     /// Probable mistakes.
@@ -191,6 +194,7 @@ impl NetworkReport {
             "place": self.place,
             "name": self.name,
             "plan": self.plan.as_ref().map(Plan::to_json),
+            "pod": self.pod.as_ref().map(PodIdentity::to_json),
             "notes": remarks(&self.notes),
             "warnings": remarks(&self.warnings),
             "errors": self.errors.iter().map(fault).collect::<Vec<Value>>(),

@@ -1,6 +1,7 @@
 //! The output of `quorate validate` for people.
 
 use super::plan::{Choice, Plan, Slot};
+use super::pod::PodIdentity;
 use super::report::NetworkReport;
 
 /// All reports and a summary line.
@@ -45,6 +46,7 @@ fn one(report: &NetworkReport, text: &mut String) {
     }
     if let Some(plan) = &report.plan {
         describe(plan, text);
+        identities(plan, report.pod.as_ref(), text);
     }
     for (what, remarks) in [("note", &report.notes), ("warning", &report.warnings)] {
         for remark in remarks {
@@ -102,6 +104,24 @@ fn describe(plan: &Plan, text: &mut String) {
     match &plan.log_file {
         Some(path) => row(text, "log", &path.display().to_string()),
         None => row(text, "log", "standard error"),
+    }
+}
+
+fn identities(plan: &Plan, pod: Option<&PodIdentity>, text: &mut String) {
+    match plan.identity.as_deref() {
+        None => {}
+        Some("") => row(text, "identity", "none: no address waits for a pod to return"),
+        Some(name) => row(text, "identity", &format!("{name}, in the namespace of each pod")),
+    }
+    if plan.live_migration && plan.identity.as_deref() != Some("") {
+        row(text, "migration", "the launcher pods of a virtual machine share its addresses");
+    }
+    let Some(PodIdentity { pod, identity, returns, why, shares }) = pod else { return };
+    row(text, "pod", &format!("{pod} has the identity {identity}"));
+    let wait = if *returns { "wait" } else { "do not wait" };
+    row(text, "", &format!("its addresses {wait} for it: {why}"));
+    if *shares == Some(false) {
+        row(text, "", "to keep them in a live migration, set \"liveMigration\": true");
     }
 }
 

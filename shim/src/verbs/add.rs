@@ -195,11 +195,13 @@ fn request(
             namespace: args.pod_namespace,
             name: args.pod_name,
             uid: args.pod_uid,
+            identity: addressing.identity.clone(),
         }),
         netns: Some(netns),
         boot_id: session.boot_id.clone(),
         machine_id: session.node.machine_id.clone(),
         replaces: Some(String::new()),
+        live_migration: addressing.live_migration,
     }
 }
 
@@ -333,6 +335,7 @@ impl Call {
             pod_namespace: pod.namespace,
             pod_name: pod.name,
             pod_uid: pod.uid,
+            identity: pod.identity,
             incarnation,
             is_of_ledger: true,
         };

@@ -54,6 +54,7 @@ pub(super) fn decide(
         here,
         listed_ns,
         ledger: ledger.iter().map(Candidate::of_record).collect(),
+        allocations: candidates,
         // The agent waits because its listing may lack a sandbox that is still starting. Here the runtime itself says
         // what is valid, and a sandbox has its namespace before its first ADD.
         min_age_ns: 0,
@@ -62,7 +63,7 @@ pub(super) fn decide(
         visibility,
     };
     let verdicts: Vec<Verdict> =
-        candidates.iter().map(|candidate| reclaim::judge(candidate, &evidence)).collect();
+        evidence.allocations.iter().map(|candidate| reclaim::judge(candidate, &evidence)).collect();
     log_kept(&verdicts);
     Decisions { verdicts, of_this_boot: of_this_boot_count }
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quorate_proto::v1::{GetStatusResponse, ListMembersRequest, ListMembersResponse, PingRequest};
+use quorate_proto::v1::{
+    GetStatusResponse, ListMembersRequest, ListMembersResponse, PingRequest, TransferLeaderRequest,
+};
 
 use super::replica::Replica;
 use super::{Cluster, PATIENCE};
@@ -47,6 +49,20 @@ impl Cluster {
                 }
             }
             leaders.iter().max().map(|(_, i)| *i).ok_or("no replica leads")
+        })
+        .await
+    }
+
+    /// Moves the leadership to a replica.
+    ///
+    /// # Errors
+    /// That takes longer than [`PATIENCE`].
+    pub async fn make_leader(&self, i: usize) -> Result<()> {
+        let request = TransferLeaderRequest { name: self.endpoint(i).name.clone() };
+        until("the leadership to move", PATIENCE, async || {
+            self.client.transfer_leader(request.clone(), CALL).await?;
+            ensure!(self.leader().await? == i);
+            anyhow::Ok(())
         })
         .await
     }

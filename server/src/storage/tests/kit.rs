@@ -122,6 +122,7 @@ pub(super) fn allocate(number: u64) -> v1::AllocateRequest {
             namespace: "ns".into(),
             name: format!("pod-{number}"),
             uid: format!("uid-{number}"),
+            identity: None,
         }),
         ..v1::AllocateRequest::default()
     }

@@ -12,8 +12,10 @@ use crate::apply::{Apply, overlap_mode};
 use crate::command::Allocate;
 use crate::number::Family;
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
+use crate::packed::Packed;
+use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned};
-use crate::types::Order;
+use crate::types::{AttachmentKey, Order, Pod};
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -42,6 +44,11 @@ impl Apply<'_> {
             let is_part = own.addresses.len() < request.slots.len();
             if is_part && self.state.cluster.recovering.is_some() {
                 return Err(Refusal::Recovering);
+            }
+            if let Some(address) = self.kept_by_vm(&own, attachment, pod) {
+                let holder =
+                    self.state.returning_identity(attachment, &own.pod).unwrap_or_default();
+                return Err(Refusal::AddressTaken { address, holder });
             }
             return Ok(self.repeat(request, &own, other.as_deref()));
         }
@@ -77,10 +84,43 @@ impl Apply<'_> {
         Done::Allocated { allocation, fresh: false }
     }
 
-    /// Assigns the addresses of the pod interface's older sandbox, or new ones. May fail half-way.
+    /// An address of this allocation that must not pass to the pod: other launcher pods have it too,
+    /// and the pod is not one of them.
+    pub(super) fn kept_by_vm(
+        &self,
+        held: &Allocation,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> Option<IpAddr> {
+        let mut addresses = held.addresses.iter();
+        let shared =
+            addresses.find(|one| self.state.is_shared(&one.pool.space, one.address.addr()))?;
+        (!self.state.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
+    }
+
+    /// The addresses of another launcher pod of the same virtual machine, if the request allows them.
+    fn of_other_launcher<'a>(
+        &self,
+        request: &Allocate,
+        slots: &'a [Vec<Choice>],
+    ) -> Option<Vec<Pick<'a>>> {
+        if !request.live_migration || planted::is(Bug::NeverShares) {
+            return None;
+        }
+        let launchers = self.state.launchers(&request.attachment, &request.pod).map(Packed::unpack);
+        launchers
+            .filter(|launcher| self.state.is_confirmed(launcher))
+            .find_map(|launcher| movable(request, slots, &launcher))
+    }
+
+    /// Assigns the addresses of the pod interface's older sandbox, those of another launcher pod, or
+    /// new ones. May fail half-way.
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
         let slots = resolve(self.state, request)?;
-        let moved = older.and_then(|older| movable(request, &slots, older));
+        let Allocate { attachment, pod, .. } = request;
+        let moved = older
+            .filter(|older| self.kept_by_vm(older, attachment, pod).is_none())
+            .and_then(|older| movable(request, &slots, older));
         if let Some(older) = older {
             match moved {
                 Some(_) => self.disown(older, EventKind::TakenOver),
@@ -90,12 +130,15 @@ impl Apply<'_> {
             }
             self.fence(&older.attachment, request.stamp);
         }
-        let addresses = match moved {
+        if planted::is(Bug::MovesByName) {
+            self.end_namesakes(attachment, pod, false);
+        }
+        let addresses = match moved.or_else(|| self.of_other_launcher(request, &slots)) {
             Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
             None if self.state.cluster.recovering.is_some() => return Err(Refusal::Recovering),
             None => {
                 overlap_mode::check(self.state, &request.space, &slots)?;
-                self.hand_out(&pick(self.state, request, &slots)?)
+                self.hand_out(request, &pick(self.state, request, &slots)?)
             }
         };
         let allocation = Arc::new(Allocation {
@@ -120,9 +163,10 @@ impl Apply<'_> {
 
     /// Assigns the picked addresses: ends their cool-down, and moves the cursors of sequential
     /// pools.
-    fn hand_out(&mut self, picks: &[Pick<'_>]) -> Vec<Assigned> {
+    fn hand_out(&mut self, request: &Allocate, picks: &[Pick<'_>]) -> Vec<Assigned> {
         for pick in picks {
-            self.end_cool_down(&pick.choice.pool.space, pick.address);
+            let owner = (&request.attachment, &request.pod);
+            self.end_rest(&pick.choice.pool.space, pick.address, Some(owner));
         }
         let assigned = picks.iter().map(|pick| self.assign(pick)).collect();
         for Pick { choice, address } in picks {
@@ -171,7 +215,7 @@ fn check_takeover(request: &Allocate, other: &Allocation) -> Result<(), Refusal>
     Ok(())
 }
 
-/// The old sandbox's addresses as picks of this request, if each slot accepts the address at its
+/// Another sandbox's addresses as picks of this request, if each slot accepts the address at its
 /// position.
 fn movable<'a>(
     request: &Allocate,

@@ -8,14 +8,24 @@ use ipnet::IpNet;
 
 use crate::apply::Apply;
 use crate::number::{Family, Span, number};
+use crate::outcome::EventKind;
+use crate::planted::{self, Bug};
 use crate::record::{Allocation, Cooling};
-use crate::types::AddressKey;
+use crate::types::{AddressKey, AttachmentKey, ClusterTime, Pod};
+use crate::version::Rule;
 use crate::write::Write;
 
 /// Shortest cool-down in milliseconds of cluster time. If no other address is free, one that was
 /// released this long ago is assigned before its pool's cool-down is over. Not earlier: the main
 /// plugin may still have the old interface up.
 pub const FORCED_REUSE_AFTER_MS: u64 = 5_000;
+
+/// How long an address waits for an identity, in milliseconds of cluster time: 30 days.
+pub const WAIT_MS: u64 = 30 * 24 * 3_600_000;
+
+/// Most addresses of one network that rest for longer than their cool-down. Pods such as `test-1`
+/// leave addresses that nobody comes back for, and an IPv6 network never runs out of them.
+pub const MAX_RESTING: usize = 65_536;
 
 impl Apply<'_> {
     /// Frees the addresses whose cool-down is over.
@@ -28,10 +38,10 @@ impl Apply<'_> {
         }
     }
 
-    /// Starts the cool-down of an address that was just released: the longest of the pools that
-    /// contain it.
+    /// Lets an address rest that was just released.
     pub(super) fn cool_down(&mut self, space: &str, address: IpAddr, owner: &Allocation) {
-        let until = self.now().plus_ms(self.cool_down_ms(space, address));
+        let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
+        let until = self.now().plus_ms(self.rest_ms(space, address, identity.is_some()));
         if until <= self.now() {
             return;
         }
@@ -39,10 +49,30 @@ impl Apply<'_> {
             released: self.now(),
             until,
             attachment: owner.attachment.clone(),
-            pod_uid: owner.pod.uid.clone(),
+            pod_uid: identity.unwrap_or_else(|| self.state.usable_uid(&owner.pod).to_owned()),
         };
         let key = AddressKey { space: space.to_owned(), address };
         self.write(Write::Cooling(key, Some(Arc::new(cooling))));
+        while let Some(oldest) = self.beyond_the_limit(space, address) {
+            self.end_rest(space, oldest, None);
+        }
+    }
+
+    /// The address that has rested longest in a network around this one, if more than
+    /// [`MAX_RESTING`] rest there and its cool-down is over.
+    fn beyond_the_limit(&self, space: &str, address: IpAddr) -> Option<IpAddr> {
+        let family = Family::of(address);
+        let side =
+            self.state.side(space, family).filter(|_| self.state.follows(Rule::Identities))?;
+        let is_cool = |(released, oldest): &(ClusterTime, IpAddr)| {
+            released.plus_ms(self.rest_ms(space, *oldest, false)) <= self.now()
+        };
+        let networks = side.cidrs.over(family, number(address));
+        networks
+            .filter_map(|cidr| cidr.cooling.first().filter(|_| cidr.cooling.len() > MAX_RESTING))
+            .map(|(released, oldest)| (*released, family.address(*oldest)))
+            .find(is_cool)
+            .map(|(_, oldest)| oldest)
     }
 
     /// Recomputes the cool-downs in a network after one of its pools has changed.
@@ -53,7 +83,8 @@ impl Apply<'_> {
         let resting: Vec<_> = resting.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
         for (number, old) in resting {
             let address = family.address(number);
-            let until = old.released.plus_ms(self.cool_down_ms(space, address));
+            let waits = self.state.waits_for(&old).is_some();
+            let until = old.released.plus_ms(self.rest_ms(space, address, waits));
             let key = AddressKey { space: space.to_owned(), address };
             if until <= self.now() {
                 self.write(Write::Cooling(key, None));
@@ -64,18 +95,40 @@ impl Apply<'_> {
         }
     }
 
-    /// Ends the cool-down of an address that gets an owner.
-    pub(super) fn end_cool_down(&mut self, space: &str, address: IpAddr) {
+    /// Ends the rest of an address early. If it waited for another identity than that of its new
+    /// owner, the history records the loss.
+    pub(super) fn end_rest(
+        &mut self,
+        space: &str,
+        address: IpAddr,
+        new_owner: Option<(&AttachmentKey, &Pod)>,
+    ) {
         let side = self.state.side(space, Family::of(address));
-        if side.is_some_and(|side| side.cooling.contains_key(&number(address))) {
-            let key = AddressKey { space: space.to_owned(), address };
-            self.write(Write::Cooling(key, None));
+        let Some(cooling) = side.and_then(|side| side.cooling.get(&number(address))).cloned()
+        else {
+            return;
+        };
+        self.write(Write::Cooling(AddressKey { space: space.to_owned(), address }, None));
+        let new = new_owner.and_then(|(key, pod)| self.state.returning_identity(key, pod));
+        if let Some(loser) =
+            self.state.waits_for(&cooling).filter(|old| Some(*old) != new.as_deref())
+        {
+            let mut parts = loser.rsplit('/').map(str::to_owned);
+            let (name, namespace) = parts.next().zip(parts.next()).unwrap_or_default();
+            let pod = Pod { namespace, name, ..Pod::default() };
+            let loser =
+                Allocation { attachment: cooling.attachment.clone(), pod, ..Allocation::default() };
+            self.event(EventKind::Lost, space, address, &loser);
         }
     }
 
-    fn cool_down_ms(&self, space: &str, address: IpAddr) -> u64 {
+    /// How long an address rests: the longest cool-down of the pools that contain it, or longer if it
+    /// `waits` for an identity. Without a cool-down nothing rests.
+    fn rest_ms(&self, space: &str, address: IpAddr, waits: bool) -> u64 {
         let family = Family::of(address);
         let side = self.state.side(space, family);
-        side.map_or(0, |side| side.cidrs.cool_down_ms(family, number(address)))
+        let cool_down_ms = side.map_or(0, |side| side.cidrs.cool_down_ms(family, number(address)));
+        let waits = waits && cool_down_ms > 0 && !planted::is(Bug::WaitsBriefly);
+        if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }
     }
 }

@@ -55,8 +55,8 @@ pub(super) struct Search<'s, 'a> {
     /// Addresses whose cool-down is over by `now` but has not been ended yet. Empty in a command,
     /// which ends them first.
     due: BTreeSet<(&'s str, Family, u128)>,
-    /// Name of the pod, `NAMESPACE/NAME`. Addresses reserved for it are available.
-    identity: Option<String>,
+    /// Addresses that are reserved for one of these names are available.
+    names: Vec<String>,
     gateways: BTreeSet<IpAddr>,
     /// Addresses picked so far, in whatever space: an interface cannot use the same address twice.
     picked: BTreeSet<IpAddr>,
@@ -79,14 +79,12 @@ impl<'s, 'a> Search<'s, 'a> {
         slots: &[Vec<Choice>],
         now: ClusterTime,
     ) -> Search<'s, 'a> {
-        let pod = &request.pod;
-        let named = !pod.namespace.is_empty() && !pod.name.is_empty();
         Search {
             state,
             request,
             now,
             due: due(state, now),
-            identity: named.then(|| format!("{}/{}", pod.namespace, pod.name)),
+            names: state.reservation_names(&request.attachment, &request.pod),
             gateways: inline_gateways(slots),
             picked: BTreeSet::new(),
             cursors: BTreeMap::new(),
@@ -152,13 +150,20 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     pub(super) fn is_ours(&self, reservation: &Reservation) -> bool {
-        self.identity.is_some() && reservation.spec.identity == self.identity
+        reservation.spec.identity.as_ref().is_some_and(|identity| self.names.contains(identity))
     }
 
     /// Picks the best available address of these choices.
     pub(super) fn pick_free(&mut self, choices: &'a [Choice]) -> Option<Pick<'a>> {
-        let (choice, number) = self
-            .reserved(choices)
+        let waiting = self.waiting(choices);
+        let is_reserved = |(choice, number): &(&Choice, u128)| {
+            self.side(choice).is_some_and(|side| side.reservation_over(*number).is_some())
+        };
+        // Of several reserved addresses, the pod gets the one that it had.
+        let (choice, number) = waiting
+            .filter(is_reserved)
+            .or_else(|| self.reserved(choices))
+            .or(waiting)
             .or_else(|| self.released_by_requester(choices))
             .or_else(|| self.next_in_order(choices))
             .or_else(|| self.longest_released(choices))?;
@@ -169,23 +174,48 @@ impl<'s, 'a> Search<'s, 'a> {
     /// that comes back under its name gets its address back at once
     /// (docs/develop/semantics.md#cool-down).
     fn reserved(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
-        let identity = self.identity.as_ref()?;
         choices.iter().find_map(|choice| {
             let space = self.state.spaces.get(&choice.pool.space)?;
-            let number = space.reservations_of(identity).find_map(|reservation| {
-                let spec = &reservation.spec;
-                if Family::of(spec.first) != choice.span.family {
-                    return None;
-                }
-                let part = choice.span.intersection(number(spec.first), number(spec.last))?;
-                let free = self.next_free(choice, part.first, part.last).number;
-                let resting = self.side(choice)?.cooling.range(part.first..=part.last);
-                let resting = resting.map(|(number, _)| *number);
-                let resting = resting.into_iter().find(|number| self.allows(choice, *number));
-                free.into_iter().chain(resting).min()
-            })?;
-            Some((choice, number))
+            let lowest = |name: &String| {
+                space
+                    .reservations_of(name)
+                    .find_map(|reservation| self.lowest_in(choice, reservation))
+            };
+            Some((choice, self.names.iter().filter_map(lowest).min()?))
         })
+    }
+
+    /// The lowest address of a reservation that a choice can give.
+    fn lowest_in(&self, choice: &Choice, reservation: &Reservation) -> Option<u128> {
+        let spec = &reservation.spec;
+        if Family::of(spec.first) != choice.span.family {
+            return None;
+        }
+        let part = choice.span.intersection(number(spec.first), number(spec.last))?;
+        let free = self.next_free(choice, part.first, part.last).number;
+        let resting = self.side(choice)?.cooling.range(part.first..=part.last);
+        let resting =
+            resting.map(|(number, _)| *number).find(|number| self.allows(choice, *number));
+        free.into_iter().chain(resting).min()
+    }
+
+    /// The address that waits for this interface of the pod's identity; of several, the one released
+    /// last.
+    fn waiting(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
+        let Allocate { attachment, pod, live_migration, .. } = self.request;
+        let identity = self.state.returning_identity(attachment, pod)?;
+        // After an earlier migration the guest uses the address that waits. A target pod that got it
+        // could reset the guest's connections, which this network has not agreed to.
+        if !live_migration && self.state.launchers(attachment, pod).next().is_some() {
+            return None;
+        }
+        let newest = choices.iter().filter_map(|choice| {
+            let mut resting = self.side(choice)?.resting_for(&identity, &attachment.ifname);
+            Some((choice, resting.find(|(_, number)| self.allows(choice, *number))?))
+        });
+        newest
+            .min_by_key(|(_, (released, _))| *released)
+            .map(|(choice, (_, number))| (choice, number))
     }
 
     /// An address that this attachment or pod interface released itself and that is still cooling
@@ -193,7 +223,7 @@ impl<'s, 'a> Search<'s, 'a> {
     fn released_by_requester(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
         let Allocate { attachment, pod, .. } = self.request;
         choices.iter().find_map(|choice| {
-            let released = self.side(choice)?.released_by(attachment, &pod.uid);
+            let released = self.side(choice)?.released_by(attachment, self.state.usable_uid(pod));
             let number = released.into_iter().find(|number| self.allows(choice, *number))?;
             Some((choice, number))
         })

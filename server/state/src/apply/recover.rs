@@ -5,7 +5,7 @@
 //! so a claim can conflict only with a stored allocation or with another claim. A stored allocation
 //! yields to a claim once its own node has finished reporting without it. If two nodes claim the
 //! same address, the first keeps it, and the address is reserved so that nobody else gets it until
-//! an operator deletes the reservation.
+//! an operator deletes the reservation. Launcher pods of one virtual machine do not conflict.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,6 +17,7 @@ use crate::apply::pick::Pick;
 use crate::command::{Claim, Claimed, InlineRange, NodeReport, PoolChoice, ReservationSpec};
 use crate::number::{Family, number};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
+use crate::packed::Packed;
 use crate::record::{Allocation, Assigned, Node, Reservation};
 use crate::recovery::{ReportStatus, is_same_address};
 use crate::types::{AddressKey, AttachmentKey, NodeKey};
@@ -179,7 +180,7 @@ impl Apply<'_> {
             }
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
-                || self.claim_address(claimed, attachment),
+                || self.claim_address(claimed, claim),
                 |held| ClaimResult::Granted(Box::new(held.clone())),
             ) {
                 ClaimResult::Granted(assigned) => addresses.push(*assigned),
@@ -215,7 +216,8 @@ impl Apply<'_> {
         let own = self.state.allocations.get(&claim.attachment)?;
         let claimed =
             |held: &Assigned| claim.addresses.iter().any(|one| is_same_address(held, one));
-        if own.addresses.iter().all(claimed) {
+        let may_keep = self.kept_by_vm(&own, &claim.attachment, &claim.pod).is_none();
+        if may_keep && own.addresses.iter().all(claimed) {
             return Some(own);
         }
         self.end(&own, EventKind::Collected);
@@ -223,26 +225,31 @@ impl Apply<'_> {
     }
 
     /// Assigns one claimed address, unless another attachment has it or may have it.
-    fn claim_address(&mut self, claimed: &Claimed, claimant: &AttachmentKey) -> ClaimResult {
+    fn claim_address(&mut self, claimed: &Claimed, claim: &Claim) -> ClaimResult {
+        let Claim { attachment: claimant, pod, .. } = claim;
         let (space, address) = (&claimed.space, claimed.address.addr());
         let side = self.state.side(space, Family::of(address));
         let is_gateway = side.is_some_and(|side| side.gateways.contains_key(&number(address)));
-        let owner = side.and_then(|side| side.owners.get(number(address)));
-        if let Some(owner) = owner.map(|owner| owner.unpack()) {
-            if self.state.is_confirmed(&owner) {
-                self.block_address(space, address, claimant);
-                return ClaimResult::Conflict;
-            }
-            if self.state.report_status(&owner.attachment.node) == Some(ReportStatus::Missing) {
-                return ClaimResult::Waiting;
-            }
-            self.end(&owner, EventKind::Collected);
+        // Several owners are of one virtual machine, so the first one decides for all.
+        let owners = self.state.owners_of(space, address).map(Packed::unpack);
+        let rivals: Vec<_> =
+            owners.take_while(|owner| !self.state.is_same_vm(claimant, pod, owner)).collect();
+        if rivals.iter().any(|rival| self.state.is_confirmed(rival)) {
+            self.block_address(space, address, claimant);
+            return ClaimResult::Conflict;
+        }
+        let status = |rival: &Allocation| self.state.report_status(&rival.attachment.node);
+        if rivals.iter().any(|rival| status(rival) == Some(ReportStatus::Missing)) {
+            return ClaimResult::Waiting;
+        }
+        for rival in rivals {
+            self.end(&rival, EventKind::Collected);
         }
         let Some(choice) = self.network_of(claimed).filter(|_| !is_gateway) else {
             self.block_address(space, address, claimant);
             return ClaimResult::Conflict;
         };
-        self.end_cool_down(space, address);
+        self.end_rest(space, address, Some((claimant, pod)));
         ClaimResult::Granted(Box::new(self.assign(&Pick { choice: &choice, address })))
     }
 

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use crate::apply::Apply;
 use crate::command::{Collect, Release};
 use crate::outcome::{Done, EventKind, Outcome};
+use crate::planted::{self, Bug};
 use crate::record::{Allocation, Fence};
-use crate::types::{AttachmentKey, Revision, Stamp};
+use crate::types::{AttachmentKey, Pod, Revision, Stamp};
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -90,11 +91,17 @@ impl Apply<'_> {
         gone.then_some(allocation)
     }
 
-    /// Ends an allocation. Its addresses start to cool down.
+    /// Ends an allocation. Its addresses start to rest, unless another launcher pod has them.
     pub(super) fn end(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
         self.disown(allocation, kind);
+        if planted::is(Bug::ReleasesShared) {
+            self.end_namesakes(&allocation.attachment, &allocation.pod, true);
+        }
         for assigned in &allocation.addresses {
-            self.cool_down(&assigned.pool.space, assigned.address.addr(), allocation);
+            let (space, address) = (&assigned.pool.space, assigned.address.addr());
+            if self.state.owners_of(space, address).next().is_none() {
+                self.cool_down(space, address, allocation);
+            }
         }
         allocation.addresses.iter().map(|assigned| assigned.address.addr()).collect()
     }
@@ -108,6 +115,19 @@ impl Apply<'_> {
             self.state.allocations.range(Bound::Unbounded).filter(silent).collect();
         for allocation in silent {
             self.end(&allocation, EventKind::Released);
+        }
+    }
+
+    /// The fault of [`Bug::MovesByName`] and [`Bug::ReleasesShared`]: ends an allocation with the
+    /// identity of this pod, if that `is_vm` or is not.
+    pub(super) fn end_namesakes(&mut self, attachment: &AttachmentKey, pod: &Pod, is_vm: bool) {
+        let Some(identity) = self.state.returning_identity(attachment, pod) else { return };
+        let namesake = self.state.allocations.range(Bound::Unbounded).find(|other| {
+            self.state.returning_identity(&other.attachment, &other.pod).as_ref() == Some(&identity)
+                && self.state.is_same_vm(attachment, pod, other) == is_vm
+        });
+        if let Some(namesake) = namesake {
+            self.end(&namesake, EventKind::Released);
         }
     }
 

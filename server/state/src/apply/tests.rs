@@ -99,7 +99,7 @@ fn add(container: &str, ns: u64, pools: &[&str]) -> Allocate {
 }
 
 fn of_pod(uid: &str, request: Allocate) -> Allocate {
-    let pod = Pod { namespace: "ns".into(), name: "web-0".into(), uid: uid.into() };
+    let pod = Pod { namespace: "ns".into(), name: "web-0".into(), uid: uid.into(), identity: None };
     Allocate { pod, ..request }
 }
 

@@ -73,7 +73,7 @@ fn any_allocation() -> impl Strategy<Value = Allocation> {
         )| {
             Allocation {
                 attachment,
-                pod: Pod { namespace, name, uid },
+                pod: Pod { identity: (n[0] % 2 == 1).then(|| path.clone()), namespace, name, uid },
                 netns: Netns { path, device: n[0], inode: n[1] },
                 boot_id,
                 machine_id,
@@ -134,6 +134,7 @@ fn of_a_real_pod() -> Allocation {
             namespace: "team-a".into(),
             name: "web-7c9d8f6b5-x2x4q".into(),
             uid: "0c0c8f5e-5a3b-4c1d-9e8f-7a6b5c4d3e2f".into(),
+            identity: None,
         },
         netns: Netns {
             path: "/var/run/netns/cni-1f0c8f5e-5a3b-4c1d-9e8f-7a6b5c4d3e2f".into(),

@@ -12,7 +12,7 @@ use quorate_state::{AddressStatus, State};
 
 use super::{CASES, Scene, allocations, watch};
 use crate::config;
-use crate::sequence::names::UNIVERSE;
+use crate::sequence::names::{UNIVERSE, fits, returns_as};
 use crate::sequence::{crowded, judged, sequences};
 
 const NANOS_A_MS: u64 = 1_000_000;
@@ -23,6 +23,7 @@ struct Rest {
     released: u64,
     by: AttachmentKey,
     uid: String,
+    identity: Option<&'static str>,
 }
 
 type Resting = BTreeMap<(String, IpAddr), Rest>;
@@ -52,10 +53,16 @@ fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
         }
         for assigned in &allocation.addresses {
             let place = (assigned.pool.space.clone(), assigned.address.addr());
+            // Another launcher pod keeps it.
+            let mut owners = scene.before.owners_of(&place.0, place.1).map(|owner| owner.unpack());
+            if owners.any(|owner| scene.after.allocation(&owner.attachment).is_some()) {
+                continue;
+            }
             let rest = Rest {
                 released: scene.after.clock().0,
                 by: key.clone(),
                 uid: allocation.pod.uid.clone(),
+                identity: returns_as(&allocation.pod, scene.before.cluster().version),
             };
             resting.insert(place, rest);
         }
@@ -134,17 +141,16 @@ fn alternative(
 }
 
 fn is_gateway(state: &State, space: &str, address: IpAddr) -> bool {
-    state
-        .pools(Some(space), None)
-        .any(|pool| pool.spec.gateway == Some(address) && !pool.spec.allocate_gateway)
+    state.pools(Some(space), None).filter(|pool| !pool.spec.allocate_gateway).any(|pool| {
+        let is_next_hop = pool.spec.routes.iter().any(|route| route.gw == address.to_string());
+        pool.spec.gateway == Some(address) || is_next_hop && state.cluster().version >= 2
+    })
 }
 
 /// Whether the address is reserved for the requesting pod.
 fn kept_for(state: &State, ask: &Allocate, space: &str, address: IpAddr) -> bool {
-    let name = format!("{}/{}", ask.pod.namespace, ask.pod.name);
-    let named = !ask.pod.namespace.is_empty() && !ask.pod.name.is_empty();
-    let kept = state.reservation_of(space, address);
-    named && kept.is_some_and(|kept| kept.spec.identity.as_ref() == Some(&name))
+    let kept = state.reservation_of(space, address).and_then(|kept| kept.spec.identity.as_deref());
+    fits(kept, &ask.pod, state.cluster().version)
 }
 
 fn judge(resting: &mut Resting, scene: &Scene<'_>) {
@@ -164,10 +170,10 @@ fn judge(resting: &mut Resting, scene: &Scene<'_>) {
         let address = assigned.address.addr();
         let space = ask.space_of(slot);
         let Some(rest) = resting.remove(&(space.to_owned(), address)) else { continue };
-        let own = rest.by == ask.attachment
-            || (!rest.uid.is_empty()
-                && rest.uid == ask.pod.uid
-                && rest.by.ifname == ask.attachment.ifname);
+        let identity = returns_as(&ask.pod, scene.before.cluster().version);
+        let same_pod = !rest.uid.is_empty() && rest.uid == ask.pod.uid
+            || identity.is_some() && identity == rest.identity;
+        let own = rest.by == ask.attachment || same_pod && rest.by.ifname == ask.attachment.ifname;
         if own || ask.requested.contains(&address) || kept_for(scene.before, ask, space, address) {
             continue;
         }

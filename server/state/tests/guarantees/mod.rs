@@ -15,8 +15,12 @@ mod one_sandbox;
 mod overlap_mode;
 mod recovering;
 mod retired;
+mod steady;
 mod twins;
 mod unique;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use quorate_state::command::Command;
 use quorate_state::record::{Allocation, Key, Record};
@@ -79,4 +83,19 @@ fn allocations(state: &State) -> Vec<(AttachmentKey, std::sync::Arc<Allocation>)
             _ => None,
         })
         .collect()
+}
+
+/// Space, address and owner of each address in use.
+type Owned = BTreeSet<(String, IpAddr, AttachmentKey)>;
+
+fn owned(state: &State) -> Owned {
+    let mut owned = Owned::new();
+    for (key, allocation) in allocations(state) {
+        for assigned in &allocation.addresses {
+            let is_new =
+                owned.insert((assigned.pool.space.clone(), assigned.address.addr(), key.clone()));
+            assert!(is_new, "{key} has {} twice", assigned.address);
+        }
+    }
+    owned
 }

@@ -87,6 +87,8 @@ fn keeps_the_addresses(steps: &[crate::sequence::Step]) {
             && let Some(Command::Allocate(before)) = asked.get(&old)
             && (&before.space, &before.slots) == (&ask.space, &ask.slots)
             && ask.requested.is_empty()
+            // A pod that is no longer a launcher pod must not keep what it shared.
+            && scene.before.allocation(&old).is_some_and(|old| old.pod == ask.pod)
             && unchanged_pools(&scene)
         {
             let had = &scene.before.allocation(&old).expect("it lives").addresses;

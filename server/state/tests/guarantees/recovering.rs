@@ -138,15 +138,20 @@ fn judge(steps: &[Step], stored_after: usize, order: &[u8]) {
 
     for claim in &living {
         for Claimed { space, address } in &claim.addresses {
-            match restored.state.address(space, address.addr()) {
-                AddressStatus::Allocated(owner) => assert_eq!(owner.attachment, claim.attachment),
-                // The address was a gateway in the backup: it stays reserved even if it is not a
-                // gateway any longer.
-                other => assert!(
-                    restored.state.reservation_of(space, address.addr()).is_some(),
-                    "{address} of {space} is {other:?}, and {claim:?} was reported"
-                ),
+            let mut owners = restored.state.owners_of(space, address.addr());
+            if owners.any(|owner| owner.unpack().attachment == claim.attachment) {
+                continue;
             }
+            // The address was a gateway in the backup, or the backup is of a version in which launcher
+            // pods do not share. Then the address is reserved.
+            let status = restored.state.address(space, address.addr());
+            let cannot_share =
+                stored.cluster().version < 2 && reality.is_shared(space, address.addr());
+            assert!(
+                (cannot_share || !matches!(status, AddressStatus::Allocated(_)))
+                    && restored.state.reservation_of(space, address.addr()).is_some(),
+                "{address} of {space} is {status:?}, and {claim:?} was reported"
+            );
         }
     }
     restored.clock = restored.clock.plus_ms(3_600_000);

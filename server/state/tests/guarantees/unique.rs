@@ -1,28 +1,31 @@
-//! G1: in one address space an address has at most one owner at a time.
-
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+//! G1: in one address space an address has at most one owner at a time. The launcher pods of one
+//! virtual machine count as one.
 
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command, Release};
 use quorate_state::types::AttachmentKey;
 use quorate_state::{Done, State};
 
-use super::{CASES, allocations, watch};
+use super::{CASES, Owned, allocations, owned, watch};
 use crate::config;
+use crate::sequence::names::are_one_vm;
 use crate::sequence::{Step, in_order, judged, sequences};
 
-/// The owners according to the state.
-fn owners(state: &State) -> BTreeMap<(String, IpAddr), AttachmentKey> {
-    let mut owners = BTreeMap::new();
-    for (key, allocation) in allocations(state) {
-        for assigned in &allocation.addresses {
-            let place = (assigned.pool.space.clone(), assigned.address.addr());
-            let before = owners.insert(place.clone(), key.clone());
-            assert_eq!(before, None, "{place:?} has a second owner, {key}");
+fn assert_one_owner_each(state: &State) {
+    let all = allocations(state);
+    for (at, (key, one)) in all.iter().enumerate() {
+        for (other_key, other) in &all[..at] {
+            let common = one.addresses.iter().find(|a| {
+                other
+                    .addresses
+                    .iter()
+                    .any(|b| a.pool.space == b.pool.space && a.address.addr() == b.address.addr())
+            });
+            let is_one =
+                are_one_vm((key, &one.pod), (other_key, &other.pod), state.cluster().version);
+            assert!(common.is_none() || is_one, "{key} and {other_key} have {common:?}");
         }
     }
-    owners
 }
 
 /// Whether a newer ADD ends this older sandbox of its pod interface.
@@ -53,25 +56,25 @@ fn speaks_of(before: &State, ask: &Release, owner: &AttachmentKey) -> bool {
 
 /// Tracks the owners by the responses to the callers, and compares them with the state.
 fn judge(steps: &[Step]) {
-    let mut by_responses: BTreeMap<(String, IpAddr), AttachmentKey> = BTreeMap::new();
+    let mut by_responses = Owned::new();
     watch(steps, |scene| {
-        let stored = owners(scene.after);
+        assert_one_owner_each(scene.after);
+        let stored = owned(scene.after);
         match (scene.command, scene.outcome) {
             (Command::Allocate(ask), Ok(Done::Allocated { allocation, .. })) => {
-                by_responses.retain(|_, owner| !takes_over(scene.before, ask, owner));
+                by_responses.retain(|(_, _, owner)| !takes_over(scene.before, ask, owner));
                 for assigned in &allocation.addresses {
-                    let place = (assigned.pool.space.clone(), assigned.address.addr());
-                    let owner = by_responses.entry(place).or_insert_with(|| ask.attachment.clone());
-                    assert_eq!(*owner, ask.attachment, "{} was given twice", assigned.address);
+                    let (space, address) = (assigned.pool.space.clone(), assigned.address.addr());
+                    by_responses.insert((space, address, ask.attachment.clone()));
                 }
             }
             (Command::Release(ask) | Command::Abort(ask), Ok(Done::Released(freed))) => {
-                by_responses.retain(|(_, address), owner| {
+                by_responses.retain(|(_, address, owner)| {
                     !freed.contains(address) || !speaks_of(scene.before, ask, owner)
                 });
             }
             (_, Ok(Done::Collected(gone) | Done::Retired(gone))) => {
-                by_responses.retain(|_, owner| !gone.contains(owner))
+                by_responses.retain(|(_, _, owner)| !gone.contains(owner))
             }
             _ => {}
         }

@@ -142,7 +142,7 @@ fn differences(state: &State, model: &Model, who: &AttachmentKey, places: &[Addr
     let reported = state.differences([&claim]);
     let wanted = places.iter().filter_map(|place| {
         let holder = model.owner(&place.space, place.address);
-        (holder != Some(who)).then(|| Difference {
+        (!model.owners(&place.space, place.address).contains(&who)).then(|| Difference {
             attachment: who.clone(),
             place: place.clone(),
             holder: holder.cloned(),
@@ -168,7 +168,8 @@ fn resting(state: &State, model: &Model) {
         assert_eq!(cooling.released.0, resting.released, "{address}");
         assert_eq!(cooling.until.0, model.rests_until(space, *address), "{address}");
         assert_eq!(cooling.attachment, resting.attachment, "{address}");
-        assert_eq!(cooling.pod_uid, resting.pod_uid, "{address}");
+        assert_eq!(cooling.pod_uid, resting.waits_for.unwrap_or(&resting.pod_uid), "{address}");
+        assert_eq!(state.waits_for(cooling), resting.waits_for, "{address}");
     }
 }
 

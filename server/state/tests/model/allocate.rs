@@ -1,6 +1,6 @@
 //! ADD: the addresses of a request, or why there are none.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use quorate_state::command::{Allocate, PoolSpec, Slot};
@@ -10,11 +10,11 @@ use super::range::Choice;
 use super::{
     Expected, Given, Holding, INLINE_COOL_DOWN_MS, Kind, Model, NANOS_A_MS, Pool, REUSE_AFTER_MS,
 };
+use crate::sequence::names::{are_one_vm, fits, returns_as};
 
 /// A request in progress: what it may get, and what it has got so far.
 pub(super) struct Request<'a> {
     ask: &'a Allocate,
-    identity: Option<String>,
     pub(super) slots: Vec<Vec<Choice>>,
     /// The address of each slot, and the choice that gave it.
     taken: Vec<Option<(IpAddr, usize)>>,
@@ -43,6 +43,9 @@ impl Model {
             return Err(Kind::TakeoverUnconfirmed(key.container_id.clone()));
         }
         if self.holdings.contains_key(&ask.attachment) {
+            if let Some(address) = self.shared_with_strangers(ask, &ask.attachment) {
+                return Err(Kind::AddressTaken(address));
+            }
             return Ok(self.repeat(ask, other.map(|(key, _)| key), revision));
         }
         let mut request = self.request(ask)?;
@@ -55,6 +58,8 @@ impl Model {
             }
             self.fence(key, ask.stamp);
         }
+        let launchers = if ask.live_migration { self.launchers(ask) } else { Vec::new() };
+        let moves = moves || launchers.into_iter().any(|key| self.moves(&mut request, key));
         if !moves {
             let all = || request.slots.iter().flatten();
             if let Some(kind) = all().find_map(|choice| self.other_way(&ask.space, choice, all())) {
@@ -136,11 +141,31 @@ impl Model {
         Ok(Request::new(ask, slots))
     }
 
-    /// Takes over the addresses of the older sandbox, if they match the slots.
+    /// The launcher pods of the same virtual machine, the last one changed first.
+    pub(super) fn launchers(&self, ask: &Allocate) -> Vec<&AttachmentKey> {
+        let mut all: Vec<_> = self.holdings.iter().collect();
+        all.retain(|(key, held)| {
+            are_one_vm((&ask.attachment, &ask.pod), (key, &held.pod), self.version)
+        });
+        all.sort_by_key(|(_, held)| held.revision);
+        all.into_iter().rev().map(|(key, _)| key).collect()
+    }
+
+    /// An address of this attachment that others have too, unless the pod is one of them.
+    fn shared_with_strangers(&self, ask: &Allocate, key: &AttachmentKey) -> Option<IpAddr> {
+        let launchers = self.launchers(ask);
+        let is_stranger = |owner: &&AttachmentKey| *owner != key && !launchers.contains(owner);
+        let is_shared =
+            |given: &&Given| self.owners(&given.pool.space, given.address).iter().any(is_stranger);
+        self.holdings[key].given.iter().find(is_shared).map(|given| given.address)
+    }
+
+    /// Takes the addresses of another sandbox, if they match the slots.
     fn moves(&self, request: &mut Request<'_>, old: &AttachmentKey) -> bool {
         let holding = &self.holdings[old];
         let addresses: Vec<IpAddr> = holding.given.iter().map(|given| given.address).collect();
         let fits = addresses.len() == request.slots.len()
+            && self.shared_with_strangers(request.ask, old).is_none()
             && request.ask.requested.iter().all(|wanted| addresses.contains(wanted));
         let choices: Option<Vec<usize>> = holding
             .given
@@ -192,7 +217,7 @@ impl Model {
             && !self.is_gateway(space, address)
             && !request.is_own_gateway(address)
             && !request.taken.iter().flatten().any(|(taken, _)| *taken == address)
-            && kept.is_none_or(|r| r.identity.is_some() && r.identity == request.identity)
+            && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod, self.version))
     }
 
     fn is_free(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
@@ -201,7 +226,14 @@ impl Model {
     }
 
     pub(super) fn pick(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
-        self.pick_reserved(request, slot)
+        let waiting = self.pick_waiting(request, slot);
+        let is_reserved = |(address, choice): &(IpAddr, usize)| {
+            self.reservation(&request.slots[slot][*choice].pool.space, *address).is_some()
+        };
+        waiting
+            .filter(is_reserved)
+            .or_else(|| self.pick_reserved(request, slot))
+            .or(waiting)
             .or_else(|| self.pick_own(request, slot))
             .or_else(|| self.pick_free(request, slot))
             .or_else(|| self.pick_oldest(request, slot))
@@ -210,6 +242,24 @@ impl Model {
     fn pick_reserved(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
         request.find(slot, |space, address| {
             self.reservation(space, address).is_some() && self.could_have(request, space, address)
+        })
+    }
+
+    fn pick_waiting(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
+        let ask = request.ask;
+        let identity = returns_as(&ask.pod, self.version)?;
+        if !ask.live_migration && !self.launchers(ask).is_empty() {
+            return None;
+        }
+        let times: BTreeSet<u64> = self.resting.values().map(|rest| rest.released).collect();
+        times.into_iter().rev().find_map(|released| {
+            request.find(slot, |space, address| {
+                self.resting.get(&(space.to_owned(), address)).is_some_and(|rest| {
+                    (rest.released, rest.waits_for) == (released, Some(identity))
+                        && rest.attachment.ifname == ask.attachment.ifname
+                        && self.could_have(request, space, address)
+                })
+            })
         })
     }
 
@@ -339,14 +389,7 @@ pub(super) fn space_of<'a>(ask: &'a Allocate, slot: &'a Slot) -> &'a str {
 
 impl<'a> Request<'a> {
     pub(super) fn new(ask: &'a Allocate, slots: Vec<Vec<Choice>>) -> Request<'a> {
-        let named = !ask.pod.namespace.is_empty() && !ask.pod.name.is_empty();
-        Request {
-            ask,
-            identity: named.then(|| format!("{}/{}", ask.pod.namespace, ask.pod.name)),
-            taken: vec![None; slots.len()],
-            slots,
-            cursors: BTreeMap::new(),
-        }
+        Request { ask, taken: vec![None; slots.len()], slots, cursors: BTreeMap::new() }
     }
 
     /// Whether an address is the gateway of one of the request's inline ranges.

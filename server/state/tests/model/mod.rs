@@ -32,6 +32,7 @@ pub(crate) use reached::EVERY_NAME;
 const NANOS_A_MS: u64 = 1_000_000;
 const FENCE_MS: u64 = 600_000;
 const REUSE_AFTER_MS: u64 = 5_000;
+const WAIT_MS: u64 = 30 * 86_400_000;
 const INLINE_COOL_DOWN_MS: u64 = 30_000;
 
 /// A pool, with the last address that it gave.
@@ -66,7 +67,9 @@ pub(crate) struct Holding {
 pub(crate) struct Resting {
     pub(crate) released: u64,
     pub(crate) attachment: AttachmentKey,
+    /// Empty if the address waits for an identity.
     pub(crate) pod_uid: String,
+    pub(crate) waits_for: Option<&'static str>,
 }
 
 /// A node's epoch and floor, its last seen boot with that boot's first epoch, the highest epoch
@@ -243,17 +246,27 @@ impl Model {
             .filter(|pool| pool.spec.key.space == space && pool.spec.cidr.contains(&address))
             .map(|pool| pool.spec.cool_down_ms)
             .max();
-        resting.released + longest.unwrap_or(0) * NANOS_A_MS
+        let ms = match longest.unwrap_or(0) {
+            1.. if resting.waits_for.is_some() => WAIT_MS,
+            cool_down_ms => cool_down_ms,
+        };
+        resting.released + ms * NANOS_A_MS
     }
 
-    /// The owner of an address.
+    /// The first owner of an address.
     pub(crate) fn owner(&self, space: &str, address: IpAddr) -> Option<&AttachmentKey> {
+        self.owners(space, address).first().copied()
+    }
+
+    /// All owners of an address.
+    pub(crate) fn owners(&self, space: &str, address: IpAddr) -> Vec<&AttachmentKey> {
         self.holdings
             .iter()
-            .find(|(_, holding)| {
+            .filter(|(_, holding)| {
                 holding.given.iter().any(|g| g.pool.space == space && g.address == address)
             })
             .map(|(attachment, _)| attachment)
+            .collect()
     }
 
     /// Whether an address is a gateway that must not be assigned. From version 2 on, next hops are

@@ -3,10 +3,11 @@
 use quorate_state::command::{Allocate, Command};
 use quorate_state::types::PoolKey;
 
-use super::{Expected, Kind, Model};
+use super::{Expected, Given, Kind, Model};
+use crate::sequence::names::returns_as;
 
 /// Everything that the random sequences must reach.
-pub(crate) const EVERY_NAME: [&str; 52] = [
+pub(crate) const EVERY_NAME: [&str; 56] = [
     "fresh",
     "repeated",
     "released",
@@ -54,6 +55,10 @@ pub(crate) const EVERY_NAME: [&str; 52] = [
     "by name",
     "reserved for it",
     "its own again",
+    "waited for it",
+    "waited for another",
+    "shared",
+    "repeated by a stranger",
     "longest released",
     "taken over, moved",
     "taken over, others",
@@ -119,6 +124,25 @@ fn given_space(model: &Model, ask: &Allocate) -> String {
 }
 
 impl Model {
+    /// The rule by which a request got an address.
+    fn how_given(&self, before: &Model, ask: &Allocate, given: &Given) -> &'static str {
+        let (space, address) = (&given.pool.space, given.address);
+        let resting = before.resting.get(&(space.clone(), address));
+        let identity = returns_as(&ask.pod, self.version);
+        match resting.filter(|_| before.rests_until(space, address) > self.clock) {
+            _ if self.owners(space, address).len() > 1 => "shared",
+            _ if ask.requested.contains(&address) => "by name",
+            _ if before.reservation(space, address).is_some() => "reserved for it",
+            Some(rest) if identity.is_some() && rest.waits_for == identity => "waited for it",
+            Some(rest) if rest.waits_for.is_some() => "waited for another",
+            Some(rest) if rest.attachment == ask.attachment || rest.pod_uid == ask.pod.uid => {
+                "its own again"
+            }
+            Some(_) => "longest released",
+            None => "in turn",
+        }
+    }
+
     /// The rules that led to this outcome.
     pub(crate) fn how(
         &self,
@@ -136,7 +160,7 @@ impl Model {
                     how.push(if moved { "taken over, moved" } else { "taken over, others" });
                 }
                 for given in &self.holdings[&ask.attachment].given {
-                    let (space, address) = (&given.pool.space, &given.address);
+                    let space = &given.pool.space;
                     if *space != given_space(self, ask) {
                         how.push("of two spaces");
                     }
@@ -148,21 +172,14 @@ impl Model {
                             how.push("the other way before");
                         }
                     }
-                    let resting = before.resting.get(&(space.clone(), *address));
-                    let over =
-                        resting.is_some() && before.rests_until(space, *address) <= self.clock;
-                    let own = resting.is_some_and(|rest| {
-                        rest.attachment == ask.attachment || rest.pod_uid == ask.pod.uid
-                    });
-                    how.push(match resting {
-                        _ if ask.requested.contains(address) => "by name",
-                        _ if before.reservation(space, *address).is_some() => "reserved for it",
-                        Some(_) if own => "its own again",
-                        Some(_) if !over => "longest released",
-                        _ => "in turn",
-                    });
+                    how.push(self.how_given(before, ask, given));
                 }
                 how
+            }
+            (Command::Allocate(ask), Expected::Refused(Kind::AddressTaken(_)))
+                if before.holdings.contains_key(&ask.attachment) =>
+            {
+                vec!["repeated by a stranger"]
             }
             (Command::Allocate(ask), Expected::Refused(Kind::BadRange))
                 if before.request(ask).is_ok() =>

@@ -4,6 +4,7 @@ use quorate_state::command::{Collect, Release};
 use quorate_state::types::{AttachmentKey, Stamp};
 
 use super::{Expected, FENCE_MS, Model, NANOS_A_MS, Resting};
+use crate::sequence::names::returns_as;
 
 impl Model {
     pub(super) fn release(&mut self, ask: &Release) -> Expected {
@@ -82,12 +83,21 @@ impl Model {
         let mut freed = Vec::new();
         for given in holding.given {
             freed.push(given.address);
+            if self.owner(&given.pool.space, given.address).is_some() {
+                continue;
+            }
+            let waits_for = returns_as(&holding.pod, self.version);
             self.resting.insert(
                 (given.pool.space.clone(), given.address),
                 Resting {
                     released: self.clock,
                     attachment: key.clone(),
-                    pod_uid: holding.pod.uid.clone(),
+                    pod_uid: if waits_for.is_some() {
+                        String::new()
+                    } else {
+                        holding.pod.uid.clone()
+                    },
+                    waits_for,
                 },
             );
             if self.rests_until(&given.pool.space, given.address) <= self.clock {

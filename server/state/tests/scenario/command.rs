@@ -4,7 +4,8 @@
 //!   `SLOTS` are read from left to right: `range=CIDR` or `pool=NAME` begins a slot, `or-range=` or
 //!   `or-pool=` adds an alternative to it. `first= last= exclude=A,B gateway= whole lenient` apply
 //!   to the range before them, `in=SPACE` to the slot. `C{1..3}` anywhere makes three commands.
-//!   `replaces=C` names the only older sandbox that it may take over.
+//!   `replaces=C` names the only older sandbox that it may take over. `identity=NAME` and
+//!   `live-migration` are the keys of the configuration.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
@@ -154,12 +155,11 @@ impl Runner {
             &[
                 &WHO[..],
                 &["requested", "pod", "uid", "boot", "pool", "or-pool", "range", "or-range"],
-                &["first", "last", "exclude", "gateway", "whole", "lenient", "in", "replaces"],
+                &["first", "last", "exclude", "gateway", "whole", "lenient", "in"],
+                &["replaces", "identity", "live-migration"],
             ]
             .concat(),
         )?;
-        let (namespace, name) =
-            words.text("pod").and_then(|p| p.split_once('/')).unwrap_or_default();
         Ok(Command::Allocate(Box::new(Allocate {
             attachment: attachment(words),
             stamp: self.stamp(words)?,
@@ -168,11 +168,8 @@ impl Runner {
             requested: words
                 .text("requested")
                 .map_or(Ok(Vec::new()), |all| all.split(',').map(parse).collect())?,
-            pod: Pod {
-                namespace: namespace.to_owned(),
-                name: name.to_owned(),
-                uid: words.text_or("uid", ""),
-            },
+            pod: pod(words),
+            live_migration: words.has("live-migration"),
             netns: Netns::default(),
             boot_id: boot(words, self.stamp(words)?),
             machine_id: words.text_or("machine", "m1"),
@@ -205,8 +202,12 @@ impl Runner {
             Ok(Claimed { space: words.text_or("space", "default"), address })
         };
         let addresses: Result<_, String> = words.all_plain().map(place).collect();
-        let claim =
-            Claim { attachment: attachment(words), addresses: addresses?, ..Claim::default() };
+        let claim = Claim {
+            attachment: attachment(words),
+            pod: pod(words),
+            addresses: addresses?,
+            ..Claim::default()
+        };
         Ok(show::differences(&self.state.differences([&claim])))
     }
 
@@ -221,8 +222,11 @@ impl Runner {
     /// `CONTAINER=ADDRESS/LENGTH,...` for each claim.
     fn report(&self, words: &Words<'_>) -> Result<NodeReport, String> {
         let stamp = self.stamp(words)?;
-        let others =
-            [&WHO[..], &["uid", "boot", "more", "waits", "unclear", "gone", "begun"]].concat();
+        let others = [
+            &WHO[..],
+            &["pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun"],
+        ]
+        .concat();
         let claims = words.pairs.iter().filter(|(name, _)| !others.contains(name));
         let claims: Result<Vec<_>, String> = claims
             .map(|(container, addresses)| {
@@ -235,7 +239,7 @@ impl Runner {
                     attachment: key,
                     stamp,
                     boot_id: boot(words, stamp),
-                    pod: Pod { uid: words.text_or("uid", ""), ..Pod::default() },
+                    pod: pod(words),
                     netns: Netns::default(),
                     gone: words.has("gone"),
                     addresses: addresses.split(',').map(claimed).collect::<Result<_, _>>()?,
@@ -312,6 +316,16 @@ impl Runner {
 fn node(name: &str) -> NodeKey {
     let (cluster, name) = name.split_once('/').unwrap_or(("c1", name));
     NodeKey { cluster: cluster.into(), name: name.to_owned() }
+}
+
+fn pod(words: &Words<'_>) -> Pod {
+    let (namespace, name) = words.text("pod").and_then(|p| p.split_once('/')).unwrap_or_default();
+    Pod {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        uid: words.text_or("uid", ""),
+        identity: words.text("identity").map(str::to_owned),
+    }
 }
 
 fn attachment(words: &Words<'_>) -> AttachmentKey {

@@ -31,7 +31,11 @@ fn done(done: &Done, changes: &Changes) -> String {
                 (true, None) => "got".to_owned(),
                 (true, Some(container)) => format!("took over from {container}"),
             };
-            format!("{how} {}", assigned(allocation))
+            let lost = changes.events.iter().filter(|event| event.kind == EventKind::Lost);
+            let lost: String = lost
+                .map(|event| format!(", lost by {}/{}", event.pod.namespace, event.pod.name))
+                .collect();
+            format!("{how} {}{lost}", assigned(allocation))
         }
         Done::Released(addresses) if addresses.is_empty() => "released nothing".to_owned(),
         Done::Released(addresses) => format!("released {}", join(addresses)),
@@ -168,7 +172,10 @@ pub(super) fn address(state: &State, space: &str, address: IpAddr) -> String {
         AddressStatus::Allocated(owner) => format!("held by {}", owner.attachment),
         AddressStatus::Cooling(cooling) => {
             let left = cooling.until.0.saturating_sub(state.clock().0) / 1_000_000_000;
-            format!("cools down for {left} s after {}", cooling.attachment)
+            match state.waits_for(&cooling) {
+                Some(identity) => format!("waits {} h for {identity}", left / 3_600),
+                None => format!("cools down for {left} s after {}", cooling.attachment),
+            }
         }
         AddressStatus::Reserved(r) => {
             format!("reserved for {}", r.spec.identity.as_deref().unwrap_or("nobody"))

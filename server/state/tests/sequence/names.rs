@@ -47,6 +47,9 @@ pub(crate) fn machine(index: u8) -> String {
     ["m0", "m0", "m1", ""][usize::from(index) % 4].to_owned()
 }
 
+/// Number of container ids. [`Who::pod`] has their pods.
+pub(crate) const CONTAINERS: u8 = 13;
+
 /// An attachment as four small numbers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Who {
@@ -60,27 +63,63 @@ impl Who {
     pub(crate) fn key(self) -> AttachmentKey {
         AttachmentKey {
             node: node(self.node),
-            container_id: format!("ctr{}", self.container % 6),
+            container_id: format!("ctr{}", self.container % CONTAINERS),
             ifname: format!("net{}", self.ifname % 2),
             network: format!("lan{}", self.network % 2),
         }
     }
 
     /// Containers 0 to 3 are sandboxes of two pods, container 4 has a pod without a uid, and
-    /// container 5 has no pod.
+    /// container 5 has no pod. The others have each kind of identity.
     pub(crate) fn pod(self) -> Pod {
-        let pod = |name: &str, uid: &str| Pod {
-            namespace: "ns".into(),
-            name: name.into(),
-            uid: uid.into(),
+        let (name, uid, identity) = match self.container % CONTAINERS {
+            0 | 1 => ("web-0", "uid-0", None),
+            2 | 3 => ("web-x7k2p", "uid-1", None),
+            4 => ("web-0", "", None),
+            5 => return Pod::default(),
+            6 | 7 => ("virt-launcher-vm-bbbbb", "uid-b", None),
+            8 => ("virt-launcher-vm-ccccc", "uid-c", None),
+            9 => ("virt-launcher-vm-ccccc", "uid-c", Some("")),
+            10 => ("virt-launcher-vm2-ddddd", "uid-d", None),
+            11 => ("mail-5d8f7", "uid-2", Some("web-0")),
+            _ => ("web-0", "uid-3", None),
         };
-        match self.container % 6 {
-            0 | 1 => pod("web-0", "uid-0"),
-            2 | 3 => pod("web-1", "uid-1"),
-            4 => pod("web-0", ""),
-            _ => Pod::default(),
-        }
+        let identity = identity.map(str::to_owned);
+        Pod { namespace: "ns".into(), name: name.into(), uid: uid.into(), identity }
     }
+}
+
+/// The identity of one of these pods, if it returns in a cluster of that version. Written out by
+/// hand, so that it does not depend on the rules under test.
+pub(crate) fn returns_as(pod: &Pod, version: u32) -> Option<&'static str> {
+    match pod.name.as_str() {
+        _ if version < 2 || pod.identity.as_deref() == Some("") => None,
+        "web-0" | "mail-5d8f7" => Some("c/ns/web-0"),
+        "virt-launcher-vm-bbbbb" | "virt-launcher-vm-ccccc" => Some("c/ns/virt-launcher-vm"),
+        "virt-launcher-vm2-ddddd" => Some("c/ns/virt-launcher-vm2"),
+        _ => None,
+    }
+}
+
+/// Whether both are launcher pods of one virtual machine, with the same network and interface.
+pub(crate) fn are_one_vm(
+    one: (&AttachmentKey, &Pod),
+    other: (&AttachmentKey, &Pod),
+    version: u32,
+) -> bool {
+    let vm = returns_as(one.1, version).filter(|name| name.contains("virt-launcher"));
+    vm.is_some()
+        && vm == returns_as(other.1, version)
+        && (&one.0.network, &one.0.ifname) == (&other.0.network, &other.0.ifname)
+}
+
+/// Whether a reservation with this identity fits the pod.
+pub(crate) fn fits(reserved_for: Option<&str>, pod: &Pod, version: u32) -> bool {
+    let Some(name) = reserved_for else { return false };
+    let identity = returns_as(pod, version);
+    name == format!("{}/{}", pod.namespace, pod.name)
+        || identity == Some(name)
+        || identity == Some(&format!("c/{name}"))
 }
 
 /// The address at an offset in a network. It may be outside, so that bounds can be invalid.

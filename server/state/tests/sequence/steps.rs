@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 use quorate_state::VERSION;
 
-use super::names::Who;
+use super::names::{CONTAINERS, Who};
 
 /// Time passes, then an action follows.
 #[derive(Clone)]
@@ -232,7 +232,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => 1..3_000_i64,
         4 => prop_oneof![Just(4_999), Just(5_000), Just(5_001)],
         2 => prop_oneof![Just(29_999), Just(30_000), Just(31_000)],
-        1 => prop_oneof![Just(599_999), Just(600_000), Just(700_000)],
+        1 => prop_oneof![Just(599_999), Just(600_000), Just(700_000), Just(30 * 86_400_000)],
         1 => -40_000..0_i64,
     ];
     (clock_ms, action()).prop_map(|(clock_ms, action)| Step { clock_ms, action })
@@ -243,13 +243,14 @@ fn action() -> impl Strategy<Value = Action> {
     prop_oneof![
         1 => Just(Action::Nothing),
         30 => ask().prop_map(Action::Allocate),
+        20 => ask_of_one_network().prop_map(Action::Allocate),
         5 => any::<usize>().prop_map(Action::Again),
         6 => any::<usize>().prop_map(Action::AgainNewer),
-        8 => (any::<usize>(), 0..6_u8)
+        8 => (any::<usize>(), 0..CONTAINERS)
             .prop_map(|(earlier, container)| Action::AgainElsewhere { earlier, container }),
         3 => (who(), moment(), prop::bool::weighted(0.3))
             .prop_map(|(who, stamp, spooled)| Action::Release { who, stamp, spooled }),
-        14 => (any::<usize>(), moment(), option::weighted(0.2, 0..2_u8))
+        18 => (any::<usize>(), moment(), option::weighted(0.2, 0..2_u8))
             .prop_map(|(earlier, stamp, network)| Action::ReleaseOf { earlier, stamp, network }),
         6 => (any::<usize>(), prop_oneof![4 => Just(0_i8), 1 => -1..2_i8])
             .prop_map(|(earlier, off)| Action::AbortOf { earlier, off }),
@@ -266,7 +267,7 @@ fn action() -> impl Strategy<Value = Action> {
             ])
             .prop_map(|(pool, revision)| Action::UpdatePool { pool, revision }),
         2 => (0..2_u8, pool_name).prop_map(|(space, name)| Action::DeletePool { space, name }),
-        4 => (space(), 0..10_u8, 0..16_u8, 0..4_u8, 0..4_u8).prop_map(
+        4 => (space(), 0..10_u8, 0..16_u8, 0..4_u8, 0..5_u8).prop_map(
             |(space, network, first, length, identity)| Action::Reserve {
                 space, network, first, length, identity,
             }
@@ -283,7 +284,7 @@ fn version() -> impl Strategy<Value = u32> {
 }
 
 fn who() -> impl Strategy<Value = Who> {
-    (0..2_u8, 0..6_u8, 0..2_u8, prop_oneof![3 => Just(0_u8), 1 => Just(1)])
+    (0..2_u8, 0..CONTAINERS, 0..2_u8, prop_oneof![3 => Just(0_u8), 1 => Just(1)])
         .prop_map(|(node, container, ifname, network)| Who { node, container, ifname, network })
 }
 
@@ -333,6 +334,22 @@ fn ask() -> impl Strategy<Value = Ask> {
             machine,
         },
     )
+}
+
+/// Pods with the same configuration, so that they meet the addresses of their identity.
+fn ask_of_one_network() -> impl Strategy<Value = Ask> {
+    let container = prop_oneof![0..CONTAINERS, 6..10_u8];
+    (0..2_u8, container, tiny(), 0..4_u8).prop_map(|(node, container, bounds, machine)| Ask {
+        who: Who { node, container, ifname: 0, network: 0 },
+        stamp: NOW,
+        space: 0,
+        slots: vec![Slot {
+            space: None,
+            choices: vec![tiny_choice(Bounds { network: 3, ..bounds })],
+        }],
+        requested: Vec::new(),
+        machine,
+    })
 }
 
 fn choice() -> impl Strategy<Value = Choice> {

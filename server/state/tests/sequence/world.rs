@@ -111,7 +111,8 @@ impl World {
             Action::Birth { version } => Some(Command::Initialize {
                 cluster_id: "c".into(),
                 incarnation: format!("i{}", self.step),
-                version: *version,
+                // A real cluster is initialized first, so its version never falls.
+                version: state.cluster().version.max(*version),
                 recovering: false,
             }),
             Action::Retire { node, machine, lives } => {
@@ -209,6 +210,7 @@ impl World {
             netns: Netns::default(),
             boot_id: boot(self.now(&ask.who.key().node.name, ask.stamp)),
             machine_id: machine(ask.machine),
+            live_migration: ask.machine != 3,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
         }))
@@ -384,7 +386,7 @@ fn reservation(space: u8, net: u8, first: u8, length: u8, identity: u8) -> Reser
         space: names::space(space),
         first: address(cidr, first),
         last: address(cidr, first + length),
-        identity: ["ns/web-0", "ns/web-1", "ns/other"]
+        identity: ["ns/web-0", "ns/web-x7k2p", "c/ns/virt-launcher-vm", "west/ns/web-0"]
             .get(usize::from(identity))
             .map(|identity| (*identity).to_owned()),
         note: String::new(),

@@ -198,6 +198,7 @@ impl Reconciler {
             min_age_ns: nanoseconds(self.settings.min_age),
             listings: answers.listings,
             ledger: ledger.records.iter().map(Candidate::of_record).collect(),
+            allocations: found.iter().map(|one| one.candidate.clone()).collect(),
             listed_ns,
             here,
             visibility,

@@ -57,6 +57,7 @@ pub(crate) fn world() -> Evidence {
         },
         listed_ns: 1_010 * SECOND,
         ledger: Vec::new(),
+        allocations: Vec::new(),
         min_age_ns: 360 * SECOND,
         listings: Listings::Two(ids(&["a", "b"]), ids(&["a"])),
         ready: ids(&["a"]),
@@ -342,4 +343,15 @@ fn an_address_that_another_container_may_use_is_never_released() {
             assert_eq!(judge(&candidate, &world), expected, "{row}, {boot}");
         }
     }
+}
+
+/// A virtual machine migrates back to a node on which the DEL of its earlier launcher pod was lost.
+#[test]
+fn a_gone_launcher_pod_is_released_beside_one_that_shares_its_address() {
+    let mut living = Candidate { attachment: attachment("living"), ..dead() };
+    living.netns.state = NetnsState::Alive;
+    let mut world = Evidence { ledger: vec![living.clone()], allocations: vec![dead()], ..world() };
+    assert_eq!(judge(&dead(), &world), Verdict::Keep(Keep::InUse));
+    world.allocations.push(living);
+    assert_eq!(judge(&dead(), &world), GONE);
 }

@@ -4,9 +4,10 @@ use super::{Answer, Options, UsageError, answer};
 
 mod agree;
 mod files;
+mod pods;
 
 fn judge(file: &str, json: bool, strict: bool) -> Answer {
-    Options { file: "net.yaml".to_owned(), json, strict }.judge(file.as_bytes())
+    Options { file: "net.yaml".to_owned(), json, strict, pod: None }.judge(file.as_bytes())
 }
 
 fn text(file: &str) -> (String, u8) {
@@ -252,7 +253,7 @@ fn arguments_are_read_in_any_order() {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         Options::parse(&arguments)
     };
-    let all = Options { file: "f".to_owned(), json: true, strict: true };
+    let all = Options { file: "f".to_owned(), json: true, strict: true, pod: None };
     assert_eq!(parse(&["-o", "json", "f", "--strict"]), Ok(Some(all.clone())));
     assert_eq!(parse(&["f", "--strict", "--output=json"]), Ok(Some(all)));
     assert_eq!(parse(&["f", "-h"]), Ok(None));
@@ -293,7 +294,7 @@ fn no_file_makes_it_panic() {
                 _ => bytes.swap(at, other),
             }
         }
-        let options = Options { file: "f".to_owned(), json: true, strict: false };
+        let options = Options { file: "f".to_owned(), json: true, strict: false, pod: None };
         planned += usize::from(options.judge(&bytes).stdout.contains("\"plan\": {"));
     }
     assert!(planned > 300, "too few of the files are read at all: {planned}");

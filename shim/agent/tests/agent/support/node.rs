@@ -144,6 +144,7 @@ impl Node {
             pod_namespace: "ns".into(),
             pod_name: "pod".into(),
             pod_uid: "uid".into(),
+            identity: None,
             incarnation: "one".into(),
             is_of_ledger: true,
         };

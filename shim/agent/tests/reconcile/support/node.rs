@@ -128,6 +128,7 @@ impl Node {
             pod_namespace: "ns".into(),
             pod_name: container.into(),
             pod_uid: format!("uid of {container}"),
+            identity: None,
             incarnation: "one".into(),
             is_of_ledger: true,
         }

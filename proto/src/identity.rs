@@ -1,0 +1,115 @@
+//! The identity of a pod: the name under which it is known across restarts
+//! (docs/operate/identities.md).
+//!
+//! The state machine decides by these rules, and `quorate validate` explains them. A change here
+//! needs a new cluster version.
+
+/// Beginning of the name of each pod in which KubeVirt runs a virtual machine.
+pub const LAUNCHER_PREFIX: &str = "virt-launcher-";
+
+/// Length of the random end of a name that Kubernetes generates.
+const RANDOM_END: usize = 5;
+/// Kubernetes cuts a generated name so that it has this length with its random end.
+const CUT_AT: usize = 63;
+
+/// The identity of a pod within its namespace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Identity<'a> {
+    /// The part after `NAMESPACE/`.
+    pub name: &'a str,
+    /// The rule that it comes from.
+    pub origin: Origin,
+}
+
+/// The rules for identities. The first one that fits a pod applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The configuration says `"identity": ""`.
+    Disabled,
+    /// A launcher pod whose name may have been cut, so that two virtual machines could look like
+    /// one.
+    CutName,
+    /// A launcher pod: its name without the random end.
+    VirtualMachine,
+    /// The configuration names the identity.
+    Configured,
+    /// The name ends in `-` and one to four digits, as in a StatefulSet. Five digits could be the
+    /// random end of a Deployment's pod.
+    Numbered,
+    /// Any other pod.
+    Other,
+}
+
+impl<'a> Identity<'a> {
+    /// The identity of the pod with this name. `configured` is the value of the key `identity`.
+    pub fn of(pod: &'a str, configured: Option<&'a str>) -> Identity<'a> {
+        let (stem, end) = pod.rsplit_once('-').unwrap_or_default();
+        let is_random = end.len() == RANDOM_END
+            && end.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+        let is_number =
+            (1..RANDOM_END).contains(&end.len()) && end.bytes().all(|byte| byte.is_ascii_digit());
+        let (name, origin) = match configured {
+            Some("") => (pod, Origin::Disabled),
+            _ if pod.starts_with(LAUNCHER_PREFIX) && pod.len() >= CUT_AT => (pod, Origin::CutName),
+            _ if stem.starts_with(LAUNCHER_PREFIX) && is_random => (stem, Origin::VirtualMachine),
+            Some(name) => (name, Origin::Configured),
+            None if is_number => (pod, Origin::Numbered),
+            None => (pod, Origin::Other),
+        };
+        Identity { name, origin }
+    }
+
+    /// Whether a pod with this identity is expected to come back, so that its addresses wait for it.
+    pub fn returns(&self) -> bool {
+        matches!(self.origin, Origin::VirtualMachine | Origin::Configured | Origin::Numbered)
+    }
+}
+
+/// Whether a pod could have this name, if it is not too long: parts of `a-z`, `0-9` and `-` with dots
+/// between them, each with a letter or digit at both ends.
+pub fn is_pod_name(name: &str) -> bool {
+    let inside = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    name.split('.').all(|part| {
+        !part.is_empty()
+            && part.bytes().all(inside)
+            && !part.starts_with('-')
+            && !part.ends_with('-')
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Origin::{Configured, CutName, Disabled, Numbered, Other, VirtualMachine};
+    use super::*;
+
+    #[test]
+    fn the_first_rule_that_fits_applies() {
+        let launcher = "virt-launcher-web-x7k2p";
+        for (pod, configured, name, origin) in [
+            ("db-0", Some(""), "db-0", Disabled),
+            (launcher, Some(""), launcher, Disabled),
+            (launcher, None, "virt-launcher-web", VirtualMachine),
+            (launcher, Some("mail"), "virt-launcher-web", VirtualMachine),
+            ("virt-launcher-db-1-24567", None, "virt-launcher-db-1", VirtualMachine),
+            ("virt-launcher-x7k2p", None, "virt-launcher-x7k2p", Other),
+            ("virt-launcher-web-1", None, "virt-launcher-web-1", Numbered),
+            ("db-0", Some("mail"), "mail", Configured),
+            ("db-0", None, "db-0", Numbered),
+            ("db-9999", None, "db-9999", Numbered),
+            ("web-5d8f7-24567", None, "web-5d8f7-24567", Other),
+            ("db0", None, "db0", Other),
+            ("db-", None, "db-", Other),
+            ("7", None, "7", Other),
+        ] {
+            assert_eq!(Identity::of(pod, configured), Identity { name, origin });
+        }
+    }
+
+    #[test]
+    fn a_virtual_machine_may_have_a_name_of_42_characters() {
+        for (length, origin) in [(42, VirtualMachine), (43, CutName)] {
+            let pod = format!("virt-launcher-{}-x7k2p", "a".repeat(length));
+            assert_eq!(Identity::of(&pod, None).origin, origin);
+        }
+    }
+}

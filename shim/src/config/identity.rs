@@ -1,0 +1,40 @@
+//! The key `identity`: the name for which a pod's addresses wait (docs/operate/identities.md).
+
+use quorate_proto::identity::is_pod_name;
+use quorate_proto::limits::MAX_NAME_BYTES;
+use serde_json::Value;
+
+use super::error::Error;
+use super::fields::Fields;
+
+/// Reads the key of the network (`ipam`) and that of one pod (`args.cni`). The pod's value counts, unless the network's
+/// is empty: that turns identities off for all its pods.
+///
+/// # Errors
+/// If one of them is not a name that a pod could have.
+pub(super) fn read(ipam: &mut Fields, of_pod: &mut Fields) -> Result<Option<String>, Error> {
+    Ok(match (take(ipam)?, take(of_pod)?) {
+        (Some(off), _) if off.is_empty() => Some(off),
+        (of_network, of_pod) => of_pod.or(of_network),
+    })
+}
+
+fn take(fields: &mut Fields) -> Result<Option<String>, Error> {
+    let field = fields.name("identity");
+    let name = match fields.take("identity") {
+        None => return Ok(None),
+        Some(Value::String(name)) => name,
+        Some(other) => return Err(Error::of_type(field, "a name, or \"\" for none", &other)),
+    };
+    if name.is_empty() || name.len() <= MAX_NAME_BYTES && is_pod_name(&name) {
+        return Ok(Some(name));
+    }
+    let problem = if name.contains('/') {
+        "write the name alone: the namespace is always that of the pod".to_owned()
+    } else {
+        format!(
+            "write it like the name of a pod, such as mail: up to {MAX_NAME_BYTES} of a-z, 0-9, - and ."
+        )
+    };
+    Err(Error::invalid(field, name, problem))
+}

@@ -1,0 +1,64 @@
+//! `--pod`: the identity that a pod would have in a network.
+
+use quorate_proto::identity::{Identity, Origin, is_pod_name};
+use serde_json::{Value, json};
+
+use super::plan::Plan;
+
+/// A pod, by its namespace and name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodName {
+    namespace: String,
+    name: String,
+}
+
+impl PodName {
+    /// Reads `NAMESPACE/NAME`; `None` if no pod can have that name.
+    pub fn parse(text: &str) -> Option<PodName> {
+        let (namespace, name) = text.split_once('/')?;
+        let pod = PodName { namespace: namespace.to_owned(), name: name.to_owned() };
+        (is_pod_name(namespace) && is_pod_name(name)).then_some(pod)
+    }
+}
+
+/// The identity of a pod in one network, and what it means for its addresses.
+#[derive(Clone, Debug)]
+pub struct PodIdentity {
+    /// `NAMESPACE/NAME` of the pod.
+    pub pod: String,
+    /// `NAMESPACE/NAME` of its identity.
+    pub identity: String,
+    /// Whether its addresses wait for it.
+    pub returns: bool,
+    /// The rule that says so.
+    pub why: &'static str,
+    /// For a launcher pod: whether it shares its addresses in a migration.
+    pub shares: Option<bool>,
+}
+
+impl PodIdentity {
+    /// Applies the rules of the cluster.
+    pub fn of(pod: &PodName, plan: &Plan) -> PodIdentity {
+        let identity = Identity::of(&pod.name, plan.identity.as_deref());
+        PodIdentity {
+            pod: format!("{}/{}", pod.namespace, pod.name),
+            identity: format!("{}/{}", pod.namespace, identity.name),
+            returns: identity.returns(),
+            why: match identity.origin {
+                Origin::Disabled => "the configuration sets an empty identity",
+                Origin::CutName => "the name of its virtual machine has more than 42 characters",
+                Origin::VirtualMachine => "it runs a virtual machine",
+                Origin::Configured => "the configuration sets its identity",
+                Origin::Numbered => "its name ends in a number",
+                Origin::Other => "its name does not end in - and one to four digits",
+            },
+            shares: (identity.origin == Origin::VirtualMachine).then_some(plan.live_migration),
+        }
+    }
+
+    /// For `-o json`.
+    pub fn to_json(&self) -> Value {
+        json!({"name": self.pod, "identity": self.identity, "returns": self.returns, "why": self.why,
+            "shares": self.shares.unwrap_or(false)})
+    }
+}

@@ -1,0 +1,167 @@
+//! Addresses that stay with a name, from the plugin's configuration to what `quoratectl` shows.
+
+use anyhow::{Result, ensure};
+use quorate_proto::v1::{self, ListAddressesRequest};
+use quorate_testbed::binaries::Binaries;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::{CLUSTER, Call, Node, Plugin};
+use quorate_testbed::requests;
+use quorate_testbed::wait::until;
+use quorate_testbed::worker::{Namespace, Worker};
+use serde_json::{Value, json};
+
+const RANGE: &str = "10.20.0.0/24";
+
+/// Today's plugin on a node, for a network with these further keys.
+fn plugin(cluster: &Cluster, node: &str, ipam: Value) -> Result<Plugin> {
+    plugin_on(&Node::create(cluster.folder(), node, &cluster.endpoints())?, ipam)
+}
+
+fn plugin_on(node: &Node, mut ipam: Value) -> Result<Plugin> {
+    ipam["range"] = json!(RANGE);
+    ipam["nodeFile"] = json!(node.node_file());
+    node.plugin_with(Binaries::find()?.plugin(), "named", ipam)
+}
+
+fn args(container: &str, pod: &str) -> String {
+    format!("K8S_POD_NAMESPACE=shop;K8S_POD_UID=of-{container};K8S_POD_NAME={pod}")
+}
+
+fn add(plugin: &Plugin, container: &str, pod: &str) -> Result<String> {
+    let call = Call { args: &args(container, pod), ..Call::new("ADD", container) };
+    Ok(plugin.run(call)?.addresses()?.remove(0))
+}
+
+fn delete(plugin: &Plugin, container: &str) -> Result<()> {
+    plugin.run(Call::new("DEL", container))?.succeeded()
+}
+
+/// Checks that the output of `quoratectl` has this text, however its columns are aligned.
+fn shows(cluster: &Cluster, command: &str, text: &str) -> Result<()> {
+    let printed = cluster.ctl(&command.split(' ').collect::<Vec<_>>())?;
+    let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
+    ensure!(words.contains(text), "{command} does not show {text:?}:\n{printed}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<()> {
+    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let node = plugin(&cluster, "n1", json!({}))?;
+    let identity = format!("{CLUSTER}/shop/db-0");
+    assert_eq!(add(&node, "a", "db-0")?, "10.20.0.1");
+    shows(&cluster, "address list", &identity)?;
+    delete(&node, "a")?;
+    shows(&cluster, "address list", "no addresses")?;
+    shows(&cluster, "address list --resting", &format!("10.20.0.1 {identity} eth0"))?;
+    shows(
+        &cluster,
+        "address show 10.20.0.1",
+        &format!("Waits for {identity}, interface eth0 Free in 29d"),
+    )?;
+    add(&node, "b", "web;IP=10.20.0.1")?;
+    shows(&cluster, "address show 10.20.0.1", "lost to shop/web shop/db-0")?;
+    shows(&cluster, "address list --resting", "no resting addresses")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<()> {
+    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let vm = format!("{CLUSTER}/shop/virt-launcher-web");
+    cluster.ctl(&["reservation", "create", "10.20.0.1", "--identity", &vm])?;
+    for name in ["aaaaa", "bbbbb"] {
+        let node = plugin(&cluster, name, json!({"liveMigration": true}))?;
+        add(&node, "other", "web")?;
+        assert_eq!(add(&node, "c", &format!("virt-launcher-web-{name}"))?, "10.20.0.1");
+    }
+    shows(&cluster, "address list", &format!("{vm} (shared) 10.20.0.1"))?;
+    shows(&cluster, "address show 10.20.0.1", "Shared with shop/virt-launcher-web-bbbbb on")?;
+    let request = ListAddressesRequest { page_size: 1, ..ListAddressesRequest::default() };
+    let page = cluster.client().list_addresses(request, PATIENCE).await?;
+    assert_eq!((page.addresses.len(), page.next_page_token.as_str()), (2, "10.20.0.1"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cluster_that_lost_its_disks_learns_identities_from_its_nodes() -> Result<()> {
+    let mut cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let netns = Namespace::create()?;
+    let mut workers = Vec::new();
+    for name in ["aaaaa", "bbbbb"] {
+        let worker = Worker::start(&cluster, name, RANGE).await?;
+        let plugin = plugin_on(&worker.node, json!({"liveMigration": true, "identity": name}))?;
+        for pod in [&format!("virt-launcher-web-{name}"), "smtp"] {
+            let call =
+                Call { args: &args(pod, pod), netns: &netns.path(), ..Call::new("ADD", pod) };
+            plugin.run(call)?.succeeded()?;
+        }
+        workers.push(worker);
+    }
+    cluster.wipe(0)?;
+    cluster.restart(0)?;
+    cluster.wait_for_answer(0).await?;
+    cluster.ctl(&["cluster", "init"])?;
+    let incarnation = cluster.members().await?.header.unwrap_or_default().incarnation;
+    for worker in &mut workers {
+        worker.restart(&cluster, &cluster.endpoints()).await?;
+        until("the node to accept the new cluster", PATIENCE, async || {
+            ensure!(worker.pinned()? == incarnation);
+            anyhow::Ok(())
+        })
+        .await?;
+    }
+    shows(&cluster, "address show 10.20.0.1", "Shared with")?;
+    shows(&cluster, "address show 10.20.0.2", &format!("Identity {CLUSTER}/shop/aaaaa"))?;
+    shows(&cluster, "reservation list", "no reservations")
+}
+
+/// Whether a StatefulSet's pod, a named service and a migrating virtual machine each keep their address.
+fn keep_their_addresses(cluster: &Cluster, round: &str) -> Result<[bool; 3]> {
+    let plain = plugin(cluster, &format!("{round}-plain"), json!({"liveMigration": true}))?;
+    let named = plugin(cluster, &format!("{round}-named"), json!({"identity": round}))?;
+    let restart = |plugin: &Plugin, pod: &str| {
+        let before = add(plugin, "old", pod)?;
+        delete(plugin, "old")?;
+        anyhow::Ok(add(plugin, "new", pod)? == before)
+    };
+    let launch = |end: &str| add(&plain, end, &format!("virt-launcher-{round}-{end}"));
+    Ok([
+        restart(&plain, &format!("{round}-0"))?,
+        restart(&named, "smtp")?,
+        launch("aaaaa")? == launch("bbbbb")?,
+    ])
+}
+
+/// Skipped unless `QUORATE_RELEASED` names the folder of the released binaries.
+#[tokio::test(flavor = "multi_thread")]
+async fn released_replicas_and_these_decide_alike_until_the_upgrade() -> Result<()> {
+    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let mut cluster =
+        Cluster::start(Config { binaries: Some(released), ..Config::default() }).await?;
+    cluster.use_binaries(&Binaries::find()?);
+    // First an old replica leads, then a new one beside an old one, then all are new.
+    for (replaced, leader) in [(0, 2), (1, 0), (2, 0)] {
+        ensure!(cluster.terminate(replaced).await?.success());
+        cluster.restart(replaced)?;
+        cluster.ready().await?;
+        cluster.make_leader(leader).await?;
+        let round = format!("round{replaced}");
+        let (reserved, identity) = (format!("10.20.0.20{replaced}"), format!("shop/{round}"));
+        cluster.ctl(&["reservation", "create", &reserved, "--identity", &identity])?;
+        assert_eq!(keep_their_addresses(&cluster, &round)?, [false; 3], "{round}");
+        // A takeover needs no confirmation yet, which an old replica would not ask for.
+        for (boot_ns, sandbox) in [(1, "older"), (2, "newer")] {
+            let request = v1::AllocateRequest {
+                pod: Some(v1::Pod { uid: "uid".into(), ..v1::Pod::default() }),
+                stamp: Some(v1::Stamp { epoch: 1, boot_ns }),
+                replaces: Some(String::new()),
+                ..requests::allocate(&requests::attachment(&round, "net", sandbox), RANGE)
+            };
+            cluster.client().allocate(request, PATIENCE).await?;
+        }
+        cluster.agreement().await?;
+    }
+    cluster.ctl(&["cluster", "upgrade", "--yes"])?;
+    assert_eq!(keep_their_addresses(&cluster, "upgraded")?, [true; 3]);
+    cluster.agreement().await.map(drop)
+}
