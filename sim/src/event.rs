@@ -83,6 +83,13 @@ pub enum RunEvent {
         /// For people: what it affects.
         detail: String,
     },
+    /// Kubernetes does something with a pod that has a lasting name.
+    Controller {
+        /// That name.
+        name: String,
+        /// What happens, for people and for coverage.
+        step: &'static str,
+    },
     /// All disks are lost, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
     /// Faults have ended. From here on, everything must recover.
@@ -160,6 +167,15 @@ pub struct Attachment {
     pub ifname: String,
 }
 
+/// A name that outlives pods.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Identity {
+    /// A pod of a StatefulSet, or a service whose configuration names it.
+    Service(String),
+    /// A virtual machine, whose launcher pods share addresses.
+    Vm(String),
+}
+
 /// When an invocation of the plugin began, by its node's clock. It decides which of two calls is newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stamp {
@@ -178,6 +194,8 @@ pub enum Action {
         attachment: Attachment,
         /// Uid of its pod; empty if the runtime gives none.
         pod_uid: String,
+        /// The lasting name of its pod, if it has one.
+        identity: Option<Identity>,
         /// Stamp of the invocation.
         stamp: Stamp,
         /// The pools of each slot, in order of preference.

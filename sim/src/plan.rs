@@ -22,6 +22,12 @@ pub struct Plan {
     pub nodes: usize,
     /// Number of pods that each node runs at a time.
     pub pods: usize,
+    /// Number of further pods that come back under their names, on any node.
+    #[serde(default)]
+    pub services: u32,
+    /// Number of virtual machines that migrate between the nodes.
+    #[serde(default)]
+    pub vms: u32,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.
@@ -131,6 +137,8 @@ impl Plan {
             replicas,
             nodes,
             pods,
+            services: 0,
+            vms: 0,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -162,7 +170,20 @@ impl Plan {
             // assigned twice.
             plan.faults.retain(|fault| fault.kind != FaultKind::NodeFiles);
         }
+        if rng.random_bool(0.5) {
+            plan.add_names(rng);
+        }
         plan
+    }
+
+    /// Adds pods with lasting names, and addresses for them.
+    fn add_names(&mut self, rng: &mut SmallRng) {
+        (self.services, self.vms) = (rng.random_range(0..=3), rng.random_range(0..=2));
+        let more = (self.services + self.vms) * rng.random_range(1..=3);
+        self.addresses += more;
+        if self.addresses_v6 > 0 {
+            self.addresses_v6 += more;
+        }
     }
 }
 

@@ -194,8 +194,14 @@ async fn refill(cluster: &Cluster) {
     while !replicas_agree(cluster) {
         world::sleep(CHECK_EVERY).await;
     }
-    // After a disaster, a node's report may have created the pool, with the longest possible cool-down.
-    let rest = if plan.disaster.is_some() { FORCED_REUSE_AFTER_MS } else { plan.cool_down_ms };
+    // After a disaster, a node's report may have created the pool, with the longest possible cool-down. Addresses that
+    // wait for a name take as long.
+    let some_wait = plan.services + plan.vms > 0 && plan.cool_down_ms > 0;
+    let rest = if plan.disaster.is_some() || some_wait {
+        FORCED_REUSE_AFTER_MS
+    } else {
+        plan.cool_down_ms
+    };
     // The leader's clock may run a little slow.
     world::sleep(Duration::from_millis(rest * 11 / 10)).await;
     let wanted =

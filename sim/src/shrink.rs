@@ -69,6 +69,8 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
         plan.drift_ppm.truncate(3);
     });
     add(&|plan| plan.addresses_v6 = 0);
+    add(&|plan| plan.services /= 2);
+    add(&|plan| plan.vms /= 2);
     add(&|plan| plan.drift_ppm.fill(0));
     add(&|plan| plan.load_ms = (plan.load_ms * 4 / 5).max(500));
     for at in 0..count {
@@ -88,7 +90,7 @@ mod tests {
             let drifts = plan.drift_ppm.iter().filter(|drift| **drift != 0).count();
             let disaster = usize::from(plan.disaster.is_some());
             (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + disaster) as u64
-                + u64::from(plan.addresses_v6)
+                + u64::from(plan.addresses_v6 + plan.services + plan.vms)
                 + lasts
                 + plan.load_ms
         };

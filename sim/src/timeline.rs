@@ -114,6 +114,7 @@ fn describe<'a>(
             let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
             ("** FAULT", format!("{kind} {stage}{detail}"))
         }
+        RunEvent::Controller { name, step } => (name, (*step).to_owned()),
         RunEvent::AllDisksLost => ("** FAULT", "all disks are lost".to_owned()),
         RunEvent::FaultsOver => ("== PHASE", "all faults are over".to_owned()),
         RunEvent::Settled => ("== PHASE", "replicas and nodes have finished their work".to_owned()),

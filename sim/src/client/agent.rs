@@ -126,7 +126,7 @@ async fn report(node: &Node) {
             spaces: vec![String::new(); record.cidrs.len()],
             stamp: Some(v1::Stamp { epoch: record.stamp.epoch, boot_ns: record.stamp.ns }),
             boot_id: record.boot_id.clone(),
-            pod: Some(v1::Pod { uid: record.pod_uid.clone(), ..v1::Pod::default() }),
+            pod: Some(record.pod.clone()),
             gone: record.boot_id != node.boot_id() || !node.has_netns(&attachment.container),
             incarnation: record.incarnation.clone(),
             ..v1::Claim::default()

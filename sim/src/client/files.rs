@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use quorate_proto::v1;
+
 use crate::event::{Attachment, Moment, Stamp};
 
 /// The files of a node.
@@ -28,7 +30,7 @@ pub(super) struct LedgerRecord {
     pub cidrs: Vec<String>,
     pub stamp: Stamp,
     pub boot_id: String,
-    pub pod_uid: String,
+    pub pod: v1::Pod,
     /// Incarnation of the cluster that allocated them.
     pub incarnation: String,
 }

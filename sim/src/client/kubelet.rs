@@ -7,13 +7,15 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use futures::channel::oneshot;
 use futures::future::{Either, join_all, select};
+use quorate_proto::v1;
 use rand::Rng;
 
 use super::node::Node;
 use super::plugin::{self, PluginProcess};
 use super::{IFNAME, NETWORK};
-use crate::event::Attachment;
+use crate::event::{Attachment, Identity};
 use crate::runtime::world;
 
 /// Percentage of successful ADDs after which the next plugin in the chain fails, so that the pod is not set up.
@@ -29,6 +31,53 @@ const NO_UID: u32 = 20;
 /// Percentage of pods that run until the end of the load.
 const STAYS: u32 = 25;
 
+/// A pod.
+#[derive(Clone, Default)]
+pub(super) struct Pod {
+    /// What the plugin tells the cluster.
+    pub names: v1::Pod,
+    /// What the judge expects the cluster to make of that.
+    pub identity: Option<Identity>,
+}
+
+/// A pod that runs until its controller drops this, or its node goes down.
+pub(super) struct RunningPod {
+    pub node: Node,
+    wanted: oneshot::Sender<()>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl RunningPod {
+    /// Starts a pod, and waits until it is set up. `None` if its node goes down or winds down first.
+    pub(super) async fn start(node: Node, pod: Pod) -> Option<RunningPod> {
+        let (wanted, deleted) = oneshot::channel();
+        let (up, is_up) = oneshot::channel();
+        let (running, ended) = oneshot::channel();
+        let own = node.clone();
+        node.add_place(async move {
+            if let Some(attachment) = set_up(&own, &pod).await {
+                up.send(()).unwrap_or_default();
+                deleted.await.unwrap_or_default();
+                tear_down(&own, &attachment).await;
+            }
+            own.pod_ended();
+            drop(running);
+        });
+        is_up.await.ok().map(|()| RunningPod { node, wanted, ended })
+    }
+
+    /// Has it gone down with its node?
+    pub(super) fn is_lost(&mut self) -> bool {
+        self.ended.try_recv().is_err()
+    }
+
+    /// Deletes the pod, and waits until its DEL has returned.
+    pub(super) async fn delete(self) {
+        drop(self.wanted);
+        self.ended.await.unwrap_or_default();
+    }
+}
+
 /// Runs pods in one place of a node, one after the other, until the node winds down.
 pub(super) async fn run(node: Node, place: usize) {
     while !node.is_winding_down() {
@@ -41,24 +90,25 @@ pub(super) async fn run(node: Node, place: usize) {
 
 async fn pod(node: &Node, name: &str) {
     let uid = if chance(NO_UID) { String::new() } else { format!("uid-{name}") };
-    let Some(attachment) = set_up(node, &uid).await else { return };
+    let pod = Pod { names: v1::Pod { uid, ..v1::Pod::default() }, identity: None };
+    let Some(attachment) = set_up(node, &pod).await else { return };
     let stays = chance(STAYS);
     let until = world::now() + world::rng(|rng| rng.random_range(10_000_000..1_500_000_000));
     while !node.is_winding_down() && (stays || world::now() < until) {
         pause(5, 100).await;
         if chance(REPEATED) && chance(REPEATED) {
-            add(node, &attachment, &uid).await;
+            add(node, &attachment, &pod).await;
         }
     }
     tear_down(node, &attachment).await;
 }
 
 /// Tries new sandboxes until one is set up. `None` if the node winds down first.
-async fn set_up(node: &Node, uid: &str) -> Option<Attachment> {
+async fn set_up(node: &Node, pod: &Pod) -> Option<Attachment> {
     let mut back_off = 20;
     loop {
         let attachment = sandbox(node);
-        let added = add(node, &attachment, uid).await;
+        let added = add(node, &attachment, pod).await;
         if let Some(addresses) = added
             && !chance(CHAINED_FAILS)
         {
@@ -86,7 +136,8 @@ fn sandbox(node: &Node) -> Attachment {
 pub(super) async fn refill(node: &Node, containers: u32) -> u64 {
     let all: Vec<Attachment> = (0..containers).map(|_| sandbox(node)).collect();
     let process = PluginProcess::new(node);
-    let added = join_all(all.iter().map(|one| plugin::add(&process, one, ""))).await;
+    let nameless = Pod::default();
+    let added = join_all(all.iter().map(|one| plugin::add(&process, one, &nameless))).await;
     join_all(all.iter().map(|one| async {
         node.take_down(one);
         plugin::del(&process, one).await;
@@ -102,7 +153,7 @@ pub(super) async fn end_copied(copy: &Node, sandboxes: &[Attachment]) {
     for found in sandboxes {
         plugin::del(&process, found).await;
     }
-    plugin::add(&process, &sandbox(copy), "").await;
+    plugin::add(&process, &sandbox(copy), &Pod::default()).await;
 }
 
 /// Removes the interface, then sends the DEL: a second time if its process is killed, never if the main plugin does
@@ -120,9 +171,9 @@ async fn tear_down(node: &Node, attachment: &Attachment) {
     node.unlist(&attachment.container);
 }
 
-async fn add(node: &Node, attachment: &Attachment, uid: &str) -> Option<BTreeSet<IpAddr>> {
+async fn add(node: &Node, attachment: &Attachment, pod: &Pod) -> Option<BTreeSet<IpAddr>> {
     let process = PluginProcess::new(node);
-    killable(&process, plugin::add(&process, attachment, uid)).await.flatten()
+    killable(&process, plugin::add(&process, attachment, pod)).await.flatten()
 }
 
 /// Runs a process that may be killed. `None` if it was.
@@ -142,11 +193,11 @@ async fn killable<T>(process: &PluginProcess, work: impl Future<Output = T>) -> 
     }
 }
 
-async fn pause(least_ms: u64, most_ms: u64) {
+pub(super) async fn pause(least_ms: u64, most_ms: u64) {
     let ms = world::rng(|rng| rng.random_range(least_ms..=most_ms));
     world::sleep(Duration::from_millis(ms)).await;
 }
 
-fn chance(percentage: u32) -> bool {
+pub(super) fn chance(percentage: u32) -> bool {
     world::rng(|rng| rng.random_range(0..100) < percentage)
 }

@@ -7,7 +7,7 @@
 //! - `call`: one call, with attempts at all replicas until its deadline.
 //! - `files`: the files of plugin and agent.
 //! - `plugin`: ADD and DEL; `rewind`: how it handles a boot clock that went back.
-//! - `kubelet`: pods that start, fail, run and end.
+//! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
 //! - `agent`: delivers the spool, and releases the addresses of containers that are gone.
 
 use std::time::Duration;
@@ -16,6 +16,7 @@ use crate::cluster::Cluster;
 
 mod agent;
 mod call;
+pub mod controller;
 mod files;
 mod kubelet;
 pub mod node;
@@ -46,4 +47,5 @@ pub fn start(cluster: &Cluster) {
         cluster.add_node(node.clone());
         node.boot();
     }
+    controller::start(cluster);
 }

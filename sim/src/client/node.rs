@@ -437,6 +437,17 @@ impl Node {
         self.with_boot(|boot| boot.netns.contains(container)).unwrap_or(false)
     }
 
+    /// Runs one more place for pods, until it ends or the node goes down. Does nothing if the node is down.
+    pub(super) fn add_place(&self, place: impl Future<Output = ()> + 'static) {
+        let process = self.with_boot(|boot| {
+            boot.pods += 1;
+            boot.process
+        });
+        if let Some(process) = process {
+            world::spawn(process, place);
+        }
+    }
+
     /// A place runs no more pods.
     pub(super) fn pod_ended(&self) {
         self.with_boot(|boot| boot.pods -= 1);

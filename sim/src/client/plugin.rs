@@ -11,6 +11,7 @@ use quorate_state::planted::{self, Bug};
 
 use super::call::{self, CallError};
 use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
+use super::kubelet::Pod;
 use super::node::Node;
 use super::rewind::{self, clock_went_back};
 use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET};
@@ -59,7 +60,7 @@ impl PluginProcess {
 pub(super) async fn add(
     process: &PluginProcess,
     attachment: &Attachment,
-    uid: &str,
+    pod: &Pod,
 ) -> Option<BTreeSet<IpAddr>> {
     let node = &process.node;
     if node.is_copy() {
@@ -73,19 +74,20 @@ pub(super) async fn add(
         let stamp = node.stamp(ns);
         let action = Action::Add {
             attachment: attachment.clone(),
-            pod_uid: uid.to_owned(),
+            pod_uid: pod.names.uid.clone(),
+            identity: pod.identity.clone(),
             stamp,
             slots: node.pools().iter().map(|pool| vec![(*pool).to_owned()]).collect(),
         };
         let call = process.begin(action, budget + SLACK);
-        let request = allocate(node, attachment, uid, stamp);
-        let answer = send_add(node, request, deadline).await;
+        let request = allocate(node, attachment, pod, stamp);
+        let answer = Box::pin(send_add(node, request, deadline)).await;
         let failed = match answer {
             Ok(answer) => {
                 node.files().breaker = None;
                 let addresses = addresses(&answer);
                 // The ledger is written before the result is printed.
-                let record = record(node, uid, stamp, &answer);
+                let record = record(node, pod, stamp, &answer);
                 node.files().ledger.insert(attachment.clone(), record);
                 let revision = revision(answer.allocation.as_ref().and_then(|a| a.revision));
                 let fresh = answer.fresh;
@@ -155,13 +157,13 @@ async fn send_add(
     answer
 }
 
-fn record(node: &Node, uid: &str, stamp: Stamp, answer: &v1::AllocateResponse) -> LedgerRecord {
+fn record(node: &Node, pod: &Pod, stamp: Stamp, answer: &v1::AllocateResponse) -> LedgerRecord {
     let held = answer.allocation.iter().flat_map(|allocation| &allocation.addresses);
     LedgerRecord {
         cidrs: held.map(|held| held.cidr.clone()).collect(),
         stamp,
         boot_id: node.boot_id(),
-        pod_uid: uid.to_owned(),
+        pod: pod.names.clone(),
         incarnation: answer.header.clone().unwrap_or_default().incarnation,
     }
 }
@@ -219,7 +221,7 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
     }
 }
 
-fn allocate(node: &Node, attachment: &Attachment, uid: &str, stamp: Stamp) -> v1::AllocateRequest {
+fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1::AllocateRequest {
     let slot = |pool: &&str| {
         let choice = v1::pool_choice::Choice::Pool((*pool).to_owned());
         let choices = vec![v1::PoolChoice { choice: Some(choice) }];
@@ -229,7 +231,8 @@ fn allocate(node: &Node, attachment: &Attachment, uid: &str, stamp: Stamp) -> v1
         attachment: Some(to_wire(attachment)),
         stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
         slots: node.pools().iter().map(slot).collect(),
-        pod: Some(v1::Pod { uid: uid.to_owned(), ..v1::Pod::default() }),
+        pod: Some(pod.names.clone()),
+        live_migration: true,
         netns: Some(v1::Netns {
             path: format!("/run/netns/{}", attachment.container),
             device: 4,

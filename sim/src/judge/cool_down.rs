@@ -6,9 +6,9 @@ use super::history::{RunHistory, name};
 use super::ownership::OwnerChange;
 
 /// A pool that has no other free address gives out a resting one after this time, however long its cool-down is.
-const FORCED_MS: u64 = 5_000;
+pub(super) const FORCED_MS: u64 = 5_000;
 /// Replicas measure the cool-down with clocks that run at most this many times too fast.
-const FASTEST: u64 = 2;
+pub(super) const FASTEST: u64 = 2;
 
 /// Finds addresses that got another owner before their cool-down was over.
 pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -> Vec<Finding> {
@@ -24,7 +24,8 @@ fn reused_too_early(history: &RunHistory, change: &OwnerChange) -> Option<Findin
     };
     let same_pod =
         || history.pods_of(owner).any(|pod| history.pods_of(&owned.owner).any(|p| p == pod));
-    if owned.owner == *owner || same_pod() || is_reclaimed(history, owned, change) {
+    let same_name = history.namesakes_of(owner).contains(&&owned.owner);
+    if owned.owner == *owner || same_pod() || same_name || is_reclaimed(history, owned, change) {
         return None;
     }
     let released = released_by.and_then(|call| history.calls.get(&call)).map(|call| call.began);

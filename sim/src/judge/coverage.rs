@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::client::controller;
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
 
@@ -53,6 +54,7 @@ impl Coverage {
                         *self.answers.entry(name).or_default() += 1;
                     }
                 }
+                RunEvent::Controller { step, .. } => *self.answers.entry(step).or_default() += 1,
                 RunEvent::AllDisksLost => *self.answers.entry("all disks lost").or_default() += 1,
                 RunEvent::Fault { kind, stage: FaultStage::TookEffect, .. } => {
                     *self.faults.entry(kind).or_default() += 1;
@@ -66,7 +68,10 @@ impl Coverage {
     pub fn missing(&self) -> Vec<String> {
         let faults = FaultKind::ALL.iter().map(|kind| kind.name());
         let faults = faults.filter(|name| !self.faults.contains_key(name));
-        let answers = REQUIRED.into_iter().filter(|name| !self.answers.contains_key(name));
+        let answers = REQUIRED
+            .into_iter()
+            .chain(controller::STEPS)
+            .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()
     }
 }

@@ -1,4 +1,5 @@
-//! G1: in one address space an address has at most one owner at a time.
+//! G1: in one address space an address has at most one owner at a time. The launcher pods of one virtual machine count
+//! as one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +18,8 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
         RunEvent::InterfaceUp { attachment, addresses } => {
             let users = |address: &IpAddr| {
                 let others = history.users.get(address).into_iter().flatten();
-                let others = others.filter(|other| *other != attachment);
+                let others = others
+                    .filter(|other| *other != attachment && !history.may_share(other, attachment));
                 others.map(|other| (*address, other.clone())).collect::<Vec<_>>()
             };
             let both = addresses.iter().flat_map(users);
@@ -31,9 +33,12 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
             .collect()
         }
         RunEvent::CallEnded { call, answer: Answer::Listed { rows, .. } } => {
-            listed_twice(rows).map(|message| finding(vec![*call], message)).into_iter().collect()
+            listed_twice(history, rows)
+                .map(|message| finding(vec![*call], message))
+                .into_iter()
+                .collect()
         }
-        RunEvent::ReplicaHolds(holding) => listed_twice(&holding.rows)
+        RunEvent::ReplicaHolds(holding) => listed_twice(history, &holding.rows)
             .map(|message| finding(Vec::new(), message))
             .into_iter()
             .collect(),
@@ -62,10 +67,11 @@ pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -
     stolen.collect()
 }
 
-fn listed_twice(rows: &[(IpAddr, Attachment)]) -> Option<String> {
+fn listed_twice(history: &RunHistory, rows: &[(IpAddr, Attachment)]) -> Option<String> {
     let mut owners = BTreeMap::new();
     rows.iter().find_map(|(address, owner)| {
-        let other = owners.insert(address, owner)?;
+        let other =
+            owners.insert(address, owner).filter(|other| !history.may_share(other, owner))?;
         Some(format!("{address} is listed twice: for {} and for {}", name(other), name(owner)))
     })
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::event::{
-    Action, Answer, Attachment, CallId, Event, FaultStage, Moment, Pool, ReplicaChange,
+    Action, Answer, Attachment, CallId, Event, FaultStage, Identity, Moment, Pool, ReplicaChange,
     ReplicaState, Revision, RunEvent, Stamp,
 };
 
@@ -66,6 +66,7 @@ pub(super) struct RunHistory {
     retirements: BTreeMap<String, Vec<CallId>>,
     sandboxes: BTreeMap<PodInterface, Vec<CallId>>,
     pods: BTreeMap<Attachment, BTreeSet<PodInterface>>,
+    identities: BTreeMap<Attachment, Identity>,
     /// Interfaces that are up, since when, and their addresses.
     pub up: BTreeMap<Attachment, (Moment, BTreeSet<IpAddr>)>,
     /// Interfaces that use an address now.
@@ -139,6 +140,7 @@ impl RunHistory {
             | RunEvent::NodeDied { .. }
             | RunEvent::Replica { .. }
             | RunEvent::Fault { .. }
+            | RunEvent::Controller { .. }
             | RunEvent::Refilled { .. } => {}
         }
     }
@@ -159,6 +161,7 @@ impl RunHistory {
             retirements: self.retirements.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
             sandboxes: self.sandboxes.clone(),
             pods: self.pods.clone(),
+            identities: self.identities.clone(),
             up: self.up.clone(),
             survivors: self.up.iter().map(|(who, (_, has))| (who.clone(), has.clone())).collect(),
             users: self.users.clone(),
@@ -177,7 +180,8 @@ impl RunHistory {
 
     fn begin(&mut self, id: CallId, action: &Action, at: Moment, within: Moment) {
         match action {
-            Action::Add { attachment, pod_uid, .. } => {
+            Action::Add { attachment, pod_uid, identity, .. } => {
+                self.identities.extend(identity.clone().map(|name| (attachment.clone(), name)));
                 self.adds.entry(attachment.clone()).or_default().push(id);
                 if let Some(pod) = pod_interface(attachment, pod_uid) {
                     self.sandboxes.entry(pod.clone()).or_default().push(id);
@@ -265,6 +269,20 @@ impl RunHistory {
     /// Pod interfaces that the ADDs of an attachment were for.
     pub(super) fn pods_of(&self, attachment: &Attachment) -> impl Iterator<Item = &PodInterface> {
         self.pods.get(attachment).into_iter().flatten()
+    }
+
+    /// The other attachments whose pods have the same lasting name.
+    pub(super) fn namesakes_of(&self, attachment: &Attachment) -> Vec<&Attachment> {
+        let Some(own) = self.identities.get(attachment) else { return Vec::new() };
+        let same =
+            self.identities.iter().filter(|(other, name)| *name == own && *other != attachment);
+        same.map(|(other, _)| other).collect()
+    }
+
+    /// Are these two launcher pods of one virtual machine?
+    pub(super) fn may_share(&self, one: &Attachment, other: &Attachment) -> bool {
+        let vm = || self.identities.get(one).filter(|name| matches!(name, Identity::Vm(_)));
+        one != other && vm().is_some_and(|vm| Some(vm) == self.identities.get(other))
     }
 
     /// Was its interface up at that time?

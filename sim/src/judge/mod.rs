@@ -8,7 +8,7 @@
 //! - `history`: calls with their answers, interfaces, pools and replicas.
 //! - `ownership`: who owned an address, in the order of revisions.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_unique` to `g10_bounded`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_unique` to `g12_steady`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -26,6 +26,7 @@ mod g07_no_theft;
 mod g08_linearizable;
 mod g09_durable;
 mod g10_bounded;
+mod g12_steady;
 mod history;
 mod liveness;
 mod one_sandbox;
@@ -38,7 +39,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G10`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G12`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -61,6 +62,7 @@ pub fn promise(guarantee: &str) -> &'static str {
         "G8" => "a read shows everything that was acknowledged before it began",
         "G9" => "an acknowledged change is never lost",
         "G10" => "every call ends within its deadline",
+        "G12" => "an address stays with a name that returns",
         "cool-down" => "a released address rests for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
@@ -83,7 +85,7 @@ impl Judge {
     /// Takes the next event. Returns a finding if the event shows that a guarantee is broken.
     pub fn observe(&mut self, event: &Event) -> Option<Finding> {
         type Check = fn(&RunHistory, &Event) -> Vec<Finding>;
-        const CHECKS: [Check; 10] = [
+        const CHECKS: [Check; 11] = [
             g01_unique::on_event,
             g02_committed::on_event,
             g03_idempotent::on_event,
@@ -93,6 +95,7 @@ impl Judge {
             g08_linearizable::on_event,
             g09_durable::on_event,
             g10_bounded::on_event,
+            g12_steady::on_event,
             liveness::on_event,
         ];
         if event.kind == RunEvent::AllDisksLost {
@@ -136,6 +139,7 @@ fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
         g05_fenced::in_revision_order(history, &changes),
         g07_no_theft::in_revision_order(history, &changes),
         g09_durable::in_revision_order(history, &changes),
+        g12_steady::in_revision_order(history),
         cool_down::in_revision_order(history, &changes),
         one_sandbox::in_revision_order(history),
     ];

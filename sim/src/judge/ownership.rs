@@ -50,7 +50,7 @@ pub(super) struct ChangeSource {
 
 #[derive(Default)]
 struct Replay {
-    owned: BTreeMap<IpAddr, Ownership>,
+    owned: BTreeMap<IpAddr, Vec<Ownership>>,
     /// Free addresses: since which revision, who owned them before, and which call released them.
     free: BTreeMap<IpAddr, (Revision, Ownership, Option<CallId>)>,
     by_owner: BTreeMap<Attachment, BTreeSet<IpAddr>>,
@@ -68,13 +68,13 @@ pub(super) fn changes(history: &RunHistory) -> Vec<OwnerChange> {
     observations.sort_by_key(|seen| (seen.revision, matches!(seen.shows, Shows::All { .. })));
     let mut replay = Replay::default();
     for observation in observations {
-        replay.apply(observation);
+        replay.apply(history, observation);
     }
     replay.changes
 }
 
 impl Replay {
-    fn apply(&mut self, seen: &Observation) {
+    fn apply(&mut self, history: &RunHistory, seen: &Observation) {
         let by_add = matches!(seen.shows, Shows::Allocated { .. });
         let source = ChangeSource { revision: seen.revision, at: seen.at, call: seen.call, by_add };
         match &seen.shows {
@@ -83,29 +83,31 @@ impl Replay {
                 let adds = AnsweredAdds { first_ns, last_ns, revision: seen.revision };
                 self.lose_others(owner, addresses, source);
                 for address in addresses {
-                    self.own(*address, owner, Some(adds), *fresh, source);
+                    self.own(history, (*address, owner), Some(adds), *fresh, source);
                 }
             }
             Shows::Released { owner, addresses } => {
                 for address in addresses {
-                    self.own(*address, owner, None, false, source);
-                    self.release(*address, source.call, source);
+                    self.own(history, (*address, owner), None, false, source);
+                    self.release(*address, owner, source.call, source);
                 }
             }
             Shows::All { node, rows } => {
                 for (address, owner) in rows {
-                    self.own(*address, owner, None, false, source);
+                    self.own(history, (*address, owner), None, false, source);
                 }
-                let rows: BTreeSet<IpAddr> = rows.iter().map(|(address, _)| *address).collect();
-                let of_node =
-                    |owned: &Ownership| node.as_ref().is_none_or(|node| *node == owned.owner.node);
-                let gone = |(address, owned): &(&IpAddr, &Ownership)| {
-                    of_node(owned) && !rows.contains(*address)
-                };
-                let gone: Vec<IpAddr> =
-                    self.owned.iter().filter(gone).map(|(address, _)| *address).collect();
-                for address in gone {
-                    self.lose(address, source);
+                let rows: BTreeSet<_> =
+                    rows.iter().map(|(address, owner)| (address, owner)).collect();
+                let all = self.owned.iter().flat_map(|(address, all)| {
+                    all.iter().map(move |owned| (address, &owned.owner))
+                });
+                let gone: Vec<(IpAddr, Attachment)> = all
+                    .filter(|(_, owner)| node.as_ref().is_none_or(|node| *node == owner.node))
+                    .filter(|row| !rows.contains(row))
+                    .map(|(address, owner)| (*address, owner.clone()))
+                    .collect();
+                for (address, owner) in gone {
+                    self.lose(address, &owner, source);
                 }
                 match node {
                     Some(node) => drop(self.listed_of_node.insert(node.clone(), seen.revision)),
@@ -121,42 +123,33 @@ impl Replay {
         let gone: Vec<IpAddr> =
             had.filter(|address| !addresses.contains(address)).copied().collect();
         for address in gone {
-            self.lose(address, source);
+            self.lose(address, owner, source);
         }
     }
 
     fn own(
         &mut self,
-        address: IpAddr,
-        owner: &Attachment,
+        history: &RunHistory,
+        (address, owner): (IpAddr, &Attachment),
         adds: Option<AnsweredAdds>,
         fresh: bool,
         source: ChangeSource,
     ) {
-        let before = self.owned.remove(&address);
-        let same = before.as_ref().is_some_and(|owned| owned.owner == *owner);
+        // Other launcher pods of the owner's virtual machine keep the address.
+        let present = self.owned.entry(address).or_default();
+        let replaced: Vec<Ownership> =
+            present.extract_if(.., |owned| !history.may_share(&owned.owner, owner)).collect();
         // An answer calls an allocation fresh only if the owner did not have it before.
-        if !same || fresh {
-            let free = self.free.remove(&address);
-            let absent = [
-                before.as_ref().filter(|_| !same).map(|owned| owned.revision),
-                free.as_ref().map(|(revision, ..)| *revision),
-                self.listed_of_node.get(&owner.node).copied(),
-                Some(self.listed),
-            ];
-            self.changes.push(OwnerChange {
-                address,
-                before: before.clone(),
-                after: Some(owner.clone()),
-                absent: absent.into_iter().flatten().max().unwrap_or_default(),
-                previous: free.map(|(_, owned, call)| (owned, call)),
-                source,
-            });
-            if let Some(before) = &before {
+        let kept = replaced.first().filter(|owned| owned.owner == *owner && !fresh);
+        let old = kept.and_then(|owned| owned.adds);
+        if replaced.is_empty() {
+            self.note_change(history, (address, owner), None, source);
+        } else if kept.is_none() {
+            for before in replaced {
                 self.by_owner.entry(before.owner.clone()).or_default().remove(&address);
+                self.note_change(history, (address, owner), Some(before), source);
             }
         }
-        let old = before.filter(|_| same && !fresh).and_then(|owned| owned.adds);
         let adds = match (old, adds) {
             (Some(old), Some(new)) => Some(AnsweredAdds {
                 first_ns: old.first_ns.min(new.first_ns),
@@ -167,11 +160,39 @@ impl Replay {
         };
         self.by_owner.entry(owner.clone()).or_default().insert(address);
         let ownership = Ownership { owner: owner.clone(), revision: source.revision, adds };
-        self.owned.insert(address, ownership);
+        self.owned.entry(address).or_default().push(ownership);
     }
 
-    fn lose(&mut self, address: IpAddr, source: ChangeSource) {
-        let Some(before) = self.release(address, None, source) else { return };
+    fn note_change(
+        &mut self,
+        history: &RunHistory,
+        (address, owner): (IpAddr, &Attachment),
+        before: Option<Ownership>,
+        source: ChangeSource,
+    ) {
+        // The end of another launcher pod does not show that this one lacked the address.
+        let free = self
+            .free
+            .remove(&address)
+            .filter(|(_, last, _)| !history.may_share(&last.owner, owner));
+        let absent = [
+            before.as_ref().filter(|owned| owned.owner != *owner).map(|owned| owned.revision),
+            free.as_ref().map(|(revision, ..)| *revision),
+            self.listed_of_node.get(&owner.node).copied(),
+            Some(self.listed),
+        ];
+        self.changes.push(OwnerChange {
+            address,
+            before,
+            after: Some(owner.clone()),
+            absent: absent.into_iter().flatten().max().unwrap_or_default(),
+            previous: free.map(|(_, owned, call)| (owned, call)),
+            source,
+        });
+    }
+
+    fn lose(&mut self, address: IpAddr, owner: &Attachment, source: ChangeSource) {
+        let Some(before) = self.release(address, owner, None, source) else { return };
         self.changes.push(OwnerChange {
             address,
             before: Some(before),
@@ -185,10 +206,12 @@ impl Replay {
     fn release(
         &mut self,
         address: IpAddr,
+        owner: &Attachment,
         call: Option<CallId>,
         source: ChangeSource,
     ) -> Option<Ownership> {
-        let owned = self.owned.remove(&address)?;
+        let owned =
+            self.owned.get_mut(&address)?.extract_if(.., |owned| owned.owner == *owner).next()?;
         self.by_owner.entry(owned.owner.clone()).or_default().remove(&address);
         self.free.insert(address, (source.revision, owned.clone(), call));
         Some(owned)

@@ -11,6 +11,7 @@ use crate::event::{
 
 mod coverage;
 mod durability;
+mod identities;
 mod liveness;
 mod ownership;
 mod release;
@@ -168,7 +169,7 @@ fn add(owner: &Attachment, uid: &str, ns: u64) -> Action {
 fn add_from(owner: &Attachment, uid: &str, ns: u64, pools: &[&str]) -> Action {
     let slots = pools.iter().map(|pool| vec![(*pool).to_owned()]).collect();
     let (attachment, pod_uid) = (owner.clone(), uid.to_owned());
-    Action::Add { attachment, pod_uid, stamp: stamp(ns), slots }
+    Action::Add { attachment, pod_uid, identity: None, stamp: stamp(ns), slots }
 }
 
 fn del(owner: &Attachment, ns: u64) -> Action {

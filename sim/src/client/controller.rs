@@ -1,0 +1,146 @@
+//! Pods that outlive their nodes: StatefulSets that restart and scale to zero, and virtual machines that migrate.
+
+use quorate_proto::v1;
+use rand::seq::IndexedRandom;
+
+use super::kubelet::{Pod, RunningPod, chance, pause};
+use super::node::Node;
+use crate::cluster::Cluster;
+use crate::event::{Identity, RunEvent};
+use crate::runtime::world;
+
+const RESTARTED: &str = "named pod: restarted";
+const SCALED_TO_ZERO: &str = "named pod: scaled to zero";
+const FORCED: &str = "named pod: replaced while the old one runs";
+const NODE_LOST: &str = "named pod: lost with its node";
+const MIGRATED: &str = "VM: migrated";
+const MIGRATED_BACK: &str = "VM: migrated back";
+const FAILED: &str = "VM: failed to migrate";
+const SOURCE_LOST: &str = "VM: lost its source node in a migration";
+
+/// What controllers do. A campaign must have seen all of it.
+pub const STEPS: [&str; 8] =
+    [RESTARTED, SCALED_TO_ZERO, FORCED, NODE_LOST, MIGRATED, MIGRATED_BACK, FAILED, SOURCE_LOST];
+
+/// Starts a controller for each name of the plan.
+pub(super) fn start(cluster: &Cluster) {
+    let controller = |identity| Controller { cluster: cluster.clone(), identity, pods: 0 };
+    for number in 0..cluster.plan().services {
+        let name = if number == 1 { CONFIGURED.to_owned() } else { format!("db-{number}") };
+        world::spawn(0, controller(Identity::Service(name)).run_service());
+    }
+    for number in 0..cluster.plan().vms {
+        world::spawn(0, controller(Identity::Vm(format!("vm{number}"))).run_vm());
+    }
+}
+
+/// The service that has its identity from the configuration, and not from the names of its pods.
+const CONFIGURED: &str = "mail";
+
+/// Keeps a pod of one identity running until the nodes wind down.
+struct Controller {
+    cluster: Cluster,
+    identity: Identity,
+    /// Number of pods that it has made.
+    pods: u32,
+}
+
+impl Controller {
+    async fn run_service(mut self) {
+        let mut force_deleted = None;
+        while let Some(mut pod) = self.start_pod(None).await {
+            pause(20, 600).await;
+            if force_deleted.take().is_some() {
+                self.record(FORCED);
+            }
+            if pod.is_lost() {
+                self.record(NODE_LOST);
+            } else if chance(15) {
+                force_deleted = Some(pod);
+            } else if chance(30) {
+                pod.delete().await;
+                self.record(SCALED_TO_ZERO);
+                pause(300, 1_200).await;
+            } else {
+                pod.delete().await;
+                self.record(RESTARTED);
+            }
+        }
+    }
+
+    async fn run_vm(mut self) {
+        while let Some(pod) = self.start_pod(None).await {
+            self.migrate(pod).await;
+            pause(1, 400).await;
+        }
+    }
+
+    /// Migrates a virtual machine again and again, until it stops.
+    async fn migrate(&mut self, mut source: RunningPod) {
+        let mut came_from = None;
+        // The target of a failed migration may still be there during the next one.
+        let mut terminating = None;
+        while !source.is_lost() && chance(80) {
+            pause(20, 300).await;
+            let Some(mut target) = self.start_pod(Some(&source.node)).await else { return };
+            pause(20, 500).await;
+            drop(terminating.take());
+            if source.is_lost() {
+                self.record(SOURCE_LOST);
+                source = target;
+            } else if target.is_lost() || chance(30) {
+                self.record(FAILED);
+                terminating = Some(target);
+            } else {
+                let is_back = came_from.replace(source.node.name()) == Some(target.node.name());
+                self.record(if is_back { MIGRATED_BACK } else { MIGRATED });
+                std::mem::replace(&mut source, target).delete().await;
+            }
+        }
+        source.delete().await;
+    }
+
+    /// Makes pods until one runs, if possible not on the node to `avoid`. `None` once the nodes wind down.
+    async fn start_pod(&mut self, avoid: Option<&Node>) -> Option<RunningPod> {
+        loop {
+            let mut nodes = self.cluster.nodes();
+            if nodes.iter().any(Node::is_winding_down) {
+                return None;
+            }
+            nodes.retain(Node::lives);
+            if let Some(avoid) = avoid.filter(|_| nodes.len() > 1) {
+                nodes.retain(|node| node.name() != avoid.name());
+            }
+            if let Some(node) = world::rng(|rng| nodes.choose(rng).cloned())
+                && let Some(pod) = RunningPod::start(node, self.next_pod()).await
+            {
+                return Some(pod);
+            }
+            pause(20, 100).await;
+        }
+    }
+
+    fn next_pod(&mut self) -> Pod {
+        self.pods += 1;
+        let end = format!("x{:04}", self.pods);
+        let (name, identity) = match &self.identity {
+            Identity::Vm(vm) => (format!("virt-launcher-{vm}-{end}"), None),
+            Identity::Service(name) if name == CONFIGURED => {
+                (format!("smtp-{end}"), Some(name.clone()))
+            }
+            Identity::Service(name) => (name.clone(), None),
+        };
+        let uid = format!("uid-{}-{}", self.name(), self.pods);
+        let names = v1::Pod { namespace: "shop".to_owned(), name, uid, identity };
+        Pod { names, identity: Some(self.identity.clone()) }
+    }
+
+    fn name(&self) -> &str {
+        let (Identity::Service(name) | Identity::Vm(name)) = &self.identity;
+        name
+    }
+
+    fn record(&self, step: &'static str) {
+        self.cluster.record(RunEvent::Controller { name: self.name().to_owned(), step });
+    }
+}

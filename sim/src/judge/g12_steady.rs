@@ -1,0 +1,78 @@
+//! G12: a pod whose identity returns gets the addresses that it released last, and a virtual machine keeps its
+//! addresses when it migrates.
+
+use super::Finding;
+use super::cool_down::{FASTEST, FORCED_MS};
+use super::history::{Observation, RunHistory, Shows, name};
+use crate::event::{Action, Answer, Attachment, Event, Revision, RunEvent};
+
+/// Finds launcher pods that come up with other addresses than their virtual machine has.
+pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
+    let RunEvent::InterfaceUp { attachment, addresses } = &event.kind else { return Vec::new() };
+    let others = history
+        .up
+        .iter()
+        .filter(|(other, (_, has))| history.may_share(attachment, other) && has != addresses);
+    others
+        .map(|(other, (_, has))| Finding {
+            guarantee: "G12",
+            at: event.at,
+            calls: history.adds_of(attachment).map(|call| call.id).collect(),
+            message: format!(
+                "{} got {addresses:?}, but its virtual machine has {has:?} in {}",
+                name(attachment),
+                name(other)
+            ),
+        })
+        .collect()
+}
+
+/// Finds pods that did not get the addresses that certainly waited for them.
+pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
+    // Without a cool-down nothing waits, and a backup brings back pods that have ended.
+    if history.cluster_began > 0 || history.pools.iter().any(|pool| pool.cool_down_ms == 0) {
+        return Vec::new();
+    }
+    history.observations.iter().filter_map(|seen| got_others(history, seen)).collect()
+}
+
+fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
+    let Shows::Allocated { owner, addresses, fresh: true, .. } = &add.shows else { return None };
+    let mut earlier = history.namesakes_of(owner);
+    earlier.retain(|other| history.adds_of(other).any(|call| call.began <= add.at));
+    let releases = earlier.iter().flat_map(|other| {
+        history.releases_of(other).filter_map(move |call| match call.answer()? {
+            Answer::Released { addresses, revision }
+                if !addresses.is_empty() && *revision < add.revision =>
+            {
+                Some((*revision, call, *other, addresses))
+            }
+            _ => None,
+        })
+    });
+    let (revision, release, last, had) = releases.max_by_key(|(revision, ..)| *revision)?;
+    // After that time a full pool may have given them to another pod.
+    let are_kept = (add.at - release.began) * FASTEST < FORCED_MS * 1_000_000;
+    let was_last =
+        || earlier.iter().all(|other| *other == last || ended_before(history, other, revision));
+    (had != addresses && are_kept && was_last()).then(|| Finding {
+        guarantee: "G12",
+        at: add.at,
+        calls: add.call.into_iter().chain([release.id]).collect(),
+        message: format!(
+            "{} got {addresses:?}, but {had:?} of {} waited for it",
+            name(owner),
+            name(last)
+        ),
+    })
+}
+
+/// Was a DEL of the attachment committed in an earlier log entry? Releases of one entry have the same time.
+fn ended_before(history: &RunHistory, attachment: &Attachment, before: Revision) -> bool {
+    history.releases_of(attachment).any(|call| match (&call.action, call.answer()) {
+        (Action::Del { spooled: false, .. }, Some(Answer::Released { revision, .. })) => {
+            revision.index < before.index
+        }
+        _ => false,
+    })
+}
