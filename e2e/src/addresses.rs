@@ -13,18 +13,25 @@ use crate::runtime::interfaces::Real;
 pub(crate) type Dead = BTreeMap<(String, String), String>;
 
 /// Returns the addresses of live interfaces, after checking that each is on one interface only, which is the one that
-/// it is allocated to.
+/// it is allocated to. Only the launcher pods of one virtual machine may have the same address.
 ///
 /// # Errors
 /// That is not the case for one of them.
 pub(crate) fn check(all: Vec<Real>, held: &[AddressInfo], dead: &Dead) -> Result<Vec<Real>> {
-    let holders: BTreeMap<IpAddr, Allocation> = held
-        .iter()
-        .filter_map(|info| Some((info.address.parse().ok()?, info.allocation.clone()?)))
-        .collect();
+    // Of several holders, the one with the interface's network namespace.
+    let holder_of = |real: &Real| {
+        let of_address = held.iter().filter(|info| info.address.parse() == Ok(real.address));
+        of_address
+            .filter_map(|info| info.allocation.as_ref())
+            .max_by_key(|holder| belongs(real, holder).is_ok())
+    };
+    let vm_of = |real: &Real| {
+        let (vm, _random) = holder_of(real)?.pod.as_ref()?.name.rsplit_once('-')?;
+        vm.strip_prefix("virt-launcher-")
+    };
     let superseded = |real: &Real| {
         let pod = dead.get(&(real.machine.clone(), real.path.clone()));
-        let holder = holders.get(&real.address);
+        let holder = holder_of(real);
         pod.zip(holder).is_some_and(|(uid, holder)| {
             let other = holder.netns.as_ref().is_some_and(|netns| netns.inode != real.netns);
             other && !uid.is_empty() && holder.pod.as_ref().is_some_and(|pod| pod.uid == *uid)
@@ -33,10 +40,12 @@ pub(crate) fn check(all: Vec<Real>, held: &[AddressInfo], dead: &Dead) -> Result
     let live: Vec<Real> = all.into_iter().filter(|real| !superseded(real)).collect();
     let mut seen: BTreeMap<IpAddr, &Real> = BTreeMap::new();
     for real in &live {
-        if let Some(other) = seen.insert(real.address, real) {
+        if let Some(other) = seen.insert(real.address, real)
+            && (vm_of(real).is_none() || vm_of(real) != vm_of(other))
+        {
             bail!("DUPLICATE: {} is on two interfaces: {other:?} and {real:?}", real.address);
         }
-        let Some(holder) = holders.get(&real.address) else {
+        let Some(holder) = holder_of(real) else {
             bail!("{} is on an interface, and is not allocated: {real:?}", real.address);
         };
         belongs(real, holder)?;

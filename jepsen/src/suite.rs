@@ -22,7 +22,7 @@ impl Item {
 }
 
 /// Every workload and every kind of fault at least once. It takes about ten minutes.
-pub const FULL: [Item; 14] = [
+pub const FULL: [Item; 15] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -33,6 +33,7 @@ pub const FULL: [Item; 14] = [
     Item::new("churn", &["power"], 45),
     Item::new("exhaust", &["clock", "kill-leader"], 50),
     Item::new("reads", &["partition-leader", "pause-leader", "leader"], 50),
+    Item::new("names", &["partition-leader", "power-all", "wipe-leader"], 45),
     Item::new("admin", &["disk"], 60),
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },
@@ -40,13 +41,14 @@ pub const FULL: [Item; 14] = [
 ];
 
 /// A few runs that test every change. They take about three minutes.
-pub const QUICK: [Item; 8] = [
+pub const QUICK: [Item; 9] = [
     Item::new("allocate", &["partition-leader", "kill-leader", "pause-leader"], 30),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring"], 15) },
     Item::new("churn", &["link-lossy", "power-all"], 25),
     Item::new("churn", &["wipe-leader"], 20),
     Item::new("exhaust", &["clock-jump"], 15),
     Item::new("reads", &["partition-leader", "transfer"], 25),
+    Item::new("names", &["kill-all"], 15),
     Item::new("admin", &["disk-full", "fsync-error"], 25),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader"], 15) },
 ];
@@ -71,7 +73,7 @@ pub struct Planted {
 }
 
 /// All planted bugs.
-pub const PLANTED: [Planted; 9] = [
+pub const PLANTED: [Planted; 11] = [
     Planted {
         bug: "address-on-timeout",
         breaks: &["G1", "G2"],
@@ -113,6 +115,8 @@ pub const PLANTED: [Planted; 9] = [
         breaks: &["G8", "crash"],
         item: Item::new("allocate", &["none"], 15),
     },
+    Planted { bug: "waits-briefly", breaks: &["G12"], item: Item::new("names", &["none"], 6) },
+    Planted { bug: "releases-shared", breaks: &["G7"], item: Item::new("names", &["none"], 6) },
 ];
 
 #[cfg(test)]

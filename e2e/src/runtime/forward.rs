@@ -18,21 +18,28 @@ pub(super) struct Forward(JoinHandle<()>);
 impl Forward {
     /// Forwards `address` in that network namespace to `address` in this one.
     pub(super) fn start(netns: &Path, address: SocketAddr) -> Result<Forward> {
-        let file = File::open(netns).with_context(|| netns.display().to_string())?;
-        // A socket stays in the namespace in which it was created. So a thread enters the namespace, creates it, and
-        // ends.
-        let bound = std::thread::spawn(move || -> std::io::Result<TcpListener> {
-            move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
-            TcpListener::bind(address)
-        });
-        let listener = bound
-            .join()
-            .map_err(|_panic| anyhow::anyhow!("the thread in the namespace panicked"))?
+        let listener = in_namespace(netns, move || TcpListener::bind(address))
             .with_context(|| format!("listening on {address} in {}", netns.display()))?;
         listener.set_nonblocking(true)?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
         Ok(Forward(tokio::spawn(accept(listener, address))))
     }
+}
+
+/// Creates a socket in a network namespace. A socket stays where it was created: so a thread enters the namespace,
+/// creates it, and ends.
+pub(crate) fn in_namespace<T: Send + 'static>(
+    netns: &Path,
+    create: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> Result<T> {
+    let file = File::open(netns).with_context(|| netns.display().to_string())?;
+    let thread = std::thread::spawn(move || {
+        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
+        create()
+    });
+    Ok(thread
+        .join()
+        .map_err(|_panic| anyhow::anyhow!("the thread in the namespace panicked"))??)
 }
 
 async fn accept(listener: tokio::net::TcpListener, to: SocketAddr) {

@@ -17,7 +17,7 @@ pub(crate) mod calls;
 pub(crate) mod cgroups;
 pub(crate) mod containerd;
 pub(crate) mod daemonset;
-mod forward;
+pub(crate) mod forward;
 pub(crate) mod images;
 pub(crate) mod inside;
 pub(crate) mod interfaces;

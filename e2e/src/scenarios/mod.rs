@@ -6,6 +6,7 @@ mod chained;
 mod deadline;
 mod deployed;
 mod full;
+mod identities;
 mod podman;
 mod pods;
 mod reboot;
@@ -41,6 +42,9 @@ pub(crate) fn all() -> Vec<Scenario> {
         pods::UP_AND_DOWN,
         pods::DUAL_STACK,
         pods::THREE_INTERFACES,
+        identities::STATEFUL_SET,
+        identities::MIGRATION,
+        identities::OPEN_CONNECTION,
         certificates::CERTIFICATES,
         servers::LEADER_KILLED,
         servers::DOWN_AT_ADD,

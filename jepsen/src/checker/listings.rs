@@ -1,7 +1,7 @@
 //! Checks each listing on its own, in every workload: an address has one owner.
 
 use super::{FINDINGS, Subject, Verdict, counts, revisions};
-use crate::history::call::Answer;
+use crate::history::call::{Answer, Owner};
 use crate::history::operation::Outcome as Ended;
 
 /// Checks all listings, including stale ones: no state may have two owners of one address.
@@ -12,7 +12,10 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         listings += 1;
         rows += owners.len() as u64;
         for (address, owner) in owners.repeated() {
-            let first = owners.get(address).map(ToString::to_string).unwrap_or_default();
+            let is_other_launcher = |first: &&Owner| *first != owner && first.is_one_with(owner);
+            let Some(first) = owners.get(address).filter(|first| !is_other_launcher(first)) else {
+                continue;
+            };
             let what = format!("{address} is listed twice: for {first} and for {owner}");
             findings.push(revisions::finding("G1", what, &[operation]));
         }

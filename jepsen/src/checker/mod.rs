@@ -14,6 +14,7 @@ mod free_addresses;
 mod ledger;
 pub mod linear;
 pub mod listings;
+pub mod names;
 mod network;
 pub mod ownership;
 mod pools;

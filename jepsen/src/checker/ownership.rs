@@ -39,7 +39,7 @@ fn overlaps(address: &str, intervals: &[Interval<'_>]) -> Vec<Finding> {
     // a different owner than the next interval.
     let mut longest: Vec<&Interval<'_>> = Vec::new();
     for interval in intervals {
-        let other = longest.iter().find(|other| other.owner != interval.owner);
+        let other = longest.iter().find(|other| !other.owner.is_one_with(interval.owner));
         if let Some(other) = other.filter(|other| interval.from < other.to) {
             let what = format!(
                 "{address} belonged to {} and to {} at the same time",
@@ -55,7 +55,7 @@ fn overlaps(address: &str, intervals: &[Interval<'_>]) -> Vec<Finding> {
         longest.push(interval);
         longest.sort_by_key(|interval| std::cmp::Reverse(interval.to));
         let first = longest[0].owner;
-        let second = longest.iter().position(|interval| interval.owner != first);
+        let second = longest.iter().position(|interval| !interval.owner.is_one_with(first));
         longest = std::iter::once(longest[0]).chain(second.map(|at| longest[at])).collect();
     }
     findings

@@ -6,6 +6,7 @@ pub mod attachment;
 pub mod churn;
 pub mod deployment;
 pub mod exhaust;
+pub mod names;
 pub mod pools;
 pub mod reads;
 #[cfg(test)]
@@ -58,6 +59,7 @@ pub fn all() -> Vec<Workload> {
         allocate::WORKLOAD,
         churn::WORKLOAD,
         exhaust::WORKLOAD,
+        names::WORKLOAD,
         reads::WORKLOAD,
         admin::WORKLOAD,
         deployment::WORKLOAD,
