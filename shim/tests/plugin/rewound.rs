@@ -209,6 +209,7 @@ fn gc_keeps_an_address_that_another_live_container_uses() {
     let first = server.allocations().remove(0);
     let newer = v1::Allocation { addresses: first.addresses.clone(), ..held("newer", gone()) };
     server.insert(newer);
+    server.insert(v1::Allocation { addresses: Vec::new(), ..first });
     server.insert(held("dead", gone()));
     let outcome = gc(&node, json!({"cni.dev/valid-attachments": []}));
     outcome.assert_silent();
