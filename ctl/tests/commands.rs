@@ -481,6 +481,8 @@ async fn a_reservation_warns_if_it_fits_other_pods_than_expected() {
         ("shop/db-0", 2, "every Kubernetes cluster (east, west)"),
         ("eats/shop/db-0", 2, "fits no pod yet"),
         ("east/shop/db-0", 1, "cluster upgrade"),
+        ("east/dev/virt-launcher-web-x7k2p", 2, "is virt-launcher-web\n"),
+        (&format!("east/dev/virt-launcher-{}", "a".repeat(43)), 2, "42 characters"),
         ("east/shop/db-0", 2, ""),
     ] {
         replica.status.lock().unwrap().cluster_version = version;

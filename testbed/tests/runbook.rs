@@ -46,6 +46,7 @@ pages! {
     index
     install
     limits_and_figures
+    live_migration
     monitoring
     nodes
     platforms

@@ -70,7 +70,8 @@ Example:
     /// Delete a pool that has no address in use
     ///
     /// The command does not ask for confirmation. It is refused while addresses of the pool are in use;
-    /// quoratectl address list --pool NAME shows them.
+    /// quoratectl address list --pool NAME shows them. Addresses that wait for a pod to return become free;
+    /// --resting shows those.
     #[command(after_help = "Example:\n  quoratectl pool delete prod")]
     Delete {
         /// Name of the pool
@@ -136,7 +137,8 @@ pub(crate) struct PoolFields {
     /// Order in which free addresses are assigned
     #[arg(long, value_enum)]
     order: Option<Order>,
-    /// How long a released address stays unused before another pod gets it [default: 30s]
+    /// How long a released address stays unused before another pod gets it. With 0s, no address waits for a
+    /// StatefulSet or virtual machine either [default: 30s]
     #[arg(long, value_parser = parse::duration, value_name = "DURATION")]
     cool_down: Option<Duration>,
 }

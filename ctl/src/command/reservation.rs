@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_proto::identity::LAUNCHER_PREFIX;
+use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin};
 use quorate_proto::v1;
 use tokio::time::Instant;
 
@@ -92,7 +92,7 @@ async fn warn_if_outside(session: &Session, range: Range, space: &str) {
     print_note(&warning);
 }
 
-/// Warns if the identity fits pods of several Kubernetes clusters, or cannot fit any yet.
+/// Warns if the identity fits pods of several Kubernetes clusters, or may not fit any.
 async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
     let nodes = node::list(session).await?;
     let clusters: BTreeSet<String> = nodes.iter().map(|node| node.cluster().to_owned()).collect();
@@ -110,7 +110,17 @@ async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
         }
         _ => {}
     }
-    if cluster.is_some() || identity.contains(&format!("/{LAUNCHER_PREFIX}")) {
+    let name = identity.rsplit('/').next().unwrap_or_default();
+    if let Identity { name: vm, origin: Origin::VirtualMachine } = Identity::of(name, None) {
+        print_note(&format!(
+            "note: if {name} is a pod, its name changes at each restart. Its virtual machine is {vm}"
+        ));
+    } else if Identity::of(&format!("{name}-xxxxx"), None).origin == Origin::CutName {
+        print_note(
+            "warning: this cannot fit a virtual machine, whose name may have at most 42 characters",
+        );
+    }
+    if cluster.is_some() || name.starts_with(LAUNCHER_PREFIX) {
         let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
         if status.map_err(Error::call("the cluster's version was not read"))?.cluster_version == 1 {
             print_note(

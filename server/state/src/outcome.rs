@@ -346,8 +346,8 @@ pub enum EventKind {
     Collected,
     /// Released because an operator retired the node.
     Retired,
-    /// It waited for an identity, and another pod got it or too many addresses were resting. The
-    /// event's pod has the name of that identity.
+    /// It waited for an identity, and stopped early: another pod got it, too many addresses were
+    /// resting, or no pool lets it rest any longer. The event's pod has the name of that identity.
     Lost,
 }
 

@@ -1,11 +1,12 @@
 //! The key `identity`: the name for which a pod's addresses wait (docs/operate/identities.md).
 
-use quorate_proto::identity::is_pod_name;
+use quorate_proto::identity::{Identity, Origin, is_pod_name};
 use quorate_proto::limits::MAX_NAME_BYTES;
 use serde_json::Value;
 
 use super::error::Error;
 use super::fields::Fields;
+use super::remark::Remark;
 
 /// Reads the key of the network (`ipam`) and that of one pod (`args.cni`). The pod's value counts, unless the network's
 /// is empty: that turns identities off for all its pods.
@@ -17,6 +18,21 @@ pub(super) fn read(ipam: &mut Fields, of_pod: &mut Fields) -> Result<Option<Stri
         (Some(off), _) if off.is_empty() => Some(off),
         (of_network, of_pod) => of_pod.or(of_network),
     })
+}
+
+/// The warning if `liveMigration` cannot work for the pod with this name, which is empty if it is unknown.
+pub(super) fn migration_warning(pod: &str, identity: Option<&str>) -> Option<Remark> {
+    let text = match (Identity::of(pod, None).origin, identity) {
+        (Origin::CutName, _) => {
+            "has no effect for this virtual machine, whose name has more than 42 characters: shorten it, or another \
+             pod can get its address after a migration"
+        }
+        (origin, Some("")) if origin == Origin::VirtualMachine || pod.is_empty() => {
+            "has no effect, because identity is empty: remove one of the two"
+        }
+        _ => return None,
+    };
+    Some(Remark::warning("ipam.liveMigration", text))
 }
 
 fn take(fields: &mut Fields) -> Result<Option<String>, Error> {

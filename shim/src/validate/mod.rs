@@ -24,7 +24,7 @@ use std::io::{self, Read};
 
 use serde_json::{Value, json};
 
-use pod::{PodIdentity, PodName};
+use pod::PodName;
 use report::NetworkReport;
 use source::Source;
 
@@ -153,12 +153,9 @@ impl Options {
             Ok(source) => source,
             Err(error) => return failed(&format!("{}: {error}", self.file)),
         };
-        let mut reports: Vec<NetworkReport> = networks.into_iter().map(NetworkReport::of).collect();
+        let mut reports: Vec<NetworkReport> =
+            networks.into_iter().map(|found| NetworkReport::of(found, self.pod.as_ref())).collect();
         shared::pools(&mut reports);
-        for report in &mut reports {
-            let both = self.pod.as_ref().zip(report.plan.as_ref());
-            report.pod = both.map(|(pod, plan)| PodIdentity::of(pod, plan));
-        }
         if reports.is_empty() {
             let none = format!("{} contains no network for quorate", self.file);
             let others = skipped.join("; ");

@@ -9,7 +9,7 @@ use super::plan::Plan;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodName {
     namespace: String,
-    name: String,
+    pub(super) name: String,
 }
 
 impl PodName {
@@ -50,7 +50,7 @@ impl PodIdentity {
                 Origin::VirtualMachine => "it runs a virtual machine",
                 Origin::Configured => "the configuration sets its identity",
                 Origin::Numbered => "its name ends in a number",
-                Origin::Other => "its name does not end in - and one to four digits",
+                Origin::Other => "it is not named like db-0, and no identity is set",
             },
             shares: (identity.origin == Origin::VirtualMachine).then_some(plan.live_migration),
         }

@@ -4,7 +4,7 @@ use quorate_proto::v1;
 use serde_json::{Map, Value, json};
 
 use super::plan::{Choice, Plan};
-use super::pod::PodIdentity;
+use super::pod::{PodIdentity, PodName};
 use super::shared::Link;
 use super::source::{FoundNetwork, text};
 use crate::cni::args::Args;
@@ -54,8 +54,8 @@ pub struct Fault {
 }
 
 impl NetworkReport {
-    /// Checks a network.
-    pub fn of(found: FoundNetwork) -> NetworkReport {
+    /// Checks a network, for one pod if it is given.
+    pub fn of(found: FoundNetwork, pod: Option<&PodName>) -> NetworkReport {
         let mut report = NetworkReport { place: found.place, ..NetworkReport::default() };
         report.errors.extend(found.fault.map(Fault::from));
         if found.yaml {
@@ -63,13 +63,13 @@ impl NetworkReport {
             report.warnings.push(Remark::warning("this configuration", text));
         }
         match found.config {
-            Ok(config) => report.read(config),
+            Ok(config) => report.read(config, pod),
             Err(text) => report.errors.push(Fault::from(text)),
         }
         report
     }
 
-    fn read(&mut self, mut config: Value) {
+    fn read(&mut self, mut config: Value, pod: Option<&PodName>) {
         if let Some(config) = config.as_object_mut() {
             self.name = text(config, "name");
             self.link = Link::of(config);
@@ -88,7 +88,9 @@ impl NetworkReport {
         if self.errors.iter().any(|fault| fault.field == "ipam") {
             return;
         }
-        let (addressing, errors) = Addressing::read(&mut network, &Args::default());
+        let pod_name = pod.map(|pod| pod.name.clone()).unwrap_or_default();
+        let (addressing, errors) =
+            Addressing::read(&mut network, &Args { pod_name, ..Args::default() });
         self.errors.extend(errors.iter().map(Fault::of));
         self.warnings.extend(addressing.pool_warnings());
         for remark in network.remarks.drain(..) {
@@ -109,6 +111,7 @@ impl NetworkReport {
         self.version(network.version);
         let plan = Plan::of(network, addressing);
         self.ranges(&plan);
+        self.pod = pod.map(|pod| PodIdentity::of(pod, &plan));
         self.plan = Some(plan);
     }
 

@@ -87,7 +87,7 @@ impl Apply<'_> {
             let until = old.released.plus_ms(self.rest_ms(space, address, waits));
             let key = AddressKey { space: space.to_owned(), address };
             if until <= self.now() {
-                self.write(Write::Cooling(key, None));
+                self.end_rest(space, address, None);
             } else if until != old.until {
                 let new = Cooling { until, ..Cooling::clone(&old) };
                 self.write(Write::Cooling(key, Some(Arc::new(new))));

@@ -11,7 +11,11 @@ use crate::sequence::{judged, sequences};
 /// Whether a command can cause events of this kind.
 fn belongs(command: &Command, kind: EventKind) -> bool {
     match kind {
-        EventKind::Allocated | EventKind::TakenOver | EventKind::Lost => {
+        EventKind::Lost => matches!(
+            command,
+            Command::Allocate(_) | Command::UpdatePool { .. } | Command::DeletePool(_)
+        ),
+        EventKind::Allocated | EventKind::TakenOver => {
             matches!(command, Command::Allocate(_))
         }
         EventKind::Released => matches!(command, Command::Release(_)),

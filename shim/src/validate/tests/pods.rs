@@ -56,3 +56,16 @@ fn what_no_pod_can_be_called_is_refused() {
     }
     assert!(Options::parse(&["f", "--pod", "db-0"].map(str::to_owned)).is_err());
 }
+
+#[test]
+fn live_migration_without_an_effect_is_a_warning() {
+    let long = format!("dev/virt-launcher-{}-x7k2p", "a".repeat(43));
+    for (pod, identity, summary) in [
+        (long.as_str(), Value::Null, "1 warning"),
+        ("dev/virt-launcher-web-x7k2p", json!(""), "1 warning"),
+        ("dev/db-0", json!(""), "0 warnings"),
+    ] {
+        let text = validate(pod, json!({"liveMigration": true}), &identity, "text").stdout;
+        assert!(text.contains(summary), "{text}");
+    }
+}
