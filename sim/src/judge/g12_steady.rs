@@ -67,11 +67,11 @@ fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
     })
 }
 
-/// Was a DEL of the attachment committed in an earlier log entry? Releases of one entry have the same time.
+/// Was a DEL of the attachment committed before that revision?
 fn ended_before(history: &RunHistory, attachment: &Attachment, before: Revision) -> bool {
     history.releases_of(attachment).any(|call| match (&call.action, call.answer()) {
         (Action::Del { spooled: false, .. }, Some(Answer::Released { revision, .. })) => {
-            revision.index < before.index
+            *revision < before
         }
         _ => false,
     })

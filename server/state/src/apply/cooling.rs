@@ -41,13 +41,16 @@ impl Apply<'_> {
     /// Lets an address rest that was just released.
     pub(super) fn cool_down(&mut self, space: &str, address: IpAddr, owner: &Allocation) {
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
-        let until = self.now().plus_ms(self.rest_ms(space, address, identity.is_some()));
-        if until <= self.now() {
+        let rest_ms = self.rest_ms(space, address, identity.is_some());
+        if self.now().plus_ms(rest_ms) <= self.now() {
             return;
         }
+        let after =
+            |name: &String| self.after_last_release(space, address, name, &owner.attachment);
+        let released = identity.as_ref().and_then(after).unwrap_or_default().max(self.now());
         let cooling = Cooling {
-            released: self.now(),
-            until,
+            released,
+            until: released.plus_ms(rest_ms),
             attachment: owner.attachment.clone(),
             pod_uid: identity.unwrap_or_else(|| self.state.usable_uid(&owner.pod).to_owned()),
         };
@@ -56,6 +59,22 @@ impl Apply<'_> {
         while let Some(oldest) = self.beyond_the_limit(space, address) {
             self.end_rest(space, oldest, None);
         }
+    }
+
+    /// The earliest time at which a release counts as the last one of its identity's interface.
+    /// Cluster time alone cannot tell: it stands still within a log entry, and while the leader
+    /// changes. The addresses of one attachment get the same time.
+    fn after_last_release(
+        &self,
+        space: &str,
+        address: IpAddr,
+        identity: &str,
+        by: &AttachmentKey,
+    ) -> Option<ClusterTime> {
+        let side = self.state.side(space, Family::of(address))?;
+        let (_, newest) = side.resting_for(identity, &by.ifname).next()?;
+        let last = side.cooling.get(&newest)?;
+        Some(ClusterTime(last.released.0.saturating_add(u64::from(last.attachment != *by))))
     }
 
     /// The address that has rested longest in a network around this one, if more than
@@ -84,9 +103,10 @@ impl Apply<'_> {
         for (number, old) in resting {
             let address = family.address(number);
             let waits = self.state.waits_for(&old).is_some();
-            let until = old.released.plus_ms(self.rest_ms(space, address, waits));
+            let rest_ms = self.rest_ms(space, address, waits);
+            let until = old.released.plus_ms(rest_ms);
             let key = AddressKey { space: space.to_owned(), address };
-            if until <= self.now() {
+            if rest_ms == 0 || until <= self.now() {
                 self.end_rest(space, address, None);
             } else if until != old.until {
                 let new = Cooling { until, ..Cooling::clone(&old) };

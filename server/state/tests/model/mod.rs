@@ -247,7 +247,8 @@ impl Model {
             .map(|pool| pool.spec.cool_down_ms)
             .max();
         let ms = match longest.unwrap_or(0) {
-            1.. if resting.waits_for.is_some() => WAIT_MS,
+            0 => return 0,
+            _ if resting.waits_for.is_some() => WAIT_MS,
             cool_down_ms => cool_down_ms,
         };
         resting.released + ms * NANOS_A_MS

@@ -87,10 +87,18 @@ impl Model {
                 continue;
             }
             let waits_for = returns_as(&holding.pod, self.version);
+            // A nanosecond after what other pods of this identity have released.
+            let earlier = self.resting.iter().filter(|((space, address), rest)| {
+                (space, address.is_ipv4()) == (&given.pool.space, given.address.is_ipv4())
+                    && waits_for.is_some()
+                    && (rest.waits_for, &rest.attachment.ifname) == (waits_for, &key.ifname)
+            });
+            let times = earlier.map(|(_, rest)| rest.released + u64::from(rest.attachment != *key));
+            let released = times.fold(self.clock, u64::max);
             self.resting.insert(
                 (given.pool.space.clone(), given.address),
                 Resting {
-                    released: self.clock,
+                    released,
                     attachment: key.clone(),
                     pod_uid: if waits_for.is_some() {
                         String::new()
