@@ -19,18 +19,17 @@ fn a_removed_or_changed_plugin_is_installed_again() {
         (std::fs::read(node.plugin()).ok()? == built && mode & 0o777 == 0o755).then_some(())
     };
     assert!(in_place().is_some(), "installed before the agent reports that it runs");
+    // An installation is over only once it is counted: the folder is synced after the file appears.
+    let installed = |times| in_place().filter(|()| agent.metric("plugin_installs_total") >= times);
     std::fs::remove_file(node.plugin()).unwrap();
-    until("the plugin to come back", in_place);
+    until("the plugin to come back", || installed(2.0));
     std::fs::write(node.plugin(), "half").unwrap();
-    until("the plugin to be whole again", in_place);
+    until("the plugin to be whole again", || installed(3.0));
     std::fs::remove_dir_all(node.path("bin")).unwrap();
-    until("the folder to come back", in_place);
+    until("the folder to come back", || installed(4.0));
     let left = std::fs::read_dir(node.path("bin")).unwrap().count();
     assert_eq!(left, 1, "nothing half-written stays");
     assert_eq!(agent.metric("plugin_installed"), 1.0);
-    until("the installations to be counted", || {
-        (agent.metric("plugin_installs_total") >= 4.0).then_some(())
-    });
 }
 
 #[test]
