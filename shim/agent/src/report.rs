@@ -114,6 +114,10 @@ pub async fn report_twice(
     apart: Duration,
 ) -> Result<LedgerReport, Error> {
     let mut report = once(session, visibility).await?;
+    // A recovery began meanwhile, perhaps because of this report, and waits for a whole one.
+    if report.incarnation.is_empty() {
+        report = once(session, visibility).await?;
+    }
     if report.differences.iter().any(|difference| difference.alive) {
         tokio::time::sleep(apart).await;
         let before = std::mem::replace(&mut report, once(session, visibility).await?);
@@ -130,11 +134,20 @@ pub async fn report_twice(
 }
 
 async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerReport, Error> {
+    let (node, boot_id) = (session.node.identity(), session.boot_id.clone());
+    // Learn the incarnation before reading the ledger. Otherwise a delayed call could bring a new
+    // incarnation a ledger that lacks the last addresses of the old one.
+    let opening = v1::ReportRequest {
+        node: Some(node.clone()),
+        machine_id: session.node.machine_id.clone(),
+        boot_id: boot_id.clone(),
+        more: true,
+        ..v1::ReportRequest::default()
+    };
+    let begun = send(session, &opening).await?.header.unwrap_or_default().incarnation;
     let ledger = records::read(&session.dir).map_err(Error::Ledger)?;
-    let node = session.node.identity();
     let (records, foreign): (Vec<Record>, Vec<Record>) =
         ledger.records.into_iter().partition(|record| record.attachment.is_of(&node));
-    let boot_id = session.boot_id.clone();
     let mut report = LedgerReport {
         claims: records.len(),
         damaged: ledger.damaged.into_iter().map(|(name, _why)| name).collect(),
@@ -149,8 +162,8 @@ async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerRe
         may_be_alive(record, &boot_id, visibility)
             && !holder.is_some_and(|new| is_newer(new, record))
     };
-    let (mut begun, mut changed) = (String::new(), false);
-    // Report an empty ledger too: the answer has the incarnation.
+    let mut changed = false;
+    // Report an empty ledger too: a recovery waits for the last part.
     let parts = records.len().div_ceil(MAX_CLAIMS).max(1);
     // Some addresses cannot be reported. During a recovery the cluster then waits for an operator
     // before it assigns new addresses.
@@ -159,24 +172,16 @@ async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerRe
     for (part, page) in (1..).zip(pages(&records)) {
         let claim = |record| claim(record, !may_be_alive(record, &boot_id, visibility));
         let request = v1::ReportRequest {
-            caller: None,
-            node: Some(node.clone()),
-            machine_id: session.node.machine_id.clone(),
-            boot_id: boot_id.clone(),
             claims: page.iter().map(claim).collect(),
             more: part < parts,
             waits,
             incarnation: begun.clone(),
             unclear,
+            ..opening.clone()
         };
         let answer = send(session, &request).await?;
         waits |= answer.waits;
-        let answered = answer.header.unwrap_or_default().incarnation;
-        if part == 1 {
-            begun = answered;
-        } else {
-            changed |= answered != begun;
-        }
+        changed |= answer.header.unwrap_or_default().incarnation != begun;
         for difference in answer.differences {
             report.differences.push(Difference::of(difference, &alive));
         }

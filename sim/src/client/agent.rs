@@ -116,9 +116,18 @@ async fn send(node: &Node, entry: &SpoolEntry, spooled: bool) -> Result<(), Call
 
 /// Reports the ledger, each record in a part of its own, so that any part may be lost.
 async fn report(node: &Node) {
+    let opening = v1::ReportRequest {
+        node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: node.name() }),
+        machine_id: node.machine_id(),
+        boot_id: node.boot_id(),
+        more: true,
+        ..v1::ReportRequest::default()
+    };
+    let Ok(answer) = send_part(node, opening.clone()).await else { return };
+    let incarnation = answer.header.unwrap_or_default().incarnation;
     let ledger: Vec<(Attachment, LedgerRecord)> = node.files().ledger.clone().into_iter().collect();
     let parts = ledger.len().max(1);
-    let (mut waits, mut incarnation) = (false, String::new());
+    let mut waits = false;
     for part in 0..parts {
         let claims = ledger.get(part).map(|(attachment, record)| v1::Claim {
             attachment: Some(to_wire(attachment)),
@@ -132,27 +141,20 @@ async fn report(node: &Node) {
             ..v1::Claim::default()
         });
         let request = v1::ReportRequest {
-            node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: node.name() }),
-            machine_id: node.machine_id(),
-            boot_id: node.boot_id(),
             claims: claims.into_iter().collect(),
             more: part + 1 < parts,
             waits,
             incarnation: incarnation.clone(),
-            unclear: false,
-            caller: None,
+            ..opening.clone()
         };
-        let answer: Result<v1::ReportResponse, CallError> =
-            call::call(node, request, deadline(), |mut client, request| async move {
-                client.report(request).await
-            })
-            .await;
-        let Ok(answer) = answer else { return };
+        let Ok(answer) = send_part(node, request).await else { return };
         waits |= answer.waits;
-        if part == 0 {
-            incarnation = answer.header.unwrap_or_default().incarnation;
-        }
     }
+}
+
+async fn send_part(node: &Node, part: v1::ReportRequest) -> Result<v1::ReportResponse, CallError> {
+    call::call(node, part, deadline(), |mut client, part| async move { client.report(part).await })
+        .await
 }
 
 /// Releases the addresses of containers that are gone. True if the node has no allocations.

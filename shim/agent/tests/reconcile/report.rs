@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_agent::reconcile::Visibility;
 use quorate_agent::report::{LedgerReport, report_twice};
 use quorate_proto::v1;
-use quorate_shim::kernel;
+use quorate_shim::{kernel, ledger};
 
 use crate::rules::attachment;
 use crate::support::Node;
@@ -45,8 +45,8 @@ async fn the_whole_ledger_is_reported_in_pages() {
     assert!(found.may_pin());
     let reports = node.cluster.reports();
     let sizes: Vec<usize> = reports.iter().map(|report| report.claims.len()).collect();
-    assert_eq!(sizes, [0, 1_000, 1]);
-    let last = &reports[2];
+    assert_eq!(sizes, [0, 0, 0, 1_000, 1], "each report opens with an empty part");
+    let last = &reports[4];
     assert_eq!((last.machine_id.as_str(), &last.boot_id), ("machine", &kernel::boot_id().unwrap()));
     let claim = &last.claims[0];
     assert_eq!(claim.attachment, Some(attachment("c9").to_wire()));
@@ -54,6 +54,19 @@ async fn the_whole_ledger_is_reported_in_pages() {
     assert_eq!(claim.stamp, Some(v1::Stamp { epoch: 1, boot_ns: 1 }));
     assert_eq!(claim.netns, Some(netns));
     assert_eq!(claim.pod.clone().unwrap().uid, "uid of c9");
+}
+
+#[tokio::test]
+async fn a_report_has_the_last_address_that_a_lost_cluster_gave() {
+    let node = Node::new();
+    let (dir, late) = (node.session().dir, node.record("late", &node.netns.alive("late")));
+    node.cluster.lose_after(move || ledger::write(&dir, &late).unwrap());
+    assert_eq!(report(&node).await.incarnation, "second");
+    let parts = node.cluster.reports();
+    let last_parts = parts.iter().filter(|part| !part.more);
+    let sent: Vec<_> =
+        last_parts.map(|part| (part.incarnation.as_str(), part.claims.len())).collect();
+    assert_eq!(sent, [("first", 1), ("second", 1)]);
 }
 
 #[tokio::test]
@@ -151,7 +164,7 @@ async fn an_address_taken_over_by_a_newer_sandbox_of_the_pod_is_not_reported() {
     }
 }
 
-fn empty_uid(record: &quorate_shim::ledger::Record) -> quorate_shim::ledger::Record {
+fn empty_uid(record: &ledger::Record) -> ledger::Record {
     let mut record = record.clone();
     record.pod_uid.clear();
     record
@@ -169,7 +182,7 @@ async fn containers_under_an_earlier_name_are_not_claimed_and_prevent_pinning_wh
     node.netns.end("foreign");
     let found = report(&node).await;
     assert_eq!((found.claims, found.foreign, found.may_pin()), (1, 0, true));
-    for report in node.cluster.reports() {
+    for report in node.cluster.reports().iter().filter(|part| !part.more) {
         assert_eq!(
             report.claims.len(),
             1,

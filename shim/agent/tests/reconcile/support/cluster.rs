@@ -24,6 +24,8 @@ struct Shared {
     reports: Mutex<Vec<v1::ReportRequest>>,
     /// Differences for the next reports, one answer each. Then none.
     differences: Mutex<Vec<Vec<v1::Difference>>>,
+    /// If set, an earlier incarnation answers the next call of a report, after running this.
+    last_act: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     refused: Mutex<bool>,
     /// A node name for which all calls are refused.
     forbidden: Mutex<Option<v1::Node>>,
@@ -73,6 +75,11 @@ impl Cluster {
         *self.shared.differences.lock().unwrap() = answers.to_vec();
     }
 
+    /// Lets the incarnation `first` run `last_act` and answer one call of a report.
+    pub(crate) fn lose_after(&self, last_act: impl FnOnce() + Send + 'static) {
+        *self.shared.last_act.lock().unwrap() = Some(Box::new(last_act));
+    }
+
     pub(crate) fn reports(&self) -> Vec<v1::ReportRequest> {
         self.shared.reports.lock().unwrap().clone()
     }
@@ -84,10 +91,19 @@ impl Shared {
             Call::ListAttachments(request) => self.list(&request),
             Call::Collect(request) => self.collect(&request),
             Call::Report(request) => {
-                self.reports.lock().unwrap().push(*request);
                 let mut answers = self.differences.lock().unwrap();
-                let differences = if answers.is_empty() { Vec::new() } else { answers.remove(0) };
-                let header = v1::Header { incarnation: "second".into(), ..Default::default() };
+                let differences = if answers.is_empty() || request.claims.is_empty() {
+                    Vec::new()
+                } else {
+                    answers.remove(0)
+                };
+                self.reports.lock().unwrap().push(*request);
+                let mut incarnation = "second";
+                if let Some(last_act) = self.last_act.lock().unwrap().take() {
+                    last_act();
+                    incarnation = "first";
+                }
+                let header = v1::Header { incarnation: incarnation.into(), ..Default::default() };
                 answer(v1::ReportResponse { header: Some(header), differences, waits: false })
             }
             _ => Err(Status::unimplemented("not implemented by this fake")),
