@@ -93,6 +93,7 @@ impl Addressing {
         let mut of_pod = slots.keep(top.object("args").and_then(|mut args| args.object("cni")));
         let requested = requested::ips(&mut of_pod, &mut runtime, args, &mut slots.remarks);
         let Requested { ips: requested, by_args } = slots.keep(requested);
+        let identity = identity::read(ipam, &mut of_pod, &mut slots.remarks);
         let gateways = slots.keep(requested::gateways(args));
         let gateway = slots.keep(whereabouts::gateway(ipam));
         let (exclude, has_range) = (ipam.strings("exclude", MAX_EXCLUDES), ipam.has("range"));
@@ -120,7 +121,7 @@ impl Addressing {
             space,
             pool_conflicts: reserved.pool_conflicts(&requested),
             requested,
-            identity: slots.keep(identity::read(ipam, &mut of_pod)),
+            identity: slots.keep(identity),
             live_migration: slots.keep(ipam.flag("liveMigration")),
             fixed,
             gateway,

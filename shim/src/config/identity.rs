@@ -12,9 +12,18 @@ use super::remark::Remark;
 /// is empty: that turns identities off for all its pods.
 ///
 /// # Errors
-/// If one of them is not a name that a pod could have.
-pub(super) fn read(ipam: &mut Fields, of_pod: &mut Fields) -> Result<Option<String>, Error> {
-    Ok(match (take(ipam)?, take(of_pod)?) {
+/// If that of the network is not a name that a pod could have.
+pub(super) fn read(
+    ipam: &mut Fields,
+    of_pod: &mut Fields,
+    remarks: &mut Vec<Remark>,
+) -> Result<Option<String>, Error> {
+    // All plugins of a network get `args.cni`, so the key may be meant for another one.
+    let of_pod = take(of_pod).unwrap_or_else(|error| {
+        remarks.push(Remark::warning(of_pod.name("identity"), format!("is ignored: {error}")));
+        None
+    });
+    Ok(match (take(ipam)?, of_pod) {
         (Some(off), _) if off.is_empty() => Some(off),
         (of_network, of_pod) => of_pod.or(of_network),
     })

@@ -39,7 +39,7 @@ fn a_launcher_pod_is_told_what_a_migration_needs() {
 }
 
 #[test]
-fn what_no_pod_can_be_called_is_refused() {
+fn an_invalid_identity_is_an_error_for_a_network_and_a_warning_for_a_pod() {
     for (identity, cause) in [
         (json!("shop/mail"), "the name alone"),
         (json!("Mail"), "a-z"),
@@ -47,10 +47,12 @@ fn what_no_pod_can_be_called_is_refused() {
         (json!("a".repeat(254)), "up to 253"),
         (json!(false), "must be a name"),
     ] {
+        let answer = validate("shop/db-0", json!({"identity": identity}), &Value::Null, "text");
+        assert!(answer.code == 2 && answer.stdout.contains(cause), "{}", answer.stdout);
         let answer = validate("shop/db-0", json!({}), &identity, "text");
         let text = answer.stdout;
         assert!(
-            answer.code == 2 && text.contains("args.cni.identity") && text.contains(cause),
+            answer.code == 0 && text.contains("args.cni.identity") && text.contains(cause),
             "{text}"
         );
     }
