@@ -94,10 +94,29 @@ async fn warn_if_outside(session: &Session, range: Range, space: &str) {
 
 /// Warns if the identity fits pods of several Kubernetes clusters, or may not fit any.
 async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
+    let cluster = identity.rsplitn(3, '/').nth(2);
+    let name = identity.rsplit('/').next().unwrap_or_default();
+    warn_about_vm_name(name);
+    warn_about_clusters(session, identity, cluster).await?;
+    if cluster.is_some() || name.starts_with(LAUNCHER_PREFIX) {
+        let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
+        if status.map_err(Error::call("the cluster's version was not read"))?.cluster_version == 1 {
+            print_note(
+                "warning: until `quoratectl cluster upgrade`, only the NAMESPACE/NAME of a pod fits that pod",
+            );
+        }
+    }
+    Ok(())
+}
+
+async fn warn_about_clusters(
+    session: &Session,
+    identity: &str,
+    cluster: Option<&str>,
+) -> Result<()> {
     let nodes = node::list(session).await?;
     let clusters: BTreeSet<String> = nodes.iter().map(|node| node.cluster().to_owned()).collect();
     let known = spaces::joined(&clusters);
-    let cluster = identity.rsplitn(3, '/').nth(2);
     match cluster {
         None if clusters.len() > 1 => print_note(&format!(
             "warning: this fits {identity} of every Kubernetes cluster ({known}), and the first pod to start gets the \
@@ -110,7 +129,10 @@ async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
         }
         _ => {}
     }
-    let name = identity.rsplit('/').next().unwrap_or_default();
+    Ok(())
+}
+
+fn warn_about_vm_name(name: &str) {
     if let Identity { name: vm, origin: Origin::VirtualMachine } = Identity::of(name, None) {
         print_note(&format!(
             "note: if {name} is a pod, its name changes at each restart. Its virtual machine is {vm}"
@@ -120,15 +142,6 @@ async fn warn_about_identity(session: &Session, identity: &str) -> Result<()> {
             "warning: this cannot fit a virtual machine, whose name may have at most 42 characters",
         );
     }
-    if cluster.is_some() || name.starts_with(LAUNCHER_PREFIX) {
-        let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
-        if status.map_err(Error::call("the cluster's version was not read"))?.cluster_version == 1 {
-            print_note(
-                "warning: until `quoratectl cluster upgrade`, only the NAMESPACE/NAME of a pod fits that pod",
-            );
-        }
-    }
-    Ok(())
 }
 
 async fn delete(session: &Session, range: Range, space: String) -> Result<()> {

@@ -1,5 +1,5 @@
 //! Steady addresses (G12) in the workload `names`. Its pool never fills, and a name returns only after its DEL has
-//! succeeded. So each name has one address for the whole run, which nobody else gets.
+//! succeeded. So each name has one address for the whole run, which no other pod gets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +63,7 @@ mod tests {
     use crate::checker::testing::{History, at};
 
     #[test]
-    fn a_name_has_one_address_that_nobody_else_gets() {
+    fn a_name_has_one_address_that_no_other_pod_gets() {
         for (next, address, broken) in [
             ("db-0.2", "10.0.0.1", &[][..]),
             ("db-0.2", "10.0.0.2", &["G12"]),

@@ -126,6 +126,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_report_has_identities_only_after_the_upgrade() {
+        use quorate_proto::v1;
+        let report = |identity: Option<&str>| {
+            let pod = v1::Pod { identity: identity.map(str::to_owned), ..Default::default() };
+            let claims = vec![v1::Claim { pod: Some(pod), ..Default::default() }];
+            storage::command::Command::Report(v1::ReportRequest { claims, ..Default::default() })
+        };
+        for (version, kept) in [(1, None), (2, Some("mail"))] {
+            let mut command = report(Some("mail"));
+            drop_newer_fields(&mut command, version);
+            assert_eq!(command, report(kept));
+        }
+    }
+
+    #[test]
     fn entries_of_a_newer_version_are_refused() {
         for (given, understood) in [(0, false), (1, true), (2, true), (3, false)] {
             let raise = storage::command::Command::RaiseVersion(given);

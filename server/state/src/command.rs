@@ -168,6 +168,21 @@ pub struct InlineRange {
     pub lenient: bool,
 }
 
+impl InlineRange {
+    /// All usable addresses of a network.
+    pub fn of(cidr: IpNet) -> InlineRange {
+        InlineRange {
+            cidr,
+            first: None,
+            last: None,
+            exclude: Vec::new(),
+            gateway: None,
+            whole_prefix: false,
+            lenient: false,
+        }
+    }
+}
+
 /// A DEL or an abort.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Release {
@@ -286,7 +301,7 @@ pub struct ReservationSpec {
     pub first: IpAddr,
     /// Last address.
     pub last: IpAddr,
-    /// `[CLUSTER/]NAMESPACE/NAME` of the pod that may get the addresses; `None` for nobody.
+    /// `[CLUSTER/]NAMESPACE/NAME` of the pod that may get the addresses; `None` if no pod may.
     pub identity: Option<String>,
     /// For people.
     pub note: String,

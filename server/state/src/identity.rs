@@ -1,5 +1,7 @@
 //! What the identity of a pod means for its addresses (docs/develop/semantics.md#identities).
 
+use std::net::IpAddr;
+
 use quorate_proto::identity::{Identity, Origin};
 
 use crate::packed::Packed;
@@ -97,6 +99,19 @@ impl State {
     ) -> impl Iterator<Item = &Packed> + use<'_> {
         let vm = VmInterface::of(attachment, pod).filter(|_| self.follows(Rule::Identities));
         vm.into_iter().flat_map(|vm| self.allocations.of_vm(&vm))
+    }
+
+    /// An address of this allocation that must not pass to the pod: other launcher pods have it too,
+    /// and the pod is not one of them.
+    pub(crate) fn kept_by_vm(
+        &self,
+        held: &Allocation,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> Option<IpAddr> {
+        let mut addresses = held.addresses.iter();
+        let shared = addresses.find(|one| self.is_shared(&one.pool.space, one.address.addr()))?;
+        (!self.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
     }
 
     /// Whether this pod and the owner of an allocation are launcher pods of one virtual machine.

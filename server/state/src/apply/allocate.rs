@@ -15,7 +15,7 @@ use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned};
-use crate::types::{AttachmentKey, Order, Pod};
+use crate::types::Order;
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -45,7 +45,7 @@ impl Apply<'_> {
             if is_part && self.state.cluster.recovering.is_some() {
                 return Err(Refusal::Recovering);
             }
-            if let Some(address) = self.kept_by_vm(&own, attachment, pod) {
+            if let Some(address) = self.state.kept_by_vm(&own, attachment, pod) {
                 let holder =
                     self.state.returning_identity(attachment, &own.pod).unwrap_or_default();
                 return Err(Refusal::AddressTaken { address, holder });
@@ -84,20 +84,6 @@ impl Apply<'_> {
         Done::Allocated { allocation, fresh: false }
     }
 
-    /// An address of this allocation that must not pass to the pod: other launcher pods have it too,
-    /// and the pod is not one of them.
-    pub(super) fn kept_by_vm(
-        &self,
-        held: &Allocation,
-        attachment: &AttachmentKey,
-        pod: &Pod,
-    ) -> Option<IpAddr> {
-        let mut addresses = held.addresses.iter();
-        let shared =
-            addresses.find(|one| self.state.is_shared(&one.pool.space, one.address.addr()))?;
-        (!self.state.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
-    }
-
     /// The addresses of another launcher pod of the same virtual machine, if the request allows them.
     fn of_other_launcher<'a>(
         &self,
@@ -119,7 +105,7 @@ impl Apply<'_> {
         let slots = resolve(self.state, request)?;
         let Allocate { attachment, pod, .. } = request;
         let moved = older
-            .filter(|older| self.kept_by_vm(older, attachment, pod).is_none())
+            .filter(|older| self.state.kept_by_vm(older, attachment, pod).is_none())
             .and_then(|older| movable(request, &slots, older));
         if let Some(older) = older {
             match moved {

@@ -24,7 +24,7 @@ pub const FORCED_REUSE_AFTER_MS: u64 = 5_000;
 pub const WAIT_MS: u64 = 30 * 24 * 3_600_000;
 
 /// Most addresses of one network that rest for longer than their cool-down. Pods such as `test-1`
-/// leave addresses that nobody comes back for, and an IPv6 network never runs out of them.
+/// may never return for their addresses, and an IPv6 network never runs out of new ones.
 pub const MAX_RESTING: usize = 65_536;
 
 impl Apply<'_> {

@@ -403,13 +403,8 @@ mod tests {
 
     fn request(container: u64, slots: usize, exclude: &[&str]) -> Allocate {
         let range = InlineRange {
-            cidr: "fd00::/64".parse().unwrap(),
-            first: None,
-            last: None,
             exclude: exclude.iter().map(|net| net.parse().unwrap()).collect(),
-            gateway: None,
-            whole_prefix: false,
-            lenient: false,
+            ..InlineRange::of("fd00::/64".parse().unwrap())
         };
         let slot = Slot { choices: vec![PoolChoice::Inline(range)], ..Slot::default() };
         let mut request = Allocate {

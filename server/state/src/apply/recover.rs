@@ -216,7 +216,7 @@ impl Apply<'_> {
         let own = self.state.allocations.get(&claim.attachment)?;
         let claimed =
             |held: &Assigned| claim.addresses.iter().any(|one| is_same_address(held, one));
-        let may_keep = self.kept_by_vm(&own, &claim.attachment, &claim.pod).is_none();
+        let may_keep = self.state.kept_by_vm(&own, &claim.attachment, &claim.pod).is_none();
         if may_keep && own.addresses.iter().all(claimed) {
             return Some(own);
         }
@@ -257,13 +257,9 @@ impl Apply<'_> {
     fn network_of(&self, claimed: &Claimed) -> Option<Choice> {
         let of = |whole_prefix| {
             let range = InlineRange {
-                cidr: claimed.address.trunc(),
-                first: None,
-                last: None,
-                exclude: Vec::new(),
-                gateway: None,
                 whole_prefix,
                 lenient: true,
+                ..InlineRange::of(claimed.address.trunc())
             };
             let choice = resolve_one(self.state, &claimed.space, &PoolChoice::Inline(range)).ok();
             choice.filter(|choice| choice.can_hold(claimed.address.addr()))

@@ -134,15 +134,7 @@ fn pool(name: &str, cidr: &str) -> PoolSpec {
 }
 
 fn inline(cidr: &str) -> InlineRange {
-    InlineRange {
-        cidr: cidr.parse().unwrap(),
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        whole_prefix: false,
-        lenient: false,
-    }
+    InlineRange::of(cidr.parse().unwrap())
 }
 
 fn reservation(first: &str, last: &str, identity: Option<&str>) -> Command {

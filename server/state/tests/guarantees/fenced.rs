@@ -57,15 +57,7 @@ fn judge(ends: &mut Ends, scene: &Scene<'_>) {
 
 /// A late ADD that only the fence can refuse.
 fn late_add(attachment: &AttachmentKey, stamp: Stamp) -> Command {
-    let range = InlineRange {
-        cidr: "172.16.0.0/16".parse().expect("a constant"),
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        whole_prefix: false,
-        lenient: false,
-    };
+    let range = InlineRange::of("172.16.0.0/16".parse().expect("a constant"));
     Command::Allocate(Box::new(Allocate {
         attachment: attachment.clone(),
         stamp,

@@ -87,7 +87,7 @@ fn keeps_the_addresses(steps: &[crate::sequence::Step]) {
             && let Some(Command::Allocate(before)) = asked.get(&old)
             && (&before.space, &before.slots) == (&ask.space, &ask.slots)
             && ask.requested.is_empty()
-            // A pod that is no longer a launcher pod must not keep what it shared.
+            // Only a launcher pod of the same VM may keep a shared address.
             && scene.before.allocation(&old).is_some_and(|old| old.pod == ask.pod)
             && unchanged_pools(&scene)
         {

@@ -45,13 +45,8 @@ impl Restored {
     /// A new container requests any address of a network.
     fn ask(&mut self, space: &str, network: &str) -> Result<IpAddr, Refusal> {
         let range = InlineRange {
-            cidr: network.parse().expect("a constant"),
-            first: None,
-            last: None,
-            exclude: Vec::new(),
-            gateway: None,
             whole_prefix: true,
-            lenient: false,
+            ..InlineRange::of(network.parse().expect("a constant"))
         };
         let node = NodeKey { cluster: "c".into(), name: "new".into() };
         let container_id = format!("new{}", self.index);

@@ -28,15 +28,7 @@ fn sender(command: &Command) -> Option<(&NodeKey, Stamp)> {
 
 /// An ADD of a node with that epoch, boot and time, for a range that no other request uses.
 fn add(node: &NodeKey, epoch: u64, boot_id: &str, boot_ns: u64) -> Command {
-    let range = InlineRange {
-        cidr: "172.16.0.0/16".parse().expect("a constant"),
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        whole_prefix: false,
-        lenient: false,
-    };
+    let range = InlineRange::of("172.16.0.0/16".parse().expect("a constant"));
     let attachment =
         AttachmentKey { node: node.clone(), container_id: "new".into(), ..Default::default() };
     Command::Allocate(Box::new(Allocate {

@@ -79,15 +79,7 @@ proptest! {
 
 #[test]
 fn beyond_the_limit_the_oldest_address_becomes_free_after_its_cool_down() {
-    let range = InlineRange {
-        cidr: "fd00::/64".parse().unwrap(),
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        whole_prefix: false,
-        lenient: false,
-    };
+    let range = InlineRange::of("fd00::/64".parse().unwrap());
     let slot = Slot { space: None, choices: vec![PoolChoice::Inline(range)] };
     let mut ask =
         Allocate { space: "default".into(), slots: vec![slot; 16], ..Allocate::default() };

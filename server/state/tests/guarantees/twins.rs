@@ -83,15 +83,7 @@ fn boot_id(boot: usize) -> String {
 }
 
 fn add(boot: usize, container: &str, stamp: Stamp) -> Command {
-    let range = InlineRange {
-        cidr: "10.0.0.0/24".parse().expect("a constant"),
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        whole_prefix: false,
-        lenient: false,
-    };
+    let range = InlineRange::of("10.0.0.0/24".parse().expect("a constant"));
     Command::Allocate(Box::new(Allocate {
         attachment: attachment(container),
         stamp,

@@ -362,15 +362,7 @@ fn slots(words: &Words<'_>) -> Result<Vec<Slot>, String> {
 }
 
 fn inline(cidr: &str) -> Result<InlineRange, String> {
-    Ok(InlineRange {
-        cidr: network(cidr)?,
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        whole_prefix: false,
-        lenient: false,
-    })
+    Ok(InlineRange::of(network(cidr)?))
 }
 
 /// Bounds apply to the range before them.
