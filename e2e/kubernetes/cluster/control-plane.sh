@@ -1,0 +1,68 @@
+# The first process of the cluster, in new network, mount and pid namespaces. Starts the nodes, the control plane and DNS.
+#
+#   10.200.0.254    API server and DNS      10.96.0.0/16     services
+#   10.200.0.N      node N                  10.244.N.0/24    pods of node N
+set -euo pipefail
+DIR=$1
+PARTS=$(dirname "$0")
+. "$PARTS/wait.sh"
+. "$PARTS/cgroups.sh"
+(($$ == 1)) || fail "This script changes mounts and interfaces. Start it with cluster.sh."
+# GOGC trades memory for processor time.
+export KUBECONFIG=$DIR/kubeconfig HOME=/run GOGC=200
+
+start() { "$@" &>"$DIR/logs/$1.log" & }
+
+# Keeps a hosts file for each service, and makes the dnsmasq with that process id read them again.
+publish_services() {
+  local name address
+  kubectl get services --all-namespaces --watch \
+    -o 'jsonpath={.metadata.name}.{.metadata.namespace} {.spec.clusterIP}{"\n"}' |
+    while read -r name address; do
+      [[ $address == 10.* ]] || continue
+      echo "$address $name.svc.cluster.local" >"/run/hosts/$name"
+      kill -HUP "$1"
+    done
+}
+
+# The machine's root file system is read-only in here, except for DIR.
+mount --no-mtab --bind "$DIR" "$DIR"
+mount --no-mtab -t tmpfs -o mode=755 run /run
+mount -o remount,bind,ro /
+export TMPDIR=/run
+cd "$DIR"
+
+ip link set lo up
+ip link add switch0 address 02:00:00:00:00:fe up type bridge
+ip link add switch1 up type bridge
+ip address add 10.200.0.254/24 dev switch0
+
+for n in 1 2 3; do
+  mkdir "node-$n"
+  unshare --net --uts --ipc --mount-proc --pid --fork bash "$PARTS/node.sh" "$DIR" "$n" &>"logs/node-$n.log" &
+  within 30 pgrep -P $!
+  pgrep -P $! >"node-$n/pid"
+  for i in 0 1; do ip link add "node$n-$i" master "switch$i" up type veth peer name "eth$i" netns $!; done
+  ip route add "10.244.$n.0/24" via "10.200.0.$n"
+done
+
+start etcd --data-dir /run/etcd --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379
+start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address 10.200.0.254 \
+  --service-cluster-ip-range 10.96.0.0/16 --authorization-mode RBAC --allow-privileged \
+  --tls-cert-file api.crt --tls-private-key-file api.key --client-ca-file ca.crt \
+  --kubelet-client-certificate admin.crt --kubelet-client-key admin.key --kubelet-preferred-address-types InternalIP \
+  --service-account-key-file api.crt --service-account-signing-key-file api.key \
+  --service-account-issuer https://kubernetes.default.svc
+
+mkdir /run/hosts
+start dnsmasq --no-daemon --conf-file=/dev/null --no-resolv --no-hosts --local=/#/ --addn-hosts=/run/hosts
+dns=$!
+
+within 120 kubectl get --raw /readyz
+touch api-ready
+common=(--kubeconfig "$KUBECONFIG" --leader-elect=false --secure-port 0)
+start kube-scheduler "${common[@]}"
+start kube-controller-manager "${common[@]}" --root-ca-file ca.crt --flex-volume-plugin-dir /run/flex --kube-api-qps 100
+
+# The API server ends every watch after a while.
+while true; do publish_services "$dns" || sleep 1; done
