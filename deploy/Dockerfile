@@ -4,6 +4,8 @@
 #   docker build -f deploy/Dockerfile --target agent  -t REGISTRY/quorate-agent:0.2.0 .
 #
 # All stages use Debian 12, because quorate-server is linked with its RocksDB library.
+#
+# `make package` makes the same images without Docker. Change deploy/package/build/images.sh together with this file.
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
@@ -20,8 +22,8 @@ RUN bash -euo pipefail -c '. scripts/env.sh; host="$(rustc -vV | sed -n "s/^host
   RUSTFLAGS="-C target-feature=+crt-static --cfg getrandom_backend=\"linux_getrandom\"" \
   cargo build --locked --profile plugin --target "$host" -p quorate-shim; \
   install -D "/target/$host/plugin/quorate" /out/agent/quorate; \
-  install -D -t /out/agent /target/release/quorate-agent; \
-  install -D -t /out/server /target/release/quorate-server /target/release/quoratectl'
+  install -s -D -t /out/agent /target/release/quorate-agent; \
+  install -s -D -t /out/server /target/release/quorate-server /target/release/quoratectl'
 
 # Replicas. Also contains quoratectl.
 FROM debian:12-slim AS server
@@ -29,6 +31,9 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends librocksdb7.8 \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/server/ /usr/local/bin/
+LABEL org.opencontainers.image.title=quorate-server \
+      org.opencontainers.image.version=0.2.0 \
+      org.opencontainers.image.licenses=Apache-2.0
 USER 65532:65532
 EXPOSE 7600 7601
 ENTRYPOINT ["/usr/local/bin/quorate-server"]
@@ -36,4 +41,7 @@ ENTRYPOINT ["/usr/local/bin/quorate-server"]
 # The node agent, and the plugin that it installs.
 FROM debian:12-slim AS agent
 COPY --from=build /out/agent/ /usr/local/bin/
+LABEL org.opencontainers.image.title=quorate-agent \
+      org.opencontainers.image.version=0.2.0 \
+      org.opencontainers.image.licenses=Apache-2.0
 ENTRYPOINT ["/usr/local/bin/quorate-agent"]

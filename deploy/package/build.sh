@@ -1,0 +1,62 @@
+#!/usr/bin/env bash
+# `make package`: makes everything that can be installed. docs/operate/packages.md describes the files.
+#
+#   deploy/package/build.sh [images|debs|chart|tools]...    default: all. The images need root
+#
+#   DIST=DIR              write to this folder instead of dist/
+#   QUORATE_BIN_DIR=DIR   pack existing binaries instead of making a release build
+# shellcheck source=deploy/package/common.sh
+. "$(dirname "$0")/common.sh"
+. deploy/package/debian-root.sh
+. deploy/package/build/binaries.sh
+. deploy/package/build/oci.sh
+. deploy/package/build/images.sh
+. deploy/package/build/debs.sh
+
+# Files get the time of the last commit, so that the same binaries and Debian roots give the same archives.
+export SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+
+# Writes a tar archive to standard output: archive FOLDER MEMBER...
+archive() { tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -cf - "${@:2}"; }
+
+build_chart() {
+  quietly helm package deploy/chart --destination "$OUT"
+  [ -f "$OUT/$CHART" ] || die "the chart does not have the version $VERSION of Cargo.toml. Correct deploy/chart/Chart.yaml"
+}
+
+build_tools() {
+  install -D -t "$WORK/$TOOLS" "$BIN/quorate" "$BIN/quoratectl"
+  install -m 644 -t "$WORK/$TOOLS" LICENSE
+  ln -sf quoratectl "$WORK/$TOOLS/kubectl-quorate"
+  archive "$WORK" "$TOOLS" | pigz -n >"$OUT/$TOOLS.tar.gz"
+}
+
+choose_parts "$@"
+# Check this first, because a release build takes long.
+for part in "${PARTS[@]}"; do
+  case "$part" in
+    images) need_root "making the images"; need mmdebstrap pigz jq ;;
+    debs) need dpkg-shlibdeps ;;
+    chart) need helm ;;
+    tools) need pigz ;;
+  esac
+done
+
+WORK="$(mktemp -d -t quorate-package.XXXXXX)"
+trap 'rm -rf "$WORK"' EXIT
+BIN="$WORK/bin"
+# Results wait here, so that a failed run leaves $DIST as it was.
+OUT="$WORK/out"
+mkdir -p "$BIN" "$OUT" "$DIST"
+
+[ "${PARTS[*]}" = chart ] || collect_binaries
+for part in "${PARTS[@]}"; do
+  say "making the $part"
+  "build_$part"
+done
+
+mv "$OUT"/* "$DIST"
+cd "$DIST" || exit
+dist_files | xargs sha256sum >SHA256SUMS
+say "$DIST has:"
+dist_files | xargs du -h --apparent-size SHA256SUMS
