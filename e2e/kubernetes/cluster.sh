@@ -14,6 +14,7 @@ set -euo pipefail
 PARTS=$(dirname "$(realpath "$0")")/cluster
 . "$PARTS/wait.sh"
 . "$PARTS/cgroups.sh"
+. "$PARTS/image.sh"
 . "$PARTS/files.sh"
 
 usage() {
@@ -58,7 +59,7 @@ up() {
   local program n
   ((EUID == 0)) || fail "The cluster needs root."
   for program in etcd kube-{apiserver,controller-manager,scheduler,proxy} kubelet kubectl containerd ctr runc \
-    /usr/lib/cni/ptp busybox dnsmasq ip iptables openssl pgrep; do
+    /usr/lib/cni/ptp busybox dnsmasq ip iptables jq openssl pgrep; do
     command -v "$program" >/dev/null || fail "$program is not installed. Run scripts/setup.sh e2e."
   done
   mkdir -p "$DIR"

@@ -19,7 +19,7 @@ create_cgroup() {
 }
 
 create_cgroups() {
-  local name=quorate-kubernetes-$$ controllers path group n
+  local name=quorate-kubernetes-$$ controllers path group part
   if has_cgroup_v2; then
     # Not below the caller's group: a group that has processes cannot delegate.
     echo "/sys/fs/cgroup/$name"
@@ -29,11 +29,14 @@ create_cgroups() {
   while read -r group; do
     create_cgroup "$group"
     if has_cgroup_v2; then delegate "$group"; fi
-    for n in 1 2 3; do create_cgroup "$group/node-$n"; done
+    # The weight of eight processes. By default, a busy machine gives the whole cluster the time of one.
+    [[ ! -e $group/cpu.shares ]] || echo 8192 >"$group/cpu.shares"
+    [[ ! -e $group/cpu.weight ]] || echo 800 >"$group/cpu.weight"
+    for part in control-plane node-{1,2,3}; do create_cgroup "$group/$part"; done
   done <"$DIR/cgroups"
 }
 
-# Moves this shell into the groups of the node with that name.
+# Moves this shell into the groups of `control-plane` or `node-N`.
 join_cgroups() {
   local group
   while read -r group; do echo 0 >"$group/$1/cgroup.procs"; done <"$DIR/cgroups"

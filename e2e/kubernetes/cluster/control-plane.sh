@@ -25,6 +25,7 @@ publish_services() {
     done
 }
 
+join_cgroups control-plane
 # The machine's root file system is read-only in here, except for DIR.
 mount --no-mtab --bind "$DIR" "$DIR"
 mount --no-mtab -t tmpfs -o mode=755 run /run

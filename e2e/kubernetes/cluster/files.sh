@@ -30,20 +30,14 @@ users:
 EOF
 }
 
-# The image of sandboxes and of test pods, in the format of `docker save`.
+# The image of sandboxes and of test pods.
 write_busybox_image() (
   mkdir -p "$DIR/busybox/bin"
   cd "$DIR/busybox" || exit
   cp "$(command -v busybox)" bin/
   for applet in sh sleep ip ping; do ln -s busybox "bin/$applet"; done
   tar --mode=755 -cf layer.tar bin
-  cat >config.json <<EOF
-{ "os": "linux", "architecture": "$(dpkg --print-architecture)",
-  "config": { "Cmd": ["/bin/sleep", "1000000"], "Env": ["PATH=/bin"] },
-  "rootfs": { "type": "layers", "diff_ids": ["sha256:$(sha256sum layer.tar | cut -d' ' -f1)"] } }
-EOF
-  echo '[{ "Config": "config.json", "RepoTags": ["busybox:local"], "Layers": ["layer.tar"] }]' >manifest.json
-  tar -cf ../busybox.tar manifest.json config.json layer.tar
+  pack_image busybox:local '{"Cmd": ["/bin/sleep", "1000000"], "Env": ["PATH=/bin"]}' layer.tar >../busybox.tar
 )
 
 # Each volume is used once, so a new claim always gets an empty one. Unlike hostPath, `local` honours fsGroup.

@@ -1,0 +1,41 @@
+# An installation of 0.1.0 moves to the chart, with its volumes and addresses.
+. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/e2e/kubernetes/cluster/image.sh"
+
+# old_image NAME PROGRAM...: prints an image with the Debian layer of today's, and the programs of 0.1.0.
+old_image() (
+  mkdir "old-$1"
+  cd "old-$1" || exit
+  tar -xf "$DIST/$1"-*.oci.tar
+  zcat "$(jq -r '.[0].Layers[0]' manifest.json)" >debian.tar
+  tar -C "$QUORATE_RELEASED" --transform 's|^|usr/local/bin/|' -chf programs.tar "$@"
+  pack_image "$1:0.1.0" '{"Entrypoint": ["/usr/local/bin/'"$1"'"]}' debian.tar programs.tar
+)
+
+step "install 0.1.0"
+old_image quorate-server quoratectl >old-server.tar
+old_image quorate-agent quorate >old-agent.tar
+"$ROOT/e2e/kubernetes/cluster.sh" import . old-{server,agent}.tar
+"$QUORATE_RELEASED/quoratectl" certs init --kubernetes --namespace quorate --dns quorate.quorate.svc
+kubectl create namespace quorate
+kubectl apply --server-side -f quorate-certs/secrets.yaml
+kubectl apply -f "$ROOT/deploy/validate/released.yaml"
+within 120 prints 'true true true' k get pod/quorate-{0,1,2} -o 'jsonpath={..started}'
+# 0.1.0 has no Secret for the admin.
+export QUORATE_TLS_CA=quorate-certs/ca.crt QUORATE_TLS_CERT=quorate-certs/admin.crt QUORATE_TLS_KEY=quorate-certs/admin.key
+quoratectl cluster init --fresh
+wait_for_replicas
+start_pod old 1
+before=$(fingerprint)
+unset "${!QUORATE_TLS_@}"
+
+step "the manual's commands move it to the chart"
+manual kustomize.md 'create secret'
+manual kustomize.md --take-ownership
+wait_for_rollout
+wait_for_replicas
+prints "$(quoratectl --version)" ask '[.replicas[].report.version] | "quoratectl " + unique[]' cluster status
+prints "$before" fingerprint
+# The agent of 0.1.0 never started on this node, which has no machine id.
+start_pod new 3
+check_addresses old new

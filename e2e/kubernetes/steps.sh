@@ -1,0 +1,84 @@
+# What the scenarios share. They run in the cluster's network and folder.
+set -Eeuo pipefail
+shopt -s inherit_errexit
+. "$ROOT/e2e/kubernetes/cluster/wait.sh"
+
+# Only steps and failures are printed. The output of commands goes to a log.
+exec 3>&1 &>logs/scenario.log
+trap 'echo "${BASH_SOURCE[0]##*/}:$LINENO failed: $BASH_COMMAND" >&2' ERR
+
+step() {
+  echo "== $*"
+  printf '%5d s  %s\n' $((EPOCHSECONDS - STARTED)) "$*" >&3
+}
+
+k() { kubectl --namespace quorate "$@"; }
+
+# field OBJECT PATH
+field() { k get "$1" -o "jsonpath={$2}"; }
+
+# ask FILTER ARGUMENT...: applies a jq filter to the answer of quoratectl.
+ask() { quoratectl --timeout 30s --output json "${@:2}" | jq -r "$1"; }
+
+# chart install|upgrade [OPTION...]
+chart() { helm "$1" quorate "$DIST"/quorate-*.tgz --namespace quorate --create-namespace "${@:2}"; }
+
+# says TEXT COMMAND...: the command succeeds, and its output contains the text.
+says() {
+  local output
+  output=$("${@:2}" 2>&1) || fail "Failed: ${*:2}"$'\n'"$output"
+  [[ $output == *"$1"* ]] || fail "Expected '$1' from: ${*:2}"$'\n'"$output"
+  echo "$output"
+}
+
+not() { ! "$@"; }
+
+# refuses TEXT COMMAND...: the command fails, and its output contains the text.
+refuses() { says "$1" not "${@:2}"; }
+
+# manual PAGE TEXT: runs the block of commands that contains this text, from a page of docs/operate.
+manual() {
+  local commands
+  commands=$(awk -v RS='```' -v text="$2" 'sub(/^sh\n/, "") && index($0, text) { print; exit }' "$ROOT/docs/operate/$1")
+  [[ -n $commands ]] || fail "$1 has no commands with '$2'."
+  # The images are imported here.
+  bash -euxo pipefail -c "${commands//=registry.example/=}"
+}
+
+# create_pod NAME N: creates a pod of the network blue on node N, even if that node is cordoned.
+create_pod() {
+  kubectl run "$1" --image busybox:local --overrides \
+    '{"spec": {"runtimeClassName": "blue", "nodeName": "node-'"$2"'", "terminationGracePeriodSeconds": 1}}'
+}
+
+wait_for_pod() { kubectl wait --for condition=Ready --timeout 90s "pod/$1"; }
+
+start_pod() { create_pod "$@" && wait_for_pod "$1"; }
+
+address_of() { kubectl exec "$1" -- ip -4 -o address show dev eth1 | grep -oP 'inet \K10\.20\.0\.\d+'; }
+
+# Quorate lists exactly these pods, each with the address on its interface, and no two have the same.
+check_addresses() {
+  local pod actual
+  actual=$(for pod; do echo "$(address_of "$pod") $pod"; done | LC_ALL=C sort)
+  prints '' uniq -d <(cut -d ' ' -f 1 <<<"$actual")
+  prints "$actual" ask '[.addresses[] | "\(.address) \(.pod.name)"] | sort[]' address list
+}
+
+wait_for_rollout() {
+  k rollout status --timeout 180s statefulset/quorate
+  k rollout status --timeout 180s daemonset/quorate-agent
+}
+
+wait_for_replicas() {
+  within 120 k wait --for condition=Ready --timeout 0 pod/quorate-{0,1,2}
+  within 60 prints 'voter true,voter true,voter true' ask '[.members[] | "\(.role) \(.answers)"] | join(",")' member list
+}
+
+# What must outlast an upgrade: the ids of cluster and members, the volumes, and the authority.
+fingerprint() {
+  ask '.clusterId // error' cluster status
+  ask '.members[].idText' member list
+  field pvc '..volumeName'
+  field secret/quorate-server-tls '.data.ca\.crt' | sha256sum
+}
