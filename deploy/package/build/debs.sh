@@ -20,18 +20,18 @@ add_service() {
   install -t "$1/DEBIAN" "$source"/{postinst,prerm,postrm}
 }
 
-# Prints the packages with the libraries that the programs in a root need.
+# Prints the packages with the libraries that a program needs.
 library_depends() (
   # dpkg-shlibdeps only runs in a folder that looks like a source package.
   install -D /dev/null "$WORK/debian/control"
   cd "$WORK" || exit
-  find "$1/usr/bin" -type f -exec dpkg-shlibdeps --warnings=0 -O {} + | sed -n 's/^shlibs:Depends=//p'
+  dpkg-shlibdeps --warnings=0 -O "$1" | sed -n 's/^shlibs:Depends=//p'
 )
 
 # add_control ROOT PACKAGE
 add_control() {
   local libraries
-  libraries="$(library_depends "$1")"
+  libraries="$(library_depends "$1/usr/bin/$2")"
   cat >"$1/DEBIAN/control" <<CONTROL
 Package: $2
 Version: $DEB_VERSION

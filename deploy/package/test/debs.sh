@@ -15,6 +15,11 @@ pid_of() { on "$1" systemctl show --value -p MainPID "$2"; }
 ctl() { on desk bash -c "$(manual initialize | grep ^export); quoratectl --timeout 30s $*"; }
 addresses() { ctl address list -o json | jq -r '[.. | .address? | strings] | join(" ")'; }
 
+agent_is_ready() {
+  type_on node <<<'exec 3<>/dev/tcp/127.0.0.1/7602; printf "GET /readyz HTTP/1.0\r\n\r\n" >&3; grep "^HTTP.* 200" <&3' &&
+    on node quorate-agent status
+}
+
 # Calls the plugin that the agent installed, and prints the address that it returns: cni VERB CONTAINER
 cni() {
   on node env CNI_COMMAND="$1" CNI_CONTAINERID="$2" CNI_IFNAME=net1 CNI_NETNS="/run/netns/$2" CNI_PATH=/opt/cni/bin "$PLUGIN" \
@@ -39,7 +44,7 @@ manual desk | type_on desk
 for i in 0 1 2; do manual replica | sed "1c name=quorate-$i address=10.0.0.1$i" | type_on "quorate-$i"; done
 manual initialize | type_on desk
 manual node | type_on node
-eventually on node quorate-agent status
+eventually agent_is_ready
 has_version quorate-server on quorate-0 quorate-server
 has_version quorate-agent on node quorate-agent
 has_version quorate on node "$PLUGIN"
@@ -63,7 +68,7 @@ apt_on quorate-0 reinstall "./$(deb_file quorate-server)"
 apt_on node reinstall "./$(deb_file quorate-agent)"
 expect "process of the replica" "$replica" pid_of quorate-0 quorate-server
 [ "$(pid_of node quorate-agent)" != "$agent" ]
-eventually on node quorate-agent status
+eventually agent_is_ready
 
 say "  systemd restarts a replica after a crash"
 on quorate-0 systemctl kill --signal=KILL quorate-server
