@@ -66,7 +66,8 @@ impl Server {
 
     /// The last second at which our certificate is valid.
     pub fn expires(&self) -> Moment {
-        self.files.last().expires
+        // A follower may get no new connection for a long time, and its metric must show a renewal.
+        self.files.current().expires
     }
 
     /// A client for connections to other replicas, with the same files.

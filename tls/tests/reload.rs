@@ -5,6 +5,8 @@
 #[allow(dead_code, reason = "shared with other tests")]
 mod authority;
 
+use std::time::{Duration, Instant};
+
 use authority::meeting::{met, until};
 use authority::{Authority, Folder, inline, lasts};
 use quorate_tls::{Client, HandshakeError, Server};
@@ -27,6 +29,19 @@ async fn a_new_connection_shows_what_is_in_the_files_then() {
     until(&client, &server, |_, server| lasts(9, server)).await;
     // A replica uses the same files for connections to others.
     assert!(lasts(9, server.client().expires()));
+}
+
+#[test]
+fn a_renewal_is_seen_without_a_new_connection() {
+    let authority = Authority::new();
+    let peer = named(&authority, "quorate://peer/a");
+    let server = Server::new(peer.source()).unwrap();
+    peer.write(&authority.pem, &authority.lasting(9));
+    let start = Instant::now();
+    while !lasts(9, server.expires()) {
+        assert!(start.elapsed() < Duration::from_secs(30), "the old certificate is still shown");
+        std::thread::sleep(Duration::from_millis(20));
+    }
 }
 
 /// An operator can replace a CA in three steps, without an interruption.
