@@ -116,6 +116,8 @@ methods! {
     ping(PingRequest) -> PingResponse;
     /// Compares a node's ledger with the addresses that the cluster has assigned to the node.
     report(ReportRequest) -> ReportResponse;
+    /// Gives the leader the status of a node's agent.
+    publish_status(PublishStatusRequest) -> PublishStatusResponse;
     /// Creates a pool. Succeeds if an equal one exists.
     create_pool(CreatePoolRequest) -> CreatePoolResponse;
     /// Changes the settings of a pool. Not retried after an unknown outcome.
@@ -138,6 +140,8 @@ methods! {
     list_reservations(ListReservationsRequest) -> ListReservationsResponse;
     /// Returns one page of the nodes that have called or have addresses.
     list_nodes(ListNodesRequest) -> ListNodesResponse;
+    /// Returns one page of nodes with the last status of their agents.
+    list_agents(ListAgentsRequest) -> ListAgentsResponse;
     /// Releases all addresses of a dead node. Not retried after an unknown outcome.
     retire_node(RetireNodeRequest) -> RetireNodeResponse;
     /// Accepts a new machine as an existing node. Not retried after an unknown outcome.

@@ -72,6 +72,7 @@ rpcs! { IpamClient:
     get_attachment(GetAttachmentRequest) -> GetAttachmentResponse, Read, caller;
     ping(PingRequest) -> PingResponse, Read, caller;
     report(ReportRequest) -> ReportResponse, Read, caller;
+    publish_status(PublishStatusRequest) -> PublishStatusResponse, Idempotent, none;
 }
 
 // To create a pool or reservation again is safe, since an equal one counts as success. To update or
@@ -88,6 +89,7 @@ rpcs! { AdminClient:
     delete_reservation(DeleteReservationRequest) -> DeleteReservationResponse, Once, none;
     list_reservations(ListReservationsRequest) -> ListReservationsResponse, Read, none;
     list_nodes(ListNodesRequest) -> ListNodesResponse, Read, none;
+    list_agents(ListAgentsRequest) -> ListAgentsResponse, Read, none;
     retire_node(RetireNodeRequest) -> RetireNodeResponse, Once, none;
     accept_node(AcceptNodeRequest) -> AcceptNodeResponse, Once, none;
     get_status(GetStatusRequest) -> GetStatusResponse, Read, none;

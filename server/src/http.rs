@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 
 use crate::api::Edge;
 use crate::health;
+use crate::raft::membership::bootstrap;
 
 mod secure;
 
@@ -36,12 +36,12 @@ pub fn router(http: Http) -> Router {
 }
 
 async fn metrics(State(http): State<Http>) -> Response {
-    let mut text = String::new();
-    match encode(&mut text, &http.registry) {
-        Ok(()) => {
-            let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-            ([(header::CONTENT_TYPE, kind)], text).into_response()
+    // The page of thousands of nodes takes too long for the threads that handle votes.
+    match tokio::task::spawn_blocking(move || quorate_metrics::page(&http.registry)).await {
+        Ok(Ok(text)) => {
+            ([(header::CONTENT_TYPE, quorate_metrics::CONTENT_TYPE)], text).into_response()
         }
+        Ok(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }
 }
@@ -50,7 +50,14 @@ async fn livez(State(http): State<Http>) -> Response {
     answer(health::liveness(&http.edge), StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-async fn readyz(State(http): State<Http>) -> Response {
+async fn readyz(State(http): State<Http>, uri: Uri) -> Response {
+    let mut query = uri.query().unwrap_or_default().split('&');
+    // A rolling update has to get through before `cluster init`, which needs all replicas.
+    if query.any(|pair| pair == "or=uninitialized")
+        && bootstrap::is_awaited(&http.edge.replica).await
+    {
+        return "ok: waiting for `quoratectl cluster init`\n".into_response();
+    }
     answer(health::readiness(&http.edge).await, StatusCode::SERVICE_UNAVAILABLE)
 }
 

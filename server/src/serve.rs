@@ -24,7 +24,7 @@ use crate::api::raft::PeerService;
 use crate::api::{Edge, status};
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
-use crate::metrics::{Calls, ReplicaCollector};
+use crate::metrics::{self, Calls};
 use crate::raft;
 use crate::raft::replica::Replica;
 use crate::raft::start::StartError;
@@ -85,8 +85,9 @@ pub fn check(settings: &Settings) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// Runs a replica until `stop` resolves. Then hands over, finishes running calls and writes a last checkpoint.
-pub async fn run(settings: Settings, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
+/// Runs a replica until `signal` returns, and for `--stop-wait-s` longer if it is needed and no second signal comes.
+/// Then hands over, finishes running calls and writes a last checkpoint.
+pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<(), ServeError> {
     settings.check()?;
     let tls = tls::open(&settings)?;
     let grpc = listen(settings.listen).await?;
@@ -100,7 +101,6 @@ pub async fn run(settings: Settings, stop: impl Future<Output = ()>) -> Result<(
     let replica = Replica::start(&settings, Arc::new(LocalDisk), address.clone(), peers).await?;
     let mut registry = Registry::with_prefix("quorate");
     let calls = Calls::register(&mut registry);
-    registry.register_collector(Box::new(ReplicaCollector(Arc::new(replica.clone()))));
     let (access, secured) = match tls {
         None => (Access::Open, None),
         Some(server) => {
@@ -112,6 +112,7 @@ pub async fn run(settings: Settings, stop: impl Future<Output = ()>) -> Result<(
         }
     };
     let edge = Edge::new(replica.clone(), access);
+    metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
     // On loopback, probes and scrapers do not need TLS.
     let web_secured = secured.clone().filter(|_| !settings.http_listen.ip().is_loopback());
@@ -129,6 +130,10 @@ pub async fn run(settings: Settings, stop: impl Future<Output = ()>) -> Result<(
         cluster = replica.identity.cluster_id(),
         "replica is up"
     );
+    let stop = async {
+        signal().await;
+        raft::departure::wait(&replica, settings.stop_wait(), signal()).await;
+    };
     tokio::select! {
         biased;
         Some(ended) = servers.join_next() => return ended.unwrap_or_else(|e| Err(ServeError::Server(e))),

@@ -139,6 +139,12 @@ pub struct Settings {
           value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub queue: u32,
 
+    /// After SIGTERM, go on serving for at most this long while the majority needs this replica. A second
+    /// signal ends the wait. Allow 10 s more before the process is killed.
+    #[arg(long, env = "QUORATE_STOP_WAIT_S", value_name = "S", default_value_t = 0,
+          value_parser = clap::value_parser!(u64).range(..=86_400))]
+    pub stop_wait_s: u64,
+
     /// Support this many cluster versions beyond those of this build, without any changes in them: for testing upgrades.
     /// Needs --insecure.
     #[arg(long, env = "QUORATE_REHEARSE_UPGRADE", hide = true, default_value_t = 0,
@@ -209,6 +215,11 @@ impl Settings {
     /// The longest election timeout.
     pub fn election_max(&self) -> Duration {
         Duration::from_millis(self.election_max_ms)
+    }
+
+    /// How long a stop may be delayed.
+    pub fn stop_wait(&self) -> Duration {
+        Duration::from_secs(self.stop_wait_s)
     }
 
     /// Address at which others reach this replica, as far as it is known before it listens.

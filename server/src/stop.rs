@@ -40,17 +40,20 @@ pub enum StopError {
         pid: i32,
     },
     /// It did not stop in time.
-    #[error("process {pid} still uses {} {} s after it was asked to stop; check its log", folder.display(), TIMEOUT.as_secs())]
+    #[error("process {pid} still uses {} {} s after it was asked to stop; check its log", folder.display(), waited.as_secs())]
     Late {
         /// The data folder.
         folder: PathBuf,
         /// The process id of the replica.
         pid: i32,
+        /// How long it was given.
+        waited: Duration,
     },
 }
 
 /// Sends SIGTERM to the replica, and returns once its process has ended. Returns at once if no replica uses the folder.
-pub async fn stop(folder: &Path) -> Result<(), StopError> {
+/// `delay` is its `--stop-wait-s`.
+pub async fn stop(folder: &Path, delay: Duration) -> Result<(), StopError> {
     let failed = |source| StopError::Io { folder: folder.to_owned(), source };
     let is_free = || LocalDisk.lock(folder).map(|lock| lock.is_some()).map_err(failed);
     if is_free()? {
@@ -72,8 +75,9 @@ pub async fn stop(folder: &Path) -> Result<(), StopError> {
         }
         Ok(())
     };
-    let late = |_elapsed| Err(StopError::Late { folder: folder.to_owned(), pid });
-    tokio::time::timeout(TIMEOUT, ended).await.unwrap_or_else(late)
+    let waited = TIMEOUT + delay;
+    let late = |_elapsed| Err(StopError::Late { folder: folder.to_owned(), pid, waited });
+    tokio::time::timeout(waited, ended).await.unwrap_or_else(late)
 }
 
 fn has_ended(process: &OwnedFd) -> bool {
@@ -95,7 +99,7 @@ mod tests {
         let lock = LocalDisk.lock(folder.path()).unwrap();
         let mut other = Command::new("sleep").arg("60").spawn().unwrap();
         fs::write(folder.path().join("LOCK"), other.id().to_string()).unwrap();
-        let stopped = stop(folder.path()).await;
+        let stopped = stop(folder.path(), Duration::ZERO).await;
         assert!(matches!(stopped, Err(StopError::Elsewhere { .. })), "{stopped:?}");
         assert!(other.try_wait().unwrap().is_none(), "the other process was stopped");
         other.kill().unwrap();

@@ -49,7 +49,7 @@ Example, with the usual settings of the replica (also taken from the QUORATE_* v
 const STOP_HELP: &str = "\
 The replica hands over the leadership, finishes its calls and writes a checkpoint, which takes less
 than five seconds. Same as SIGTERM, for service managers and hooks that have to wait for the end.
-Succeeds if no replica is running.
+Succeeds if no replica is running. If the replica has --stop-wait-s, give the same value here.
 
 Example:
   quorate-server stop --name quorate-0 --data-dir /var/lib/quorate";
@@ -148,7 +148,7 @@ impl Subcommand {
                 Ok(Some(restore::restore(&restore.settings, &restore.from).await?))
             }
             Kind::Stop(stop) => {
-                stop::stop(&stop.settings.data_dir).await?;
+                stop::stop(&stop.settings.data_dir, stop.settings.stop_wait()).await?;
                 Ok(None)
             }
             Kind::Recover(recover) => {

@@ -147,6 +147,11 @@ impl Session {
         })
     }
 
+    /// The client, for calls that must leave no trace in the breaker or the log.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// How many requests were started.
     pub fn attempts(&self) -> u32 {
         self.client.attempts()

@@ -125,6 +125,8 @@ fn run(
     command.args(["run", "--cluster", CLUSTER, "--node-name", name, "--no-reconcile"]);
     command.args(["--http-listen", &http, "--refresh-interval", "200ms"]);
     command.args(["--deliver-interval", "500ms", "--reconcile-interval", "500ms"]);
+    // A variable, because the agent of the released build does not have the flag.
+    command.env("QUORATE_AGENT_STATUS_INTERVAL", "200ms");
     command.arg("--cni-bin-dir").arg(folder(node).join("bin"));
     command.arg("--plugin").arg(cluster.binaries().plugin());
     command.arg("--node-file").arg(node.node_file()).arg("--state-dir").arg(node.state());

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail, ensure};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::http;
 use quorate_testbed::wait::until;
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::HealthCheckRequest;
@@ -75,5 +76,42 @@ async fn tools_that_only_know_the_old_reflection_find_the_services() -> Result<(
     };
     let names: Vec<String> = services.service.into_iter().map(|service| service.name).collect();
     ensure!(names.iter().any(|name| name == "quorate.v1.Ipam"), "{names:?}");
+    Ok(())
+}
+
+/// The status codes of `/readyz` without and with `?or=uninitialized`.
+async fn probes(cluster: &Cluster, i: usize) -> Result<(u16, u16)> {
+    let lenient = http::get(cluster.http(i), "/readyz?or=uninitialized").await?.0;
+    Ok((http::get(cluster.http(i), "/readyz").await?.0, lenient))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_probe_can_accept_a_replica_that_only_waits_for_initialization() -> Result<()> {
+    let mut cluster = Cluster::start(Config { initialize: false, ..Config::default() }).await?;
+    assert_eq!(probes(&cluster, 0).await?, (503, 200));
+    cluster.kill(1)?;
+    cluster.pause(2)?;
+    assert_eq!(probes(&cluster, 0).await?, (503, 200), "without peers");
+    cluster.resume(2)?;
+    cluster.restart(1)?;
+    cluster.wait_for_answer(1).await?;
+    cluster.ctl(&["cluster", "init", "--fresh"])?;
+    cluster.ready().await?;
+    assert_eq!(probes(&cluster, 0).await?, (200, 200));
+
+    // Without a majority, the wiped replica cannot finish rejoining.
+    cluster.kill(1)?;
+    cluster.wipe(0)?;
+    cluster.restart(0)?;
+    cluster.wait_for_answer(0).await?;
+    assert_eq!(probes(&cluster, 0).await?, (503, 503), "wiped");
+    assert_eq!(probes(&cluster, 2).await?, (503, 503), "without a majority");
+    until("the replica to ask to join", PATIENCE, async || {
+        ensure!(cluster.status(0).await?.role == "joining");
+        Ok(())
+    })
+    .await?;
+    cluster.kill(2)?;
+    assert_eq!(probes(&cluster, 0).await?, (503, 503), "it has seen a cluster");
     Ok(())
 }

@@ -186,6 +186,7 @@ fn about(node: &str) -> Vec<(&'static str, Vec<u8>)> {
     };
     let list = v1::ListAttachmentsRequest { node: who.clone(), ..Default::default() };
     let get = v1::GetAttachmentRequest { attachment: Some(web.clone()), ..Default::default() };
+    let status = v1::PublishStatusRequest { node: who.clone(), status: None };
     let report = v1::ReportRequest {
         node: who,
         machine_id: "m".into(),
@@ -197,6 +198,7 @@ fn about(node: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("GetAttachment", get.encode_to_vec()),
         ("ListAttachments", list.encode_to_vec()),
         ("Report", report.encode_to_vec()),
+        ("PublishStatus", status.encode_to_vec()),
         ("Abort", abort.encode_to_vec()),
         ("Collect", collect.encode_to_vec()),
         ("Release", release(&web).encode_to_vec()),

@@ -161,15 +161,28 @@ impl<RT: Runtime> Admin for Edge<RT> {
         read!(self, r, view_nodes, list_nodes)
     }
 
+    async fn list_agents(
+        &self,
+        r: Request<v1::ListAgentsRequest>,
+    ) -> Answer<v1::ListAgentsResponse> {
+        let local = |message, call| async move {
+            self.linearize(call).await?;
+            self.view_agents(&message)
+        };
+        self.lead(r, local, to_leader!(list_agents)).await
+    }
+
     async fn retire_node(
         &self,
         r: Request<v1::RetireNodeRequest>,
     ) -> Answer<v1::RetireNodeResponse> {
         let local = |message: v1::RetireNodeRequest, call| async move {
             let v1::RetireNodeRequest { node, machine_id } = message;
+            let key = parse::node("node", &node).map_err(|e| status::malformed(&e))?;
             let command = Command::RetireNode(RetireNode { node, machine_id });
             let (revision, done) = self.write(command, call).await?;
             let Done::Retired(released) = done else { return Err(unexpected(&done)) };
+            self.agents.forget(&key);
             let released = released.iter().map(view::attachment).collect();
             Ok(v1::RetireNodeResponse { header: self.header(revision), released })
         };

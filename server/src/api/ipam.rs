@@ -10,6 +10,7 @@ use quorate_state::types::{AttachmentKey, NodeKey};
 use quorate_state::{Done, Refusal};
 use tonic::{Code, Request, Response, Status};
 
+use super::access::FORWARDED_BY;
 use super::route::{Call, Edge};
 use super::{pages, status};
 use crate::codec::{command, parse, view};
@@ -35,7 +36,15 @@ impl<RT: Runtime> Ipam for Edge<RT> {
         request: Request<v1::AllocateRequest>,
     ) -> Answer<v1::AllocateResponse> {
         let local = |message, call| self.do_allocate(message, call);
-        self.lead(request, local, to_leader!(allocate)).await
+        let v1::AllocateRequest { space, slots, .. } = request.get_ref();
+        // A forwarded call is counted by the replica that the caller reached.
+        let asked = (!request.metadata().contains_key(FORWARDED_BY))
+            .then(|| (space.clone(), slots.clone()));
+        let answer = self.lead(request, local, to_leader!(allocate)).await;
+        if let (Err(error), Some((space, slots))) = (&answer, asked) {
+            self.count_failure(&space, &slots, error);
+        }
+        answer
     }
 
     async fn release(&self, request: Request<v1::ReleaseRequest>) -> Answer<v1::ReleaseResponse> {
@@ -77,6 +86,14 @@ impl<RT: Runtime> Ipam for Edge<RT> {
     async fn report(&self, request: Request<v1::ReportRequest>) -> Answer<v1::ReportResponse> {
         let local = |message, call| self.do_report(message, call);
         self.lead(request, local, to_leader!(report)).await
+    }
+
+    async fn publish_status(
+        &self,
+        request: Request<v1::PublishStatusRequest>,
+    ) -> Answer<v1::PublishStatusResponse> {
+        let local = |message, _call| async { self.keep_status(message) };
+        self.lead(request, local, to_leader!(publish_status)).await
     }
 }
 

@@ -5,14 +5,16 @@
 //!   `replica_status`.
 //! - [`raft`]: the service for other replicas.
 //! - [`access`]: which role may call what.
-//! - [`contacts`]: when each node called last.
+//! - [`contacts`]: when each node called last; [`agents`]: the status of its agent; [`failures`]: failed allocations.
 //! - [`route`]: passes calls to the leader, and sets deadlines and response headers.
 //! - [`mod@status`][]: errors as gRPC statuses.
 
 pub mod access;
 mod addresses;
 pub mod admin;
+pub mod agents;
 pub mod contacts;
+pub mod failures;
 pub mod ipam;
 mod members;
 mod operations;

@@ -68,6 +68,8 @@ impl<RT: Runtime> PeerService<RT> {
             short_of_room: self.replica.disk_space.is_short(),
             supports: self.replica.supports,
             learnt: self.disk.is_learnt(),
+            duty: self.replica.duty().into(),
+            answering: self.replica.answering(),
         }
     }
 

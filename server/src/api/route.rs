@@ -24,7 +24,9 @@ use tonic_types::StatusExt;
 
 use super::access::scope::Scoped;
 use super::access::{Access, CALLER, Caller, FORWARDED_BY};
+use super::agents::Agents;
 use super::contacts::Contacts;
+use super::failures::Failures;
 use super::status;
 use crate::codec;
 use crate::raft::membership::bootstrap;
@@ -53,6 +55,10 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub access: Access,
     /// When each node called last.
     pub contacts: Contacts,
+    /// The last status of each agent, while this replica leads.
+    pub agents: Agents,
+    /// The failed allocations of its callers.
+    pub failures: Failures,
     reads: Arc<Semaphore>,
 }
 
@@ -77,6 +83,8 @@ impl<RT: Runtime> Clone for Edge<RT> {
             replica: self.replica.clone(),
             access: self.access.clone(),
             contacts: self.contacts.clone(),
+            agents: self.agents.clone(),
+            failures: self.failures.clone(),
             reads: self.reads.clone(),
         }
     }
@@ -89,6 +97,8 @@ impl<RT: Runtime> Edge<RT> {
             replica,
             access,
             contacts: Contacts::default(),
+            agents: Agents::default(),
+            failures: Failures::default(),
             reads: Arc::new(Semaphore::new(MAX_READS)),
         }
     }
@@ -284,7 +294,8 @@ fn header(name: &str) -> Result<AsciiMetadataValue, Status> {
 /// The status for a forwarded call that failed. An error from the leader itself is returned unchanged. After a transport
 /// error it is unknown whether the leader handled the call, unless it was never connected.
 fn forwarding_failed(leader: &Member, error: Status) -> Status {
-    if error.get_error_details().error_info().is_some() {
+    // A leader of an older release lacks newer methods, and says so without a reason.
+    if error.get_error_details().error_info().is_some() || error.code() == Code::Unimplemented {
         return error;
     }
     let message = format!("the leader, {leader}, did not respond: {}", error.message());

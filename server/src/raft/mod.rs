@@ -5,10 +5,12 @@
 //! - [`transport`]: connections and messages to the other replicas.
 //! - [`membership`]: who is in the cluster, and how a replica gets in.
 //! - [`upkeep`]: checks that run for as long as the replica does.
+//! - [`departure`]: delays its stop while the majority needs it.
 //! - `planted`: faults on purpose, for tests to find.
 
 pub mod batcher;
 pub mod clock;
+pub mod departure;
 pub mod handle;
 pub mod membership;
 pub mod phase;

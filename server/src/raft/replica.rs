@@ -12,6 +12,7 @@ use quorate_proto::storage::v1::Command;
 use quorate_state::types::ClusterTime;
 
 use super::batcher::{Batcher, Committed, ProposeError};
+use super::departure::Departure;
 use super::handle::Raft;
 use super::membership::identity::Identity;
 use super::membership::join::Joining;
@@ -22,6 +23,7 @@ use super::transport::peer_progress::PeerProgress;
 use super::transport::peers::Peers;
 use super::upkeep::disk_space::DiskSpace;
 use super::upkeep::divergence::DISPUTED;
+use super::upkeep::leadership::Elections;
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
 use crate::storage::{Disk, LogStore, StateMachine, StopReason};
@@ -58,6 +60,10 @@ pub struct Replica<RT: Runtime = TokioRuntime> {
     pub disk_space: DiskSpace,
     /// Membership changes, while it leads.
     pub changes: Changes<RT>,
+    /// Whether it was asked to stop.
+    pub(super) departure: Departure,
+    /// The elections that it has seen.
+    pub(super) elections: Arc<Elections<RT>>,
     /// The highest cluster version that it supports.
     pub supports: u32,
     /// The membership that was on the disk at the start.
@@ -82,6 +88,8 @@ impl<RT: Runtime> Clone for Replica<RT> {
             sole_voter: self.sole_voter,
             disk_space: self.disk_space.clone(),
             changes: self.changes.clone(),
+            departure: self.departure.clone(),
+            elections: self.elections.clone(),
             supports: self.supports,
             members_at_start: self.members_at_start.clone(),
             batcher: self.batcher.clone(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_state::planted::{self, Bug};
 
 use super::batcher::{Batcher, Limits};
+use super::departure::Departure;
 use super::handle::Raft;
 use super::membership::identity::Identity;
 use super::membership::join::Joining;
@@ -125,6 +126,8 @@ impl<RT: Runtime> Replica<RT> {
             sole_voter,
             disk_space: DiskSpace::new(settings.min_free_mib << 20),
             changes: Changes::default(),
+            departure: Departure::default(),
+            elections: Arc::default(),
             supports: settings.supports(),
             members_at_start: Arc::new(members),
             batcher,

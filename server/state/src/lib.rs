@@ -13,7 +13,7 @@
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
 //!   `allocations`, `fences`.
-//! - `read`, `load`, `digest`, [`invariants`].
+//! - `read`, `usage`, `load`, `digest`, [`invariants`].
 
 mod allocations;
 mod apply;
@@ -37,6 +37,7 @@ mod recovery;
 mod space;
 pub mod state;
 pub mod types;
+mod usage;
 pub mod version;
 mod write;
 
@@ -53,4 +54,5 @@ pub use read::{Difference, NodeSummary};
 pub use record::{Key, Record};
 pub use recovery::ReportStatus;
 pub use state::{AddressStatus, At, Corrupt, PoolCounters, State};
+pub use usage::PoolUsage;
 pub use version::{Rule, VERSION};

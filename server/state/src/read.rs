@@ -271,6 +271,12 @@ impl State {
         }))
     }
 
+    /// The keys of [`State::nodes`], without retired nodes. Does not visit every allocation.
+    pub fn active_nodes(&self, after: Option<&NodeKey>) -> impl Iterator<Item = NodeKey> {
+        let all = std::iter::successors(self.next_node(after), |last| self.next_node(Some(last)));
+        all.filter(|key| !self.is_retired(key))
+    }
+
     /// The next node that has called or has addresses.
     pub(crate) fn next_node(&self, after: Option<&NodeKey>) -> Option<NodeKey> {
         let (seen, first) = match after {

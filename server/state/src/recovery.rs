@@ -37,15 +37,20 @@ impl State {
         let Some(node) = self.nodes.get(key) else { return Some(ReportStatus::Missing) };
         Some(if node.reported > since {
             if node.waits { ReportStatus::Waiting } else { ReportStatus::Done }
-        } else if is_unseen_since_retired(node) && !self.holds_any(key) {
+        } else if self.is_retired(key) {
             ReportStatus::NotNeeded
         } else {
             ReportStatus::Missing
         })
     }
 
+    /// Whether a node was retired, has no addresses, and has not called since.
+    pub(crate) fn is_retired(&self, key: &NodeKey) -> bool {
+        self.nodes.get(key).is_some_and(is_unseen_since_retired) && !self.holds_any(key)
+    }
+
     /// Whether a node has an address in this state.
-    pub(crate) fn holds_any(&self, node: &NodeKey) -> bool {
+    pub fn holds_any(&self, node: &NodeKey) -> bool {
         self.allocations_of_node(node, None).next().is_some()
     }
 

@@ -75,6 +75,7 @@ pub struct Plugin {
     /// Versions of source and target that were found equal. While neither changes, nothing is read
     /// again.
     equal: Option<(FileVersion, FileVersion)>,
+    version: String,
 }
 
 /// Metadata that changes with every write to a file.
@@ -110,12 +111,23 @@ impl Plugin {
                 .map(|own| own.with_file_name(NAME))
                 .map_err(|source| Error::Source { path: PathBuf::from(NAME), source })?,
         };
-        Ok(Plugin { source, target: folder.join(NAME), tried: None, equal: None })
+        Ok(Plugin {
+            source,
+            target: folder.join(NAME),
+            tried: None,
+            equal: None,
+            version: String::new(),
+        })
     }
 
     /// Path of the installed plugin.
     pub fn target(&self) -> &Path {
         &self.target
+    }
+
+    /// The release of the last binary that passed its test; empty if it is unknown.
+    pub fn version(&self) -> &str {
+        &self.version
     }
 
     /// Installs the plugin unless it is already in place. True if it was written.
@@ -152,6 +164,9 @@ impl Plugin {
                 return Ok(());
             }
             let tried = trial::run(path).map_err(Arc::new);
+            if tried.is_ok() {
+                self.version = trial::release(path).unwrap_or_default();
+            }
             if tried.as_ref().err().is_none_or(|fault| fault.is_final()) {
                 self.tried = Some((source, tried.clone()));
             }

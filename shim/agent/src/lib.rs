@@ -12,7 +12,7 @@
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
 //!   (releases the addresses of containers that no longer exist).
 //! - [`notices`]: notifications from the plugin; [`metrics`], [`health`], [`http`]: the agent's own
-//!   status.
+//!   status; [`publish`]: sends it to the leader.
 //! - [`command`]: the other subcommands; [`output`]: prints their results.
 //!
 //! The agent does not use the Kubernetes API. It reads and writes the node file, the spool and the
@@ -33,6 +33,7 @@ pub mod metrics;
 pub mod nodefile;
 pub mod notices;
 pub mod output;
+pub mod publish;
 pub mod reconcile;
 pub mod reconcile_loop;
 pub mod report;

@@ -9,13 +9,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet, EncodeMetric as _};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
+use quorate_proto::v1;
 use quorate_shim::deliver::Delivered;
 use quorate_shim::notice::Notice;
 use quorate_shim::spool;
@@ -66,6 +66,9 @@ pub struct Metrics {
     passes: Family<OutcomeLabels, Counter>,
     released: Family<ReasonLabels, Counter>,
     kept: Family<ReasonLabels, Gauge>,
+    /// The series of `kept` that are not 0. A family cannot be listed.
+    kept_now: Mutex<Vec<v1::KeptAttachments>>,
+    plugin_version: Mutex<String>,
     records_removed: Counter,
     /// Installations of the plugin.
     pub plugin_installs: Counter,
@@ -111,6 +114,8 @@ impl Metrics {
             passes: Family::default(),
             released: Family::default(),
             kept: Family::default(),
+            kept_now: Mutex::default(),
+            plugin_version: Mutex::default(),
             records_removed: Counter::default(),
             plugin_installs: Counter::default(),
             node_file_writes: Counter::default(),
@@ -127,6 +132,7 @@ impl Metrics {
             earlier_name_attachments: Gauge::default(),
             ledger_differences: Gauge::default(),
         };
+        quorate_metrics::register_build_info(&mut metrics.registry);
         metrics.register_counters();
         metrics.register_gauges();
         metrics.registry.register_collector(Box::new(OnDisk(dir.clone())));
@@ -299,10 +305,15 @@ impl Metrics {
             let count = u64::try_from(count).unwrap_or(u64::MAX);
             self.released.get_or_create(&labels).inc_by(count);
         }
+        let mut kept = Vec::new();
         for (reason, count) in outcome.kept_by() {
             let labels = ReasonLabels { reason: word(&reason) };
             self.kept.get_or_create(&labels).set(i64::try_from(count).unwrap_or(i64::MAX));
+            if count > 0 {
+                kept.push(v1::KeptAttachments { reason: labels.reason, count: count as u64 });
+            }
         }
+        *self.kept_now.lock().unwrap_or_else(PoisonError::into_inner) = kept;
         let removed = u64::try_from(outcome.records_removed).unwrap_or(u64::MAX);
         self.records_removed.inc_by(removed);
         let earlier: usize = outcome.earlier_names.values().sum();
@@ -320,14 +331,46 @@ impl Metrics {
         self.node_file_age.set(age.map_or(-1, whole_seconds));
     }
 
+    /// Records the version of the plugin that was installed.
+    pub fn set_plugin_version(&self, version: &str) {
+        version.clone_into(&mut self.plugin_version.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// The values that the leader exports for this node. Call [`Metrics::refresh`] first.
+    pub fn status(&self, dir: &StateDir) -> v1::AgentStatus {
+        let value = |gauge: &Gauge| u64::try_from(gauge.get()).unwrap_or(0);
+        let spool = spool::depth(dir).ok().map(|depth| v1::SpoolStatus {
+            entries: depth.pending as u64,
+            oldest_age_s: depth.oldest.unwrap_or_default().as_secs(),
+            set_aside: depth.bad as u64,
+        });
+        v1::AgentStatus {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            plugin_version: self
+                .plugin_version
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone(),
+            ready: value(&self.ready) > 0,
+            plugin_installed: value(&self.plugin_installed) > 0,
+            spool,
+            kept: self.kept_now.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            ledger_differences: value(&self.ledger_differences),
+            incarnation_mismatch: value(&self.incarnation_mismatch) > 0,
+            replicas_known: value(&self.replicas_known),
+            replicas_expected: value(&self.replicas_expected),
+            earlier_name_attachments: value(&self.earlier_name_attachments),
+            certificate_expires_s: value(&self.certificate_expires),
+            last_contact_s: value(&self.last_contact_age),
+        }
+    }
+
     /// All metrics as text.
     ///
     /// # Errors
     /// If the encoder fails.
     pub fn text(&self) -> Result<String, fmt::Error> {
-        let mut text = String::new();
-        encode(&mut text, &self.registry)?;
-        Ok(text)
+        quorate_metrics::page(&self.registry)
     }
 }
 

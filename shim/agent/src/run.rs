@@ -17,7 +17,9 @@ use crate::install::Plugin;
 use crate::notices::Listener;
 use crate::reconcile::Reconciler;
 use crate::settings::Run;
-use crate::{delivery, http, lock, nodefile, reconcile_loop, uninstall_when_empty, upkeep};
+use crate::{
+    delivery, http, lock, nodefile, publish, reconcile_loop, uninstall_when_empty, upkeep,
+};
 
 /// How long to wait for another agent to exit, for example during an update.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
@@ -147,9 +149,10 @@ async fn run_parts(
     ));
     parts.spawn(receive(Arc::clone(&agent), stopped.clone()));
     parts.spawn(serve(listener, Arc::clone(&agent), stopped.clone()));
-    // These two use sessions, which stay on this thread, as in the plugin. Parts that must always
+    // These three use sessions, which stay on this thread, as in the plugin. Parts that must always
     // answer have others.
     let delivery = delivery::run(Arc::clone(&agent), stopped.clone());
+    let status = publish::run(&agent, settings.status_interval, stopped.clone());
     let reconciliation = reconcile_loop::run(
         Arc::clone(&agent),
         reconciler,
@@ -172,11 +175,9 @@ async fn run_parts(
         drop(stop_begun.changed().await);
         sleep(GRACE).await;
     };
-    let all = async {
-        tokio::join!(Box::pin(delivery), Box::pin(reconciliation), stopping, parts.join_all())
-    };
+    let all = async { tokio::join!(delivery, reconciliation, status, stopping, parts.join_all()) };
     tokio::select! {
-        _ = all => {}
+        _ = Box::pin(all) => {}
         () = too_long => tracing::warn!("some parts did not stop in time"),
     }
     Ok(why)

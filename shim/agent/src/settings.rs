@@ -336,6 +336,12 @@ pub struct Run {
     #[serde(serialize_with = "parse::text")]
     pub reconcile_interval: Duration,
 
+    /// How often to send the agent's status to the leader, which exports it as metrics
+    #[arg(long, env = "QUORATE_AGENT_STATUS_INTERVAL", value_name = "DURATION",
+          default_value = "60s", value_parser = parse::interval)]
+    #[serde(serialize_with = "parse::text")]
+    pub status_interval: Duration,
+
     /// Never release addresses of gone containers. For nodes whose runtime has no CRI
     ///
     /// If a DEL is lost, its addresses then return only by the plugin's GC, or not at all.

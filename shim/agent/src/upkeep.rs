@@ -67,6 +67,7 @@ fn check_plugin(agent: &Agent, plugin: &mut Plugin) {
     let state = match plugin.ensure() {
         Ok(written) => {
             agent.metrics.plugin_installs.inc_by(u64::from(written));
+            agent.metrics.set_plugin_version(plugin.version());
             if written {
                 tracing::info!(path = place, "plugin installed");
             }

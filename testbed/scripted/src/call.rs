@@ -72,6 +72,7 @@ services! {
         get_attachment GetAttachment(GetAttachmentRequest) -> GetAttachmentResponse;
         ping Ping(PingRequest) -> PingResponse;
         report Report(ReportRequest) -> ReportResponse;
+        publish_status PublishStatus(PublishStatusRequest) -> PublishStatusResponse;
     }
 
     impl v1::admin_server::Admin {
@@ -103,6 +104,7 @@ services! {
         delete_reservation DeleteReservation(DeleteReservationRequest) -> DeleteReservationResponse;
         list_reservations ListReservations(ListReservationsRequest) -> ListReservationsResponse;
         list_nodes ListNodes(ListNodesRequest) -> ListNodesResponse;
+        list_agents ListAgents(ListAgentsRequest) -> ListAgentsResponse;
         retire_node RetireNode(RetireNodeRequest) -> RetireNodeResponse;
         accept_node AcceptNode(AcceptNodeRequest) -> AcceptNodeResponse;
         get_status GetStatus(GetStatusRequest) -> GetStatusResponse;

@@ -27,6 +27,14 @@ impl Cluster {
         process.wait_for_exit(PATIENCE).await
     }
 
+    /// Sends SIGTERM to a replica, and does not wait.
+    ///
+    /// # Errors
+    /// It does not run.
+    pub fn ask_to_stop(&self, i: usize) -> Result<()> {
+        self.process(i)?.signal(Signal::TERM)
+    }
+
     /// Pauses a replica by SIGSTOP.
     ///
     /// # Errors

@@ -29,14 +29,15 @@ rpcs! {
     "quorate.v1.Ipam":
         Allocate "Allocate", Release "Release", Abort "Abort", Collect "Collect",
         ListAttachments "ListAttachments", GetAttachment "GetAttachment", Ping "Ping",
-        Report "Report";
+        Report "Report", PublishStatus "PublishStatus";
     "quorate.v1.Admin":
         CreatePool "CreatePool", UpdatePool "UpdatePool", DeletePool "DeletePool",
         GetPool "GetPool", ListPools "ListPools",
         ListAddresses "ListAddresses", GetAddress "GetAddress",
         CreateReservation "CreateReservation", DeleteReservation "DeleteReservation",
         ListReservations "ListReservations",
-        ListNodes "ListNodes", RetireNode "RetireNode", AcceptNode "AcceptNode",
+        ListNodes "ListNodes", ListAgents "ListAgents",
+        RetireNode "RetireNode", AcceptNode "AcceptNode",
         GetStatus "GetStatus", InitCluster "InitCluster",
         ListMembers "ListMembers", AddMember "AddMember", RemoveMember "RemoveMember",
         ReplaceMember "ReplaceMember", PromoteMember "PromoteMember",
@@ -66,7 +67,8 @@ impl Rpc {
             | Rpc::Collect
             | Rpc::ListAttachments
             | Rpc::GetAttachment
-            | Rpc::Report => &[Node, Admin],
+            | Rpc::Report
+            | Rpc::PublishStatus => &[Node, Admin],
             // Replicas call it for their own readiness check.
             Rpc::Ping => &[Node, Admin, Peer],
             Rpc::GetPool
@@ -75,6 +77,7 @@ impl Rpc {
             | Rpc::GetAddress
             | Rpc::ListReservations
             | Rpc::ListNodes
+            | Rpc::ListAgents
             | Rpc::GetStatus
             | Rpc::ListMembers
             | Rpc::Reflection
@@ -124,9 +127,10 @@ mod tests {
     /// allowed roles: (n)ode, (v)iewer, (a)dmin, (p)eer.
     const EXPECTED: &str = "
         na  quorate.v1.Ipam Allocate Release Abort Collect ListAttachments GetAttachment Report
+        na  quorate.v1.Ipam PublishStatus
         nap quorate.v1.Ipam Ping
         va  quorate.v1.Admin GetPool ListPools ListAddresses GetAddress ListReservations ListNodes
-        va  quorate.v1.Admin GetStatus ListMembers
+        va  quorate.v1.Admin GetStatus ListMembers ListAgents
         a   quorate.v1.Admin CreatePool UpdatePool DeletePool CreateReservation DeleteReservation
         a   quorate.v1.Admin RetireNode AcceptNode InitCluster
         a   quorate.v1.Admin AddMember RemoveMember ReplaceMember PromoteMember TransferLeader

@@ -43,14 +43,14 @@ macro_rules! scoped {
 }
 
 scoped! { of_attachment, attachment: AllocateRequest ReleaseRequest AbortRequest GetAttachmentRequest }
-scoped! { of_node, node: CollectRequest ListAttachmentsRequest }
+scoped! { of_node, node: CollectRequest ListAttachmentsRequest PublishStatusRequest }
 scoped! { any_node: PingRequest }
 // Nodes may not call these at all.
 scoped! { any_node:
     CreatePoolRequest UpdatePoolRequest DeletePoolRequest GetPoolRequest ListPoolsRequest
     ListAddressesRequest GetAddressRequest
     CreateReservationRequest DeleteReservationRequest ListReservationsRequest
-    ListNodesRequest RetireNodeRequest AcceptNodeRequest
+    ListNodesRequest ListAgentsRequest RetireNodeRequest AcceptNodeRequest
     ListMembersRequest AddMemberRequest RemoveMemberRequest ReplaceMemberRequest PromoteMemberRequest
     TransferLeaderRequest
     BackupRequest ExcuseNodeRequest FinishRecoveryRequest UpgradeClusterRequest

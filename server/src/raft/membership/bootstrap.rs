@@ -149,6 +149,14 @@ pub async fn init<RT: Runtime>(
     Ok(founders)
 }
 
+/// Whether this replica only waits for `cluster init`: it has no data, and no peer has shown it a cluster. An id from
+/// an unfinished initialization is not a cluster.
+pub async fn is_awaited<RT: Runtime>(replica: &Replica<RT>) -> bool {
+    let has_seen_cluster = !replica.identity.cluster_id().is_empty() && replica.disk.is_learnt();
+    // The peers are asked now, because a wiped replica may not have asked them yet.
+    replica.log.is_empty() && !has_seen_cluster && join::others_with_data(replica).await.is_empty()
+}
+
 /// Refuses if any configured replica has data, even one that is not to be a member: this replica is meant to join that
 /// cluster. Replicas that do not respond are ignored.
 async fn refuse_second_cluster<RT: Runtime>(replica: &Replica<RT>) -> Result<(), BootstrapError> {

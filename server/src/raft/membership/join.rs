@@ -199,7 +199,8 @@ pub(super) async fn others_with_data<RT: Runtime>(replica: &Replica<RT>) -> Vec<
     responses.into_iter().flatten().filter(|who| who.has_data).collect()
 }
 
-async fn identify<RT: Runtime>(
+/// Asks a replica who it is. `None` if it does not answer in time.
+pub(crate) async fn identify<RT: Runtime>(
     replica: &Replica<RT>,
     peer: &PeerAddress,
 ) -> Option<IdentifyResponse> {

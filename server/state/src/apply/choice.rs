@@ -67,6 +67,14 @@ pub(super) fn resolve_one(
     }
 }
 
+impl State {
+    /// The existing pool that a choice refers to.
+    pub fn pool_of_choice(&self, space: &str, choice: &PoolChoice) -> Option<PoolKey> {
+        let pool = resolve_one(self, space, choice).ok()?.pool;
+        self.pools.contains_key(&pool).then_some(pool)
+    }
+}
+
 /// The gateways of the inline ranges. No slot of the request may get one, whatever its space: all
 /// addresses of a request are for the same interface.
 pub(super) fn inline_gateways(slots: &[Vec<Choice>]) -> BTreeSet<IpAddr> {

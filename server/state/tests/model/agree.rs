@@ -195,6 +195,7 @@ fn pools(state: &State, model: &Model) {
         let capacity = model.capacity(&pool.spec);
         let counted = (counters.allocated, counters.cooling, counters.capacity);
         assert_eq!(counted, (allocated, cooling, capacity), "{key}");
+        assert_eq!(state.usage(key), Some(model.usage(&pool.spec)), "{key}");
     }
     let mut cursors = BTreeMap::new();
     for (key, record) in state.records() {

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_state::PoolUsage;
 use quorate_state::command::{PoolChoice, PoolSpec};
 use quorate_state::types::{Order, PoolKey};
 
@@ -134,6 +135,20 @@ impl Model {
         let addresses = Bounds::of(spec).addresses().expect("checked when it was made");
         let free = addresses.iter().filter(|address| !self.is_gateway(&spec.key.space, **address));
         free.map(|_| 1).sum()
+    }
+
+    /// Sorts each address of a pool's capacity into its part.
+    pub(super) fn usage(&self, spec: &PoolSpec) -> PoolUsage {
+        let (space, mut usage) = (&spec.key.space, PoolUsage::default());
+        for address in Bounds::of(spec).addresses().expect("checked when it was made") {
+            match (self.owner(space, address), self.reservation(space, address)) {
+                _ if self.is_gateway(space, address) => {}
+                (Some(_), _) => usage.used += 1,
+                (None, Some(_)) => usage.reserved += 1,
+                (None, None) => usage.free += 1,
+            }
+        }
+        usage
     }
 
     /// The reason that a choice cannot be used together with the others: its range is in use under

@@ -61,12 +61,22 @@ pub(super) fn run(program: &Path) -> Result<(), TrialError> {
     run_within(program, TIME_LIMIT)
 }
 
+/// The release that the program prints for `--version`, such as `0.2.0`.
+pub(super) fn release(program: &Path) -> Option<String> {
+    let deadline = Instant::now() + TIME_LIMIT;
+    let mut child = start(program, &["--version"], deadline).ok()?;
+    let stdout = read(child.stdout.take());
+    wait(&mut child, deadline).ok()??;
+    let text = String::from_utf8(stdout.recv().ok()?).ok()?;
+    Some(text.strip_prefix("quorate ")?.split_whitespace().next()?.to_owned())
+}
+
 fn run_within(program: &Path, limit: Duration) -> Result<(), TrialError> {
     let deadline = Instant::now() + limit;
     // A defect in the file explains more than the error of the system or the output of the program.
     let because = |fault| program::defect(program).map_or(fault, TrialError::ProgramDefect);
     let mut child =
-        start(program, deadline).map_err(|error| because(TrialError::Refused(error)))?;
+        start(program, &[], deadline).map_err(|error| because(TrialError::Refused(error)))?;
     let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
     let status = wait(&mut child, deadline).map_err(TrialError::Refused)?;
     let Some(status) = status else { return Err(TrialError::Slow(limit)) };
@@ -84,9 +94,9 @@ fn run_within(program: &Path, limit: Duration) -> Result<(), TrialError> {
     }
 }
 
-fn start(program: &Path, deadline: Instant) -> io::Result<Child> {
+fn start(program: &Path, arguments: &[&str], deadline: Instant) -> io::Result<Child> {
     let mut command = Command::new(program);
-    command.env_clear().env("CNI_COMMAND", "VERSION");
+    command.args(arguments).env_clear().env("CNI_COMMAND", "VERSION");
     command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     // So that its child processes can be killed with it.

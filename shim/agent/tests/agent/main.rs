@@ -4,7 +4,7 @@
 //! - [`life`]: start, stop and repairs; [`disk`]: a full disk; [`host`]: folders that change on the
 //!   host.
 //! - [`node_file`]: when the node file is written; [`incarnation`]: which cluster is pinned.
-//! - [`delivery`]: the spool.
+//! - [`delivery`]: the spool; [`publish`]: the status for the leader.
 //! - [`commands`]: the other subcommands.
 
 #![allow(clippy::unwrap_used, reason = "what a helper of a test cannot do fails the test")]
@@ -16,4 +16,5 @@ mod host;
 mod incarnation;
 mod life;
 mod node_file;
+mod publish;
 mod support;

@@ -183,3 +183,19 @@ fn a_node_file_of_another_machine_is_removed() {
     assert!(!install(&without_certificates).success());
     assert!(!node.path("node.json").exists());
 }
+
+/// Nodes of k3d have no machine id, and the agent's mount makes an empty file.
+#[test]
+fn an_empty_or_missing_machine_id_only_causes_one_warning() {
+    for is_missing in [false, true] {
+        let (server, node) = (Server::start(), Node::new());
+        let file = node.path("machine-id");
+        if is_missing { std::fs::remove_file(file) } else { std::fs::write(file, "") }.unwrap();
+        node.spool("c1");
+        let agent = node.run(&[&server.endpoint()]);
+        until("some rounds", || (server.reports() > 5 && node.spooled() == 0).then_some(()));
+        assert_eq!(agent.get("/readyz").0, 200);
+        assert_eq!(node.node_file()["incarnation"], "birth-1");
+        assert_eq!(agent.log().matches("no machine id").count(), 1, "{}", agent.log());
+    }
+}

@@ -42,7 +42,7 @@ struct Shared {
 pub(crate) struct Server {
     pub(crate) address: SocketAddr,
     shared: Arc<Mutex<Shared>>,
-    _server: quorate_scripted::Server,
+    server: quorate_scripted::Server,
 }
 
 impl Server {
@@ -63,7 +63,7 @@ impl Server {
         let server = quorate_scripted::Server::start_on(listener, move |call| {
             respond(Arc::clone(&answering), call)
         });
-        Server { address: server.address(), shared, _server: server }
+        Server { address: server.address(), shared, server }
     }
 
     pub(crate) fn endpoint(&self) -> String {
@@ -94,6 +94,15 @@ impl Server {
 
     pub(crate) fn calls(&self) -> Vec<Call> {
         self.shared().calls.clone()
+    }
+
+    /// The statuses so far. This server refuses them, as one of release 0.1.0 does.
+    pub(crate) fn statuses(&self) -> Vec<v1::AgentStatus> {
+        let statuses = self.server.calls().into_iter().filter_map(|call| match call {
+            quorate_scripted::Call::PublishStatus(request) => request.status,
+            _ => None,
+        });
+        statuses.collect()
     }
 
     pub(crate) fn reports(&self) -> usize {

@@ -1,0 +1,191 @@
+//! Counts gRPC calls by method and code.
+
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Registry, Unit};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tonic::Code;
+use tower::{Layer, Service};
+
+use crate::api::access::FORWARDED_BY;
+use crate::api::access::rpc::Rpc;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Method {
+    method: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct MethodAndCode {
+    method: String,
+    code: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct RequestLabels {
+    method: &'static str,
+    code: String,
+    code_number: i32,
+}
+
+impl RequestLabels {
+    fn new(method: &'static str, code: Code) -> RequestLabels {
+        // These two are spelled as in the metrics of other gRPC servers.
+        let name = match code {
+            Code::Ok => "OK".to_owned(),
+            Code::Cancelled => "Canceled".to_owned(),
+            other => format!("{other:?}"),
+        };
+        RequestLabels { method, code: name, code_number: code.into() }
+    }
+}
+
+/// Counts gRPC calls. Clones share the counters.
+#[derive(Clone, Debug)]
+pub struct Calls {
+    total: Family<MethodAndCode, Counter>,
+    seconds: Family<Method, Histogram>,
+    /// The same without the calls that another replica has forwarded, and counts itself.
+    requests: Family<RequestLabels, Counter>,
+    request_seconds: Family<Method, Histogram>,
+    in_flight: watch::Sender<usize>,
+}
+
+/// A running call. It ends when this is dropped.
+struct InFlight(watch::Sender<usize>);
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.0.send_modify(|calls| *calls -= 1);
+    }
+}
+
+impl Calls {
+    /// Adds the counters to that registry.
+    pub fn register(registry: &mut Registry) -> Calls {
+        let buckets = || Histogram::new(exponential_buckets(0.000_25, 2.0, 18));
+        let calls = Calls {
+            total: Family::default(),
+            seconds: Family::new_with_constructor(buckets),
+            requests: Family::default(),
+            request_seconds: Family::new_with_constructor(buckets),
+            in_flight: watch::Sender::new(0),
+        };
+        registry.register("calls", "gRPC calls by method and code", calls.total.clone());
+        registry.register_with_unit(
+            "call_duration",
+            "Duration of gRPC calls",
+            Unit::Seconds,
+            calls.seconds.clone(),
+        );
+        let help = "gRPC calls that reached this replica first, by method and code";
+        registry.register("requests", help, calls.requests.clone());
+        let help = "Duration of gRPC calls that reached this replica first";
+        registry.register_with_unit(
+            "request_duration",
+            help,
+            Unit::Seconds,
+            calls.request_seconds.clone(),
+        );
+        calls
+    }
+
+    fn begin(&self) -> InFlight {
+        self.in_flight.send_modify(|calls| *calls += 1);
+        InFlight(self.in_flight.clone())
+    }
+
+    /// Returns once no call from a node or a person is running.
+    pub async fn ended(&self) {
+        // This cannot fail, because the sender lives as long as `self`.
+        drop(self.in_flight.subscribe().wait_for(|calls| *calls == 0).await);
+    }
+
+    fn count(&self, method: &'static str, code: &str, time: Duration, is_forwarded: bool) {
+        if !is_forwarded {
+            let labels = RequestLabels::new(method, Code::from_bytes(code.as_bytes()));
+            self.requests.get_or_create(&labels).inc();
+            let labels = Method { method: method.to_owned() };
+            self.request_seconds.get_or_create(&labels).observe(time.as_secs_f64());
+        }
+        let method = method.to_owned();
+        self.seconds.get_or_create(&Method { method: method.clone() }).observe(time.as_secs_f64());
+        self.total.get_or_create(&MethodAndCode { method, code: code.to_owned() }).inc();
+    }
+}
+
+impl<S> Layer<S> for Calls {
+    type Service = Counted<S>;
+
+    fn layer(&self, inner: S) -> Counted<S> {
+        Counted { inner, calls: self.clone() }
+    }
+}
+
+/// A service whose calls are counted.
+#[derive(Clone, Debug)]
+pub struct Counted<S> {
+    inner: S,
+    calls: Calls,
+}
+
+impl<S, B, R> Service<http::Request<B>> for Counted<S>
+where
+    S: Service<http::Request<B>, Response = http::Response<R>>,
+    S::Future: Send + 'static,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        let method = known_method(request.uri().path());
+        let (calls, start) = (self.calls.clone(), Instant::now());
+        let running = method.is_some().then(|| calls.begin());
+        let is_forwarded = request.headers().contains_key(FORWARDED_BY);
+        let answer = self.inner.call(request);
+        Box::pin(async move {
+            let answer = answer.await;
+            drop(running);
+            if let (Some(method), Ok(response)) = (method, &answer) {
+                // The headers have a code only if the call failed before its first message.
+                let code = response.headers().get("grpc-status");
+                let code = code.and_then(|code| code.to_str().ok()).unwrap_or("0");
+                calls.count(method, code, start.elapsed(), is_forwarded);
+            }
+            answer
+        })
+    }
+}
+
+/// The method, if it belongs to one of the public services. Other paths are not counted, so that callers cannot create
+/// labels.
+fn known_method(path: &str) -> Option<&'static str> {
+    Rpc::of_path(path)?.name().strip_prefix("quorate.v1.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::known_method;
+
+    #[test]
+    fn only_methods_of_public_services_become_labels() {
+        assert_eq!(known_method("/quorate.v1.Ipam/Allocate"), Some("Ipam/Allocate"));
+        assert_eq!(known_method("/quorate.v1.Admin/NoSuchMethod"), None);
+        assert_eq!(known_method("/quorate.v1.Ipam/a\"}x"), None);
+        assert_eq!(known_method("/quorate.v1.Other/Allocate"), None);
+        assert_eq!(known_method("/grpc.health.v1.Health/Check"), None);
+        assert_eq!(known_method("/quorate.raft.v1.Raft/Vote"), None);
+    }
+}

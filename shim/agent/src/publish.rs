@@ -1,0 +1,62 @@
+//! Sends the agent's status to the leader, at the start and then every minute. The agent itself
+//! listens on loopback only, so this is how monitoring sees it.
+
+use std::error::Error;
+use std::time::Duration;
+
+use quorate_client::Effect;
+use quorate_proto::v1;
+use quorate_shim::node::NodeFile;
+use quorate_shim::session::{CallContext, Session};
+use rand::RngExt as _;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::agent::Agent;
+
+/// Time limit of a call.
+const BUDGET: Duration = Duration::from_secs(2);
+/// Longest pause after a status did not arrive.
+const RETRY: Duration = Duration::from_secs(15);
+
+/// Sends statuses until the agent stops.
+pub async fn run(agent: &Agent, every: Duration, mut stop: watch::Receiver<bool>) {
+    let sending = async {
+        loop {
+            let pause = match send(agent).await {
+                Ok(()) => every,
+                Err(error) => {
+                    // The delivery already logs an unreachable cluster and a bad node file.
+                    tracing::debug!(%error, "cannot send the status");
+                    every.min(RETRY)
+                }
+            };
+            // Nodes that started together must not keep calling together.
+            let pause = pause.mul_f64(rand::rng().random_range(0.9..=1.0));
+            sleep(pause).await;
+        }
+    };
+    tokio::select! {
+        () = sending => {}
+        _ = stop.changed() => {}
+    }
+}
+
+/// Fails if an early retry may help.
+async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
+    let session = Session::open(NodeFile::read(agent.node_file())?, CallContext::begin(BUDGET))?;
+    agent.metrics.refresh(&agent.health, agent.node_file());
+    let request = v1::PublishStatusRequest {
+        node: Some(session.node.identity()),
+        status: Some(agent.metrics.status(&agent.dir)),
+    };
+    match session.client().publish_status(request, BUDGET).await {
+        Ok(_) => {}
+        // Replicas of release 0.1.0 do not have the call.
+        Err(error) if error.effect == Effect::Refused => {
+            tracing::debug!(%error, "the status was refused")
+        }
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
+}
