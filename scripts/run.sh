@@ -59,7 +59,8 @@ else
   step "Build replica, CNI plugin and admin CLI (takes some minutes the first time)"
   release=()
   [ "$PROFILE" != release ] || release=(--release)
-  cargo build --locked "${release[@]}" -p quorate-server -p quorate-shim -p quorate-ctl
+  # Without the Kubernetes client of quoratectl, which is not needed here and takes long to compile.
+  cargo build --locked "${release[@]}" --no-default-features -p quorate-server -p quorate-shim -p quorate-ctl
   bin="${CARGO_TARGET_DIR:-target}/$PROFILE"
 fi
 bin="$(cd "$bin" && pwd)"

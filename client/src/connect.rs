@@ -114,7 +114,8 @@ impl Connect {
         });
         tonic::transport::Endpoint::from_shared(format!("http://{}", endpoint.address))?
             .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
+            // A link on which a connection may take long is slow for pings too.
+            .keep_alive_timeout(KEEP_ALIVE.max(self.timeout))
             .connect_with_connector(connector)
             .await
     }

@@ -15,12 +15,32 @@ use crate::text::escape;
 
 pub(crate) use member::MemberError;
 
+const OR_KUBECONFIG: &str = if cfg!(feature = "kubernetes") {
+    ". For Quorate in Kubernetes, give --kubeconfig or set KUBECONFIG"
+} else {
+    ". This build cannot use a kubeconfig; that of `make build` can"
+};
+
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    /// No endpoints.
-    #[error("no replicas to connect to: give --endpoints, or set QUORATE_ENDPOINTS")]
+    /// No endpoints, and no kubeconfig.
+    #[error("no replicas to connect to: give --endpoints, or set QUORATE_ENDPOINTS{OR_KUBECONFIG}")]
     NoEndpoint,
+    /// Both endpoints and a Kubernetes cluster, which may be different ones.
+    #[error(
+        "--kubeconfig and --kube-context cannot be combined with endpoints: drop them, or drop --endpoints and unset \
+         QUORATE_ENDPOINTS"
+    )]
+    TwoClusters,
+    /// A request to Kubernetes failed.
+    #[cfg(feature = "kubernetes")]
+    #[error(transparent)]
+    Kubernetes(#[from] crate::kubernetes::KubernetesError),
+    /// A hook of the chart refuses.
+    #[cfg(feature = "kubernetes")]
+    #[error(transparent)]
+    Hook(#[from] crate::command::hook::HookError),
     /// The endpoints cannot be used.
     #[error(transparent)]
     Options(#[from] OptionsError),
@@ -267,6 +287,7 @@ impl Error {
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Error::NoEndpoint
+            | Error::TwoClusters
             | Error::Options(_)
             | Error::NoSecurity
             | Error::BothSecurities
@@ -278,6 +299,10 @@ impl Error {
             | Error::BadLine { .. }
             | Error::UnnamedMember(_) => 2,
             Error::Certs(error) => error.exit_code(),
+            #[cfg(feature = "kubernetes")]
+            Error::Kubernetes(error) => error.exit_code(),
+            #[cfg(feature = "kubernetes")]
+            Error::Hook(_) => 1,
             Error::Call { source, .. } => match (source.effect, source.code) {
                 (Effect::NotProposed, Code::Unauthenticated) => 1,
                 (Effect::NotProposed | Effect::Unknown, _)

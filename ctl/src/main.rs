@@ -3,6 +3,7 @@
 //! In reading order:
 //! - `cli`: verbs, flags and their help.
 //! - `session`: the client, made from the command line.
+//! - `kubernetes`: finds the replicas and their certificates through a kubeconfig.
 //! - `certs`: a certificate authority in a folder.
 //! - `command`: carries the commands out, one file for each noun.
 //! - `confirm`: asks the operator for a confirmation.
@@ -17,6 +18,8 @@ mod cli;
 mod command;
 mod confirm;
 mod error;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 mod output;
 mod session;
 mod text;

@@ -6,9 +6,13 @@ use quorate_client::{Client, Endpoint, Options};
 
 use crate::cli::{Cli, Format};
 use crate::error::{Error, Result};
+#[cfg(feature = "kubernetes")]
+use crate::kubernetes::Kubernetes;
 
 /// Time limit of a command without `--timeout`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same through port-forwards, which take several round trips to the API server.
+const DEFAULT_FORWARDED_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit of `cluster init`, which syncs several disks and then waits for an election.
 const DEFAULT_INIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Highest time limit. Longer ones mean "for ever", and would overflow the clock.
@@ -21,27 +25,76 @@ pub(crate) struct Session {
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) format: Format,
     timeout: Option<Duration>,
+    budget: Duration,
+    /// Whether the endpoints are port-forwards of this run.
+    forwarded: bool,
 }
 
 impl Session {
-    /// Checks the endpoints and reads the certificates. Does not connect yet.
-    pub(crate) fn open(cli: &Cli) -> Result<Session> {
-        if cli.endpoints.is_empty() {
-            return Err(Error::NoEndpoint);
+    /// Finds the replicas and reads the certificates. Does not connect to a replica yet.
+    pub(crate) async fn open(cli: &Cli) -> Result<Session> {
+        if !cli.endpoints.is_empty() {
+            if cli.kubeconfig.is_some() || cli.kube_context.is_some() {
+                return Err(Error::TwoClusters);
+            }
+            return Session::new(cli, cli.endpoints.clone(), tls(cli)?);
         }
-        let endpoints = cli.endpoints.clone();
+        // `--insecure` means a cluster on this machine.
+        #[cfg(feature = "kubernetes")]
+        if !cli.insecure
+            && let Some(kubernetes) = Box::pin(Kubernetes::find(cli)).await?
+        {
+            return Box::pin(Session::through(cli, &kubernetes)).await;
+        }
+        Err(Error::NoEndpoint)
+    }
+
+    /// Takes from Kubernetes what the command line does not give: the replicas, the certificate, or both.
+    #[cfg(feature = "kubernetes")]
+    pub(crate) async fn through(cli: &Cli, kubernetes: &Kubernetes) -> Result<Session> {
+        let endpoints = if cli.endpoints.is_empty() {
+            kubernetes.forward_replicas().await?
+        } else {
+            cli.endpoints.clone()
+        };
+        let tls = match tls(cli) {
+            Err(Error::NoSecurity) => {
+                Some(quorate_tls::Client::new(&kubernetes.admin_certificate().await?)?)
+            }
+            given => given?,
+        };
+        Session::new(cli, endpoints, tls)
+    }
+
+    fn new(
+        cli: &Cli,
+        endpoints: Vec<Endpoint>,
+        tls: Option<quorate_tls::Client>,
+    ) -> Result<Session> {
         let timeout = cli.timeout.map(|timeout| timeout.min(MAX_TIMEOUT));
+        let forwarded = cli.endpoints.is_empty();
+        let default = if forwarded { DEFAULT_FORWARDED_TIMEOUT } else { DEFAULT_TIMEOUT };
+        let budget = timeout.unwrap_or(default);
         let mut options = Options::new(endpoints.clone());
-        options.tls = tls(cli)?;
+        options.tls = tls;
         // One limit for everything, the connection included: replicas may be far away, or busy.
-        options.connect_timeout = timeout.unwrap_or(DEFAULT_TIMEOUT);
+        options.connect_timeout = budget;
         let client = Client::new(options)?;
-        Ok(Session { client, endpoints, format: cli.output, timeout })
+        Ok(Session { client, endpoints, format: cli.output, timeout, budget, forwarded })
+    }
+
+    /// An endpoint as results show it. The local port of a port-forward is gone when the command ends.
+    pub(crate) fn shown(&self, endpoint: &Endpoint) -> Endpoint {
+        let mut shown = endpoint.clone();
+        if self.forwarded {
+            shown.address = format!("pod/{}", endpoint.name);
+        }
+        shown
     }
 
     /// Time limit of a call.
     pub(crate) fn budget(&self) -> Duration {
-        self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+        self.budget
     }
 
     /// Whether the operator has given a time limit.

@@ -1,5 +1,6 @@
 //! Creates an authority, and certificates that it signs.
 
+use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_tls::{Identity, Moment, Role};
@@ -52,14 +53,31 @@ impl Authority {
         Ok((Authority { issuer: Issuer::new(params, key), expires }, made))
     }
 
-    /// Opens an authority that was created before.
-    pub(crate) fn open(
-        certificate: &str,
-        key: &str,
-        expires: Moment,
-    ) -> Result<Authority, rcgen::Error> {
-        let issuer = Issuer::from_ca_cert_pem(certificate, KeyPair::from_pem(key)?)?;
-        Ok(Authority { issuer, expires })
+    /// Opens an authority that was created before: the first of `certificates`. Errors name its `place`.
+    pub(crate) fn open(place: &Path, certificates: &str, key: &str) -> Result<Authority, Error> {
+        let info = super::info::parse(place, certificates)?.swap_remove(0);
+        if info.not_after < Moment::now() {
+            return Err(Error::AuthorityExpired { path: place.to_owned(), since: info.not_after });
+        }
+        let issuer =
+            KeyPair::from_pem(key).and_then(|key| Issuer::from_ca_cert_pem(certificates, key));
+        let issuer =
+            issuer.map_err(|source| Error::BadAuthority { path: place.to_owned(), source })?;
+        let authority = Authority { issuer, expires: info.not_after };
+        if authority.public_key() != info.public_key {
+            return Err(Error::OtherKey(place.to_owned()));
+        }
+        Ok(authority)
+    }
+
+    /// Whether it has signed the first certificate in this text.
+    #[cfg(feature = "kubernetes")]
+    pub(crate) fn has_signed(&self, certificate: &str) -> bool {
+        use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, parse_x509_pem};
+        let key = self.public_key();
+        let Ok((_, key)) = SubjectPublicKeyInfo::from_der(&key) else { return false };
+        let Ok((_, pem)) = parse_x509_pem(certificate.as_bytes()) else { return false };
+        pem.parse_x509().is_ok_and(|parsed| parsed.verify_signature(Some(&key)).is_ok())
     }
 
     /// Its public key, in the form that certificates have.

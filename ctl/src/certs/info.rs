@@ -42,13 +42,17 @@ impl CertificateInfo {
 
 /// Reads the certificates of a file. Fails if there is none.
 pub(crate) fn read(path: &Path) -> Result<Vec<CertificateInfo>, Error> {
-    let text = quorate_tls::pem::read_text(path).map_err(failed("read", path))?;
+    parse(path, &quorate_tls::pem::read_text(path).map_err(failed("read", path))?)
+}
+
+/// The certificates in a text, which errors call `path`. Fails if there is none.
+pub(crate) fn parse(path: &Path, text: &str) -> Result<Vec<CertificateInfo>, Error> {
     let mut found = Vec::new();
     for section in Pem::iter_from_buffer(text.as_bytes()) {
         let section = section.map_err(|source| Error::NotPem { path: path.to_owned(), source })?;
         if section.label == "CERTIFICATE" {
             let damaged = |source| Error::Damaged { path: path.to_owned(), source };
-            found.push(parse(&section.contents).map_err(damaged)?);
+            found.push(from_der(&section.contents).map_err(damaged)?);
         }
     }
     if found.is_empty() {
@@ -57,7 +61,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<CertificateInfo>, Error> {
     Ok(found)
 }
 
-fn parse(der: &[u8]) -> Result<CertificateInfo, x509_parser::error::X509Error> {
+fn from_der(der: &[u8]) -> Result<CertificateInfo, x509_parser::error::X509Error> {
     use x509_parser::error::X509Error;
     let (_rest, certificate) = X509Certificate::from_der(der).map_err(|error| match error {
         x509_parser::nom::Err::Error(error) | x509_parser::nom::Err::Failure(error) => error,

@@ -7,8 +7,12 @@ use serde::{Deserialize, Serialize};
 use super::authority::Issued;
 use super::error::Error;
 
+/// Name of the Secret with the certificates of all replicas.
+pub(crate) const SERVER_SECRET: &str = "quorate-server-tls";
+/// Name of the Secret with the certificate that all nodes share.
+pub(crate) const NODE_SECRET: &str = "quorate-node-tls";
 /// Name of the Secret with the admin certificate. Whoever can read it is an admin.
-const ADMIN: &str = "quorate-admin-tls";
+pub(crate) const ADMIN_SECRET: &str = "quorate-admin-tls";
 
 /// The fields are in the order in which manifests are usually written.
 #[derive(Serialize)]
@@ -61,8 +65,8 @@ pub(crate) fn manifests(
         text.push_str(&serde_norway::to_string(&secret)?);
         Ok(())
     };
-    add("quorate-server-tls", "Opaque", server)?;
-    for (name, issued) in [("quorate-node-tls", node), (ADMIN, admin)] {
+    add(SERVER_SECRET, "Opaque", server)?;
+    for (name, issued) in [(NODE_SECRET, node), (ADMIN_SECRET, admin)] {
         let Some(issued) = issued else { continue };
         let data = BTreeMap::from([
             ("ca.crt".to_owned(), ca),
@@ -97,7 +101,7 @@ pub(crate) fn existing(text: &str) -> ExistingSecrets {
     let mut existing = ExistingSecrets::default();
     for document in serde_norway::Deserializer::from_str(text) {
         let Ok(Known { metadata }) = Known::deserialize(document) else { break };
-        existing.admin |= metadata.name == ADMIN;
+        existing.admin |= metadata.name == ADMIN_SECRET;
         existing.namespace.get_or_insert(metadata.namespace);
     }
     existing

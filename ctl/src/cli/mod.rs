@@ -4,6 +4,8 @@ mod address;
 mod backup;
 mod certs;
 mod cluster;
+#[cfg(feature = "kubernetes")]
+mod hook;
 mod member;
 mod node;
 pub(crate) mod parse;
@@ -22,6 +24,8 @@ pub(crate) use address::AddressCommand;
 pub(crate) use backup::{BackupArgs, BackupCommand};
 pub(crate) use certs::{CertsCommand, InitCerts, IssueCert, SecretsArgs};
 pub(crate) use cluster::ClusterCommand;
+#[cfg(feature = "kubernetes")]
+pub(crate) use hook::{HookArgs, HookCommand};
 pub(crate) use member::MemberCommand;
 pub(crate) use node::NodeCommand;
 pub(crate) use pool::{PoolCommand, PoolFields};
@@ -38,7 +42,10 @@ Exit codes:
   2  wrong command line
   3  the cluster could not be reached or did not answer in time
 
-Example:
+Without --endpoints, it finds Quorate and its admin certificate in the
+Kubernetes cluster of your kubeconfig.
+
+Example without Kubernetes:
   export QUORATE_ENDPOINTS=quorate-0=10.0.0.10:7600,quorate-1=10.0.0.11:7600
   export QUORATE_TLS_CA=ca.crt
   export QUORATE_TLS_CERT=admin.crt QUORATE_TLS_KEY=admin.key
@@ -65,7 +72,22 @@ pub(crate) struct Cli {
     )]
     pub(crate) endpoints: Vec<Endpoint>,
 
-    /// Time limit of the command, such as 500ms, 5s or 2m [default: 5s; cluster init: 30s]
+    /// Kubeconfig to use without --endpoints [default: that of kubectl]
+    #[arg(long, global = true, help_heading = COMMON, value_name = "FILE")]
+    pub(crate) kubeconfig: Option<PathBuf>,
+
+    /// Context of the kubeconfig [default: the current one]
+    #[arg(long, alias = "context", global = true, help_heading = COMMON, value_name = "NAME")]
+    pub(crate) kube_context: Option<String>,
+
+    /// Namespace of the replicas, if it is not found
+    #[arg(
+        short = 'n', long, global = true, help_heading = COMMON,
+        env = "QUORATE_KUBE_NAMESPACE", hide_env_values = true, value_name = "NAME"
+    )]
+    pub(crate) kube_namespace: Option<String>,
+
+    /// Time limit of the command, such as 500ms, 5s or 2m [default: 5s; through Kubernetes: 10s; cluster init: 30s]
     #[arg(
         long, global = true, help_heading = COMMON,
         value_parser = parse::duration, value_name = "DURATION"
@@ -160,6 +182,9 @@ pub(crate) enum Command {
     /// Create and inspect certificates; needs no cluster
     #[command(subcommand)]
     Certs(CertsCommand),
+    /// Run a job of the Helm chart; Helm does this for you
+    #[cfg(feature = "kubernetes")]
+    Hook(HookArgs),
     /// Print a completion script for a shell
     #[command(
         after_help = "Example:\n  quoratectl completion bash >/etc/bash_completion.d/quoratectl"

@@ -106,18 +106,9 @@ fn authority(folder: &Folder) -> std::result::Result<Authority, CertsError> {
     if !key.exists() {
         return Err(CertsError::NoAuthorityKey(key));
     }
-    let info = certs::read(&path)?.swap_remove(0);
-    if info.not_after < Moment::now() {
-        let path = folder.path().to_owned();
-        return Err(CertsError::AuthorityExpired { path, since: info.not_after });
-    }
-    let opened = Authority::open(&text(&path)?, &text(&key)?, info.not_after);
-    let bad = |source| CertsError::BadAuthority { path: folder.path().to_owned(), source };
-    let authority = opened.map_err(bad)?;
-    if authority.public_key() != info.public_key {
-        return Err(CertsError::OtherKey(folder.path().to_owned()));
-    }
-    Ok(authority)
+    // Names the file, if it has no certificate.
+    certs::read(&path)?;
+    Authority::open(folder.path(), &text(&path)?, &text(&key)?)
 }
 
 fn text(path: &Path) -> std::result::Result<String, CertsError> {

@@ -7,16 +7,14 @@ use quorate_client::{CallError, Effect, Endpoint, Reason};
 use quorate_proto::v1;
 use tokio::time::Instant;
 
-use super::print_note;
-use super::replicas::ask_all;
+use super::replicas::ask_briefly;
+use super::{print_note, until};
 use crate::error::{Error, Result};
 use crate::output;
 use crate::session::Session;
 use crate::view::{InitializedCluster, Member};
 
-/// Time that a replica has to answer each question about its status.
-const PROBE_BUDGET: Duration = Duration::from_secs(1);
-/// Pause between two questions.
+/// Pause between two questions about the status.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Always sends the request, whatever the replicas report of themselves: only the replica that gets it can tell a cluster
@@ -74,7 +72,7 @@ pub(super) async fn run(session: &Session, named: &[Endpoint], fresh: bool) -> R
 async fn await_a_replica(session: &Session, deadline: Instant) -> Result<()> {
     let mut explained = false;
     loop {
-        let answers = ask_all(session, PROBE_BUDGET).await;
+        let answers = ask_briefly(session, until(deadline).min(session.budget())).await;
         let answered = |error: &CallError| error.reason == Some(Reason::PermissionDenied);
         if answers.iter().any(|(_, answer)| answer.as_ref().err().is_none_or(answered)) {
             return Ok(());
@@ -128,7 +126,7 @@ async fn initialize(
 /// The status of the leader, as soon as there is one.
 async fn await_leader(session: &Session, deadline: Instant) -> Option<v1::GetStatusResponse> {
     loop {
-        let answers = ask_all(session, PROBE_BUDGET).await;
+        let answers = ask_briefly(session, until(deadline).min(session.budget())).await;
         let statuses = answers.into_iter().filter_map(|(_, answer)| answer.ok());
         let leader =
             statuses.filter(|status| status.role == "leader").max_by_key(|status| status.term);

@@ -4,6 +4,8 @@ mod address;
 mod backup;
 mod certs;
 mod cluster;
+#[cfg(feature = "kubernetes")]
+pub(crate) mod hook;
 mod init;
 mod member;
 mod node;
@@ -38,6 +40,8 @@ pub(crate) async fn run(cli: Cli) -> Result<()> {
             output::write(cli.output, &Version { version: env!("CARGO_PKG_VERSION") })
         }
         Command::Certs(command) => certs::run(cli.output, command),
+        #[cfg(feature = "kubernetes")]
+        Command::Hook(arguments) => Box::pin(hook::run(&cli, arguments)).await,
         Command::Backup(arguments) if backup::offline(cli.output, arguments)? => Ok(()),
         Command::Cluster(_)
         | Command::Member(_)
@@ -47,7 +51,7 @@ pub(crate) async fn run(cli: Cli) -> Result<()> {
         | Command::Node(_)
         | Command::Backup(_)
         | Command::Recovery(_) => {
-            let session = Session::open(&cli)?;
+            let session = Session::open(&cli).await?;
             with_cluster(&session, cli.command).await
         }
     }
@@ -65,6 +69,8 @@ async fn with_cluster(session: &Session, command: Command) -> Result<()> {
         Command::Backup(arguments) => backup::run(session, arguments).await,
         Command::Recovery(command) => recovery::run(session, command).await,
         Command::Certs(_) | Command::Completion { .. } | Command::Version => Ok(()),
+        #[cfg(feature = "kubernetes")]
+        Command::Hook(_) => Ok(()),
     }
 }
 
@@ -74,7 +80,7 @@ fn until(deadline: Instant) -> Duration {
 }
 
 /// Writes a line to stderr: stdout is for results only.
-fn print_note(line: &str) {
+pub(crate) fn print_note(line: &str) {
     // A closed stderr must not fail the command.
     drop(writeln!(std::io::stderr(), "{}", crate::text::escape(line)));
 }

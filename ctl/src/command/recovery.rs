@@ -70,12 +70,14 @@ pub(super) async fn run(session: &Session, command: RecoveryCommand) -> Result<(
 }
 
 async fn read(session: &Session) -> Result<Recovery> {
-    // From the leader: a replica that is joining does not know it yet.
+    Ok(Recovery { recovering: is_recovering(session).await?, nodes: node::list(session).await? })
+}
+
+/// Asks the leader: a replica that is joining does not know it yet.
+pub(super) async fn is_recovering(session: &Session) -> Result<bool> {
     let one = v1::ListNodesRequest { page_size: 1, ..v1::ListNodesRequest::default() };
     let asked = session.client.list_nodes(one, session.budget()).await;
-    let recovering =
-        asked.map_err(Error::call("the state of the recovery was not read"))?.recovering;
-    Ok(Recovery { recovering, nodes: node::list(session).await? })
+    Ok(asked.map_err(Error::call("the state of the recovery was not read"))?.recovering)
 }
 
 /// Reads a list with one node on each line. `#` begins a comment.

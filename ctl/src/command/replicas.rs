@@ -18,13 +18,12 @@ const PATIENCE: Duration = Duration::from_secs(1);
 /// The status that a replica reported, or why it did not.
 pub(super) type Answer = Result<v1::GetStatusResponse, CallError>;
 
-/// Asks every endpoint at the same time, and waits for all of them for as long as `budget` allows.
-pub(super) async fn ask_all(session: &Session, budget: Duration) -> Vec<(Endpoint, Answer)> {
-    ask(session, budget, None).await
+/// Asks every endpoint at the same time. Does not wait for a replica that is much slower than the others.
+pub(super) async fn ask_briefly(session: &Session, budget: Duration) -> Vec<(Endpoint, Answer)> {
+    ask(session, budget, Some(PATIENCE)).await
 }
 
-/// The same for an operator who waits for the result: does not wait for a replica that is much slower than the others,
-/// unless a `--timeout` was given.
+/// The same, but waits for all of them if a `--timeout` was given.
 pub(super) async fn ask_responsive(session: &Session) -> Vec<(Endpoint, Answer)> {
     let patience = (!session.has_timeout()).then_some(PATIENCE);
     ask(session, session.budget(), patience).await
@@ -46,13 +45,14 @@ async fn ask(
     let mut give_up = started + budget + PATIENCE;
     while let Ok(Some((position, answer))) = timeout_at(give_up, calls.next()).await {
         if let (Ok(_), Some(patience)) = (&answer, patience) {
-            give_up = Instant::now() + patience;
+            // Over a slow link, the differences between replicas are larger too.
+            give_up = Instant::now() + patience.max(started.elapsed());
         }
         answers[position] = Some(answer);
     }
     let waited = started.elapsed();
     let pair = |(endpoint, answer): (&Endpoint, Option<Answer>)| {
-        (endpoint.clone(), answer.unwrap_or_else(|| Err(no_answer(endpoint, waited))))
+        (session.shown(endpoint), answer.unwrap_or_else(|| Err(no_answer(endpoint, waited))))
     };
     session.endpoints.iter().zip(answers).map(pair).collect()
 }

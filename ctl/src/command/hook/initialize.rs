@@ -1,0 +1,77 @@
+//! Initializes empty replicas, in the way that the marker allows.
+//!
+//! **Invariant:** `--fresh` is sent at most once for a marker, since the marker is changed before the request.
+
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::Node;
+use quorate_proto::v1;
+
+use super::{Hook, HookError, Replicas, print_note};
+use crate::command::init;
+use crate::error::{Error, Result};
+use crate::kubernetes::{History, Kubernetes};
+use crate::session::Session;
+
+pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
+    let kubernetes = Kubernetes::of_this_pod(hook.cli).await?;
+    let history = hook.retry(async || initialize(hook, &kubernetes, cluster).await).await?;
+    print_note("the cluster gives addresses");
+    // In an upgrade, nodes keep their plugin while their agents are replaced.
+    if history != History::InUse {
+        hook.retry(async || check_agents(&kubernetes).await).await?;
+        print_note("the agents are ready");
+    }
+    Ok(())
+}
+
+/// Returns the history that the marker had before.
+async fn initialize(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<History> {
+    let session = Session::through(hook.cli, kubernetes).await?;
+    let mut marker = hook.marker(kubernetes).await?;
+    let history = marker.history();
+    match Replicas::ask(&session).await {
+        Replicas::Unknown(states) => return Err(HookError::ReplicasNotReady(states).into()),
+        Replicas::Uninitialized => {
+            let fresh = history == History::New;
+            if fresh {
+                marker.set(History::Empty).await?;
+            }
+            init::run(&session, &[], fresh).await?;
+        }
+        Replicas::Led(_) => {}
+    }
+    if crate::command::recovery::is_recovering(&session).await? {
+        if history == History::InUse {
+            return Err(HookError::Recovering.into());
+        }
+        let node = |(name, _)| v1::Node { cluster: cluster.to_owned(), name };
+        let nodes = linux_nodes(kubernetes).await?.into_iter().map(node).collect();
+        let request = v1::FinishRecoveryRequest { nodes };
+        let answer = session.client.finish_recovery(request, session.budget()).await;
+        answer.map_err(Error::call("the recovery was not finished"))?;
+    }
+    marker.set(History::InUse).await?;
+    Ok(history)
+}
+
+/// Fails until every node that is ready has an agent that is.
+async fn check_agents(kubernetes: &Kubernetes) -> Result<()> {
+    let wanted = linux_nodes(kubernetes).await?.iter().filter(|(_, is_ready)| *is_ready).count();
+    let status = kubernetes.get::<DaemonSet>("quorate-agent").await?.and_then(|set| set.status);
+    let ready = status.and_then(|status| usize::try_from(status.number_ready).ok()).unwrap_or(0);
+    if ready < wanted {
+        return Err(HookError::AgentsNotReady { ready, wanted }.into());
+    }
+    Ok(())
+}
+
+/// The nodes that get an agent, and whether each one is ready.
+async fn linux_nodes(kubernetes: &Kubernetes) -> Result<Vec<(String, bool)>> {
+    let pick = |node: Node| {
+        let conditions = node.status.and_then(|status| status.conditions).unwrap_or_default();
+        let is_ready = conditions.iter().any(|is| is.type_ == "Ready" && is.status == "True");
+        let is_linux = node.metadata.labels?.get("kubernetes.io/os")? == "linux";
+        is_linux.then_some((node.metadata.name?, is_ready))
+    };
+    Ok(kubernetes.list(kubernetes.cluster_api(), pick).await?)
+}

@@ -1,0 +1,43 @@
+//! Stops `helm uninstall` while pods have addresses.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+
+use super::{Hook, HookError, Replicas, print_note};
+use crate::command::recovery::is_recovering;
+use crate::error::Result;
+use crate::kubernetes::{History, Kubernetes, NAME};
+use crate::session::Session;
+
+pub(super) async fn run(hook: &Hook<'_>) -> Result<()> {
+    let kubernetes = Kubernetes::of_this_pod(hook.cli).await?;
+    hook.retry(async || {
+        if kubernetes.get::<StatefulSet>(NAME).await?.is_none() {
+            return Ok(());
+        }
+        let mut marker = hook.marker(&kubernetes).await?;
+        match allocations(hook, &kubernetes).await {
+            Ok(0) => {
+                print_note("no address is in use");
+                Ok(marker.set(History::Empty).await?)
+            }
+            Ok(count) => Err(HookError::AddressesInUse(count).into()),
+            // An installation that has never worked can be removed.
+            Err(_) if marker.history() != History::InUse => Ok(()),
+            Err(why) => Err(HookError::UseUnknown(why).into()),
+        }
+    })
+    .await
+}
+
+/// The number of allocations, or why it is not known.
+async fn allocations(hook: &Hook<'_>, kubernetes: &Kubernetes) -> std::result::Result<u64, String> {
+    let session = Session::through(hook.cli, kubernetes).await.map_err(|why| why.to_string())?;
+    // A linearizable read: after it, even a new leader has applied all that was acknowledged.
+    if is_recovering(&session).await.map_err(|why| why.to_string())? {
+        return Err("the cluster is recovering".to_owned());
+    }
+    match Replicas::ask(&session).await {
+        Replicas::Led(leader) => Ok(leader.allocations),
+        Replicas::Uninitialized | Replicas::Unknown(_) => Err("there is no leader".to_owned()),
+    }
+}

@@ -1,0 +1,197 @@
+//! Quorate's objects in a Kubernetes cluster.
+//!
+//! In reading order: this file finds them, `forward` reaches the replicas through the API server, `secrets` reads and
+//! writes certificates, `marker` remembers whether Quorate was installed before, `error` has the error messages.
+
+mod error;
+mod forward;
+mod marker;
+mod secrets;
+
+use std::fmt::Debug;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::api::{ListParams, ObjectMeta, PostParams};
+use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::{Api, Client, Config, Resource};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::cli::Cli;
+
+pub(crate) use error::KubernetesError;
+pub(crate) use marker::{History, MARKER_NAMESPACE, Marker};
+pub(crate) use secrets::SecretFiles;
+
+/// Name of the StatefulSet, and of the namespace that the manual uses.
+pub(crate) const NAME: &str = "quorate";
+/// Time limit of a request to the API server, without `--timeout`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
+/// Number of objects in a page of a list.
+const PAGE_SIZE: u32 = 100;
+
+type Result<T> = std::result::Result<T, KubernetesError>;
+
+/// A kind of object that can be read and written.
+pub(crate) trait Object:
+    Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned
+{
+}
+impl<K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned> Object for K {}
+
+/// A client of the API server, for one namespace.
+#[derive(Clone)]
+pub(crate) struct Kubernetes {
+    client: Client,
+    pub(crate) namespace: String,
+    timeout: Duration,
+}
+
+impl Kubernetes {
+    /// The namespace with Quorate's replicas in the cluster of the kubeconfig. `None` if there is no kubeconfig.
+    pub(crate) async fn find(cli: &Cli) -> Result<Option<Kubernetes>> {
+        let Some(config) = kubeconfig(cli).await? else { return Ok(None) };
+        let own = Kubernetes::new(cli, config)?;
+        if cli.kube_namespace.is_some() {
+            return Ok(Some(own));
+        }
+        let mut namespaces = vec![own.namespace.clone(), NAME.to_owned()];
+        // Most people may not read the marker.
+        match Marker::read(&own, MARKER_NAMESPACE).await {
+            Ok(marker) => namespaces.extend(marker.installed_in()),
+            Err(error) if error.is_forbidden() => {}
+            Err(error) => return Err(error),
+        }
+        namespaces.dedup();
+        let mut forbidden = None;
+        for namespace in &namespaces {
+            let there = own.in_namespace(namespace);
+            match there.get::<StatefulSet>(NAME).await {
+                Ok(Some(_)) => return Ok(Some(there)),
+                Ok(None) => {}
+                Err(error) if error.is_forbidden() => forbidden = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        Err(forbidden.unwrap_or(KubernetesError::NotInstalled(namespaces.join(" or "))))
+    }
+
+    /// The namespace of the pod that this program runs in, or that of the kubeconfig if there is one.
+    pub(crate) async fn of_this_pod(cli: &Cli) -> Result<Kubernetes> {
+        let config = match kubeconfig(cli).await? {
+            Some(config) => config,
+            None => Config::incluster().map_err(|error| KubernetesError::config(&error))?,
+        };
+        Kubernetes::new(cli, config)
+    }
+
+    fn new(cli: &Cli, config: Config) -> Result<Kubernetes> {
+        let namespace = cli.kube_namespace.clone().unwrap_or(config.default_namespace.clone());
+        let client = Client::try_from(config).map_err(|error| KubernetesError::config(&error))?;
+        Ok(Kubernetes { client, namespace, timeout: cli.timeout.unwrap_or(DEFAULT_TIMEOUT) })
+    }
+
+    fn in_namespace(&self, namespace: &str) -> Kubernetes {
+        Kubernetes { namespace: namespace.to_owned(), ..self.clone() }
+    }
+
+    /// The objects of one kind in the namespace.
+    pub(crate) fn api<K: Object<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    /// The objects of a kind that has no namespace.
+    pub(crate) fn cluster_api<K: Object>(&self) -> Api<K> {
+        Api::all(self.client.clone())
+    }
+
+    /// An object of the namespace, if it exists.
+    pub(crate) async fn get<K>(&self, name: &str) -> Result<Option<K>>
+    where
+        K: Object<Scope = NamespaceResourceScope>,
+    {
+        let what = format!("read {} {}/{name}", K::kind(&()), self.namespace);
+        self.request(what, self.api().get_opt(name)).await
+    }
+
+    /// Creates an object, or replaces the one that was read. Fails if another program has written it meanwhile.
+    async fn put<K: Object<Scope = NamespaceResourceScope>>(&self, object: &K) -> Result<K> {
+        let name = object.meta().name.as_deref().unwrap_or_default();
+        let what = format!("write {} {}/{name}", K::kind(&()), self.namespace);
+        let (api, options) = (self.api(), PostParams::default());
+        match object.meta().resource_version {
+            None => self.request(what, api.create(&options, object)).await,
+            Some(_) => self.request(what, api.replace(name, &options, object)).await,
+        }
+    }
+
+    /// What `pick` takes from each object. Only one page of them is in memory at a time.
+    pub(crate) async fn list<K: Object, T>(
+        &self,
+        api: Api<K>,
+        pick: impl Fn(K) -> Option<T>,
+    ) -> Result<Vec<T>> {
+        let (mut picked, mut options) = (Vec::new(), ListParams::default().limit(PAGE_SIZE));
+        loop {
+            let page = self.request(format!("list {}", K::plural(&())), api.list(&options)).await?;
+            picked.extend(page.items.into_iter().filter_map(&pick));
+            options.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if options.continue_token.is_none() {
+                return Ok(picked);
+            }
+        }
+    }
+
+    /// Waits for an answer within the time limit. `what` completes the sentence "cannot …".
+    fn request<T>(
+        &self,
+        what: String,
+        answer: impl Future<Output = kube::Result<T>>,
+    ) -> impl Future<Output = Result<T>> {
+        let (answer, limit) = (Box::pin(answer), self.timeout);
+        async move {
+            match tokio::time::timeout(limit, answer).await {
+                Ok(answer) => answer.map_err(|error| KubernetesError::request(what, error)),
+                Err(_elapsed) => Err(KubernetesError::Unreachable {
+                    what,
+                    why: format!("no answer within {limit:?}"),
+                }),
+            }
+        }
+    }
+}
+
+/// The kubeconfig, from where kubectl takes it. `None` if there is none.
+async fn kubeconfig(cli: &Cli) -> Result<Option<Config>> {
+    let invalid = |error| KubernetesError::config(&error);
+    let files = cli.kubeconfig.clone().map_or_else(usual_kubeconfigs, |file| vec![file]);
+    if files.is_empty() {
+        return Ok(None);
+    }
+    let merge = |all: Kubeconfig, file| all.merge(Kubeconfig::read_from(file)?);
+    let merged = files.iter().try_fold(Kubeconfig::default(), merge).map_err(invalid)?;
+    let options =
+        KubeConfigOptions { context: cli.kube_context.clone(), ..KubeConfigOptions::default() };
+    Config::from_custom_kubeconfig(merged, &options).await.map(Some).map_err(invalid)
+}
+
+/// The files of `KUBECONFIG`, or else `~/.kube/config`. Like kubectl, leaves out those that do not exist.
+fn usual_kubeconfigs() -> Vec<PathBuf> {
+    let mut files = match std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
+        Some(list) => std::env::split_paths(&list).collect(),
+        None => Vec::from_iter(
+            std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/config")),
+        ),
+    };
+    files.retain(|file| file.exists());
+    files
+}
+
+/// Name and labels of a new object.
+fn metadata(name: &str) -> ObjectMeta {
+    let labels = [("app.kubernetes.io/name".to_owned(), NAME.to_owned())];
+    ObjectMeta { name: Some(name.to_owned()), labels: Some(labels.into()), ..ObjectMeta::default() }
+}
