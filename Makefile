@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup run test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy
-.PHONY: jepsen jepsen-planted deployment sim sim-planted
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -39,7 +39,7 @@ plugin: setup ## Build the CNI plugin as a static binary
 # Builds the binaries first, because tests start them. Tests are built in the same command, so that common dependencies are
 # compiled only once, with the features that tests add.
 test: ## Run all tests, including those with real binaries
-	@scripts/setup.sh jepsen
+	@scripts/setup.sh test
 	@$(ENV) cargo build --workspace --bins --tests --locked
 	@$(ENV) cargo test --workspace --locked $(ARGS)
 
@@ -72,14 +72,30 @@ burst: setup ## Measure 500 concurrent ADDs and DELs, compared with host-local (
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) $(BUILT)/release/quorate-bench burst $(ARGS)
 
-validate-deploy: setup ## Check the manifests in deploy/ with schemas and the real binaries, without a cluster
+package: ## Build images, chart, Debian packages and tools into dist/; needs root (ARGS=images)
+	@scripts/setup.sh package
+	@deploy/package/build.sh $(ARGS)
+
+package-test: ## Install what `make package` has built in a clean Debian, and use it there; needs root
+	@scripts/setup.sh package
+	@deploy/package/test.sh
+
+manifests: ## Write the kustomize base, and the chart's schema and README, from deploy/chart
+	@scripts/validate-deploy.sh --write
+
+validate-deploy: setup ## Check chart and manifests with schemas and the real binaries, without a cluster
 	@scripts/validate-deploy.sh
 
 # Debug binaries, because speed does not matter here.
-e2e: ## Test with real containerd and podman under faults; needs root (ARGS="--list", "--scenario podman --keep")
+e2e: ## Test with real containerd, podman and Kubernetes under faults; needs root (ARGS="--list", "--scenario podman --keep")
 	@scripts/setup.sh e2e
 	@$(ENV) cargo build --locked $(BINARIES) -p quorate-e2e
 	@$(ENV) $(BUILT)/debug/quorate-e2e $(ARGS)
+	@$(if $(ARGS),,QUORATE_BIN_DIR=$(BUILT)/debug e2e/kubernetes/test.sh)
+
+e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on three Kubernetes nodes (ARGS=--quick)
+	@scripts/setup.sh e2e
+	@QUORATE_BIN_DIR=$(BUILT)/debug e2e/kubernetes/test.sh $(ARGS)
 
 # Makes a single run if any of these variables is set, and the whole suite otherwise. The default WORKLOAD is `allocate`,
 # the default NEMESIS is `none`.

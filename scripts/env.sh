@@ -13,6 +13,12 @@ case ":$PATH:" in
   *:/usr/sbin:*) ;;
   *) PATH="$PATH:/usr/sbin:/sbin" ;;
 esac
+# Where scripts/setup.sh installs programs that Debian lacks: Helm and Kubernetes.
+QUORATE_TOOLS="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/tools"
+case ":$PATH:" in
+  *":$QUORATE_TOOLS/"*) ;;
+  *) PATH="$QUORATE_TOOLS/helm/bin:$QUORATE_TOOLS/kubernetes/bin:$PATH" ;;
+esac
 export PATH
 
 if command -v gcc >/dev/null 2>&1; then

@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
 # Installs the packages that Quorate needs for building and testing, on Debian 12 or later.
 #
-#   scripts/setup.sh           for `make run`, `make test`, `make bench` and `make burst`
-#   scripts/setup.sh e2e       also containerd, podman and other tools for `make e2e`
+#   scripts/setup.sh           for `make run`, `make bench` and `make burst`
+#   scripts/setup.sh test      also Prometheus and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
+#   scripts/setup.sh package   also the tools for `make package` and its test
+#   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
 #   scripts/setup.sh bench     also GNU time, for `make bench-shim`
 #   scripts/setup.sh lint      also rustfmt and clippy
@@ -78,6 +81,24 @@ missing_runtimes() {
   # An installed `busybox` may be linked dynamically, and then does not run in an empty image.
   installed busybox-static || echo busybox-static
   have nsenter && have unshare || echo util-linux
+  # Needed by the nodes of Kubernetes.
+  have dnsmasq || echo dnsmasq-base
+  have iptables || echo iptables
+  have pgrep || echo procps
+}
+
+# Prints missing packages for making and testing images and Debian packages.
+missing_packers() {
+  local program
+  for program in mmdebstrap pigz openssl containerd skopeo; do have "$program" || echo "$program"; done
+  have dpkg-shlibdeps || echo dpkg-dev
+  have systemd-nspawn || echo systemd-container
+}
+
+# Prints missing packages for the tests of alerts and dashboard.
+missing_monitors() {
+  have prometheus || echo prometheus
+  have promtool || echo promtool
 }
 
 # Prints missing packages for the tests with network, disk and clock faults.
@@ -105,6 +126,7 @@ resolve() {
       newest="$(apt-cache pkgnames libclang1- | grep -E '^libclang1-[0-9]+$' | sort -V | tail -n 1)"
       [ -n "$newest" ] || die "apt has no package for libclang. Install libclang, then run this again"
       echo "$newest" ;;
+    promtool) if known promtool; then echo promtool; else echo prometheus; fi ;;
     *) echo "$1" ;;
   esac
 }
@@ -131,11 +153,26 @@ install_rust() {
   rust_fits || die "the packages of this system have no Rust $RUST_NEEDED or later. Install it with rustup (https://rustup.rs), then run this again"
 }
 
+# Installs programs that Debian lacks: a name for their folder, then packages of conda-forge.
+conda_install() {
+  local name="$1"
+  shift
+  have micromamba || die "$name is missing, and Debian has no package. Put its programs on PATH, or install micromamba and run this again"
+  say "installing $* (conda-forge)"
+  micromamba create --quiet --yes --prefix "$QUORATE_TOOLS/$name" --channel conda-forge "$@" >/dev/null
+}
+
 level="${1:-}"
-packages="$(missing_packages)"
-[ "$level" != e2e ] || packages="${packages:+$packages$'\n'}$(missing_runtimes)"
-[ "$level" != jepsen ] || packages="${packages:+$packages$'\n'}$(missing_faults)"
-[ "$level" != bench ] || packages="${packages:+$packages$'\n'}$(missing_meters)"
+packages="$(
+  missing_packages
+  case "$level" in
+    test) missing_faults; missing_monitors ;;
+    e2e) missing_runtimes; missing_packers ;;
+    package) missing_packers ;;
+    jepsen) missing_faults ;;
+    bench) missing_meters ;;
+  esac
+)"
 rust_is_missing=
 rust_fits || rust_is_missing=1
 if [ -n "$packages" ] || [ -n "$rust_is_missing" ]; then
@@ -151,8 +188,15 @@ if [ -n "$packages" ]; then
   for package in $packages; do resolved="$resolved $(resolve "$package")"; done
   # shellcheck disable=SC2086
   apt_install $resolved
+  # Debian has just started it on all interfaces. The tests start their own.
+  if grep -qx prometheus <<<"$packages" && [ -d /run/systemd/system ]; then systemctl disable --quiet --now prometheus; fi
 fi
 [ -z "$rust_is_missing" ] || install_rust
+case "$level" in
+  helm | package | e2e) have helm || conda_install helm kubernetes-helm=4 ;;&
+  e2e) have kube-apiserver && have kubelet && have etcd ||
+    conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;
+esac
 
 [ "$level" = lint ] || [ "$level" = verify ] || exit 0
 

@@ -1,19 +1,17 @@
 #!/usr/bin/env bash
 # `make validate-deploy`: checks the manifests in deploy/ without a Kubernetes cluster.
 #
-# It renders each overlay and checks it against the schemas of Kubernetes and against our own rules
+# It renders overlays and chart, and checks them against the schemas of Kubernetes and against our own rules
 # (deploy/validate/rules.py), which use the real binaries. Then it breaks manifests on purpose, to test each rule.
 #
 #   QUORATE_BIN_DIR=DIR   use existing binaries instead of building them
+#   --write               only write the files that are derived from the chart (`make manifests`)
 #
 # Python packages are installed into the user's cache folder, not into the checkout.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=scripts/env.sh
 . scripts/env.sh
-
-# The newest version of Kubernetes, and the oldest one that vendors still support.
-SCHEMAS="1.37 1.33"
 
 export PYTHONDONTWRITEBYTECODE=1
 
@@ -46,6 +44,12 @@ if [ ! -e "$venv/ready" ]; then
   touch "$venv/ready"
 fi
 
+scripts/setup.sh helm
+if [ "${1:-}" = --write ]; then
+  "$venv/bin/python" deploy/validate/generate.py
+  exit
+fi
+
 if [ -n "${QUORATE_BIN_DIR:-}" ]; then
   bin="$QUORATE_BIN_DIR"
 else
@@ -74,16 +78,8 @@ END
 for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder/uninstall"; do
   file="$folder/$(basename "$overlay").yaml"
   { cat deploy/kustomize/namespace.yaml; echo ---; "$venv/bin/kubectl" kustomize "$overlay"; } >"$file"
-  for schema in $SCHEMAS; do
-    "$venv/bin/kubernetes-validate" --strict --quiet --kubernetes-version "$schema" "$file"
-  done
   rendered+=("$file")
 done
-# Check that the schemas reject a misspelled key.
-sed 's/serviceName:/serviceNam:/' "${rendered[0]}" >"$folder/broken.yaml"
-! "$venv/bin/kubernetes-validate" --strict --quiet "$folder/broken.yaml" >/dev/null 2>&1 ||
-  die "the schemas accept a misspelled key, so they check nothing"
-say "$(grep -ch '^kind:' "${rendered[0]}") objects match the schemas of Kubernetes $SCHEMAS"
 # Run the binaries as in the manifests, as root of new network and mount namespaces.
 own=(unshare --net --mount)
 [ "$(id -u)" -eq 0 ] || own+=(--map-root-user)

@@ -11,7 +11,7 @@ import time
 
 from objects import parse
 
-COMPONENTS = {"server": "quorate-server", "agent": "quorate-agent"}
+COMPONENTS = {"server": "quorate-server", "agent": "quorate-agent", "job": "quoratectl"}
 SECONDS = 30
 
 
@@ -37,7 +37,7 @@ class Binaries:
         """Creates the secrets with `certs init`. Writes each one into its own folder, and returns their keys."""
         certs = self.root / "certs"
         made = self._run([self.path("quoratectl"), "certs", "init", "--kubernetes", "--with-admin",
-                          "--namespace", namespace, "--dir", str(certs)])
+                          "--namespace", namespace, "--dir", str(certs), *[f"--replica=quorate-{i}" for i in range(5)]])
         if made.returncode != 0:
             raise SystemExit(f"quoratectl certs init: {made.stderr}")
         secrets = {}

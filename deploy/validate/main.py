@@ -1,6 +1,6 @@
 """Checks the rendered manifests: `main.py ROOT BINARIES RENDERED...`, with one file for each overlay, named after it.
 
-1. The rules in `rules.py` and `images.py`.
+1. The schemas of Kubernetes, and the rules in `rules.py`, `chart_rules.py` and `images.py`, for overlays and chart.
 2. A rehearsal of the first deployment, and of moving a network from whereabouts.
 3. A test of the rules: each must find manifests that are broken on purpose.
 
@@ -13,9 +13,13 @@ import tomllib
 import types
 
 import breakage
+import chart
+import chart_rules
+import generate
 import images
 import rehearsal
 import rules
+import schemas
 import whereabouts
 from binaries import Binaries
 from objects import Objects, parse
@@ -27,6 +31,7 @@ def main(root, folder, rendered):
     members = [tomllib.loads((root / m / "Cargo.toml").read_text()) for m in cargo["workspace"]["members"]]
     overlays = {pathlib.Path(file).stem: Objects(parse(pathlib.Path(file).read_text())) for file in rendered}
     base = overlays["base"]
+    variants = {values: chart.render(values) for values in chart_rules.VARIANTS}
     facts = types.SimpleNamespace(
         version=cargo["workspace"]["package"]["version"],
         packages={m["package"]["name"] for m in members},
@@ -37,18 +42,22 @@ def main(root, folder, rendered):
         for name, objects in overlays.items():
             kept = [r for r in rules.RULES if r.__name__ not in rules.EXEMPT[name]]
             wrong += [f"{name}: {problem} ({r.__name__})" for r in kept for problem in r(objects, facts)]
+        wrong += [*generate.problems(), *chart_rules.problems(variants, base, facts)]
+        wrong += schemas.problems(o for objects in [*overlays.values(), *variants.values()] for o in objects.all)
         missed = []
         if not wrong:
             wrong += [*rehearsal.problems(base, facts), *whereabouts.problems(facts)]
-            missed = [*breakage.prove(base, rules.RULES, facts), *images.prove(dockerfile, base, facts)]
+            missed = [*breakage.prove(base, rules.RULES, facts), *images.prove(dockerfile, base, facts),
+                      *chart_rules.prove(variants, facts), *schemas.prove(base)]
     finally:
         facts.binaries.close()
     for problem in wrong + missed:
         print(f"validate-deploy: {problem}", file=sys.stderr)
     if wrong or missed:
         return 1
-    breaks = breakage.count() + len(images.BREAKS)
-    print(f"{len(rules.RULES) + 1} rules hold in {len(overlays)} overlays; {breaks} broken manifests were found; "
+    breaks = breakage.count() + len(images.BREAKS) + len(chart_rules.BREAKS)
+    print(f"{len(overlays)} overlays and the chart with {len(variants)} sets of values fit our rules and "
+          f"Kubernetes {schemas.VERSIONS[0]} to {schemas.VERSIONS[-1]}; {breaks} broken manifests were found; "
           "a cluster was initialized, and an agent's node got and released an address; a network moved from whereabouts")
     return 0
 

@@ -59,7 +59,7 @@ class Workload:
         self.kind = document["kind"]
         self.name = document["metadata"]["name"]
         self.spec = document["spec"]
-        template = document["spec"].get("template", document)
+        template = self.spec.get("jobTemplate", document)["spec"].get("template", document)
         self.pod = template["spec"]
         self.labels = template["metadata"].get("labels", {})
 

@@ -193,8 +193,10 @@ def probes_use_existing_paths(objects, facts):
                 yield f"{workload}: {kind} must use host 127.0.0.1, since HTTP is only served on loopback"
         ready = workload.container.get("readinessProbe", {}).get("httpGet", {}).get("path")
         live = workload.container.get("livenessProbe", {}).get("httpGet", {}).get("path")
-        if (live, ready) != ("/livez", "/readyz"):
-            yield f"{workload}: liveness uses {live} and readiness {ready}, not /livez and /readyz"
+        # A rolling update must reach all replicas before they can be initialized.
+        wanted = "/readyz?or=uninitialized" if component == "server" else "/readyz"
+        if (live, ready) != ("/livez", wanted):
+            yield f"{workload}: liveness uses {live} and readiness {ready}, not /livez and {wanted}"
 
 
 @rule
@@ -223,14 +225,15 @@ def the_agent_sees_the_node_at_its_own_paths(objects, facts):
         source = volumes.get(mount["name"], {}).get("hostPath")
         if source is None:
             continue
-        if source["path"] != mount["mountPath"]:
+        if source["path"] != mount["mountPath"] and mount["name"] != "cni-bin":
             yield f"{agent}: {source['path']} of the node is mounted at another path, {mount['mountPath']}"
-        host[source["path"]] = mount
-        if source["path"].startswith("/run/") and mount.get("mountPropagation") != "HostToContainer":
+        host[mount["mountPath"]] = mount
+        if "run" in source["path"].split("/") and mount.get("mountPropagation") != "HostToContainer":
             yield f"{agent}: later mounts under {source['path']} are not visible, since mountPropagation is not HostToContainer"
-    for path in ("/run/netns", "/run/containerd", "/run/crio"):
-        if path not in host:
-            yield f"{agent}: {path} of the node is not mounted"
+        if not source["type"].endswith("OrCreate"):
+            yield f"{agent}: its pod does not start on a node without {source['path']}"
+    if "/run/netns" not in host or sum("run" in path.split("/") for path in host) < 2:
+        yield f"{agent}: /run/netns or the folder of the container runtime is not mounted"
     settings, _problem = facts.binaries.settings("agent", agent, agent.name)
     if settings is None:
         return
@@ -394,6 +397,8 @@ def a_majority_keeps_running(objects, facts):
     if len(budgets) != 1 or budgets[0]["spec"].get("maxUnavailable") != 1:
         yield f"{server}: it needs a PodDisruptionBudget with maxUnavailable 1"
     for budget in budgets:
+        if budget["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
+            yield f"{server}: drains may evict all replicas while there is no majority"
         for workload in objects.workloads():
             if workload.name != server.name and matches(budget["spec"]["selector"]["matchLabels"], workload.labels):
                 yield f"the PodDisruptionBudget of {server} also selects pods of {workload}"
@@ -404,7 +409,10 @@ def a_majority_keeps_running(objects, facts):
         yield f"{server}: podManagementPolicy must be Parallel, since the first replica is ready only with a majority"
     if spec.get("updateStrategy", {}).get("type", "RollingUpdate") != "RollingUpdate":
         yield f"{server} is not updated one replica at a time"
-    if server.pod.get("terminationGracePeriodSeconds", 30) < 10:
+    wait = int(server.environment(server.name).get("QUORATE_STOP_WAIT_S", 0))
+    if wait == 0:
+        yield f"{server}: a rolling update may stop a replica that the majority needs"
+    if server.pod.get("terminationGracePeriodSeconds", 30) < wait + 10:
         yield f"{server}: terminationGracePeriodSeconds is too short to hand over leadership"
     retention = spec.get("persistentVolumeClaimRetentionPolicy", {})
     if set(retention.values()) - {"Retain"}:

@@ -1,7 +1,7 @@
 //! Every page of `docs/operate/`: its commands run in their order, against real replicas.
 //!
 //! What is between `sh` fences runs in bash, with the real `quoratectl`, `quorate-server`, `quorate` and `quorate-agent`.
-//! `kubectl` and `docker` are scripts that only record their arguments, which must fit the manifests
+//! `kubectl` and `helm` are scripts that only record their arguments, which must fit the manifests
 //! (`runbook/manifests.rs`). Comments such as `<!-- test: wipe quorate-1 -->` say what happens between two commands, or
 //! what the next block is for (`runbook/events.rs`).
 //!
@@ -11,6 +11,8 @@
 mod desk;
 #[path = "runbook/events.rs"]
 mod events;
+#[path = "runbook/helm.rs"]
+mod helm;
 #[path = "runbook/manifests.rs"]
 mod manifests;
 #[path = "runbook/page.rs"]
@@ -39,16 +41,23 @@ macro_rules! pages {
 }
 
 pages! {
+    alerts
+    alerts_nodes
     backup_and_recovery
     certificates
+    connect
     from_whereabouts
     identities
     index
     install
+    kustomize
     limits_and_figures
     live_migration
+    metrics
     monitoring
     nodes
+    own_certificates
+    packages
     platforms
     plugin
     pools

@@ -1,8 +1,10 @@
-# Quorate does not use the Kubernetes API. These accounts have no permissions, and their pods get no token.
+# Written by `make manifests` from deploy/chart/templates/accounts.yaml.
+# Replicas and agents do not use the Kubernetes API. These accounts have no permissions, and their pods get no token.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: quorate-server
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
@@ -12,6 +14,7 @@ apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: quorate-agent
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: agent

@@ -1,7 +1,9 @@
+# Written by `make manifests` from deploy/chart/templates/agent.yaml.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
   name: quorate-agent
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: agent
@@ -48,7 +50,7 @@ spec:
           type: spc_t
       containers:
         - name: agent
-          image: quorate-agent
+          image: "quorate-agent:0.2.0"
           imagePullPolicy: IfNotPresent
           args:
             - run
@@ -86,11 +88,13 @@ spec:
             capabilities:
               drop: [ALL]
           resources:
-            requests: { cpu: 20m, memory: 32Mi }
-            limits: { memory: 128Mi }
+            limits:
+              memory: 128Mi
+            requests:
+              cpu: 20m
+              memory: 32Mi
           # Folders of the node are mounted at the same path in the container, because the plugin runs on the node and uses
-          # the paths in the node file. If your nodes have other paths, change volume, mount and flag together;
-          # docs/operate/platforms.md has the paths of some distributions.
+          # the paths in the node file. Only the folder of the plugins may have another path on the node.
           volumeMounts:
             - { name: cni-bin, mountPath: /opt/cni/bin }
             - { name: node-file, mountPath: /etc/cni/net.d/quorate.d }
@@ -105,10 +109,11 @@ spec:
             - { name: containerd, mountPath: /run/containerd, readOnly: true, mountPropagation: HostToContainer }
             - { name: crio, mountPath: /run/crio, readOnly: true, mountPropagation: HostToContainer }
       volumes:
-        - { name: cni-bin, hostPath: { path: /opt/cni/bin, type: DirectoryOrCreate } }
+        - { name: cni-bin, hostPath: { path: "/opt/cni/bin", type: DirectoryOrCreate } }
         - { name: node-file, hostPath: { path: /etc/cni/net.d/quorate.d, type: DirectoryOrCreate } }
         - { name: state, hostPath: { path: /var/lib/cni/quorate, type: DirectoryOrCreate } }
-        - { name: machine-id, hostPath: { path: /etc/machine-id, type: File } }
+        # Nodes of k3d have no machine id. An empty file means the same.
+        - { name: machine-id, hostPath: { path: /etc/machine-id, type: FileOrCreate } }
         - { name: netns, hostPath: { path: /run/netns, type: DirectoryOrCreate } }
         - { name: containerd, hostPath: { path: /run/containerd, type: DirectoryOrCreate } }
         - { name: crio, hostPath: { path: /run/crio, type: DirectoryOrCreate } }

@@ -1,15 +1,18 @@
+# Written by `make manifests` from deploy/chart/templates/disruption.yaml.
 # Lets `kubectl drain` evict one replica at a time, so that the other two keep a majority. Do not raise
-# maxUnavailable. A replica that is not ready can always be evicted; otherwise its node could not be drained.
+# maxUnavailable. A replica that is not ready can be evicted only while the others are: without a majority none is
+# ready, and drains must not take those that are left.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: quorate
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
 spec:
   maxUnavailable: 1
-  unhealthyPodEvictionPolicy: AlwaysAllow
+  unhealthyPodEvictionPolicy: IfHealthyBudget
   selector:
     matchLabels:
       app.kubernetes.io/name: quorate

@@ -3,7 +3,7 @@
 #   kubectl apply -f deploy/kustomize/namespace.yaml
 #   kubectl apply -k deploy/kustomize/base
 #
-# These two commands are not enough: follow the steps in docs/operate/install.md, which also create the certificates.
+# These two commands are not enough: follow the steps in docs/operate/kustomize.md, which also create the certificates.
 #
 # To use another namespace: set it in your overlay, create it with the labels of namespace.yaml, and pass it to
 # `quoratectl certs init --namespace`.
@@ -17,9 +17,3 @@ resources:
   - server.yaml
   - disruption.yaml
   - agent.yaml
-# In your overlay, set newName to the images in your registry. The tags match this version of the manifests.
-images:
-  - name: quorate-server
-    newTag: 0.2.0
-  - name: quorate-agent
-    newTag: 0.2.0

@@ -1,6 +1,6 @@
+# Written by `make manifests` from deploy/chart/templates/priority.yaml.
 # Pods on networks with Quorate cannot start while it is down, so it has a higher priority than they have. Some clusters
-# allow system-node-critical only in kube-system, so this is a class of its own. Lower the value if other pods of yours
-# must come first.
+# allow system-node-critical only in kube-system, so this is a class of its own.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata:

@@ -1,7 +1,9 @@
+# Written by `make manifests` from deploy/chart/templates/server.yaml.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: quorate
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
@@ -34,13 +36,11 @@ spec:
       # Replicas do not need the variables of services.
       enableServiceLinks: false
       priorityClassName: quorate-critical
-      # On SIGTERM a replica hands over leadership, finishes running calls and writes a checkpoint. That takes some
-      # seconds. No preStop hook is needed.
-      terminationGracePeriodSeconds: 30
+      # The time of QUORATE_STOP_WAIT_S, and some more to hand over leadership, finish running calls and write a checkpoint.
+      terminationGracePeriodSeconds: 330
       nodeSelector:
         kubernetes.io/os: linux
-      # Never run two replicas on the same node: if it fails, the majority could be lost. To try Quorate on a single node,
-      # use the overlay one-node.
+      # Never run two replicas on the same node: if it fails, the majority could be lost.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -68,7 +68,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: server
-          image: quorate-server
+          image: "quorate-server:0.2.0"
           imagePullPolicy: IfNotPresent
           args:
             - --name=$(POD_NAME)
@@ -94,6 +94,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            # A rolling update deletes a healthy replica even if one with a lower number is down. It then goes on serving
+            # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
+            - name: QUORATE_STOP_WAIT_S
+              value: "300"
           ports:
             - { name: grpc, containerPort: 7600 }
             - { name: http, containerPort: 7601 }
@@ -109,8 +113,9 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Also ready before the initialization, which needs all replicas: a rolling update must get through to each.
           readinessProbe:
-            httpGet: { scheme: HTTPS, path: /readyz, port: http }
+            httpGet: { scheme: HTTPS, path: "/readyz?or=uninitialized", port: http }
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
@@ -119,19 +124,21 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          # All allocations are kept in memory, at some hundred bytes per address. Raise the memory limit for very large
-          # clusters. Do not set a CPU limit: the others would take a throttled leader for dead and elect a new one.
+          # No CPU limit: the others would take a throttled leader for dead and elect a new one.
           resources:
-            requests: { cpu: 250m, memory: 256Mi }
-            limits: { memory: 2Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 250m
+              memory: 256Mi
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
       volumes:
         - name: tls
+          # Readable by the pod's group (65532).
           secret:
             secretName: quorate-server-tls
-            # Readable by the pod's group (65532).
             defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
@@ -140,9 +147,7 @@ spec:
           app.kubernetes.io/name: quorate
           app.kubernetes.io/component: server
       spec:
-        # Every allocation waits for this disk, so use fast storage: set storageClassName in your overlay. Local disks are
-        # the fastest. If one is lost, the replica gets a new copy from the others.
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            storage: 8Gi
+            storage: "8Gi"

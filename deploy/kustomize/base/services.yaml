@@ -1,3 +1,4 @@
+# Written by `make manifests` from deploy/chart/templates/services.yaml.
 #   quorate-0, -1, -2   One for each replica, with an address that stays when the pod is replaced. Used by the plugins, the
 #                       agents and the other replicas. Agents read the addresses from their environment
 #                       (QUORATE_0_SERVICE_HOST and so on), so they need neither DNS nor the Kubernetes API.
@@ -10,6 +11,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: quorate
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
@@ -27,6 +29,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: quorate-client
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
@@ -43,6 +46,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: quorate-0
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
@@ -60,6 +64,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: quorate-1
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server
@@ -77,6 +82,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: quorate-2
+  namespace: "quorate"
   labels:
     app.kubernetes.io/name: quorate
     app.kubernetes.io/component: server

@@ -20,6 +20,7 @@ const KUBECTL: &str = r#"#!/bin/sh
 printf '%s\n' "${0##*/}" "$@" '' >>"$DESK/calls"
 case " $* " in
   *" get pods "*) cat "$DESK/pods" ;;
+  *" get secret quorate-ca "*) cat "$DESK/ca.$(echo "$*" | grep -oE 'crt|key')" ;;
   *" get "*) cat "$DESK/printed" 2>/dev/null || true ;;
 esac
 "#;
@@ -53,7 +54,7 @@ impl Desk {
         symlink(fs::canonicalize("..")?, desk.folder.path().join("quorate"))?;
         fs::write(desk.folder.path().join("pods"), PODS)?;
         fs::write(desk.folder.path().join("machine-id"), "9f8c2d1e5b7a4c3f8e6d0a1b2c3d4e5f\n")?;
-        for program in ["kubectl", "docker"] {
+        for program in ["kubectl", "helm"] {
             desk.install(program, KUBECTL)?;
         }
         desk.install_programs()?;
@@ -119,7 +120,7 @@ impl Desk {
         Ok(of_replica.await? + &http::get(&agent.http, "/metrics").await?.1)
     }
 
-    /// Types these commands, and checks what they asked `kubectl` and `docker` for.
+    /// Types these commands, and checks what they asked `kubectl` and `helm` for.
     pub(crate) fn run(&mut self, commands: &str) -> Result<()> {
         let script = format!(
             "set -euo pipefail\n. \"$DESK/environment\"\n{commands}\nwait\nexport -p >\"$DESK/environment\"\n"

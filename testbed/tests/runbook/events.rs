@@ -33,6 +33,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
             desk.set_agent(agent)
         }
         ["certificates"] => desk.run("quoratectl certs init"),
+        ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
         ["kubectl", "prints", name] => desk.kubectl_prints(name),
         ["pods", "end"] => desk.pods_end(),
         [verb, names @ ..] => {

@@ -1,4 +1,4 @@
-//! Whether `kubectl` and `docker` lines fit the manifests: namespaces, names of objects, containers, ports and files.
+//! Whether `kubectl` lines fit the manifests: namespaces, names of objects, containers, ports and files.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,7 +20,7 @@ const KINDS: &[(&str, &[&str])] = &[
 ];
 
 /// Flags of `kubectl` that are followed by a value.
-const WITH_VALUE: &[&str] = &["-n", "-f", "-k", "-c", "-o"];
+const WITH_VALUE: &[&str] = &["-n", "-f", "-k", "-c", "-o", "-l"];
 
 /// What a cluster has once the manifests are applied.
 pub(crate) struct Manifests {
@@ -41,8 +41,10 @@ impl Manifests {
         for file in list(&overlay["resources"]) {
             manifests.add(&fs::read_to_string(base.join(text(file)))?)?;
         }
-        // `quoratectl certs secrets` makes it, and nothing in the cluster uses it.
-        manifests.names.insert(("Secret".to_owned(), "quorate-admin-tls".to_owned()));
+        // A hook makes these, and neither replicas nor agents mount them.
+        for name in ["quorate-ca", "quorate-admin-tls"] {
+            manifests.names.insert(("Secret".to_owned(), name.to_owned()));
+        }
         Ok(manifests)
     }
 
@@ -68,10 +70,10 @@ impl Manifests {
         Ok(())
     }
 
-    /// Checks a call of `kubectl` or `docker`, the program first. Returns the command that would run inside a pod.
+    /// Checks a call of `kubectl` or `helm`, the program first. Returns the command that would run inside a pod.
     pub(crate) fn check(&mut self, call: &[&str], here: &Path) -> Result<Vec<String>> {
         match call {
-            ["docker", rest @ ..] => check_docker(rest, here).map(|()| Vec::new()),
+            ["helm", rest @ ..] => crate::helm::check(rest, here).map(|()| Vec::new()),
             ["kubectl", rest @ ..] => self.check_kubectl(rest, here),
             other => bail!("not a program that is checked: {other:?}"),
         }
@@ -93,6 +95,9 @@ impl Manifests {
         let objects =
             if *verb == "rollout" { objects.get(1..).unwrap_or_default() } else { objects };
         match *verb {
+            "create" if objects.first() == Some(&"secret") => {
+                self.has("Secret", objects.last().unwrap_or(&""))?
+            }
             "cp" => {
                 for (pod, _path) in objects.iter().filter_map(|word| word.split_once(':')) {
                     self.has("Pod", pod)?;
@@ -173,7 +178,7 @@ impl Manifests {
         Ok(())
     }
 
-    /// An overlay of a page names files, images and patched objects that exist.
+    /// An overlay of a page names files and images that exist.
     pub(crate) fn check_overlay(&self, yaml: &str, here: &Path) -> Result<()> {
         let overlay = &documents(yaml)?[0];
         for path in list(&overlay["resources"]).iter().chain(list(&overlay["components"])) {
@@ -183,38 +188,10 @@ impl Manifests {
         for image in list(&overlay["images"]) {
             let all = serde_json::to_string(&self.objects)?;
             let name = text(&image["name"]);
-            ensure!(all.contains(&format!("\"image\":\"{name}\"")), "no container of image {name}");
-        }
-        for patch in list(&overlay["patches"]) {
-            let (kind, name) = (text(&patch["target"]["kind"]), text(&patch["target"]["name"]));
-            let is_it =
-                |object: &&Value| object["kind"] == kind && object["metadata"]["name"] == name;
-            let object = self.objects.iter().find(is_it);
-            let object = object.with_context(|| format!("the manifests have no {kind} {name}"))?;
-            for operation in list(&documents(text(&patch["patch"]))?[0]) {
-                let path = text(&operation["path"]);
-                let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-                ensure!(object.pointer(parent).is_some(), "{kind} {name} has no {parent}");
-            }
+            ensure!(all.contains(&format!("\"image\":\"{name}:")), "no container of image {name}");
         }
         Ok(())
     }
-}
-
-fn check_docker(call: &[&str], here: &Path) -> Result<()> {
-    let after = |flag: &str| {
-        let at = call.iter().position(|word| *word == flag)?;
-        call.get(at + 1).copied()
-    };
-    if call.first() != Some(&"build") {
-        return Ok(());
-    }
-    let file = fs::read_to_string(here.join(after("-f").context("no -f")?))?;
-    let stage = after("--target").context("no --target")?;
-    ensure!(file.contains(&format!(" AS {stage}\n")), "the Dockerfile has no stage {stage}");
-    let context = call.last().context("no folder")?;
-    ensure!(here.join(context).join("Cargo.toml").exists(), "{context} is not the checkout");
-    Ok(())
 }
 
 fn kind_of(word: &str) -> Option<&'static str> {
@@ -250,7 +227,6 @@ fn what_does_not_fit_the_manifests_is_found() {
         "kubectl -n quorate delete pvc data-quorate-1 --wait=false",
         "kubectl -n quorate port-forward svc/quorate-0 17600:7600",
         "kubectl get net-attach-def -A -o yaml",
-        "docker build -f ../deploy/Dockerfile --target agent -t x ..",
     ] {
         assert_eq!(check(line), Ok(Vec::new()), "{line}");
     }
@@ -260,7 +236,6 @@ fn what_does_not_fit_the_manifests_is_found() {
         "kubectl -n quorate rollout status deployment/quorate",
         "kubectl -n quorate port-forward svc/quorate-0 17600:7700",
         "kubectl apply -f no-such-file.yaml",
-        "docker build -f ../deploy/Dockerfile --target plugin -t x ..",
     ] {
         assert!(check(line).is_err(), "{line}");
     }

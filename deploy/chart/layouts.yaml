@@ -1,0 +1,34 @@
+# The choices for `nodes.layout`. Each one lists how it differs from `standard`.
+#
+#   cniBinDir      folder of the CNI plugins
+#   runtimes       folders with the sockets of container runtimes, by the name of their volume
+#   capabilities   what the agent needs besides being root
+#   hostPID        whether the agent must see the processes of the node
+standard:
+  cniBinDir: /opt/cni/bin
+  runtimes: { containerd: /run/containerd, crio: /run/crio }
+# cri-dockerd names network namespaces by process numbers.
+docker:
+  hostPID: true
+  capabilities: [SYS_PTRACE]
+gke:
+  cniBinDir: /home/kubernetes/bin
+k0s:
+  runtimes: { k0s: /run/k0s }
+k3d:
+  cniBinDir: /bin
+  runtimes: { k3s: /run/k3s }
+k3s:
+  cniBinDir: /var/lib/rancher/k3s/data/cni
+  runtimes: { k3s: /run/k3s }
+# The folder of the plugins belongs to the user `kube`.
+kubespray:
+  capabilities: [DAC_OVERRIDE]
+microk8s:
+  cniBinDir: /var/snap/microk8s/current/opt/cni/bin
+  runtimes: { microk8s: /var/snap/microk8s/common/run }
+openshift:
+  cniBinDir: /var/lib/cni/bin
+  runtimes: { crio: /run/crio }
+rke2:
+  runtimes: { k3s: /run/k3s }

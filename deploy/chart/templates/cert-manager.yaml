@@ -1,0 +1,54 @@
+{{- if eq .Values.tls.method "certManager" }}
+{{- if not .Values.tls.issuerRef }}
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-self-signed" "tls") | nindent 2 }}
+spec:
+  selfSigned: {}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-ca" "tls") | nindent 2 }}
+spec:
+  secretName: quorate-ca
+  commonName: Quorate CA
+  isCA: true
+  duration: 87600h
+  # With a new key, renewed certificates would be refused by all that have older ones.
+  privateKey: { algorithm: ECDSA, size: 256, encoding: PKCS8, rotationPolicy: Never }
+  issuerRef: { kind: Issuer, name: quorate-self-signed }
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-ca" "tls") | nindent 2 }}
+spec:
+  ca: { secretName: quorate-ca }
+{{- end }}
+{{- $holders := dict "quorate-node" "node/*" "quorate-admin" "admin/admin" }}
+{{- range until (int .Values.server.replicas) }}
+{{- $_ := set $holders (print "quorate-" .) (print "peer/quorate-" .) }}
+{{- end }}
+{{- range $name, $holder := $holders }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  {{- include "quorate.metadata" (list $ $name "tls") | nindent 2 }}
+spec:
+  secretName: {{ $name }}-tls
+  commonName: {{ $name }}
+  uris: ["quorate://{{ $holder }}"]
+  {{- if hasPrefix "peer/" $holder }}
+  dnsNames: [{{ $name }}, quorate.{{ $.Release.Namespace }}.svc]
+  usages: [digital signature, client auth, server auth]
+  {{- else }}
+  usages: [digital signature, client auth]
+  {{- end }}
+  duration: {{ mul $.Values.tls.days 24 }}h
+  privateKey: { algorithm: ECDSA, size: 256, encoding: PKCS8, rotationPolicy: Always }
+  issuerRef: {{ $.Values.tls.issuerRef | default (dict "kind" "Issuer" "name" "quorate-ca") | toJson }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,67 @@
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-hooks" "job") | nindent 2 }}
+  {{- include "quorate.hookRights" . | nindent 2 }}
+automountServiceAccountToken: false
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-hooks" "job") | nindent 2 }}
+  {{- include "quorate.hookRights" . | nindent 2 }}
+rules:
+  - { apiGroups: [apps], resources: [statefulsets], resourceNames: [quorate], verbs: [get] }
+  - { apiGroups: [apps], resources: [daemonsets], resourceNames: [quorate-agent], verbs: [get] }
+  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list] }
+  {{- if eq .Values.tls.method "job" }}
+  # Kubernetes cannot limit `create` to certain names.
+  - { apiGroups: [""], resources: [secrets], verbs: [create] }
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [quorate-ca, quorate-server-tls, quorate-node-tls, quorate-admin-tls]
+    verbs: [get, update]
+  {{- else }}
+  - { apiGroups: [""], resources: [secrets], resourceNames: [quorate-admin-tls], verbs: [get] }
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-hooks" "job") | nindent 2 }}
+  {{- include "quorate.hookRights" . | nindent 2 }}
+{{ include "quorate.binding" (list . "Role" "quorate-hooks" "quorate-hooks") }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: quorate-marker
+  namespace: {{ .Values.hooks.markerNamespace | quote }}
+  {{- include "quorate.hookRights" . | nindent 2 }}
+rules:
+  - { apiGroups: [""], resources: [configmaps], verbs: [create] }
+  - { apiGroups: [""], resources: [configmaps], resourceNames: [quorate-installation], verbs: [get, update] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: quorate-marker
+  namespace: {{ .Values.hooks.markerNamespace | quote }}
+  {{- include "quorate.hookRights" . | nindent 2 }}
+{{ include "quorate.binding" (list . "Role" "quorate-marker" "quorate-hooks") }}
+---
+# Volumes show that there was a cluster before. A recovery needs the names of all nodes.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: quorate-hooks
+  {{- include "quorate.hookRights" . | nindent 2 }}
+rules:
+  - { apiGroups: [""], resources: [persistentvolumes, nodes], verbs: [list] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: quorate-hooks
+  {{- include "quorate.hookRights" . | nindent 2 }}
+{{ include "quorate.binding" (list . "ClusterRole" "quorate-hooks" "quorate-hooks") }}

@@ -1,0 +1,24 @@
+{{- /* The hooks, in the order in which they run. `quoratectl hook --help` says what each one does. */}}
+{{- $before := "pre-install,pre-upgrade" }}
+{{- $after := "post-install,post-upgrade" }}
+{{- $wait := .Values.hooks.waitSeconds }}
+{{- $hooks := list }}
+{{- if eq .Values.tls.method "job" }}
+{{- $hooks = append $hooks (dict "events" $before "args" (include "quorate.certificatesArgs" .)) }}
+{{- end }}
+{{- $hooks = append $hooks (dict "events" $before "args" (ternary "prepare" "prepare --skip-replica-check" .Values.hooks.checkReplicas)) }}
+{{- if not .Values.agent.uninstall }}
+{{- $hooks = append $hooks (dict "events" $after "args" (print "initialize --cluster=" .Values.clusterName) "wait" $wait) }}
+{{- $hooks = append $hooks (dict "events" $after "args" "check --plugin=/opt/cni/bin/quorate" "wait" $wait "onNode" true "account" "quorate-agent") }}
+{{- end }}
+{{- $hooks = append $hooks (dict "events" "pre-delete" "args" "uninstall") }}
+{{- range $weight, $hook := $hooks }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "quorate.metadata" (list $ (print "quorate-" (splitList " " .args | first)) "job") | nindent 2 }}
+  {{- include "quorate.hook" (list .events $weight) | nindent 2 }}
+spec:
+  {{- include "quorate.job" (set (merge $hook (dict "account" "quorate-hooks" "wait" 20)) "root" $) | nindent 2 }}
+{{- end }}

@@ -1,0 +1,130 @@
+# `make manifests` writes README.md and values.schema.json from this file. A comment that starts with `--` describes a
+# value, and one that starts with `@` adds to its schema.
+
+image:
+  # -- Registry and path of the images quorate-server and quorate-agent, such as `registry.example/infra`. Empty for
+  # images that were imported on each node.
+  # @ {pattern: "^([A-Za-z0-9\\[][A-Za-z0-9.:\\]-]*(/[a-z0-9._-]+)*/?)?$"}
+  registry: ""
+  # -- Tag of both images. Empty for the version of the chart.
+  tag: ""
+  # -- When nodes pull the images.
+  # @ {enum: [IfNotPresent, Always, Never]}
+  pullPolicy: IfNotPresent
+  # -- Secrets for the registry, such as `[{name: my-registry}]`.
+  # @ {items: {type: object, required: [name]}}
+  pullSecrets: []
+
+# -- Name of this Kubernetes cluster. Clusters that share one Quorate need different names. Changing it later renames
+# every node.
+# @ {pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*$"}
+clusterName: kubernetes
+
+server:
+  # -- Number of replicas. Changing it needs `quoratectl member add` or `member remove`.
+  # @ {enum: [3, 5]}
+  replicas: 3
+  # -- Never run two replicas on one node. Turn this off only to try Quorate on fewer than three nodes.
+  spread: true
+  # -- Listen on IPv6. Needed if that is the first address family of the pod network.
+  ipv6: false
+  storage:
+    # -- StorageClass of the volumes; empty for the default one. Every allocation waits for this disk, and local disks
+    # are the fastest. Cannot be changed later.
+    className: ""
+    # -- Size of each volume. Cannot be changed later.
+    size: 8Gi
+  # -- How long a replica that is asked to stop goes on serving while the majority needs it.
+  # @ {minimum: 0, maximum: 3600}
+  stopWaitSeconds: 300
+  # -- Each address takes some hundred bytes of memory. Do not set a CPU limit: the others would take a throttled leader
+  # for dead.
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+    limits: { memory: 2Gi }
+  # -- Labels that a node must have to run replicas and jobs.
+  nodeSelector: {}
+  # -- Tolerations of replicas and jobs.
+  tolerations: []
+  # -- Annotations of the replicas' pods.
+  podAnnotations: {}
+  # -- More flags for quorate-server.
+  # @ {items: {type: string}}
+  extraArgs: []
+
+nodes:
+  # -- The Kubernetes distribution. It decides where nodes keep CNI plugins and the runtime's socket.
+  layout: standard
+  # -- Folder of the CNI plugins on the nodes, if it is not that of the layout.
+  # @ {pattern: "^(/.+)?$"}
+  cniBinDir: ""
+
+agent:
+  # -- Port for probes and metrics, on the loopback address of each node.
+  # @ {minimum: 1, maximum: 65535}
+  port: 7602
+  # -- Resources of each agent.
+  resources:
+    requests: { cpu: 20m, memory: 32Mi }
+    limits: { memory: 128Mi }
+  # -- Annotations of the agents' pods.
+  podAnnotations: {}
+  # -- More flags for `quorate-agent run`.
+  # @ {items: {type: string}}
+  extraArgs: []
+  # -- Remove the plugin from each node as soon as no pod there has an address. The step before `helm uninstall`.
+  uninstall: false
+
+tls:
+  # -- Who makes the certificates: a hook and a CronJob, cert-manager, or you.
+  # @ {enum: [job, certManager, provided]}
+  method: job
+  # -- Lifetime of a certificate. It is renewed when a third is left, which must be before the alert at 30 days.
+  # @ {minimum: 100, maximum: 3650}
+  days: 365
+  # -- When the CronJob looks for certificates to renew.
+  schedule: "17 3 * * *"
+  # -- With `certManager`, your own issuer, such as `{kind: ClusterIssuer, name: ipam}`. Whoever can use it can become
+  # an admin of Quorate. Empty for a new authority.
+  issuerRef: {}
+
+hooks:
+  # -- Refuse an upgrade while a replica is missing.
+  checkReplicas: true
+  # -- How long the hooks wait for replicas and agents. Keep it below Helm's `--timeout`, so that they can say what is
+  # missing.
+  # @ {minimum: 10, maximum: 86400}
+  waitSeconds: 240
+  # -- Namespace of the ConfigMap `quorate-installation`, which remembers that pods may have addresses. It must outlive
+  # Quorate's own namespace.
+  # @ {minLength: 1}
+  markerNamespace: kube-system
+
+networkPolicy:
+  # -- Limit the replicas' traffic to their two ports, each other and DNS.
+  enabled: false
+  # -- Who may reach the gRPC port besides Quorate's pods, such as `[{ipBlock: {cidr: 10.0.0.0/16}}]`. It must include
+  # all nodes. Empty for everybody; a caller needs a certificate in any case.
+  clientsFrom: []
+  # -- Who may read metrics, in the same form. Empty for everybody.
+  metricsFrom: []
+
+podMonitor:
+  # -- Let the Prometheus Operator scrape the replicas, which also export the agents' reports.
+  enabled: false
+  # -- Labels by which your Prometheus selects it.
+  labels: {}
+  # -- Time between two scrapes; the alerts need at least one a minute.
+  interval: 15s
+
+prometheusRule:
+  # -- Add the alerts to the Prometheus Operator.
+  enabled: false
+  # -- Labels by which your Prometheus selects it.
+  labels: {}
+
+grafanaDashboard:
+  # -- Add the dashboard as a ConfigMap for Grafana's sidecar.
+  enabled: false
+  # -- Labels by which the sidecar selects it.
+  labels: { grafana_dashboard: "1" }
