@@ -34,7 +34,7 @@ finish() {
     echo "FAILED: $scenario. The logs of Kubernetes are in $CLUSTER/logs" >&2
     [[ -z ${KEEP-} ]] || fail "The cluster still runs. End it with: $HERE/cluster.sh down $CLUSTER"
     cluster down
-    rm -rf "$DIST" "${WORK:?}/bin" "$CLUSTER"/{old-*,node-?/{opt,var/lib/containerd}}
+    rm -rf "$DIST" "${WORK:?}/bin" "$CLUSTER"/{old-*,node-?/opt}
   else
     rm -rf "$WORK"
   fi

@@ -26,6 +26,8 @@ make_disk() {
   for folder in etc opt var; do mount --bind "$folder" "/$folder"; done
   mount -t tmpfs -o mode=755 run /run
   mount -t tmpfs shm /dev/shm
+  # Images are kept in memory. On a busy disk, unpacking and removing them takes longer than a test.
+  mount --mkdir -t tmpfs -o mode=711 images /var/lib/containerd
 }
 
 # Only the network's settings belong to the node. The kubelet insists on some others, and reads them from plain files.
