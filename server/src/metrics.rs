@@ -92,7 +92,7 @@ fn encode_gauges(replica: &Replica, encoder: &mut DescriptorEncoder<'_>) -> fmt:
         gauge(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)?;
     }
     let answers = voters.into_iter().filter(|_| !answering.is_empty());
-    let answers = answers.map(|(name, answers)| ([("member", escaped(name))], answers.into()));
+    let answers = answers.map(|(name, answers)| ([("member", name.to_owned())], answers.into()));
     gauges(
         encoder,
         "raft_member_answers",
@@ -141,22 +141,6 @@ fn gauge(value: u64) -> ConstGauge {
     ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-/// A name as a label value. The encoder does not escape it, and a quote in a name would make the whole page unreadable.
-fn escaped(name: &str) -> String {
-    name.replace('\\', "\\\\").replace('"', "\\\"")
-}
-
 fn as_u64(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::escaped;
-
-    #[test]
-    fn a_name_cannot_end_its_label() {
-        assert_eq!(escaped(r#"own:a"b\:10.0.0.0/8"#), r#"own:a\"b\\:10.0.0.0/8"#);
-        assert_eq!(escaped("10.0.0.0/24"), "10.0.0.0/24");
-    }
 }

@@ -234,3 +234,16 @@ async fn a_leader_of_the_released_build_refuses_a_status_at_once() -> Result<()>
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn names_in_labels_are_escaped_once() -> Result<()> {
+    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let name = r#"a"b\c"#;
+    cluster.ctl(&["pool", "create", "10.1.0.0/24", "--space", name])?;
+    cluster.client().publish_status(status_of(name), PATIENCE).await?;
+    let (_, page) = http::get(cluster.http(0), "/metrics").await?;
+    for label in ["space", "node"] {
+        ensure!(page.contains(&format!(r#"{label}="a\"b\\c""#)), "{label}: {page}");
+    }
+    Ok(())
+}

@@ -6,7 +6,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use quorate_proto::limits::MAX_NODES;
 use quorate_proto::v1::{AgentInfo, AgentStatus, ListAgentsRequest};
 
-use super::{escaped, gauges};
+use super::gauges;
 use crate::api::Edge;
 use crate::raft::phase::Phase;
 
@@ -86,5 +86,5 @@ fn list(edge: &Edge) -> Vec<AgentInfo> {
 
 fn labels(agent: &AgentInfo, more: &[(&'static str, &String)]) -> Vec<(&'static str, String)> {
     let own = agent.node.iter().flat_map(|node| [("cluster", &node.cluster), ("node", &node.name)]);
-    own.chain(more.iter().copied()).map(|(key, value)| (key, escaped(value))).collect()
+    own.chain(more.iter().copied()).map(|(key, value)| (key, value.to_owned())).collect()
 }

@@ -9,7 +9,7 @@ use quorate_proto::reason::Reason;
 use quorate_state::types::PoolKey;
 use quorate_state::{PoolCounters, PoolUsage};
 
-use super::{escaped, gauges};
+use super::gauges;
 use crate::api::Edge;
 
 /// Most pools with gauges.
@@ -74,5 +74,5 @@ fn encode_failures(
 
 fn labels(pool: Option<&PoolKey>) -> [(&'static str, String); 2] {
     let (space, name) = pool.map_or(("", ""), |pool| (&pool.space, &pool.name));
-    [("space", escaped(space)), ("pool", escaped(name))]
+    [("space", space.to_owned()), ("pool", name.to_owned())]
 }
