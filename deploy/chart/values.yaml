@@ -7,6 +7,7 @@ image:
   # @ {pattern: "^([A-Za-z0-9\\[][A-Za-z0-9.:\\]-]*(/[a-z0-9._-]+)*/?)?$"}
   registry: ""
   # -- Tag of both images. Empty for the version of the chart.
+  # @ {pattern: "^[A-Za-z0-9._-]*$"}
   tag: ""
   # -- When nodes pull the images.
   # @ {enum: [IfNotPresent, Always, Never]}
@@ -33,12 +34,14 @@ server:
     # are the fastest. Cannot be changed later.
     className: ""
     # -- Size of each volume. Cannot be changed later.
+    # @ {pattern: "^[0-9.]+[MGT]i?$"}
     size: 8Gi
   # -- How long a replica that is asked to stop goes on serving while the majority needs it.
   # @ {minimum: 0, maximum: 3600}
   stopWaitSeconds: 300
   # -- Each address takes some hundred bytes of memory. Do not set a CPU limit: the others would take a throttled leader
   # for dead.
+  # @ {additionalProperties: false, properties: {requests: {}, limits: {}}}
   resources:
     requests: { cpu: 250m, memory: 256Mi }
     limits: { memory: 2Gi }
@@ -64,6 +67,7 @@ agent:
   # @ {minimum: 1, maximum: 65535}
   port: 7602
   # -- Resources of each agent.
+  # @ {additionalProperties: false, properties: {requests: {}, limits: {}}}
   resources:
     requests: { cpu: 20m, memory: 32Mi }
     limits: { memory: 128Mi }
@@ -83,6 +87,7 @@ tls:
   # @ {minimum: 100, maximum: 3650}
   days: 365
   # -- When the CronJob looks for certificates to renew.
+  # @ {pattern: "^(@.+|[^ ]+( +[^ ]+){4})$"}
   schedule: "17 3 * * *"
   # -- With `certManager`, your own issuer, such as `{kind: ClusterIssuer, name: ipam}`. Whoever can use it can become
   # an admin of Quorate. Empty for a new authority.
@@ -115,6 +120,7 @@ podMonitor:
   # -- Labels by which your Prometheus selects it.
   labels: {}
   # -- Time between two scrapes; the alerts need at least one a minute.
+  # @ {pattern: "^([1-5]?[0-9]s|60s|1m)$"}
   interval: 15s
 
 prometheusRule:

@@ -26,7 +26,7 @@ VARIANTS = {
     "agent.uninstall=true": set(),
     # The agent that answers the probes runs on the default port.
     "agent.port=7702": {"probes_use_existing_paths"},
-    "server.spread=false": {"replicas_are_on_different_nodes"},
+    "server.spread=false,server.nodeSelector=null": {"replicas_are_on_different_nodes"},
     **{f"nodes.layout={name}": MORE_RIGHTS if "capabilities" in layout else set()
        for name, layout in chart.read("layouts.yaml").items()},
 }
@@ -34,7 +34,8 @@ VARIANTS = {
 REFUSED = {
     "imgae.registry=r": "imgae", "server.storage.class=x": "class", "server.replicas=2": "replicas",
     "nodes.layout=k3": "k3s", "tls.method=helm": "certManager", "image.registry=https://r": "registry",
-    "clusterName=a/b": "clusterName", "hooks.checkReplicas=null": "checkReplicas",
+    "clusterName=a/b": "clusterName", "hooks.checkReplicas=null": "checkReplicas", "server=null": "schema",
+    "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
     **{f"{old}=1": new for old, new in chart.read("moved.yaml").items()},
 }
 # Fields that Kubernetes refuses to change.

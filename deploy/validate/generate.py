@@ -58,12 +58,11 @@ def values_schema():
     root = {"$schema": "http://json-schema.org/draft-07/schema#", **closed()}
     for path, schema in values:
         parent = root
-        for name in path[:-1]:
-            parent = parent["properties"].setdefault(name, closed())
-        parent["properties"][path[-1]] = schema
-        # A key with nothing behind it deletes the default, which would turn a switch off without a word.
-        if schema.get("type") in ("boolean", "integer", "string"):
-            parent.setdefault("required", []).append(path[-1])
+        for depth, name in enumerate(path, 1):
+            # A key with nothing behind it deletes the default, which would turn a switch off without a word.
+            if schema.get("type") in ("boolean", "integer", "string") and name not in parent.setdefault("required", []):
+                parent["required"].append(name)
+            parent = parent["properties"].setdefault(name, schema if depth == len(path) else closed())
     return json.dumps(root, indent=2) + "\n"
 
 

@@ -67,6 +67,11 @@ async fn show(session: &Session, cluster: String, name: String) -> Result<()> {
 }
 
 pub(super) async fn list(session: &Session) -> Result<Vec<Node>> {
+    Ok(infos(session).await?.into_iter().map(Node::from).collect())
+}
+
+/// All nodes, as the cluster sends them.
+pub(super) async fn infos(session: &Session) -> Result<Vec<v1::NodeInfo>> {
     let nodes = pages::all(session.budget(), |page_token, left| {
         let request = v1::ListNodesRequest {
             page_size: pages::PAGE_SIZE,
@@ -79,7 +84,7 @@ pub(super) async fn list(session: &Session) -> Result<Vec<Node>> {
             Ok((answer.nodes, answer.next_page_token))
         }
     });
-    Ok(nodes.await?.into_iter().map(Node::from).collect())
+    nodes.await
 }
 
 /// The name of a node that is to be retired, and a summary of what it holds, for the operator who confirms. Without

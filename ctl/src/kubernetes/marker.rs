@@ -17,7 +17,7 @@ pub(crate) enum History {
     /// This is the first attempt of the first installation: `--fresh` is safe.
     New,
     /// An earlier attempt did not finish, or Quorate was uninstalled with no address in use. The nodes are asked all
-    /// the same, and the recovery is finished when all have reported.
+    /// the same, and the recovery is finished if none holds an address.
     Empty,
     /// A cluster has given addresses. If its disks are gone, so are pools and reservations, which no node can report:
     /// a person must finish the recovery.
@@ -62,7 +62,7 @@ impl Marker {
     }
 
     /// The namespace of the last installation.
-    pub(super) fn installed_in(&self) -> Option<String> {
+    pub(crate) fn installed_in(&self) -> Option<String> {
         self.value("namespace").map(str::to_owned)
     }
 

@@ -1,21 +1,21 @@
 //! Quorate's objects in a Kubernetes cluster.
 //!
-//! In reading order: this file finds them, `forward` reaches the replicas through the API server, `secrets` reads and
-//! writes certificates, `marker` remembers whether Quorate was installed before, `error` has the error messages.
+//! In reading order: `kubeconfig` finds the API server, this file finds the objects, `forward` reaches the replicas,
+//! `secrets` reads and writes certificates, `marker` remembers whether Quorate was installed before, `error` has the
+//! error messages.
 
 mod error;
 mod forward;
+mod kubeconfig;
 mod marker;
 mod secrets;
 
 use std::fmt::Debug;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::api::{ListParams, ObjectMeta, PostParams};
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -53,7 +53,7 @@ pub(crate) struct Kubernetes {
 impl Kubernetes {
     /// The namespace with Quorate's replicas in the cluster of the kubeconfig. `None` if there is no kubeconfig.
     pub(crate) async fn find(cli: &Cli) -> Result<Option<Kubernetes>> {
-        let Some(config) = kubeconfig(cli).await? else { return Ok(None) };
+        let Some(config) = kubeconfig::load(cli).await? else { return Ok(None) };
         let own = Kubernetes::new(cli, config)?;
         if cli.kube_namespace.is_some() {
             return Ok(Some(own));
@@ -81,7 +81,7 @@ impl Kubernetes {
 
     /// The namespace of the pod that this program runs in, or that of the kubeconfig if there is one.
     pub(crate) async fn of_this_pod(cli: &Cli) -> Result<Kubernetes> {
-        let config = match kubeconfig(cli).await? {
+        let config = match kubeconfig::load(cli).await? {
             Some(config) => config,
             None => Config::incluster().map_err(|error| KubernetesError::config(&error))?,
         };
@@ -90,7 +90,11 @@ impl Kubernetes {
 
     fn new(cli: &Cli, config: Config) -> Result<Kubernetes> {
         let namespace = cli.kube_namespace.clone().unwrap_or(config.default_namespace.clone());
-        let client = Client::try_from(config).map_err(|error| KubernetesError::config(&error))?;
+        let login = config.auth_info.exec.as_ref().and_then(|exec| exec.command.clone());
+        let client = Client::try_from(config).map_err(|error| match login {
+            Some(program) => KubernetesError::Config(format!("it logs in with {program}: {error}")),
+            None => KubernetesError::config(&error),
+        })?;
         Ok(Kubernetes { client, namespace, timeout: cli.timeout.unwrap_or(DEFAULT_TIMEOUT) })
     }
 
@@ -162,32 +166,6 @@ impl Kubernetes {
             }
         }
     }
-}
-
-/// The kubeconfig, from where kubectl takes it. `None` if there is none.
-async fn kubeconfig(cli: &Cli) -> Result<Option<Config>> {
-    let invalid = |error| KubernetesError::config(&error);
-    let files = cli.kubeconfig.clone().map_or_else(usual_kubeconfigs, |file| vec![file]);
-    if files.is_empty() {
-        return Ok(None);
-    }
-    let merge = |all: Kubeconfig, file| all.merge(Kubeconfig::read_from(file)?);
-    let merged = files.iter().try_fold(Kubeconfig::default(), merge).map_err(invalid)?;
-    let options =
-        KubeConfigOptions { context: cli.kube_context.clone(), ..KubeConfigOptions::default() };
-    Config::from_custom_kubeconfig(merged, &options).await.map(Some).map_err(invalid)
-}
-
-/// The files of `KUBECONFIG`, or else `~/.kube/config`. Like kubectl, leaves out those that do not exist.
-fn usual_kubeconfigs() -> Vec<PathBuf> {
-    let mut files = match std::env::var_os("KUBECONFIG").filter(|list| !list.is_empty()) {
-        Some(list) => std::env::split_paths(&list).collect(),
-        None => Vec::from_iter(
-            std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".kube/config")),
-        ),
-    };
-    files.retain(|file| file.exists());
-    files
 }
 
 /// Name and labels of a new object.

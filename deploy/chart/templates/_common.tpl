@@ -15,7 +15,9 @@ labels:
 {{/* Labels or annotations from values. `--set` turns some texts into numbers, which Kubernetes refuses. */}}
 {{- define "quorate.texts" -}}
 {{- $texts := dict }}
-{{- range $key, $value := . }}{{ $_ := set $texts $key (toString $value) }}{{ end }}
+{{- range $key, $value := . }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $texts $key (kindIs "string" $value | ternary $value (toJson $value)) }}{{ end }}
+{{- end }}
 {{- toYaml $texts }}
 {{- end }}
 
@@ -30,7 +32,7 @@ imagePullPolicy: {{ $image.pullPolicy }}
 {{/* Where replicas and jobs run, and how they get their image. */}}
 {{- define "quorate.placement" -}}
 nodeSelector:
-  {{- include "quorate.texts" (merge (dict "kubernetes.io/os" "linux") .Values.server.nodeSelector) | nindent 2 }}
+  {{- include "quorate.texts" (merge (dict "kubernetes.io/os" "linux") (.Values.server.nodeSelector | default dict)) | nindent 2 }}
 {{- with .Values.server.tolerations }}
 tolerations: {{ toJson . }}
 {{- end }}

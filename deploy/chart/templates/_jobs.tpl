@@ -9,7 +9,7 @@ annotations:
 
 {{/* The same for the hooks' account and rights. They come first, and are deleted when the hooks have succeeded. */}}
 {{- define "quorate.hookRights" -}}
-{{ include "quorate.hook" (list "pre-install,pre-upgrade,post-install,post-upgrade,pre-delete" -1) }}
+{{ include "quorate.hook" (list "pre-install,pre-upgrade,pre-rollback,post-install,post-upgrade,post-rollback,pre-delete" -1) }}
 {{- end }}
 
 {{/* The body of a binding. Takes a list: the root, the kind of role, its name, the account. */}}

@@ -1,4 +1,7 @@
 {{- if eq .Values.tls.method "certManager" }}
+{{- if and (lookup "apps/v1" "StatefulSet" .Release.Namespace "quorate") (lookup "v1" "Secret" .Release.Namespace "quorate-server-tls") }}
+{{- fail "the replicas have the certificates of the Secret quorate-server-tls, and would refuse those of cert-manager: keep tls.method as it was. If they do not use that Secret, delete it" }}
+{{- end }}
 {{- if not .Values.tls.issuerRef }}
 apiVersion: cert-manager.io/v1
 kind: Issuer
@@ -51,4 +54,6 @@ spec:
   privateKey: { algorithm: ECDSA, size: 256, encoding: PKCS8, rotationPolicy: Always }
   issuerRef: {{ $.Values.tls.issuerRef | default (dict "kind" "Issuer" "name" "quorate-ca") | toJson }}
 {{- end }}
+{{- else if .Values.tls.issuerRef }}
+{{- fail "tls.issuerRef has no effect without tls.method=certManager: set both, or neither" }}
 {{- end }}

@@ -1,12 +1,14 @@
 {{- /* The hooks, in the order in which they run. `quoratectl hook --help` says what each one does. */}}
 {{- $before := "pre-install,pre-upgrade" }}
-{{- $after := "post-install,post-upgrade" }}
+{{- $after := "post-install,post-upgrade,post-rollback" }}
 {{- $wait := .Values.hooks.waitSeconds }}
 {{- $hooks := list }}
 {{- if eq .Values.tls.method "job" }}
 {{- $hooks = append $hooks (dict "events" $before "args" (include "quorate.certificatesArgs" .)) }}
 {{- end }}
 {{- $hooks = append $hooks (dict "events" $before "args" (ternary "prepare" "prepare --skip-replica-check" .Values.hooks.checkReplicas)) }}
+{{- /* A rollback is often the repair of a missing replica. It still must not delete a member. */}}
+{{- $hooks = append $hooks (dict "events" "pre-rollback" "args" "prepare --skip-replica-check" "name" "rollback") }}
 {{- if not .Values.agent.uninstall }}
 {{- $hooks = append $hooks (dict "events" $after "args" (print "initialize --cluster=" .Values.clusterName) "wait" $wait) }}
 {{- $hooks = append $hooks (dict "events" $after "args" "check --plugin=/opt/cni/bin/quorate" "wait" $wait "onNode" true "account" "quorate-agent") }}
@@ -17,7 +19,7 @@
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "quorate.metadata" (list $ (print "quorate-" (splitList " " .args | first)) "job") | nindent 2 }}
+  {{- include "quorate.metadata" (list $ (print "quorate-" (.name | default (splitList " " .args | first))) "job") | nindent 2 }}
   {{- include "quorate.hook" (list .events $weight) | nindent 2 }}
 spec:
   {{- include "quorate.job" (set (merge $hook (dict "account" "quorate-hooks" "wait" 20)) "root" $) | nindent 2 }}

@@ -58,6 +58,8 @@ async fn missing_rights_are_named_and_a_certificate_replaces_the_secret() -> Res
 async fn a_kubeconfig_from_windows_is_read_and_a_broken_one_is_named() -> Result<()> {
     let site = Site::new().await?;
     let text = std::fs::read_to_string(site.kubeconfig())?;
+    std::fs::write(site.kubeconfig(), text.replace("http://", ""))?;
+    site.expect("member list", 2, "does not start with https://")?;
     let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [text.into_bytes(), utf16] {

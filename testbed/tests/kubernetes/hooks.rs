@@ -3,7 +3,8 @@
 use anyhow::Result;
 use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
-use quorate_testbed::worker::Worker;
+use quorate_testbed::plugin::Call;
+use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 
 use crate::site::{MARKER, REPLICAS, Site};
@@ -110,6 +111,40 @@ async fn a_second_attempt_gives_addresses_once_every_node_has_reported() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_an_address_outweighs_an_empty_marker() -> Result<()> {
+    let site = Site::new().await?;
+    add_node(&site, "worker", "linux");
+    set_ready_agents(&site, 1);
+    site.put(MARKER, json!({"data": {"history": "empty"}}));
+    let mut cluster = site.deploy(true).await?;
+    let worker = Worker::start(&cluster, "worker", RANGE).await?;
+    let namespace = Namespace::create()?;
+    let add = Call { netns: &namespace.path(), ..Call::new("ADD", "web") };
+    worker.plugin.run(add)?.succeeded()?;
+    (0..3).try_for_each(|i| cluster.wipe(i))?;
+    (0..3).try_for_each(|i| cluster.restart(i))?;
+    site.hook_fails(INITIALIZE, "was in use here before")?;
+    assert_eq!(history(&site), "in-use");
+    assert!(nodes(&cluster).await?.recovering);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn volumes_from_before_an_installation_elsewhere_are_refused() -> Result<()> {
+    let site = Site::new().await?;
+    let claim = "/api/v1/namespaces/ipam/persistentvolumeclaims/data-quorate-0";
+    site.put(claim, json!({}));
+    site.put(MARKER, json!({"data": {"history": "in-use", "namespace": "elsewhere"}}));
+    for hook in ["prepare", "prepare --skip-replica-check"] {
+        site.hook_fails(hook, "last in use in namespace elsewhere")?;
+    }
+    site.api.script().objects.remove(claim);
+    site.hook("prepare")?;
+    assert_eq!(history(&site), "in-use");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_check_gets_an_address_and_leaves_nothing() -> Result<()> {
     let site = Site::new().await?;
     let cluster = site.deploy(true).await?;
@@ -131,17 +166,18 @@ async fn the_check_gets_an_address_and_leaves_nothing() -> Result<()> {
 async fn an_upgrade_needs_every_member() -> Result<()> {
     let site = Site::new().await?;
     let mut cluster = site.deploy(true).await?;
-    cluster.make_leader(0).await?;
+    cluster.make_leader(2).await?;
     site.put(REPLICAS, json!({"spec": {"replicas": 5}}));
     site.hook("prepare")?;
     site.put(REPLICAS, json!({"spec": {"replicas": 2}}));
     site.hook_fails("prepare", "member remove quorate-2")?;
+    site.hook_fails("prepare --skip-replica-check", "member remove quorate-2")?;
     site.put(REPLICAS, json!({"spec": {"replicas": 3}}));
     for lost in [1, 2] {
         cluster.kill(lost)?;
         site.hook_fails("prepare", "a replica is missing")?;
     }
-    site.hook("prepare --skip-replica-check")
+    site.hook("prepare --skip-replica-check --timeout=1s")
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -31,7 +31,7 @@ impl Site {
             "clusters": [{"name": "c", "cluster": {"server": site.api.serve().await?}}],
             "contexts": [
                 {"name": "ipam", "context": {"cluster": "c", "namespace": "ipam"}},
-                {"name": "other", "context": {"cluster": "c"}},
+                {"name": "other", "context": {"cluster": "c", "namespace": ""}},
             ],
         });
         fs::write(site.kubeconfig(), serde_norway::to_string(&config)?)?;

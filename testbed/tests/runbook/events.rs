@@ -32,6 +32,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
             agent.add("web")?;
             desk.set_agent(agent)
         }
+["certificate", "for", name] => desk.run(&format!("quoratectl certs issue --role admin --name {name}")),
         ["certificates"] => desk.run("quoratectl certs init"),
         ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
         ["kubectl", "prints", name] => desk.kubectl_prints(name),

@@ -42,11 +42,13 @@ pub(super) async fn run(kubernetes: &Kubernetes, replicas: u8, days: u32) -> Res
     for secret in [&mut server, &mut node, &mut admin] {
         secret.save(kubernetes).await?;
     }
-    let left = certs::parse(&own.origin, renewal.trusted)?.swap_remove(0).days_left(Moment::now());
+    let trusted = certs::parse(&own.origin, renewal.trusted)?;
+    let left = trusted.first().map_or(0, |signer| signer.days_left(Moment::now()));
     if renewal.is_due(left) {
         return Err(HookError::AuthorityEnds(left).into());
     }
-    print_note("all certificates are valid");
+    let names: Vec<_> = trusted.into_iter().map(|authority| authority.common_name).collect();
+    print_note(&format!("all certificates are valid, and trust {}", names.join(" and ")));
     Ok(())
 }
 

@@ -15,9 +15,15 @@ pub(crate) enum HookError {
     )]
     AuthorityEnds(i64),
     #[error(
+        "this namespace has volumes of replicas, but Quorate was last in use in namespace {0}. They do not know the \
+         addresses that it gave there, and would give them again. Install into {0}, or delete the claims \
+         data-quorate-* here. Only if it never gave an address there, delete the ConfigMap quorate-installation instead"
+    )]
+    OutdatedVolumes(String),
+    #[error(
         "the upgrade was not started, because a replica is missing ({0}). Restarting the others would stop new \
          addresses. Bring it back first: see docs/operate/replicas.md in the manual. If this upgrade is the repair, \
-         set hooks.checkReplicas=false for once"
+         set hooks.checkReplicas=false, and set it back to true afterwards"
     )]
     ReplicaMissing(String),
     #[error(
@@ -36,6 +42,11 @@ pub(crate) enum HookError {
          docs/operate/backup-and-recovery.md in the manual. Then run `helm upgrade --install` again"
     )]
     Recovering,
+    #[error(
+        "node {0} has not reported whether it has addresses from an earlier installation. Look at its agent. If the \
+         node is down and has none, run `quoratectl recovery skip-node {0}`. Then run `helm upgrade --install` again"
+    )]
+    NodeSilent(String),
     #[error(
         "{ready} of {wanted} agents are ready. `kubectl describe daemonset quorate-agent` and the agents' logs show \
          why. Check nodes.layout, and that the namespace allows privileged pods: see docs/operate/platforms.md in the \
@@ -63,6 +74,7 @@ impl HookError {
             self,
             HookError::OtherAuthority(_)
                 | HookError::AuthorityEnds(_)
+                | HookError::OutdatedVolumes(_)
                 | HookError::MemberDropped(_)
                 | HookError::Recovering
                 | HookError::AddressesInUse(_)

@@ -2,12 +2,14 @@
 //!
 //! **Invariant:** `--fresh` is sent at most once for a marker, since the marker is changed before the request.
 
+use std::collections::HashSet;
+
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Node;
 use quorate_proto::v1;
 
 use super::{Hook, HookError, Replicas, print_note};
-use crate::command::init;
+use crate::command::{init, node, recovery};
 use crate::error::{Error, Result};
 use crate::kubernetes::{History, Kubernetes};
 use crate::session::Session;
@@ -40,18 +42,34 @@ async fn initialize(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> 
         }
         Replicas::Led(_) => {}
     }
-    if crate::command::recovery::is_recovering(&session).await? {
-        if history == History::InUse {
-            return Err(HookError::Recovering.into());
-        }
-        let node = |(name, _)| v1::Node { cluster: cluster.to_owned(), name };
-        let nodes = linux_nodes(kubernetes).await?.into_iter().map(node).collect();
-        let request = v1::FinishRecoveryRequest { nodes };
-        let answer = session.client.finish_recovery(request, session.budget()).await;
-        answer.map_err(Error::call("the recovery was not finished"))?;
-    }
+    let gives_addresses = !recovery::is_recovering(&session).await?
+        || (history != History::InUse && finish_if_empty(&session, kubernetes, cluster).await?);
     marker.set(History::InUse).await?;
-    Ok(history)
+    if gives_addresses { Ok(history) } else { Err(HookError::Recovering.into()) }
+}
+
+/// Finishes the recovery once every node has reported that it holds nothing. Returns false if one holds an address:
+/// then there was a cluster that the marker does not know, and it may have had reservations.
+async fn finish_if_empty(
+    session: &Session,
+    kubernetes: &Kubernetes,
+    cluster: &str,
+) -> Result<bool> {
+    let known = node::infos(session).await?;
+    if known.iter().any(|info| info.attachments > 0) {
+        return Ok(false);
+    }
+    let reported = known.into_iter().filter(|info| info.standing() == v1::ReportStanding::Reported);
+    let reported: HashSet<v1::Node> = reported.filter_map(|info| info.node).collect();
+    let node = |(name, _)| v1::Node { cluster: cluster.to_owned(), name };
+    let nodes: Vec<_> = linux_nodes(kubernetes).await?.into_iter().map(node).collect();
+    if let Some(silent) = nodes.iter().find(|node| !reported.contains(node)) {
+        return Err(HookError::NodeSilent(format!("{cluster}/{}", silent.name)).into());
+    }
+    let answer =
+        session.client.finish_recovery(v1::FinishRecoveryRequest { nodes }, session.budget());
+    answer.await.map_err(Error::call("the recovery was not finished"))?;
+    Ok(true)
 }
 
 /// Fails until every node that is ready has an agent that is.

@@ -2,9 +2,10 @@
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use quorate_proto::v1;
 
 use super::{Hook, HookError, Replicas, print_note};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::kubernetes::{History, Kubernetes, NAME};
 use crate::session::Session;
 
@@ -14,6 +15,13 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
         .retry(async || {
             let is_upgrade = kubernetes.get::<StatefulSet>(NAME).await?.is_some();
             let mut marker = hook.marker(&kubernetes).await?;
+            // Replicas with old volumes would lead at once, and know nothing of the other installation's addresses.
+            if let Some(other) = marker.installed_in().filter(|last| *last != kubernetes.namespace)
+                && marker.history() == History::InUse
+                && has_claims(&kubernetes).await?
+            {
+                return Err(HookError::OutdatedVolumes(other).into());
+            }
             let history = match (marker.exists(), marker.history()) {
                 // Anything may have happened since the first attempt, also an initialization by hand.
                 (true, History::New) => History::Empty,
@@ -26,33 +34,53 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
         })
         .await?;
     // An installation that has never worked is mended by an upgrade.
-    if is_upgrade && history == History::InUse && !skip_replica_check {
-        hook.retry(async || check_replicas(&Session::through(hook.cli, &kubernetes).await?).await)
-            .await?;
-        print_note("no replica is missing");
+    if !is_upgrade || history != History::InUse {
+        return Ok(());
     }
-    Ok(())
+    let check = async || check_replicas(&Session::through(hook.cli, &kubernetes).await?).await;
+    if !skip_replica_check {
+        return hook.retry(check).await;
+    }
+    match Box::pin(check()).await {
+        Err(error) if !matches!(error, Error::Hook(HookError::MemberDropped(_))) => {
+            print_note("going on although a replica may be missing");
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// Whether replicas have left volumes, also in a namespace that was deleted since.
 async fn has_volumes(kubernetes: &Kubernetes) -> Result<bool> {
-    let is_ours = |claim: &String| {
-        claim.strip_prefix("data-quorate-").is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
-    };
-    let claim = |claim: PersistentVolumeClaim| claim.metadata.name.filter(is_ours);
-    let volume = |volume: PersistentVolume| volume.spec?.claim_ref?.name.filter(is_ours);
-    Ok(!kubernetes.list(kubernetes.api(), claim).await?.is_empty()
+    let volume =
+        |volume: PersistentVolume| volume.spec?.claim_ref?.name.filter(|name| is_ours(name));
+    Ok(has_claims(kubernetes).await?
         || !kubernetes.list(kubernetes.cluster_api(), volume).await?.is_empty())
+}
+
+/// Whether the replicas of this namespace would get existing volumes.
+async fn has_claims(kubernetes: &Kubernetes) -> Result<bool> {
+    let claim = |claim: PersistentVolumeClaim| claim.metadata.name.filter(|name| is_ours(name));
+    Ok(!kubernetes.list(kubernetes.api(), claim).await?.is_empty())
+}
+
+fn is_ours(claim: &str) -> bool {
+    claim.strip_prefix("data-quorate-").is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
 }
 
 /// The session's endpoints are the replicas after the upgrade. Those that it adds need not answer.
 async fn check_replicas(session: &Session) -> Result<()> {
-    let leader = match Replicas::ask(session).await {
-        Replicas::Led(leader) => leader,
+    let members = match Replicas::ask(session).await {
+        Replicas::Led(leader) => leader.members,
         Replicas::Uninitialized => return Ok(()),
-        Replicas::Unknown(states) => return Err(HookError::ReplicaMissing(states).into()),
+        // The leader may be a replica that the upgrade would delete.
+        Replicas::Unknown(states) => {
+            let answer = session.client.list_members(v1::ListMembersRequest {}, session.budget());
+            answer.await.ok().ok_or(HookError::ReplicaMissing(states))?.members
+        }
     };
-    for member in leader.members.into_iter().filter(|member| member.voter) {
+    let mut missing = Vec::new();
+    for member in members.into_iter().filter(|member| member.voter) {
         let endpoint = session.endpoints.iter().find(|endpoint| endpoint.name == member.name);
         let Some(endpoint) = endpoint else {
             return Err(HookError::MemberDropped(member.name).into());
@@ -63,8 +91,12 @@ async fn check_replicas(session: &Session) -> Result<()> {
             status.id == member.id && matches!(status.role.as_str(), "leader" | "follower")
         });
         if !votes || member.answers == Some(false) {
-            return Err(HookError::ReplicaMissing(member.name).into());
+            missing.push(member.name);
         }
     }
+    if !missing.is_empty() {
+        return Err(HookError::ReplicaMissing(missing.join(", ")).into());
+    }
+    print_note("no replica is missing");
     Ok(())
 }
