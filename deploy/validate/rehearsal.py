@@ -76,9 +76,8 @@ class Pod:
     def inside(self):
         return "nsenter", "--target", str(self.process.pid), "--net"
 
-    def stop(self, seconds):
-        """Stops the process like a kubelet, and returns its exit code."""
-        self.process.terminate()
+    def end(self, seconds):
+        """Waits for the process like a kubelet after SIGTERM, and returns its exit code."""
         try:
             return self.process.wait(seconds)
         except subprocess.TimeoutExpired:
@@ -109,16 +108,19 @@ class Rehearsal:
         self._start("agent", agent, agent.name, len(names), self._variables(names))
         until("the agent to be ready", lambda: self._ready(agent, agent.name))
         self._pod_of_a_user(agent)
-        for name, pod in [*self.pods.items()]:
-            grace = (agent if name == agent.name else server).pod["terminationGracePeriodSeconds"]
-            code = pod.stop(grace)
+        # All at once, as in an uninstall. No replica may wait for the others then.
+        for pod in self.pods.values():
+            pod.process.terminate()
+        grace = agent.pod["terminationGracePeriodSeconds"]
+        for name, pod in self.pods.items():
+            code = pod.end(grace)
             if code != 0:
                 raise Failed(f"{name} exited with code {code} when it was stopped, after at most {grace} s: {tail(pod.log)}")
 
     def close(self):
         for pod in self.pods.values():
             if pod.process.poll() is None:
-                pod.stop(10)
+                pod.end(0)
 
     def _name_services(self, names):
         """Makes the service names resolve to the pods, for all processes that are started from now on."""
