@@ -31,7 +31,9 @@ manual uninstall.md 'helm rollback'
 step "helm upgrade --wait replaces all pods, runs the hooks again, and keeps cluster and authority"
 chart upgrade --wait --set server.podAnnotations.round=2,agent.podAnnotations.round=2
 prints '2 2 2 2 2 2' field pods ..annotations.round
-for hook in certificates prepare initialize check; do within 30 prints 2 completions "quorate-$hook"; done
+for runs in certificates=2 prepare=2 rollback=1 initialize=3 check=3; do
+  within 30 prints "${runs#*=}" completions "quorate-${runs%=*}"
+done
 prints "$before" fingerprint
 check_addresses first
 
