@@ -276,6 +276,7 @@ impl<RT: Runtime> raft_server::Raft for PeerService<RT> {
             vote: vote.as_ref().map(codec::vote),
             last: last.as_ref().map(codec::log_id),
             applied: self.machine.applied().as_ref().map(codec::log_id),
+            cannot_lead: startup_check::cannot_lead(&self.replica),
         }))
     }
 

@@ -41,6 +41,8 @@ pub struct PeerAnswers {
 /// The vote and the end of the log on another replica's disk. Older builds do not report them.
 pub(super) struct PeerDisk<'a> {
     pub name: &'a str,
+    pub id: u64,
+    pub cannot_lead: bool,
     pub vote: Option<Vote>,
     pub last: Option<LogId>,
 }
@@ -159,6 +161,8 @@ impl PeerAnswers {
     pub(super) fn disks(&self) -> impl Iterator<Item = PeerDisk<'_>> {
         self.of_the_cluster().map(|answer| PeerDisk {
             name: answer.who.as_ref().map_or("", |who| &who.name),
+            id: answer.who.as_ref().map_or(0, |who| who.id),
+            cannot_lead: answer.cannot_lead,
             vote: answer.vote.as_ref().map(codec::parse_vote),
             last: answer.last.as_ref().map(codec::parse_log_id),
         })
@@ -226,6 +230,11 @@ pub async fn standing<RT: Runtime>(replica: &Replica<RT>, id: u64) -> Standing {
     }
     // Uncommitted changes count too: a replica that is just being added has not been removed.
     if replica.membership().get_node(&id).is_some() { Standing::Member } else { Standing::Removed }
+}
+
+/// Whether this replica is not a voter according to its own log.
+pub fn cannot_lead<RT: Runtime>(replica: &Replica<RT>) -> bool {
+    replica.stored_membership().membership().voter_ids().all(|id| id != replica.identity.id)
 }
 
 #[cfg(test)]

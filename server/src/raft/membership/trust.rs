@@ -15,7 +15,7 @@ use quorate_state::planted::{self, Bug};
 use tokio::sync::watch;
 
 use super::identity::Identity;
-use super::startup_check::{self, PeerAnswers};
+use super::startup_check::{self, PeerAnswers, PeerDisk};
 use crate::raft::handle::Raft;
 use crate::raft::replica::Replica;
 use crate::runtime::Runtime;
@@ -91,6 +91,8 @@ impl DiskTrust {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Voters {
     others: Vec<BTreeSet<String>>,
+    /// Raft ids of all voters; empty before there is a membership.
+    ids: BTreeSet<u64>,
     /// Log id of the membership that they are from.
     membership: Option<LogId>,
 }
@@ -115,11 +117,13 @@ impl Voters {
         for names in &mut others {
             names.remove(&identity.name);
         }
-        Voters { others, membership: *stored.log_id() }
+        Voters { others, ids: membership.voter_ids().collect(), membership: *stored.log_id() }
     }
 
-    fn contains(&self, name: &str) -> bool {
-        self.others.iter().any(|names| names.contains(name))
+    /// Whether the disk is that of a voter. A replica that lost its disk has the name of a voter while it is still a learner.
+    fn contains(&self, disk: &PeerDisk<'_>) -> bool {
+        let is_rejoining = disk.cannot_lead && !self.ids.is_empty() && !self.ids.contains(&disk.id);
+        !is_rejoining && self.others.iter().any(|names| names.contains(disk.name))
     }
 
     /// Voters that have not answered.
@@ -198,7 +202,7 @@ impl Known {
             return None;
         }
         // A learner can have entries that no voter has. It never leads, so they would never arrive.
-        let disks = || answers.disks().filter(|disk| voters.contains(disk.name));
+        let disks = || answers.disks().filter(|disk| voters.contains(disk));
         let by_term = |vote: &Vote| (vote.leader_id.term, vote.committed);
         Some(Known {
             vote: disks().filter_map(|disk| disk.vote).max_by_key(by_term),
@@ -351,7 +355,7 @@ mod tests {
 
     fn voters(others: &[&str]) -> Voters {
         let others = others.iter().map(|name| (*name).to_owned()).collect();
-        Voters { others: vec![others], membership: None }
+        Voters { others: vec![others], ids: [0].into(), membership: None }
     }
 
     fn known(others: &[&str], answers: &[ConsultResponse], dead: bool) -> Option<Known> {
@@ -430,6 +434,18 @@ mod tests {
             [says("q1", 5, at(2, 9)), says("q2", 4, at(3, 7)), says("learner", 8, at(8, 8))];
         let known = known(&["q1", "q2"], &answers, false).unwrap();
         assert_eq!(known, Known { vote: Some(Vote::new(5, 9)), last: Some(at(3, 7)) });
+    }
+
+    #[test]
+    fn the_log_of_a_replica_that_replaces_a_voter_counts_once_it_can_lead() {
+        let last = |id, cannot_lead| {
+            let mut q2 = ConsultResponse { cannot_lead, ..says("q2", 2, at(2, 28)) };
+            q2.who.get_or_insert_default().id = id;
+            known(&["q1", "q2"], &[says("q1", 2, at(2, 27)), q2], false).unwrap().last
+        };
+        assert_eq!(last(7, true), Some(at(2, 27)), "no leader would ever bring entry 28");
+        assert_eq!(last(7, false), Some(at(2, 28)), "this disk does not know of its promotion");
+        assert_eq!(last(0, true), Some(at(2, 28)), "a voter that is being removed");
     }
 
     #[test]
