@@ -2,37 +2,55 @@
 
 use std::net::IpAddr;
 
-use ipnet::IpNet;
-use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use quorate_state::record::Allocation;
-use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, PoolKey};
+use quorate_state::search::{Filter, Hit, STEP, Search, SortBy, Wanted};
+use quorate_state::types::{ClusterTime, NodeKey};
+use quorate_state::usage::Withheld;
 use quorate_state::{AddressStatus, State};
-use tonic::{Code, Status};
+use tonic::Status;
 
-use super::queries::no_pool;
 use super::route::Edge;
 use super::{pages, status};
-use crate::codec::{parse, view};
+use crate::codec::{Malformed, parse, view};
 use crate::runtime::Runtime;
 
-/// Most lines of history in a response.
-const MAX_HISTORY: usize = 100;
 /// Most other launcher pods in the response about one address.
 const MAX_SHARED_WITH: usize = 100;
 
 impl<RT: Runtime> Edge<RT> {
-    pub(super) fn view_addresses(
+    /// A long search gives up the lock and the thread between its steps, so that ADDs go on.
+    pub(super) async fn view_addresses(
         &self,
         request: &v1::ListAddressesRequest,
     ) -> Result<v1::ListAddressesResponse, Status> {
-        let now = self.replica.cluster_time();
-        let (header, page) = self.read(|state| {
-            let page = Page::of(state, request)?;
-            Ok::<_, Status>(if request.resting { page.resting(now) } else { page.in_use() })
-        });
-        let (addresses, next_page_token) = page?;
-        Ok(v1::ListAddressesResponse { header, addresses, next_page_token })
+        let token = &request.page_token;
+        let after =
+            parse::optional_address("page_token", token).map_err(|_not| pages::bad_token(token))?;
+        let filter = filter(request, after).map_err(|e| status::malformed(&e))?;
+        let order = order(request).map_err(|e| status::malformed(&e))?;
+        let mut search = Search::new(&filter, order, pages::size(request.page_size));
+        loop {
+            let now = self.replica.cluster_time();
+            let (header, page) = self.read(|state| {
+                let has_ended = search.step(state, STEP).map_err(|e| status::refusal(&e))?;
+                let lines = search
+                    .hits()
+                    .map(|(address, hit)| line(state, &filter.space, address, hit, now));
+                Ok::<_, Status>(has_ended.then(|| lines.collect()))
+            });
+            if let Some(addresses) = page? {
+                let next_page_token =
+                    search.next_page().map(|last| last.to_string()).unwrap_or_default();
+                return Ok(v1::ListAddressesResponse {
+                    header,
+                    addresses,
+                    next_page_token,
+                    filtered: true,
+                });
+            }
+            tokio::task::yield_now().await;
+        }
     }
 
     pub(super) fn view_address(
@@ -43,14 +61,8 @@ impl<RT: Runtime> Edge<RT> {
         let address =
             parse::address("address", &request.address).map_err(|e| status::malformed(&e))?;
         let now = self.replica.cluster_time();
-        let (header, (revision, found)) =
-            self.read(|state| (state.cluster().revision, describe(state, &space, address, now)));
-        let history = self.replica.machine.history(&space, address, MAX_HISTORY);
-        let history =
-            history.map_err(|e| status::refused(Code::Internal, Reason::StorageFailed, &e))?;
-        // Leave out events that happened after the state was read.
-        let history = history.iter().filter(|event| event.revision <= revision);
-        Ok(v1::GetAddressResponse { header, history: history.map(view::event).collect(), ..found })
+        let (header, found) = self.read(|state| describe(state, &space, address, now));
+        Ok(v1::GetAddressResponse { header, ..found })
     }
 }
 
@@ -84,6 +96,14 @@ fn describe(
         AddressStatus::Gateway => v1::AddressState::Gateway,
     };
     found.set_state(status);
+    found.set_withheld(match state.withheld(space, address) {
+        None => v1::Withheld::Unspecified,
+        Some(Withheld::Excluded) => v1::Withheld::Excluded,
+        Some(Withheld::NetworkAddress) => v1::Withheld::NetworkAddress,
+        Some(Withheld::BroadcastAddress) => v1::Withheld::BroadcastAddress,
+        Some(Withheld::OutsideRange) => v1::Withheld::OutsideRange,
+        Some(Withheld::NoPool) => v1::Withheld::NoPool,
+    });
     found
 }
 
@@ -91,85 +111,85 @@ fn identity_of(state: &State, allocation: &Allocation) -> String {
     state.returning_identity(&allocation.attachment, &allocation.pod).unwrap_or_default()
 }
 
-/// The page of a list of addresses that a request asks for.
-struct Page<'a> {
-    state: &'a State,
-    space: String,
-    network: Option<IpNet>,
-    node: Option<NodeKey>,
-    after: Option<IpAddr>,
-    size: usize,
+fn filter(request: &v1::ListAddressesRequest, after: Option<IpAddr>) -> Result<Filter, Malformed> {
+    let node = match &request.node {
+        Some(node) => NodeKey {
+            cluster: parse::optional_name("node.cluster", &node.cluster)?,
+            name: parse::name("node.name", &node.name)?,
+        },
+        None => NodeKey::default(),
+    };
+    let cidr = (!request.cidr.is_empty()).then(|| parse::network("cidr", &request.cidr));
+    Ok(Filter {
+        space: parse::space("space", &request.space)?,
+        pool: request.pool.clone(),
+        cidr: cidr.transpose()?,
+        after,
+        node,
+        namespace: parse::text("pod_namespace", &request.pod_namespace)?,
+        pod: parse::text("pod_name", &request.pod_name)?,
+        wanted: wanted(request)?,
+    })
 }
 
-impl<'a> Page<'a> {
-    fn of(state: &'a State, request: &v1::ListAddressesRequest) -> Result<Page<'a>, Status> {
-        let space = parse::space("space", &request.space).map_err(|e| status::malformed(&e))?;
-        let node = match &request.node {
-            Some(_) => Some(parse::node("node", &request.node).map_err(|e| status::malformed(&e))?),
-            None => None,
-        };
-        let after = match request.page_token.as_str() {
-            "" => None,
-            token => Some(token.parse().map_err(|_not| pages::bad_token(token))?),
-        };
-        let network = match request.pool.as_str() {
-            "" => None,
-            name => {
-                let key = PoolKey { space: space.clone(), name: name.to_owned() };
-                Some(state.pool(&key).ok_or_else(|| no_pool(key.clone()))?.spec.cidr)
-            }
-        };
-        Ok(Page { state, space, network, node, after, size: pages::size(request.page_size) })
+fn wanted(request: &v1::ListAddressesRequest) -> Result<Wanted, Malformed> {
+    let v1::ListAddressesRequest { free, resting, outside, given, .. } = *request;
+    let has_owner =
+        request.node.is_some() || !request.pod_namespace.is_empty() || !request.pod_name.is_empty();
+    if (outside || given) && (free || resting || request.pool.is_empty()) {
+        let field = if outside { "outside" } else { "given" };
+        return Err(Malformed::new(field, "true", "needs a pool, and neither free nor resting"));
     }
+    if free && (resting || has_owner || request.order != 0) {
+        let problem = "cannot be combined with resting, a node, a pod or an order";
+        return Err(Malformed::new("free", "true", problem));
+    }
+    let flags = [
+        (free, Wanted::Free),
+        (resting, Wanted::Resting),
+        (outside, Wanted::Outside),
+        (given, Wanted::Given),
+    ];
+    Ok(flags.into_iter().find_map(|(is_set, wanted)| is_set.then_some(wanted)).unwrap_or_default())
+}
 
-    fn in_use(&self) -> (Vec<v1::AddressInfo>, String) {
-        self.cut(self.state.owners_from(&self.space, self.first()), |address, allocation| {
-            self.has_node(&allocation.attachment).then(|| v1::AddressInfo {
-                allocation: Some(view::allocation(&allocation)),
-                identity: identity_of(self.state, &allocation),
-                shared: self.state.is_shared(&self.space, address),
-                ..v1::AddressInfo::default()
-            })
-        })
+fn order(request: &v1::ListAddressesRequest) -> Result<SortBy, Malformed> {
+    let refuse = |problem| Err(Malformed::new("order", &request.order.to_string(), problem));
+    match v1::AddressOrder::try_from(request.order) {
+        Ok(v1::AddressOrder::Unspecified) => Ok(SortBy::Address),
+        Ok(_) if !request.page_token.is_empty() => refuse("has one page only: send no page token"),
+        Ok(v1::AddressOrder::Pod) => Ok(SortBy::Pod),
+        Ok(v1::AddressOrder::Node) => Ok(SortBy::Node),
+        Ok(v1::AddressOrder::Oldest) => Ok(SortBy::Oldest),
+        Ok(v1::AddressOrder::Newest) => Ok(SortBy::Newest),
+        Err(_unknown) => refuse("is not an order that this release knows"),
     }
+}
 
-    fn resting(&self, now: ClusterTime) -> (Vec<v1::AddressInfo>, String) {
-        self.cut(self.state.resting_from(&self.space, self.first()), |_address, cooling| {
-            self.has_node(&cooling.attachment).then(|| v1::AddressInfo {
-                identity: self.state.waits_for(cooling).unwrap_or_default().to_owned(),
-                rest: Some(view::rest(cooling, now)),
-                ..v1::AddressInfo::default()
-            })
-        })
+fn line(
+    state: &State,
+    space: &str,
+    address: IpAddr,
+    hit: &Hit,
+    now: ClusterTime,
+) -> v1::AddressInfo {
+    let mut line = v1::AddressInfo {
+        address: address.to_string(),
+        space: space.to_owned(),
+        ..v1::AddressInfo::default()
+    };
+    match hit {
+        Hit::Owned(owner) => {
+            let allocation = owner.unpack();
+            line.allocation = Some(view::allocation(&allocation));
+            line.identity = identity_of(state, &allocation);
+            line.shared = state.is_shared(space, address);
+        }
+        Hit::Resting(cooling) => {
+            line.identity = state.waits_for(cooling).unwrap_or_default().to_owned();
+            line.rest = Some(view::rest(cooling, now));
+        }
+        Hit::Free(pool) => line.pool.clone_from(pool),
     }
-
-    /// The address at which the search begins.
-    fn first(&self) -> IpAddr {
-        let lowest = self.network.map_or(IpAddr::from([0, 0, 0, 0]), |net| net.network());
-        self.after.map_or(lowest, |after| after.max(lowest))
-    }
-
-    fn has_node(&self, attachment: &AttachmentKey) -> bool {
-        self.node.as_ref().is_none_or(|node| attachment.node == *node)
-    }
-
-    /// The lines of the page, and the token of the next one. `found` begins at [`Page::first`].
-    fn cut<T>(
-        &self,
-        found: impl Iterator<Item = (IpAddr, T)>,
-        line: impl Fn(IpAddr, T) -> Option<v1::AddressInfo>,
-    ) -> (Vec<v1::AddressInfo>, String) {
-        let lines = found
-            .skip_while(|(address, _)| self.after == Some(*address))
-            .take_while(|(address, _)| self.network.is_none_or(|net| net.contains(address)))
-            .filter_map(|(address, record)| {
-                let line = line(address, record)?;
-                Some(v1::AddressInfo {
-                    address: address.to_string(),
-                    space: self.space.clone(),
-                    ..line
-                })
-            });
-        pages::cut(lines, self.size, |line| line.address.clone())
-    }
+    line
 }

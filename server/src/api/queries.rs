@@ -1,7 +1,7 @@
 //! The `Admin` calls that read pools, reservations and nodes.
 
 use quorate_proto::v1;
-use quorate_state::types::PoolKey;
+use quorate_state::types::{AddressKey, PoolKey};
 use quorate_state::{NodeSummary, State};
 use tonic::Status;
 
@@ -46,11 +46,22 @@ impl<RT: Runtime> Edge<RT> {
         &self,
         request: &v1::ListReservationsRequest,
     ) -> Result<v1::ListReservationsResponse, Status> {
-        let space = (!request.space.is_empty()).then_some(request.space.as_str());
-        let (header, reservations) = self.read(|state| {
-            state.reservations(space).map(|reservation| view::reservation(reservation)).collect()
+        let space =
+            Some(request.space.as_str()).filter(|space| !space.is_empty() && !request.every_space);
+        let after = pages::split(&request.page_token)?.map(|[space, first]| {
+            first.parse().map(|address| AddressKey { space: space.to_owned(), address })
         });
-        Ok(v1::ListReservationsResponse { header, reservations })
+        let after = after.transpose().map_err(|_not| pages::bad_token(&request.page_token))?;
+        // Callers of release 0.1.0 do not ask for further pages.
+        let size = if request.page_size == 0 { usize::MAX } else { pages::size(request.page_size) };
+        let (header, (found, next_page_token)) = self.read(|state| {
+            let all = state.reservations_after(space, after.as_ref()).cloned();
+            pages::cut(all, size, |last| {
+                pages::join(&[&last.spec.space, &last.spec.first.to_string()])
+            })
+        });
+        let reservations = found.iter().map(|reservation| view::reservation(reservation)).collect();
+        Ok(v1::ListReservationsResponse { header, reservations, next_page_token })
     }
 
     pub(super) fn view_nodes(
@@ -75,7 +86,7 @@ impl<RT: Runtime> Edge<RT> {
 }
 
 fn pool_status(state: &State, key: &PoolKey) -> Option<v1::PoolStatus> {
-    Some(view::pool(state.pool(key)?, state.counters(key)?))
+    Some(view::pool(state, state.pool(key)?))
 }
 
 pub(super) fn no_pool(key: PoolKey) -> Status {

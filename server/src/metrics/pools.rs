@@ -23,9 +23,11 @@ const GAUGES: [(&str, &str, Value); 6] = [
     ("pool_cooling", "Released addresses of a pool that are in cool-down", |pool, _| pool.cooling),
     ("pool_used", "Part of the capacity that has an owner", |_, usage| usage.used),
     ("pool_reserved", "Part of the capacity that is reserved and unused", |_, usage| {
-        usage.reserved
+        usage.reserved.try_into().unwrap_or(u64::MAX)
     }),
-    ("pool_free", "Part of the capacity that is neither used nor reserved", |_, usage| usage.free),
+    ("pool_free", "Part of the capacity that is neither used nor reserved", |_, usage| {
+        usage.free.saturating_add(usage.resting.into()).try_into().unwrap_or(u64::MAX)
+    }),
 ];
 
 pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

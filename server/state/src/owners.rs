@@ -4,14 +4,28 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use crate::packed::Packed;
+use crate::packed::{Packed, Tag};
 
 /// Number of addresses that share an entry.
 const BLOCK: usize = 16;
 
 /// Owners by number. Empty blocks are removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Owners(BTreeMap<u128, Box<[Option<Packed>; BLOCK]>>);
+pub(crate) struct Owners(BTreeMap<u128, Box<Block>>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Block {
+    owners: [Option<Packed>; BLOCK],
+    tags: [Tag; BLOCK],
+}
+
+impl Block {
+    /// Sets or removes an owner, and returns the previous one.
+    fn set(&mut self, at: usize, owner: Option<Packed>) -> Option<Packed> {
+        self.tags[at] = owner.as_ref().map(Packed::tag).unwrap_or_default();
+        std::mem::replace(&mut self.owners[at], owner)
+    }
+}
 
 /// The block of a number, and its index in the block.
 fn place(number: u128) -> (u128, usize) {
@@ -21,27 +35,25 @@ fn place(number: u128) -> (u128, usize) {
 impl Owners {
     pub(crate) fn get(&self, number: u128) -> Option<&Packed> {
         let (block, at) = place(number);
-        self.0.get(&block)?[at].as_ref()
+        self.0.get(&block)?.owners[at].as_ref()
     }
 
     /// Sets the owner of a number, and returns the previous one.
     pub(crate) fn insert(&mut self, number: u128, owner: Packed) -> Option<Packed> {
         let (block, at) = place(number);
-        self.0.entry(block).or_default()[at].replace(owner)
+        self.0.entry(block).or_default().set(at, Some(owner))
     }
 
     /// Builds the map from owners that are sorted by number, without duplicates.
     pub(crate) fn of_sorted(owners: impl Iterator<Item = (u128, Packed)>) -> Owners {
-        let mut blocks: Vec<(u128, Box<[Option<Packed>; BLOCK]>)> = Vec::new();
+        let mut blocks: Vec<(u128, Box<Block>)> = Vec::new();
         for (number, owner) in owners {
             let (block, at) = place(number);
-            match blocks.last_mut().filter(|(last, _)| *last == block) {
-                Some((_, owners)) => owners[at] = Some(owner),
-                None => {
-                    let mut owners = Box::<[Option<Packed>; BLOCK]>::default();
-                    owners[at] = Some(owner);
-                    blocks.push((block, owners));
-                }
+            if blocks.last().is_none_or(|(last, _)| *last != block) {
+                blocks.push((block, Box::default()));
+            }
+            if let Some((_, last)) = blocks.last_mut() {
+                last.set(at, Some(owner));
             }
         }
         Owners(blocks.into_iter().collect())
@@ -49,9 +61,9 @@ impl Owners {
 
     pub(crate) fn remove(&mut self, number: u128) -> Option<Packed> {
         let (block, at) = place(number);
-        let owners = self.0.get_mut(&block)?;
-        let owner = owners[at].take();
-        if owners.iter().all(Option::is_none) {
+        let entry = self.0.get_mut(&block)?;
+        let owner = entry.set(at, None);
+        if entry.owners.iter().all(Option::is_none) {
             self.0.remove(&block);
         }
         owner
@@ -62,12 +74,22 @@ impl Owners {
         &self,
         range: RangeInclusive<u128>,
     ) -> impl Iterator<Item = (u128, &Packed)> {
+        self.entries(range).map(|(number, owner, _)| (number, owner))
+    }
+
+    /// The same with the tags of the owners.
+    pub(crate) fn tags(&self, range: RangeInclusive<u128>) -> impl Iterator<Item = (u128, Tag)> {
+        self.entries(range).map(|(number, _, tag)| (number, tag))
+    }
+
+    fn entries(&self, range: RangeInclusive<u128>) -> impl Iterator<Item = (u128, &Packed, Tag)> {
         let blocks = self.0.range(place(*range.start()).0..=place(*range.end()).0);
-        let owners = blocks.flat_map(|(block, owners)| {
-            let numbers = (block << 4)..=(block << 4 | 0xf);
-            numbers.zip(&**owners).filter_map(|(number, owner)| Some((number, owner.as_ref()?)))
+        let entries = blocks.flat_map(|(block, entry)| {
+            (0..BLOCK).filter_map(move |at| {
+                Some((block << 4 | at as u128, entry.owners[at].as_ref()?, entry.tags[at]))
+            })
         });
-        owners.filter(move |(number, _)| range.contains(number))
+        entries.filter(move |(number, ..)| range.contains(number))
     }
 
     /// All owners, in order.

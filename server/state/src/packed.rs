@@ -8,6 +8,7 @@
 //! them. They must never change, which the test `the_bytes_never_change` checks.
 
 mod coding;
+mod names;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use quorate_proto::identity::LAUNCHER_PREFIX;
 use triomphe::ThinArc;
 
 use self::coding::{ID_DIGITS, Reader, Writer, half, is_id, write_hex};
+pub(crate) use self::names::{Pattern, Tag};
 use crate::record::{Allocation, Assigned};
 use crate::types::{AttachmentKey, Netns, NodeKey, Pod, PoolKey, Revision};
 

@@ -248,9 +248,25 @@ impl State {
         &'a self,
         space: Option<&'a str>,
     ) -> Box<dyn Iterator<Item = &'a Arc<Reservation>> + 'a> {
-        let sides = self.sides();
+        Box::new(self.reservations_after(space, None))
+    }
+
+    /// The same, after the reservation that begins at `after`.
+    pub fn reservations_after<'a>(
+        &'a self,
+        space: Option<&'a str>,
+        after: Option<&'a AddressKey>,
+    ) -> impl Iterator<Item = &'a Arc<Reservation>> {
+        let start = after.map(|after| (after.space.as_str(), Family::of(after.address)));
+        let sides =
+            self.sides().skip_while(move |(name, family, _)| Some((*name, *family)) < start);
         let sides = sides.filter(move |(name, ..)| space.is_none_or(|space| *name == space));
-        Box::new(sides.flat_map(|(_, _, side)| side.reservations.values()))
+        sides.flat_map(move |(name, family, side)| {
+            let after = after.filter(|_| Some((name, family)) == start);
+            let from =
+                after.map_or(Bound::Unbounded, |after| Bound::Excluded(number(after.address)));
+            side.reservations.range((from, Bound::Unbounded)).map(|(_, reservation)| reservation)
+        })
     }
 
     /// The record of a node.

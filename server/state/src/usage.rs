@@ -1,33 +1,112 @@
-//! How full a pool is. For monitoring only: no decision depends on it.
+//! How full a pool is, and what it does not hand out. For people only: no decision depends on it.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 
 use crate::intervals::Intervals;
 use crate::number::{Span, number};
-use crate::space::Side;
+use crate::space::{Side, Space};
 use crate::state::State;
 use crate::types::PoolKey;
+use crate::write::PoolEntry;
 
-/// The addresses that a pool may hand out. The parts add up to its capacity; each saturates.
+/// The addresses of a pool, or of a part of its network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PoolUsage {
-    /// Addresses with one or more owners.
+    /// Addresses that the pool may hand out: the sum of the next four.
+    pub capacity: u128,
+    /// Those with one or more owners.
     pub used: u64,
-    /// Reserved addresses without an owner.
-    pub reserved: u64,
-    /// All others, resting or not.
-    pub free: u64,
+    /// Those that rest and are not reserved.
+    pub resting: u64,
+    /// Those that are reserved and have no owner.
+    pub reserved: u128,
+    /// All others.
+    pub free: u128,
+    /// Addresses that have an owner and are not part of the capacity.
+    pub outside: u64,
+}
+
+/// Why no pool hands out an address. If pools have different reasons, the first of these counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Withheld {
+    /// The pool excludes it.
+    Excluded,
+    /// It is the all-zeros address of the network.
+    NetworkAddress,
+    /// It is the all-ones address of the network.
+    BroadcastAddress,
+    /// It is before the pool's first address, or after its last.
+    OutsideRange,
+    /// It is in the network of no pool.
+    NoPool,
+}
+
+impl PoolEntry {
+    /// Why the pool's settings keep back an address of its network.
+    pub(crate) fn withholds(&self, number: u128) -> Option<Withheld> {
+        if (self.span.first..=self.span.last).contains(&number) {
+            return self.exclude.last_of(number).map(|_| Withheld::Excluded);
+        }
+        let net = Span::of_net(self.pool.spec.cidr);
+        Some(match self.pool.spec.whole_prefix {
+            false if number == net.first => Withheld::NetworkAddress,
+            false if number == net.last => Withheld::BroadcastAddress,
+            _ => Withheld::OutsideRange,
+        })
+    }
 }
 
 impl State {
+    /// Why the settings of all pools keep an address back; `None` if one of them offers it.
+    pub fn withheld(&self, space: &str, address: IpAddr) -> Option<Withheld> {
+        let keys = self.pools_of_address(space, address);
+        let mut pools = keys.iter().filter_map(|key| self.pools.get(key));
+        pools.try_fold(Withheld::NoPool, |reason, pool| {
+            Some(reason.min(pool.withholds(number(address))?))
+        })
+    }
+
     /// The usage of a pool. Takes time for its exclusions and reservations, not for each allocation.
     pub fn usage(&self, key: &PoolKey) -> Option<PoolUsage> {
         let entry = self.pools.get(key)?;
-        let (span, cidr) = (entry.span, entry.pool.spec.cidr);
+        let side = self.side(&key.space, entry.span.family)?;
+        let usable = self.capacity_spans(side, entry.span, &entry.exclude);
+        Some(of_block(side, &usable, entry.pool.spec.cidr))
+    }
+
+    /// The usage of a range, whose pool and space need not exist. Nothing counts as outside.
+    pub(crate) fn usage_in(&self, space: &str, span: Span, exclude: &Intervals) -> PoolUsage {
+        let empty = Space::default();
+        let side = self.spaces.get(space).unwrap_or(&empty).side(span.family);
+        let usable = self.capacity_spans(side, span, exclude);
+        divide(side, &usable, &Taken::of(side, &usable))
+    }
+
+    /// The usage of a part of a pool's network, in at most `most` blocks of equal size. `None` if
+    /// there is no such pool or part.
+    pub fn map(&self, key: &PoolKey, part: IpNet, most: u32) -> Option<Vec<(IpNet, PoolUsage)>> {
+        let entry = self.pools.get(key).filter(|entry| entry.pool.spec.cidr.contains(&part))?;
+        let Span { family, first, .. } = Span::of_net(part);
+        let side = self.side(&key.space, family)?;
+        let usable = self.capacity_spans(side, entry.span, &entry.exclude);
+        let bits = u8::try_from(most.checked_ilog2()?).ok()?.min(family.bits() - part.prefix_len());
+        let length = part.prefix_len() + bits;
+        let block = |index: u128| {
+            let offset = index.checked_shl((family.bits() - length).into()).unwrap_or(0);
+            let block = IpNet::new(family.address(first + offset), length).ok()?;
+            Some((block, of_block(side, &usable, block)))
+        };
+        (0..1 << bits).map(block).collect()
+    }
+
+    /// The addresses that a pool may hand out, in order.
+    fn capacity_spans(&self, side: &Side, span: Span, exclude: &Intervals) -> Vec<Span> {
         if span.size() == 0 {
-            return Some(PoolUsage::default());
+            return Vec::new();
         }
-        let net = Span::of_net(cidr);
-        let side = self.side(&key.space, net.family)?;
-        let mut blocked = Intervals::clone(&entry.exclude);
+        let mut blocked = exclude.clone();
         for routers in [&side.gateways, &side.next_hops] {
             for (&router, _) in routers.range(span.first..=span.last) {
                 if self.keeps_out(side, router) {
@@ -35,28 +114,65 @@ impl State {
                 }
             }
         }
-        let usable = without(span, blocked.iter());
-        let capacity = usable.iter().map(Span::size).fold(0, u128::saturating_add);
-        let owned = |parts: &[Span]| {
-            parts.iter().map(|part| side.owned_in(part.first, part.last)).sum::<u64>()
-        };
-        // The whole network has a counter, so only the smaller of the pool and the rest has to be searched.
-        let used = if capacity < net.size() / 2 {
-            owned(&usable)
-        } else {
-            let rest = without(net, usable.iter().map(|part| (part.first, part.last)));
-            side.cidrs.get(cidr.prefix_len(), net)?.allocated.saturating_sub(owned(&rest))
-        };
-        let reserved =
-            usable.iter().map(|part| reserved_in(side, *part)).fold(0, u128::saturating_add);
-        let free = capacity.saturating_sub(used.into()).saturating_sub(reserved);
-        let [reserved, free] = [reserved, free].map(|count| count.try_into().unwrap_or(u64::MAX));
-        Some(PoolUsage { used, reserved, free })
+        without(span, blocked.iter())
     }
 }
 
+/// The usage of one block, for a pool that may hand out `usable`.
+fn of_block(side: &Side, usable: &[Span], block: IpNet) -> PoolUsage {
+    let net = Span::of_net(block);
+    let usable = usable[usable.partition_point(|part| part.last < net.first)..].iter();
+    let usable: Vec<Span> =
+        usable.map_while(|part| part.intersection(net.first, net.last)).collect();
+    let others = without(net, usable.iter().map(|part| (part.first, part.last)));
+    // A pool's network has counters, so only the smaller of its two parts has to be searched.
+    let (inside, outside) = match side.cidrs.get(block.prefix_len(), net) {
+        None => (Taken::of(side, &usable), Taken::of(side, &others)),
+        Some(counted) => {
+            let is_small = size(&usable) < net.size() / 2;
+            let small = Taken::of(side, if is_small { &usable } else { &others });
+            let large = Taken {
+                owned: counted.allocated.saturating_sub(small.owned),
+                resting: (counted.cooling.len() as u64).saturating_sub(small.resting),
+            };
+            if is_small { (small, large) } else { (large, small) }
+        }
+    };
+    PoolUsage { outside: outside.owned, ..divide(side, &usable, &inside) }
+}
+
+/// Divides a capacity into its parts.
+fn divide(side: &Side, usable: &[Span], inside: &Taken) -> PoolUsage {
+    let capacity = size(usable);
+    let kept: Vec<Span> = usable.iter().flat_map(|part| reserved_in(side, *part)).collect();
+    let of_kept = Taken::of(side, &kept);
+    let reserved = size(&kept).saturating_sub(of_kept.owned.into());
+    let (used, resting) = (inside.owned, inside.resting.saturating_sub(of_kept.resting));
+    let free = capacity.saturating_sub(reserved).saturating_sub((used + resting).into());
+    PoolUsage { capacity, used, resting, reserved, free, outside: 0 }
+}
+
+/// Numbers of addresses that are in use, and that rest.
+struct Taken {
+    owned: u64,
+    resting: u64,
+}
+
+impl Taken {
+    fn of(side: &Side, parts: &[Span]) -> Taken {
+        let resting = |part: &Span| side.cooling.range(part.first..=part.last).count() as u64;
+        let resting = parts.iter().map(resting).sum();
+        let taken: u128 = parts.iter().map(|part| side.taken.covered(part.first, part.last)).sum();
+        Taken { owned: u64::try_from(taken).unwrap_or(u64::MAX).saturating_sub(resting), resting }
+    }
+}
+
+fn size(parts: &[Span]) -> u128 {
+    parts.iter().map(Span::size).fold(0, u128::saturating_add)
+}
+
 /// The parts of a span between holes, which must be sorted and disjoint.
-fn without(span: Span, holes: impl Iterator<Item = (u128, u128)>) -> Vec<Span> {
+pub(crate) fn without(span: Span, holes: impl Iterator<Item = (u128, u128)>) -> Vec<Span> {
     let (mut parts, mut rest) = (Vec::new(), span);
     for (first, last) in holes.filter(|(first, last)| *last >= span.first && *first <= span.last) {
         if first > rest.first {
@@ -71,13 +187,9 @@ fn without(span: Span, holes: impl Iterator<Item = (u128, u128)>) -> Vec<Span> {
     parts
 }
 
-/// Number of reserved addresses without an owner in a span that is not empty.
-fn reserved_in(side: &Side, span: Span) -> u128 {
+/// The reserved parts of a span that is not empty.
+fn reserved_in(side: &Side, span: Span) -> impl Iterator<Item = Span> {
     let before = side.reservations.range(..span.first).next_back();
     let reservations = before.into_iter().chain(side.reservations.range(span.first..=span.last));
-    let unowned = reservations.map(|(first, reservation)| {
-        let (first, last) = (span.first.max(*first), span.last.min(number(reservation.spec.last)));
-        Span { first, last, ..span }.size().saturating_sub(side.owned_in(first, last).into())
-    });
-    unowned.fold(0, u128::saturating_add)
+    reservations.filter_map(move |(first, kept)| span.intersection(*first, number(kept.spec.last)))
 }
