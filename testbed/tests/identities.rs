@@ -50,7 +50,7 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
     let node = plugin(&cluster, "n1", json!({}))?;
     let identity = format!("{CLUSTER}/shop/db-0");
     assert_eq!(add(&node, "a", "db-0")?, "10.20.0.1");
-    shows(&cluster, "address list", &identity)?;
+    shows(&cluster, "address list -o wide", &identity)?;
     delete(&node, "a")?;
     shows(&cluster, "address list", "no addresses")?;
     shows(&cluster, "address list --resting", &format!("10.20.0.1 {identity} eth0"))?;
@@ -79,7 +79,8 @@ async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<
         add(&node, "other", "web")?;
         assert_eq!(add(&node, "c", &format!("virt-launcher-web-{name}"))?, "10.20.0.1");
     }
-    shows(&cluster, "address list", &format!("{vm} (shared) 10.20.0.1"))?;
+    shows(&cluster, "address list -o wide", &format!("{vm} true default 10.20.0.1"))?;
+    shows(&cluster, "address list --node bbbbb", "10.20.0.1 (shared)")?;
     shows(&cluster, "address show 10.20.0.1", "Shared with shop/virt-launcher-web-bbbbb on")?;
     let request = ListAddressesRequest { page_size: 1, ..ListAddressesRequest::default() };
     let page = cluster.client().list_addresses(request, PATIENCE).await?;

@@ -1,122 +1,122 @@
 //! `quoratectl address …`
 
+pub(crate) mod finder;
+
 use std::io::IsTerminal;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use quorate_proto::v1;
-use tokio::time::Instant;
 
-use super::{pages, print_note, spaces, until};
+use self::finder::Finder;
+use super::{pages, print_note, release, spaces};
+use crate::cli::address::ListArgs;
 use crate::cli::{AddressCommand, parse::Range};
 use crate::error::{Error, Result};
-use crate::output;
+use crate::output::{self, List, Row};
 use crate::session::Session;
-use crate::view::{AddressDetail, AddressList, RestingList};
+use crate::time;
+use crate::view::address::{AddressDetail, PastOwners};
+use crate::view::address_list::{AddressEntry, AddressList, FreeEntry, RestingEntry};
+
+/// `--free` needs a limit for more than 2 to the power of this many addresses: the list of a /64 would never end.
+const MAX_FREE_BITS: u8 = 24;
 
 pub(super) async fn run(session: &Session, command: AddressCommand) -> Result<()> {
     match command {
-        AddressCommand::List { space, pool, node, resting } => {
-            let node = node.map(|(cluster, name)| v1::Node { cluster, name });
-            let pool = pool.unwrap_or_default();
-            list(
-                session,
-                space,
-                &v1::ListAddressesRequest { pool, node, resting, ..Default::default() },
-            )
-            .await
-        }
-        AddressCommand::Show { address, space } => show(session, space, address).await,
+        AddressCommand::List(arguments) => list(session, arguments).await,
+        AddressCommand::Show { address, space, at } => show(session, space, address, at).await,
+        AddressCommand::Release(arguments) => release::run(session, arguments).await,
     }
 }
 
-async fn list(
-    session: &Session,
-    space: Option<String>,
-    filter: &v1::ListAddressesRequest,
-) -> Result<()> {
-    let Found { infos, several_spaces, some_rest } = find(session, space, filter).await?;
-    if filter.resting {
-        // Replicas of 0.1.0 ignore the flag, and list the addresses that are in use.
-        if infos.iter().any(|info| info.rest.is_none()) {
-            return Err(Error::LeaderTooOld("list resting addresses"));
+async fn list(session: &Session, arguments: ListArgs) -> Result<()> {
+    let (limit, request) = (arguments.limit, v1::ListAddressesRequest::from(arguments));
+    let mut finder = Finder::new(session, request.clone(), limit).await?;
+    if request.free {
+        if limit == 0 && finder.pools.iter().any(|pool| is_vast(pool, request.cidr.parse().ok())) {
+            return Err(Error::Usage(
+                "a pool has too many free addresses to list them all: add --limit, or a smaller --cidr",
+            ));
         }
-        return output::write(session.format, &RestingList::new(infos, several_spaces));
+        return write::<FreeEntry>(session, &mut finder).await;
     }
-    output::write(session.format, &AddressList::new(infos, several_spaces))?;
+    if request.resting {
+        return write::<RestingEntry>(session, &mut finder).await;
+    }
+    write::<AddressEntry>(session, &mut finder).await?;
     // Only for people: scripts may take anything on stderr for a problem.
-    if some_rest && std::io::stdout().is_terminal() {
+    if finder.pools.iter().any(|pool| pool.cooling > 0) && std::io::stdout().is_terminal() {
         print_note("note: some released addresses are resting; --resting shows for whom");
     }
     Ok(())
 }
 
-/// The addresses that a node holds.
-pub(super) async fn of_node(session: &Session, node: v1::Node) -> Result<AddressList> {
-    let filter = v1::ListAddressesRequest { node: Some(node), ..Default::default() };
-    let found = find(session, None, &filter).await?;
-    Ok(AddressList::new(found.infos, found.several_spaces))
+/// Whether a pool, or its part in `cidr`, is beyond [`MAX_FREE_BITS`].
+fn is_vast(pool: &v1::PoolStatus, cidr: Option<IpNet>) -> bool {
+    let network = pool.spec.as_ref().and_then(|spec| spec.cidr.parse::<IpNet>().ok());
+    pool.capacity > 1 << MAX_FREE_BITS
+        && cidr.zip(network).is_none_or(|(cidr, network)| {
+            cidr.max_prefix_len() - cidr.prefix_len() > MAX_FREE_BITS
+                && (cidr.contains(&network) || network.contains(&cidr))
+        })
 }
 
-/// The result of a search for addresses.
-struct Found {
-    infos: Vec<v1::AddressInfo>,
-    several_spaces: bool,
-    /// Whether one of the pools has resting addresses.
-    some_rest: bool,
-}
-
-/// Reads all pages. The service lists one space at a time.
-async fn find(
+async fn write<R: Row + From<v1::AddressInfo>>(
     session: &Session,
-    space: Option<String>,
-    filter: &v1::ListAddressesRequest,
-) -> Result<Found> {
-    let pool = filter.pool.as_str();
-    let deadline = Instant::now() + session.budget();
-    let mut pools =
-        spaces::pools(session, space.as_deref().unwrap_or(""), session.budget()).await?;
-    if let (Some(space), true) = (&space, pools.is_empty()) {
-        return Err(Error::NoSuchSpace(space.clone()));
-    }
-    if !pool.is_empty() {
-        pools.retain(|status| status.spec.as_ref().is_some_and(|spec| spec.name == pool));
-        if pools.is_empty() {
-            return Err(Error::NoSuchPool { pool: pool.to_owned(), space });
+    finder: &mut Finder<'_>,
+) -> Result<()> {
+    let mut list = List::new(session.output).column_if("SPACE", finder.has_several_spaces());
+    let mut rows = Vec::new();
+    while let Some(lines) = finder.next().await? {
+        for line in lines {
+            rows.push(R::from(line));
+            // The lines of small spaces are written together, so that their columns line up.
+            if rows.len() == pages::PAGE_SIZE as usize {
+                list.write(&std::mem::take(&mut rows))?;
+            }
         }
     }
-    let spaces = spaces::names(&pools);
-    let mut infos = Vec::new();
-    for space in &spaces {
-        let found = pages::all(until(deadline), |page_token, left| {
-            let request = v1::ListAddressesRequest {
-                space: space.clone(),
-                page_size: pages::PAGE_SIZE,
-                page_token,
-                ..filter.clone()
-            };
-            async move {
-                let answer = session.client.list_addresses(request, left).await;
-                let answer = answer.map_err(Error::call("addresses were not listed"))?;
-                Ok((answer.addresses, answer.next_page_token))
-            }
-        });
-        infos.extend(found.await?);
-    }
-    let some_rest = pools.iter().any(|pool| pool.cooling > 0);
-    Ok(Found { infos, several_spaces: spaces.len() > 1, some_rest })
+    list.write_all(&rows)
 }
 
-async fn show(session: &Session, space: String, address: IpAddr) -> Result<()> {
+/// The addresses that a node holds.
+pub(super) async fn of_node(session: &Session, node: v1::Node) -> Result<AddressList> {
+    let request = v1::ListAddressesRequest { node: Some(node), ..Default::default() };
+    let mut finder = Finder::new(session, request, 0).await?;
+    let mut addresses = Vec::new();
+    while let Some(lines) = finder.next().await? {
+        addresses.extend(lines.into_iter().map(AddressEntry::from));
+    }
+    Ok(AddressList { addresses, spaces: finder.has_several_spaces() })
+}
+
+async fn show(session: &Session, space: String, address: IpAddr, at: Option<u64>) -> Result<()> {
+    if at > Some(time::now_ms()) {
+        return Err(Error::Usage("--at is in the future: check the date and the time zone"));
+    }
     let request = v1::GetAddressRequest {
         space: space.clone(),
         address: address.to_string(),
-        ..v1::GetAddressRequest::default()
+        consistency: session.consistency,
+        at_wall_ms: at.unwrap_or(0),
     };
     let answer = session.client.get_address(request, session.budget()).await;
     let answer = answer.map_err(Error::call(format!("address {address} was not read")))?;
     let outside = answer.pools.is_empty();
-    let detail = AddressDetail::new(space.clone(), address.to_string(), answer);
-    output::write(session.format, &detail)?;
+    if let Some(at) = at {
+        let past =
+            answer.past.ok_or(Error::LeaderTooOld("say who had an address at a given time"))?;
+        output::write(
+            session.output,
+            &PastOwners::new(space.clone(), address.to_string(), at, past),
+        )?;
+    } else {
+        output::write(
+            session.output,
+            &AddressDetail::new(space.clone(), address.to_string(), answer),
+        )?;
+    }
     if outside {
         note_other_spaces(session, &space, address).await;
     }

@@ -3,65 +3,12 @@
 use quorate_proto::v1;
 use serde::Serialize;
 
-use super::parts::{Allocation, Attachment, Pod, Rest, Revision, shown, some};
+use super::event::Event;
+use super::parts::{Allocation, Attachment, Pod, Rest, shown, some};
 use super::reservation::Reservation;
-use crate::output::{Style, Value, View, fields, grid};
+use crate::output::{List, Style, Value, View, fields};
 use crate::text::{escape, or_dash, roughly};
-use crate::utc;
-
-/// A change of the owner of an address.
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Event {
-    kind: &'static str,
-    /// Time by the clock of the leader, RFC 3339.
-    at: Option<String>,
-    #[serde(flatten)]
-    attachment: Attachment,
-    pod: Pod,
-    /// The pod that got a lost address.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    lost_to: Option<Pod>,
-    revision: Option<Revision>,
-}
-
-impl Event {
-    /// One of the events of `history`.
-    fn new(event: v1::Event, history: &[v1::Event]) -> Event {
-        let took_it = |other: &&v1::Event| {
-            (event.kind(), other.kind()) == (v1::EventKind::Lost, v1::EventKind::Allocated)
-                && other.revision == event.revision
-        };
-        let lost_to =
-            history.iter().find(took_it).map(|other| other.pod.clone().unwrap_or_default());
-        let kind = match event.kind() {
-            v1::EventKind::Unspecified => "unknown",
-            v1::EventKind::Allocated => "allocated",
-            v1::EventKind::Released => "released",
-            v1::EventKind::Aborted => "aborted",
-            v1::EventKind::TakenOver => "taken-over",
-            v1::EventKind::Collected => "collected",
-            v1::EventKind::Retired => "retired",
-            v1::EventKind::Lost => "lost",
-        };
-        Event {
-            kind,
-            at: utc::rfc3339(event.wall_ms),
-            attachment: event.attachment.unwrap_or_default().into(),
-            pod: event.pod.unwrap_or_default().into(),
-            lost_to: lost_to.map(Pod::from),
-            revision: event.revision.map(Revision::from),
-        }
-    }
-
-    fn in_words(&self) -> String {
-        match self.lost_to.as_ref().map(Pod::to_string).as_deref() {
-            None => self.kind.to_owned(),
-            Some("-") => "lost to another container".to_owned(),
-            Some(pod) => format!("lost to {pod}"),
-        }
-    }
-}
+use crate::time;
 
 /// Everything that the cluster knows about an address.
 #[derive(Debug, Serialize)]
@@ -70,6 +17,12 @@ pub(crate) struct AddressDetail {
     address: String,
     space: String,
     state: &'static str,
+    /// Why no pool hands it out.
+    withheld: Option<&'static str>,
+    #[serde(skip)]
+    state_in_words: String,
+    #[serde(skip)]
+    since_ms: u64,
     /// Whether a pool of the space has the address. If none has, it is never assigned, even if it is free.
     in_pool: bool,
     /// Pools whose network has the address.
@@ -95,10 +48,20 @@ impl AddressDetail {
             v1::AddressState::Reserved => "reserved",
             v1::AddressState::Gateway => "gateway",
         };
+        let withheld = withheld(answer.withheld());
+        let word = if answer.state() == v1::AddressState::Cooling { "resting" } else { state };
+        let state_in_words = match withheld {
+            None => word.to_owned(),
+            Some((_, reason)) if answer.state() == v1::AddressState::Free => reason.to_owned(),
+            Some((_, reason)) => format!("{word} ({reason})"),
+        };
         AddressDetail {
             address,
             space,
             state,
+            withheld: withheld.map(|(name, _)| name),
+            state_in_words,
+            since_ms: answer.allocation.as_ref().map_or(0, |held| held.made_wall_ms),
             in_pool: !answer.pools.is_empty(),
             pools: answer.pools,
             identity: some(answer.identity),
@@ -106,11 +69,7 @@ impl AddressDetail {
             shared_with: answer.shared_with.into_iter().map(Allocation::from).collect(),
             rest: answer.rest.map(Rest::from),
             reservation: answer.reservation.map(Reservation::from),
-            history: answer
-                .history
-                .iter()
-                .map(|event| Event::new(event.clone(), &answer.history))
-                .collect(),
+            history: Event::all(&answer.history),
         }
     }
 
@@ -123,21 +82,28 @@ impl AddressDetail {
             "none: no pool of space {space} has this address, so it is never assigned"
         ))
     }
+}
 
-    fn held(allocation: &Allocation) -> [(&'static str, Value); 8] {
-        let attachment = &allocation.attachment;
-        let revision = allocation.revision.map(|revision| revision.to_string());
-        [
-            ("Pod", allocation.pod.to_string().into()),
-            ("Node", attachment.node.to_string().into()),
-            ("Network", or_dash(&attachment.network).into()),
-            ("Interface", or_dash(&attachment.ifname).into()),
-            ("Container", or_dash(&attachment.container_id).into()),
-            ("Netns", or_dash(allocation.netns_path()).into()),
-            ("Since", shown(allocation.since.as_ref()).into()),
-            ("Revision", shown(revision.as_ref()).into()),
-        ]
-    }
+/// The reason for scripts, and for people.
+fn withheld(reason: v1::Withheld) -> Option<(&'static str, &'static str)> {
+    Some(match reason {
+        v1::Withheld::Unspecified => return None,
+        v1::Withheld::NoPool => ("no-pool", "in no pool"),
+        v1::Withheld::Excluded => ("excluded", "excluded"),
+        v1::Withheld::OutsideRange => ("outside-range", "outside the pool's range"),
+        v1::Withheld::NetworkAddress => ("network-address", "network address"),
+        v1::Withheld::BroadcastAddress => ("broadcast-address", "broadcast address"),
+    })
+}
+
+fn owner_rows(pod: &Pod, attachment: &Attachment) -> [(&'static str, Value); 5] {
+    [
+        ("Pod", pod.to_string().into()),
+        ("Node", attachment.node.to_string().into()),
+        ("Network", or_dash(&attachment.network).into()),
+        ("Interface", or_dash(&attachment.ifname).into()),
+        ("Container", or_dash(&attachment.container_id).into()),
+    ]
 }
 
 impl View for AddressDetail {
@@ -145,7 +111,7 @@ impl View for AddressDetail {
         let mut rows: Vec<(&'static str, Value)> = vec![
             ("Address", escape(&self.address).into()),
             ("Space", escape(&self.space).into()),
-            ("State", self.state.into()),
+            ("State", self.state_in_words.as_str().into()),
             ("Pools", self.pools_in_words()),
         ];
         if let Some(reservation) = &self.reservation {
@@ -153,7 +119,13 @@ impl View for AddressDetail {
         }
         if let Some(allocation) = &self.allocation {
             rows.extend(self.identity.iter().map(|identity| ("Identity", escape(identity).into())));
-            rows.extend(AddressDetail::held(allocation));
+            rows.extend(owner_rows(&allocation.pod, &allocation.attachment));
+            let revision = allocation.revision.map(|revision| revision.to_string());
+            rows.extend([
+                ("Netns", or_dash(allocation.netns_path()).into()),
+                ("Since", time::local(self.since_ms).into()),
+                ("Revision", shown(revision.as_ref()).into()),
+            ]);
         }
         for Allocation { pod, attachment, .. } in &self.shared_with {
             rows.push(("Shared with", format!("{pod} on {}", attachment.node).into()));
@@ -165,19 +137,75 @@ impl View for AddressDetail {
             }
             rows.push(("Free in", roughly(rest.left_ms).into()));
         }
-        let row = |event: &Event| -> [Value; 7] {
-            [
-                shown(event.at.as_ref()).into(),
-                event.in_words().into(),
-                event.pod.to_string().into(),
-                event.attachment.node.to_string().into(),
-                or_dash(&event.attachment.network).into(),
-                or_dash(&event.attachment.ifname).into(),
-                event.attachment.short_container().into(),
-            ]
-        };
-        let header = ["TIME", "EVENT", "POD", "NODE", "NETWORK", "IFNAME", "CONTAINER"];
-        let history = grid(style, header, self.history.iter().map(row), "no history");
-        format!("{}\n\n{history}", fields(style, rows))
+        let history = List::inside(style).column_if("REVISION", false).column_if("WHAT", false);
+        format!("{}\n\n{}", fields(style, rows), history.into_table(&self.history))
+    }
+}
+
+/// Who had an address at a time.
+#[derive(Debug, Serialize)]
+pub(crate) struct PastOwners {
+    address: String,
+    space: String,
+    at: WallTime,
+    /// Several for launcher pods that shared it.
+    owners: Vec<PastOwner>,
+}
+
+#[derive(Debug, Serialize)]
+struct PastOwner {
+    #[serde(flatten)]
+    attachment: Attachment,
+    pod: Pod,
+    /// Null if that was before the log of changes begins.
+    since: WallTime,
+    /// Null if it still has the address.
+    until: WallTime,
+}
+
+/// Milliseconds since 1970, or 0. JSON has RFC 3339, or null.
+#[derive(Debug)]
+struct WallTime(u64);
+
+impl Serialize for WallTime {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        time::rfc3339(self.0).serialize(serializer)
+    }
+}
+
+impl WallTime {
+    fn or(&self, unknown: &str) -> Value {
+        if self.0 == 0 { unknown.into() } else { time::local(self.0).into() }
+    }
+}
+
+impl PastOwners {
+    pub(crate) fn new(space: String, address: String, at_ms: u64, past: v1::PastOwners) -> Self {
+        let owners = past.owners.into_iter().map(|owner| PastOwner {
+            attachment: owner.attachment.unwrap_or_default().into(),
+            pod: owner.pod.unwrap_or_default().into(),
+            since: WallTime(owner.from_wall_ms),
+            until: WallTime(owner.until_wall_ms),
+        });
+        PastOwners { address, space, at: WallTime(at_ms), owners: owners.collect() }
+    }
+}
+
+impl View for PastOwners {
+    fn table(&self, style: Style) -> String {
+        let mut rows = vec![
+            ("Address", escape(&self.address).into()),
+            ("Space", escape(&self.space).into()),
+            ("At", self.at.or("-")),
+        ];
+        for owner in &self.owners {
+            rows.extend(owner_rows(&owner.pod, &owner.attachment));
+            rows.push(("Since", owner.since.or("before the log of changes begins")));
+            rows.push(("Until", owner.until.or("now")));
+        }
+        if self.owners.is_empty() {
+            rows.push(("Owner", "none".into()));
+        }
+        fields(style, rows)
     }
 }

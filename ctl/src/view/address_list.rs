@@ -1,16 +1,15 @@
-//! Lists of addresses: those in use, and those that rest.
+//! Lists of addresses: those in use, those that rest, and free ones.
 
 use quorate_proto::v1;
 use serde::Serialize;
 
-use super::parts::{Allocation, Rest, shown, some};
-use crate::output::{Style, Value, View, grid_of};
-use crate::text::{escape, or_dash, roughly};
+use super::parts::{Allocation, Rest, some};
+use crate::output::{Cell, Column, List, Row, Style, View};
 
 /// An address that is in use.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct AddressEntry {
+pub(crate) struct AddressEntry {
     address: String,
     space: String,
     pool: Option<String>,
@@ -19,69 +18,79 @@ struct AddressEntry {
     /// Whether other launcher pods have it too.
     shared: bool,
     #[serde(flatten)]
-    allocation: Allocation,
+    held: Allocation,
+    #[serde(skip)]
+    since_ms: u64,
 }
 
-/// Addresses that are in use.
+impl From<v1::AddressInfo> for AddressEntry {
+    fn from(info: v1::AddressInfo) -> AddressEntry {
+        let v1::AddressInfo { address, space, allocation, identity, shared, .. } = info;
+        let allocation = allocation.unwrap_or_default();
+        let (since_ms, held) = (allocation.made_wall_ms, Allocation::from(allocation));
+        let pool = held.pool_of(&space, &address).map(str::to_owned);
+        AddressEntry { address, space, pool, identity: some(identity), shared, held, since_ms }
+    }
+}
+
+impl AddressEntry {
+    /// The pod, or the container if the runtime named no pod.
+    fn owner(&self) -> Cell {
+        let Allocation { pod, attachment, .. } = &self.held;
+        Cell::Name(some(pod.full_name()).unwrap_or_else(|| attachment.short_container()))
+    }
+}
+
+impl Row for AddressEntry {
+    const KEY: &'static str = "addresses";
+    const EMPTY: &'static str = "no addresses";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |row| Cell::Name(row.space.clone())),
+        Column::narrow("ADDRESS", |row| {
+            Cell::Whole(row.name() + if row.shared { " (shared)" } else { "" })
+        }),
+        Column::wide("ADDRESS", |row| Cell::whole(&row.address)),
+        Column::new("POOL", |row| Cell::Name(row.pool.clone().unwrap_or_default())),
+        Column::narrow("POD", AddressEntry::owner),
+        Column::narrow("NODE", |row| Cell::Name(row.held.attachment.node.to_string())),
+        Column::narrow("AGE", |row| Cell::age(row.since_ms)),
+        Column::wide("POD", |row| Cell::Name(row.held.pod.full_name())),
+        Column::wide("CLUSTER", |row| Cell::whole(&row.held.attachment.node.cluster)),
+        Column::wide("NODE", |row| Cell::whole(&row.held.attachment.node.name)),
+        Column::wide("NETWORK", |row| Cell::whole(&row.held.attachment.network)),
+        Column::wide("IFNAME", |row| Cell::whole(&row.held.attachment.ifname)),
+        Column::wide("CONTAINER", |row| Cell::whole(&row.held.attachment.container_id)),
+        Column::wide("SINCE", |row| Cell::Time(row.since_ms)),
+        Column::wide("IDENTITY", |row| Cell::Name(row.identity.clone().unwrap_or_default())),
+        Column::wide("SHARED", |row| Cell::whole(row.shared)),
+    ];
+
+    fn name(&self) -> String {
+        self.address.clone()
+    }
+}
+
+/// The addresses of one node.
 #[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
 pub(crate) struct AddressList {
-    addresses: Vec<AddressEntry>,
+    pub(crate) addresses: Vec<AddressEntry>,
     /// Whether the table has a column for the space.
     #[serde(skip)]
-    spaces: bool,
-}
-
-impl AddressList {
-    /// `spaces` says whether the addresses may be of several spaces.
-    pub(crate) fn new(infos: Vec<v1::AddressInfo>, spaces: bool) -> AddressList {
-        let entry = |info: v1::AddressInfo| {
-            let v1::AddressInfo { address, space, allocation, identity, shared, .. } = info;
-            let allocation = Allocation::from(allocation.unwrap_or_default());
-            let pool = allocation.pool_of(&space, &address).map(str::to_owned);
-            AddressEntry { address, space, pool, identity: some(identity), shared, allocation }
-        };
-        AddressList { addresses: infos.into_iter().map(entry).collect(), spaces }
-    }
+    pub(crate) spaces: bool,
 }
 
 impl View for AddressList {
     fn table(&self, style: Style) -> String {
-        let row = |entry: &AddressEntry| -> [Value; 10] {
-            let attachment = &entry.allocation.attachment;
-            [
-                escape(&entry.space).into(),
-                escape(&entry.address).into(),
-                shown(entry.pool.as_ref()).into(),
-                entry.allocation.pod.to_string().into(),
-                attachment.node.to_string().into(),
-                or_dash(&attachment.network).into(),
-                or_dash(&attachment.ifname).into(),
-                attachment.short_container().into(),
-                shown(entry.allocation.since.as_ref()).into(),
-                (shown(entry.identity.as_ref()) + if entry.shared { " (shared)" } else { "" })
-                    .into(),
-            ]
-        };
-        let titles = [
-            self.spaces.then_some("SPACE"),
-            Some("ADDRESS"),
-            Some("POOL"),
-            Some("POD"),
-            Some("NODE"),
-            Some("NETWORK"),
-            Some("IFNAME"),
-            Some("CONTAINER"),
-            Some("SINCE"),
-            self.addresses.iter().any(|entry| entry.identity.is_some()).then_some("IDENTITY"),
-        ];
-        grid_of(style, titles, self.addresses.iter().map(row), "no addresses")
+        List::inside(style)
+            .column_if("SPACE", self.spaces)
+            .column_if("NODE", false)
+            .into_table(&self.addresses)
     }
 }
 
-/// An address that rests.
+/// A released address that is not free yet.
 #[derive(Debug, Serialize)]
-struct RestingEntry {
+pub(crate) struct RestingEntry {
     address: String,
     space: String,
     /// For whom it waits.
@@ -89,49 +98,61 @@ struct RestingEntry {
     rest: Rest,
 }
 
-/// Released addresses that are not free yet.
-#[derive(Debug, Serialize)]
-pub(crate) struct RestingList {
-    addresses: Vec<RestingEntry>,
-    /// Whether the table has a column for the space.
-    #[serde(skip)]
-    spaces: bool,
-}
-
-impl RestingList {
-    /// `spaces` says whether the addresses may be of several spaces.
-    pub(crate) fn new(infos: Vec<v1::AddressInfo>, spaces: bool) -> RestingList {
-        let entry = |info: v1::AddressInfo| RestingEntry {
-            address: info.address,
-            space: info.space,
-            identity: some(info.identity),
-            rest: info.rest.unwrap_or_default().into(),
-        };
-        RestingList { addresses: infos.into_iter().map(entry).collect(), spaces }
+impl From<v1::AddressInfo> for RestingEntry {
+    fn from(info: v1::AddressInfo) -> RestingEntry {
+        let v1::AddressInfo { address, space, identity, rest, .. } = info;
+        RestingEntry {
+            address,
+            space,
+            identity: some(identity),
+            rest: rest.unwrap_or_default().into(),
+        }
     }
 }
 
-impl View for RestingList {
-    fn table(&self, style: Style) -> String {
-        let row = |entry: &RestingEntry| -> [Value; 6] {
-            [
-                escape(&entry.space).into(),
-                escape(&entry.address).into(),
-                shown(entry.identity.as_ref()).into(),
-                or_dash(&entry.rest.released_by.ifname).into(),
-                roughly(entry.rest.rested_ms).into(),
-                roughly(entry.rest.left_ms).into(),
-            ]
-        };
-        let space = self.spaces.then_some("SPACE");
-        let titles = [
-            space,
-            Some("ADDRESS"),
-            Some("WAITS FOR"),
-            Some("IFNAME"),
-            Some("RESTED"),
-            Some("FREE IN"),
-        ];
-        grid_of(style, titles, self.addresses.iter().map(row), "no resting addresses")
+impl Row for RestingEntry {
+    const KEY: &'static str = AddressEntry::KEY;
+    const EMPTY: &'static str = "no resting addresses";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |row| Cell::Name(row.space.clone())),
+        Column::new("ADDRESS", |row| Cell::whole(&row.address)),
+        Column::new("WAITS FOR", |row| Cell::Name(row.identity.clone().unwrap_or_default())),
+        Column::new("IFNAME", |row| Cell::Name(row.rest.released_by.ifname.clone())),
+        Column::new("RESTED", |row| Cell::Duration(row.rest.rested_ms)),
+        Column::new("FREE IN", |row| Cell::Duration(row.rest.left_ms)),
+        Column::wide("CLUSTER", |row| Cell::whole(&row.rest.released_by.node.cluster)),
+        Column::wide("NODE", |row| Cell::whole(&row.rest.released_by.node.name)),
+    ];
+
+    fn name(&self) -> String {
+        self.address.clone()
+    }
+}
+
+/// An address that a pool could hand out now.
+#[derive(Debug, Serialize)]
+pub(crate) struct FreeEntry {
+    address: String,
+    space: String,
+    pool: String,
+}
+
+impl From<v1::AddressInfo> for FreeEntry {
+    fn from(info: v1::AddressInfo) -> FreeEntry {
+        FreeEntry { address: info.address, space: info.space, pool: info.pool }
+    }
+}
+
+impl Row for FreeEntry {
+    const KEY: &'static str = AddressEntry::KEY;
+    const EMPTY: &'static str = "no free addresses";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |row| Cell::Name(row.space.clone())),
+        Column::new("ADDRESS", |row| Cell::whole(&row.address)),
+        Column::new("POOL", |row| Cell::Name(row.pool.clone())),
+    ];
+
+    fn name(&self) -> String {
+        self.address.clone()
     }
 }

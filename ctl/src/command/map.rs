@@ -1,0 +1,102 @@
+//! `quoratectl pool map` and `quoratectl pool trend`.
+
+use std::io::Write as _;
+
+use quorate_proto::v1::{self, PoolHour};
+
+use crate::cli::map::{MapArgs, TrendArgs};
+use crate::error::{Error, Result};
+use crate::output::{self, List};
+use crate::session::Session;
+use crate::time;
+use crate::view::map::{Forecast, Hour, PoolMap};
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+pub(super) async fn run(session: &Session, arguments: MapArgs) -> Result<()> {
+    let MapArgs { name, space, cidr, blocks } = arguments;
+    let request = v1::MapPoolRequest {
+        space: space.clone(),
+        name: name.clone(),
+        cidr: cidr.map(|cidr| cidr.to_string()).unwrap_or_default(),
+        blocks,
+        consistency: session.consistency,
+    };
+    let map = session.client.map_pool(request, session.budget()).await;
+    let map = map.map_err(Error::call(format!("pool {name} was not drawn")))?;
+    output::write(session.output, &PoolMap::new(space, name, map))
+}
+
+pub(super) async fn trend(session: &Session, arguments: TrendArgs) -> Result<()> {
+    let TrendArgs { name, space, since } = arguments;
+    let failed = Error::call(format!("the trend of pool {name} was not read"));
+    // All hours, so that the forecast does not depend on those that are shown.
+    let request =
+        v1::GetPoolTrendRequest { space, name, since_wall_ms: 0, consistency: session.consistency };
+    let hours =
+        session.client.get_pool_trend(request, session.budget()).await.map_err(failed)?.hours;
+    let shown = hours.iter().filter(|hour| hour.wall_ms.saturating_add(HOUR_MS) > since);
+    let mut list = List::new(session.output);
+    list.write(&shown.map(Hour::from).collect::<Vec<_>>())?;
+    let now_ms = time::now_ms();
+    let forecast = Forecast::new(full_at(&hours, now_ms), now_ms);
+    list.finish_with(&forecast)?;
+    if session.output.is_table() && session.output.headers {
+        writeln!(std::io::stdout(), "\n{}", forecast.sentence)?;
+    }
+    Ok(())
+}
+
+/// When a pool will be full, if that is within a year. `hours` are oldest first, and must begin at least a day ago.
+///
+/// The growth is the lower of that in two periods of up to three days: one large rollout is not a trend. Whole days
+/// are compared if there are enough, so that the daily rhythm cancels out.
+pub(crate) fn full_at(hours: &[PoolHour], now_ms: u64) -> Option<u64> {
+    let (first, last) = (hours.first()?, hours.last()?);
+    let room = last.capacity.saturating_sub(last.allocated);
+    if room == 0 {
+        return Some(now_ms);
+    }
+    let known = now_ms.saturating_sub(first.wall_ms);
+    let period = [3 * DAY_MS, 2 * DAY_MS, DAY_MS, DAY_MS / 2]
+        .into_iter()
+        .find(|period| 2 * period <= known)?;
+    let before =
+        |ms| hours.iter().rfind(|hour| hour.wall_ms <= now_ms - ms).map(|hour| hour.allocated);
+    let (start, middle) = (before(2 * period)?, before(period)?);
+    let growth = middle.checked_sub(start)?.min(last.allocated.checked_sub(middle)?);
+    let left_ms = room.checked_mul(period)?.checked_div(growth)?;
+    now_ms.checked_add(left_ms).filter(|_| left_ms <= 365 * DAY_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Days until a pool is full, from its counts at these hours. It is the last of them now.
+    fn days(capacity: u64, counts: impl IntoIterator<Item = (u64, u64)>) -> Option<u64> {
+        let hour = |(hour, allocated)| PoolHour {
+            wall_ms: hour * HOUR_MS,
+            allocated,
+            capacity,
+            ..PoolHour::default()
+        };
+        let hours: Vec<_> = counts.into_iter().map(hour).collect();
+        let now_ms = hours.last().map_or(0, |last| last.wall_ms);
+        full_at(&hours, now_ms).map(|at| (at - now_ms) / DAY_MS)
+    }
+
+    #[test]
+    fn only_steady_growth_gives_a_forecast() {
+        let steady = |hours| (0..=hours).map(|hour| (hour, hour));
+        assert_eq!(days(480, steady(240)), Some(10));
+        assert_eq!(days(480, steady(24)), Some(19));
+        assert_eq!(days(480, steady(23)), None, "too short");
+        assert_eq!(days(u64::MAX, steady(240)), None, "too far");
+        assert_eq!(days(480, [(0, 10), (239, 400), (240, 401)]), None, "one rollout");
+        assert_eq!(days(480, (0..140).map(|hour| (hour, hour % 24 * 20))), None, "a daily rhythm");
+        assert_eq!(days(480, [(0, 300), (72, 200), (144, 100)]), None);
+        assert_eq!((days(480, [(0, 480)]), days(480, [])), (Some(0), None));
+    }
+}
