@@ -183,7 +183,8 @@ pub struct Connection {
 
 impl From<quorate_tls::Accepted<TcpStream>> for Connection {
     fn from(accepted: quorate_tls::Accepted<TcpStream>) -> Connection {
-        Connection { stream: accepted.stream, caller: Caller(Arc::new(accepted.identity)) }
+        let address = accepted.stream.get_ref().0.peer_addr().ok().map(|peer| peer.ip());
+        Connection { stream: accepted.stream, caller: Caller(Arc::new(accepted.identity), address) }
     }
 }
 

@@ -148,7 +148,8 @@ pub(crate) fn open_disk(settings: &Settings) -> Result<Disk, NewClusterError> {
 
 pub(crate) fn storage_options(settings: &Settings) -> storage::Options {
     let (history_limit, supports) = (settings.history_limit, settings.supports());
-    storage::Options { history_limit, supports, ..storage::Options::default() }
+    let history_days = settings.history_days;
+    storage::Options { history_limit, history_days, supports, ..storage::Options::default() }
 }
 
 pub(crate) async fn create_cluster_from(

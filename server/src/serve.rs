@@ -111,7 +111,8 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
             (access, Some(Secured { server, handshakes, age }))
         }
     };
-    let edge = Edge::new(replica.clone(), access);
+    let mut edge = Edge::new(replica.clone(), access);
+    edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
     metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
     // On loopback, probes and scrapers do not need TLS.

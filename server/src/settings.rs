@@ -124,9 +124,15 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_KEEP_ENTRIES", value_name = "N", default_value_t = 20_000)]
     pub keep_entries: u64,
 
-    /// Lines of address history to keep, for all addresses together. The oldest are deleted first.
+    /// Most events in the log of changes. The oldest are dropped first. A large event counts once
+    /// for each KiB.
     #[arg(long, env = "QUORATE_HISTORY_LIMIT", value_name = "N", default_value_t = 1_000_000)]
     pub history_limit: u64,
+
+    /// Drop events from the log of changes after this many days. Applies from cluster version 2 on.
+    #[arg(long, env = "QUORATE_HISTORY_DAYS", value_name = "DAYS", default_value_t = 90,
+          value_parser = clap::value_parser!(u64).range(1..=36_500))]
+    pub history_days: u64,
 
     /// A leader with less free disk space than this hands over. While no majority of the replicas has
     /// more, writes are refused and reads go on. 0 turns the check off.

@@ -108,7 +108,8 @@ async fn quoratectl_uses_the_certificate_of_its_user() -> Result<()> {
 
 /// The permissions as the documents describe them. The server's table has to agree.
 fn may(role: &str, service: &str, method: &str) -> bool {
-    let reads = ["Get", "List"].iter().any(|verb| method.starts_with(verb));
+    let reads =
+        ["Get", "List", "Map", "Explain", "Watch"].iter().any(|verb| method.starts_with(verb));
     match service {
         "quorate.v1.Ipam" => {
             ["node", "admin"].contains(&role) || (role, method) == ("peer", "Ping")

@@ -9,6 +9,7 @@
 //! replicas only.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::HeaderMap;
@@ -17,6 +18,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use quorate_proto::reason::Reason;
+use quorate_proto::v1;
 use quorate_tls::{Identity, Role};
 use tonic::{Code, Status};
 
@@ -32,13 +34,33 @@ use scope::{Scope, Scoped};
 
 /// Header of a forwarded call: the URI of the original caller's identity.
 pub const CALLER: &str = "quorate-caller";
+/// Header of a forwarded call: the IP address of the original caller.
+pub const CALLER_ADDRESS: &str = "quorate-caller-address";
 /// Header of a forwarded call: the name of the replica that forwarded it.
 pub const FORWARDED_BY: &str = "quorate-forwarded-by";
 
 /// The identity on whose behalf a call is made: that of the connection, or the one that a forwarding replica names. With
-/// TLS, every request has it as an extension.
+/// TLS, every request has it as an extension. That of a connection comes with its IP address.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Caller(pub Arc<Identity>);
+pub struct Caller(pub Arc<Identity>, pub Option<IpAddr>);
+
+/// Who makes a call, for the log of changes.
+pub fn actor<Q>(request: &tonic::Request<Q>) -> v1::Actor {
+    let caller = request.extensions().get::<Caller>();
+    let name = caller.map(|Caller(identity, _)| format!("{}/{}", identity.role(), identity.name()));
+    let address = address(request).map(|address| address.to_canonical().to_string());
+    v1::Actor { name: name.unwrap_or_default(), address: address.unwrap_or_default() }
+}
+
+/// The IP address of the original caller, if it is known.
+pub fn address<Q>(request: &tonic::Request<Q>) -> Option<IpAddr> {
+    // The guard accepts this header from replicas only.
+    if request.metadata().contains_key(FORWARDED_BY) {
+        return request.metadata().get(CALLER_ADDRESS)?.to_str().ok()?.parse().ok();
+    }
+    let with_tls = request.extensions().get::<Caller>().and_then(|caller| caller.1);
+    with_tls.or_else(|| Some(request.remote_addr()?.ip()))
+}
 
 /// How calls are authorized.
 #[derive(Clone, Debug)]
@@ -139,7 +161,7 @@ impl Access {
             denied.clone(),
         );
         let log = LogLimiter::default();
-        Access::Roles(Arc::new(Roles { own: Caller(Arc::new(own)), denied, log }))
+        Access::Roles(Arc::new(Roles { own: Caller(Arc::new(own), None), denied, log }))
     }
 
     /// Gives a call of this process to itself the identity of this replica.
@@ -211,7 +233,7 @@ fn original_caller(connection: &Identity, headers: &HeaderMap) -> Result<Option<
         (Some(uri), None) => {
             let identity = uri.to_str().ok().and_then(|uri| uri.parse().ok());
             let identity = identity.ok_or_else(|| Denied::InvalidCaller { caller: caller() })?;
-            Ok(Some(Caller(Arc::new(identity))))
+            Ok(Some(Caller(Arc::new(identity), None)))
         }
         (Some(_), Some(_)) => Err(Denied::InvalidCaller { caller: caller() }),
     }

@@ -14,12 +14,14 @@ use quorate_state::Done;
 use quorate_state::planted::{self, Bug};
 use tonic::{Code, Request, Response, Status};
 
+use super::audit::Described as _;
 use super::ipam::unexpected;
 use super::members::view_member;
 use super::operations::BackupStream;
 use super::route::{Call, Edge};
-use super::status;
-use crate::codec::{Malformed, command, identity, parse, view};
+use super::watch::WatchStream;
+use super::{access, status};
+use crate::codec::{Malformed, parse, view};
 use crate::raft::membership::bootstrap::{self, BootstrapError};
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
@@ -39,15 +41,15 @@ macro_rules! to_leader {
 
 /// Answers a read here if the request allows stale data, otherwise on the leader.
 macro_rules! read {
-    ($self:ident, $request:ident, $view:ident, $method:ident) => {{
+    ($self:ident, $request:ident, $view:ident $(.$wait:tt)?, $method:ident) => {{
         if $request.get_ref().consistency == i32::from(Consistency::Stale)
             || planted::is(Bug::ReadsStale)
         {
-            return $self.$view($request.get_ref()).map(Response::new);
+            return $self.$view($request.get_ref())$(.$wait)?.map(Response::new);
         }
         let local = |message, call| async move {
             $self.linearize(call).await?;
-            $self.$view(&message)
+            $self.$view(&message)$(.$wait)?
         };
         $self.lead($request, local, to_leader!($method)).await
     }};
@@ -64,7 +66,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let (header, pool) = self.write_pool(command, call).await?;
             Ok(v1::CreatePoolResponse { header, pool })
         };
-        self.lead(r, local, to_leader!(create_pool)).await
+        self.change(r, local, to_leader!(create_pool)).await
     }
 
     async fn update_pool(
@@ -77,7 +79,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let (header, pool) = self.write_pool(command, call).await?;
             Ok(v1::UpdatePoolResponse { header, pool })
         };
-        self.lead(r, local, to_leader!(update_pool)).await
+        self.change(r, local, to_leader!(update_pool)).await
     }
 
     async fn delete_pool(
@@ -89,7 +91,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let (revision, _deleted) = self.write(Command::DeletePool(key), call).await?;
             Ok(v1::DeletePoolResponse { header: self.header(revision) })
         };
-        self.lead(r, local, to_leader!(delete_pool)).await
+        self.change(r, local, to_leader!(delete_pool)).await
     }
 
     async fn get_pool(&self, r: Request<v1::GetPoolRequest>) -> Answer<v1::GetPoolResponse> {
@@ -104,14 +106,65 @@ impl<RT: Runtime> Admin for Edge<RT> {
         &self,
         r: Request<v1::ListAddressesRequest>,
     ) -> Answer<v1::ListAddressesResponse> {
-        read!(self, r, view_addresses, list_addresses)
+        read!(self, r, view_addresses.await, list_addresses)
     }
 
     async fn get_address(
         &self,
         r: Request<v1::GetAddressRequest>,
     ) -> Answer<v1::GetAddressResponse> {
-        read!(self, r, view_address, get_address)
+        read!(self, r, view_address_with_past.await, get_address)
+    }
+
+    async fn map_pool(&self, r: Request<v1::MapPoolRequest>) -> Answer<v1::MapPoolResponse> {
+        read!(self, r, view_map, map_pool)
+    }
+
+    async fn get_pool_trend(
+        &self,
+        r: Request<v1::GetPoolTrendRequest>,
+    ) -> Answer<v1::GetPoolTrendResponse> {
+        read!(self, r, view_trend.await, get_pool_trend)
+    }
+
+    async fn list_events(
+        &self,
+        r: Request<v1::ListEventsRequest>,
+    ) -> Answer<v1::ListEventsResponse> {
+        read!(self, r, view_events.await, list_events)
+    }
+
+    async fn explain(&self, r: Request<v1::ExplainRequest>) -> Answer<v1::ExplainResponse> {
+        read!(self, r, view_explanation, explain)
+    }
+
+    type WatchStream = WatchStream;
+
+    async fn watch(&self, r: Request<v1::WatchRequest>) -> Answer<WatchStream> {
+        let there = |channel, request| async move {
+            let answer = AdminClient::new(channel).watch(request).await?;
+            Ok(answer.map(|responses| Box::pin(responses) as WatchStream))
+        };
+        self.lead(r, |message, call| self.begin_watch(message, call), there).await
+    }
+
+    async fn apply_pools(
+        &self,
+        r: Request<v1::ApplyPoolsRequest>,
+    ) -> Answer<v1::ApplyPoolsResponse> {
+        let local = |message, call| self.write_declared(message, call);
+        if r.get_ref().dry_run {
+            return self.lead(r, local, to_leader!(apply_pools)).await;
+        }
+        self.change(r, local, to_leader!(apply_pools)).await
+    }
+
+    async fn release_address(
+        &self,
+        r: Request<v1::ReleaseAddressRequest>,
+    ) -> Answer<v1::ReleaseAddressResponse> {
+        let local = |message, call| self.write_release(message, call);
+        self.change(r, local, to_leader!(release_address)).await
     }
 
     async fn create_reservation(
@@ -127,7 +180,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let reservation = Some(view::reservation(&reservation));
             Ok(v1::CreateReservationResponse { header: self.header(revision), reservation })
         };
-        self.lead(r, local, to_leader!(create_reservation)).await
+        self.change(r, local, to_leader!(create_reservation)).await
     }
 
     async fn delete_reservation(
@@ -140,7 +193,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let (revision, _deleted) = self.write(command, call).await?;
             Ok(v1::DeleteReservationResponse { header: self.header(revision) })
         };
-        self.lead(r, local, to_leader!(delete_reservation)).await
+        self.change(r, local, to_leader!(delete_reservation)).await
     }
 
     async fn list_reservations(
@@ -186,7 +239,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let released = released.iter().map(view::attachment).collect();
             Ok(v1::RetireNodeResponse { header: self.header(revision), released })
         };
-        self.lead(r, local, to_leader!(retire_node)).await
+        self.change(r, local, to_leader!(retire_node)).await
     }
 
     async fn accept_node(
@@ -200,29 +253,17 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let Done::Accepted(accepted) = done else { return Err(unexpected(&done)) };
             Ok(v1::AcceptNodeResponse { header: self.header(revision), accepted })
         };
-        self.lead(r, local, to_leader!(accept_node)).await
+        self.change(r, local, to_leader!(accept_node)).await
     }
 
     async fn init_cluster(
         &self,
         request: Request<v1::InitClusterRequest>,
     ) -> Answer<v1::InitClusterResponse> {
-        let v1::InitClusterRequest { members: named, fresh } = request.into_inner();
-        parse::bounded("members", &named, crate::codec::raft::MAX_MEMBERS)
-            .map_err(|e| status::malformed(&e))?;
-        let mut members = Vec::with_capacity(named.len());
-        for member in named {
-            let name =
-                parse::name("members.name", &member.name).map_err(|e| status::malformed(&e))?;
-            members.push(PeerAddress { name, address: member.address });
-        }
-        let deadline = Moment::<RT>::now() + INIT_TIMEOUT;
-        let found = bootstrap::init(&self.replica, members, fresh, deadline).await;
-        let found = found.map_err(bootstrap_failed)?;
-        let members = found.iter().map(|(id, member)| view_member(*id, member, true));
-        let members = members.collect();
-        let (header, ()) = self.read(|_state| ());
-        Ok(Response::new(v1::InitClusterResponse { header, members }))
+        let call = Call { deadline: Moment::<RT>::now() + INIT_TIMEOUT };
+        let (actor, description) = (access::actor(&request), request.get_ref().describe());
+        let handler = Box::pin(self.initialize(request.into_inner(), call));
+        self.recorded(actor, description, call, handler).await.map(Response::new)
     }
 
     type BackupStream = BackupStream;
@@ -232,14 +273,14 @@ impl<RT: Runtime> Admin for Edge<RT> {
             let answer = AdminClient::new(channel).backup(request).await?;
             Ok(answer.map(|parts| Box::pin(parts) as BackupStream))
         };
-        self.lead(r, |_, call| self.make_backup(call), there).await
+        self.change(r, |_, call| self.make_backup(call), there).await
     }
 
     async fn excuse_node(
         &self,
         r: Request<v1::ExcuseNodeRequest>,
     ) -> Answer<v1::ExcuseNodeResponse> {
-        self.lead(r, |message, call| self.excuse(message, call), to_leader!(excuse_node)).await
+        self.change(r, |message, call| self.excuse(message, call), to_leader!(excuse_node)).await
     }
 
     async fn finish_recovery(
@@ -247,14 +288,15 @@ impl<RT: Runtime> Admin for Edge<RT> {
         r: Request<v1::FinishRecoveryRequest>,
     ) -> Answer<v1::FinishRecoveryResponse> {
         let local = |message, call| Edge::finish_recovery(self, message, call);
-        self.lead(r, local, to_leader!(finish_recovery)).await
+        self.change(r, local, to_leader!(finish_recovery)).await
     }
 
     async fn upgrade_cluster(
         &self,
         r: Request<v1::UpgradeClusterRequest>,
     ) -> Answer<v1::UpgradeClusterResponse> {
-        self.lead(r, |message, call| self.upgrade(message, call), to_leader!(upgrade_cluster)).await
+        self.change(r, |message, call| self.upgrade(message, call), to_leader!(upgrade_cluster))
+            .await
     }
 
     async fn list_members(
@@ -268,35 +310,37 @@ impl<RT: Runtime> Admin for Edge<RT> {
         &self,
         r: Request<v1::AddMemberRequest>,
     ) -> Answer<v1::ListMembersResponse> {
-        self.lead(r, |message, call| self.add(message, call), to_leader!(add_member)).await
+        self.change(r, |message, call| self.add(message, call), to_leader!(add_member)).await
     }
 
     async fn remove_member(
         &self,
         r: Request<v1::RemoveMemberRequest>,
     ) -> Answer<v1::ListMembersResponse> {
-        self.lead(r, |message, call| self.remove(message, call), to_leader!(remove_member)).await
+        self.change(r, |message, call| self.remove(message, call), to_leader!(remove_member)).await
     }
 
     async fn replace_member(
         &self,
         r: Request<v1::ReplaceMemberRequest>,
     ) -> Answer<v1::ListMembersResponse> {
-        self.lead(r, |message, call| self.replace(message, call), to_leader!(replace_member)).await
+        self.change(r, |message, call| self.replace(message, call), to_leader!(replace_member))
+            .await
     }
 
     async fn promote_member(
         &self,
         r: Request<v1::PromoteMemberRequest>,
     ) -> Answer<v1::ListMembersResponse> {
-        self.lead(r, |message, call| self.promote(message, call), to_leader!(promote_member)).await
+        self.change(r, |message, call| self.promote(message, call), to_leader!(promote_member))
+            .await
     }
 
     async fn transfer_leader(
         &self,
         r: Request<v1::TransferLeaderRequest>,
     ) -> Answer<v1::TransferLeaderResponse> {
-        self.lead(r, |message, call| self.transfer(message, call), to_leader!(transfer_leader))
+        self.change(r, |message, call| self.transfer(message, call), to_leader!(transfer_leader))
             .await
     }
 }
@@ -309,20 +353,30 @@ impl<RT: Runtime> Edge<RT> {
     ) -> Result<(Option<v1::Header>, Option<v1::PoolStatus>), Status> {
         let (revision, done) = self.write(command, call).await?;
         let Done::Pool(pool) = done else { return Err(unexpected(&done)) };
-        let counters = self.replica.machine.read(|state| state.counters(&pool.spec.key));
-        Ok((self.header(revision), Some(view::pool(&pool, counters.unwrap_or_default()))))
+        let pool = self.replica.machine.read(|state| view::pool(state, &pool));
+        Ok((self.header(revision), Some(pool)))
     }
 
-    /// Refuses a reservation for a name that no pod can have. One that exists from an earlier release stays valid.
-    fn check_identity(&self, reservation: &v1::Reservation) -> Result<(), Status> {
-        let Err(refused) = identity::check(&reservation.identity) else { return Ok(()) };
-        let spec = command::reservation_spec(reservation).map_err(|e| status::malformed(&e))?;
-        let exists = self.replica.machine.read(|state| {
-            state
-                .reservation_of(&spec.space, spec.first)
-                .is_some_and(|existing| existing.spec == spec)
-        });
-        if exists { Ok(()) } else { Err(status::malformed(&refused)) }
+    async fn initialize(
+        &self,
+        request: v1::InitClusterRequest,
+        call: Call<RT>,
+    ) -> Result<v1::InitClusterResponse, Status> {
+        let v1::InitClusterRequest { members: named, fresh } = request;
+        parse::bounded("members", &named, crate::codec::raft::MAX_MEMBERS)
+            .map_err(|e| status::malformed(&e))?;
+        let mut members = Vec::with_capacity(named.len());
+        for member in named {
+            let name =
+                parse::name("members.name", &member.name).map_err(|e| status::malformed(&e))?;
+            members.push(PeerAddress { name, address: member.address });
+        }
+        let found = bootstrap::init(&self.replica, members, fresh, call.deadline).await;
+        let found = found.map_err(bootstrap_failed)?;
+        let members = found.iter().map(|(id, member)| view_member(*id, member, true));
+        let members = members.collect();
+        let (header, ()) = self.read(|_state| ());
+        Ok(v1::InitClusterResponse { header, members })
     }
 }
 

@@ -112,7 +112,7 @@ impl<RT: Runtime> Edge<RT> {
     }
 
     /// The error for an ADD. For a full pool it says what fills the pool.
-    fn not_allocated(&self, request: &v1::AllocateRequest, refusal: &Refusal) -> Status {
+    pub(super) fn not_allocated(&self, request: &v1::AllocateRequest, refusal: &Refusal) -> Status {
         let Refusal::PoolExhausted { slot, .. } = refusal else { return status::refusal(refusal) };
         let Ok(request) = command::allocate(request) else { return status::refusal(refusal) };
         let now_ms = RT::wall_ms();

@@ -16,7 +16,7 @@ use quorate_proto::reason::Reason;
 use quorate_state::planted::{self, Bug};
 use tonic::{Code, Request, Response, Status, Streaming};
 
-use crate::api::status;
+use crate::api::{audit, status};
 use crate::codec::{Malformed, parse, peer, raft as codec};
 use crate::raft::handle::Raft;
 use crate::raft::membership::applicants::{self, Applicant, Step};
@@ -311,6 +311,15 @@ impl<RT: Runtime> raft_server::Raft for PeerService<RT> {
             Step::Waits(what) => (false, what),
         };
         Ok(Response::new(pb::JoinResponse { member, waits_for }))
+    }
+
+    async fn note(
+        &self,
+        request: Request<pb::NoteRequest>,
+    ) -> Result<Response<pb::NoteResponse>, Status> {
+        self.accept(request.get_ref().envelope.as_ref())?;
+        audit::propose_note(&self.replica, &request.get_ref().command).await?;
+        Ok(Response::new(pb::NoteResponse {}))
     }
 
     async fn digests(

@@ -17,17 +17,19 @@ use quorate_state::planted::{self, Bug};
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 use quorate_state::{Done, Outcome, State};
+use quorate_tls::Role;
 use tokio::sync::Semaphore;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Response, Status};
 use tonic_types::StatusExt;
 
 use super::access::scope::Scoped;
-use super::access::{Access, CALLER, Caller, FORWARDED_BY};
+use super::access::{self, Access, CALLER, CALLER_ADDRESS, Caller, FORWARDED_BY};
 use super::agents::Agents;
 use super::contacts::Contacts;
 use super::failures::Failures;
-use super::status;
+use super::watch::MAX_WATCHES;
+use super::{audit, status};
 use crate::codec;
 use crate::raft::membership::bootstrap;
 use crate::raft::phase::Phase;
@@ -46,6 +48,8 @@ const FORWARDED_HEADERS: [&str; 3] = ["traceparent", "tracestate", "baggage"];
 /// Most reads that wait for a majority at the same time; further ones are refused. Writes are limited by the queue of the
 /// batcher.
 const MAX_READS: usize = 4096;
+/// Most threads that read the log of changes at the same time; further reads wait.
+const MAX_DISK_READS: usize = 4;
 
 /// The replica as the gRPC handlers see it.
 pub struct Edge<RT: Runtime = TokioRuntime> {
@@ -59,7 +63,11 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub agents: Agents,
     /// The failed allocations of its callers.
     pub failures: Failures,
+    /// The certificate of this replica, if it uses TLS.
+    pub certificate: Option<quorate_tls::Server>,
     reads: Arc<Semaphore>,
+    pub(super) disk_reads: Arc<Semaphore>,
+    pub(super) watches: Arc<Semaphore>,
 }
 
 /// What a handler needs to know about a call, apart from its message.
@@ -85,7 +93,10 @@ impl<RT: Runtime> Clone for Edge<RT> {
             contacts: self.contacts.clone(),
             agents: self.agents.clone(),
             failures: self.failures.clone(),
+            certificate: self.certificate.clone(),
             reads: self.reads.clone(),
+            disk_reads: self.disk_reads.clone(),
+            watches: self.watches.clone(),
         }
     }
 }
@@ -99,7 +110,10 @@ impl<RT: Runtime> Edge<RT> {
             contacts: Contacts::default(),
             agents: Agents::default(),
             failures: Failures::default(),
+            certificate: None,
             reads: Arc::new(Semaphore::new(MAX_READS)),
+            disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
+            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
         }
     }
 
@@ -118,6 +132,12 @@ impl<RT: Runtime> Edge<RT> {
         let caller = self.access.authorize(&request)?;
         let deadline = deadline::<RT>(request.metadata())?;
         match self.replica.leading() {
+            Leading::Here if caller.iter().any(|caller| caller.0.role() == Role::Admin) => {
+                let actor = access::actor(&request);
+                audit::on_behalf_of(actor, local(request.into_inner(), Call { deadline }))
+                    .await
+                    .map(Response::new)
+            }
             Leading::Here => {
                 local(request.into_inner(), Call { deadline }).await.map(Response::new)
             }
@@ -144,6 +164,7 @@ impl<RT: Runtime> Edge<RT> {
             .peers
             .channel(&leader.name, &leader.address, Purpose::Forward)
             .map_err(|bad| status::refused(Code::Unavailable, Reason::NoLeader, &bad))?;
+        let address = access::address(&request);
         let (metadata, _extensions, message) = request.into_parts();
         let mut onward = Request::new(message);
         for key in FORWARDED_HEADERS {
@@ -152,7 +173,10 @@ impl<RT: Runtime> Edge<RT> {
             }
         }
         onward.metadata_mut().insert(FORWARDED_BY, header(&self.replica.identity.name)?);
-        if let Some(Caller(identity)) = caller {
+        if let Some(address) = address {
+            onward.metadata_mut().insert(CALLER_ADDRESS, header(&address.to_string())?);
+        }
+        if let Some(Caller(identity, _)) = caller {
             onward.metadata_mut().insert(CALLER, header(&identity.to_string())?);
         }
         onward.set_timeout(deadline.saturating_duration_since(Moment::<RT>::now()));
@@ -193,7 +217,7 @@ impl<RT: Runtime> Edge<RT> {
     ) -> Result<(Revision, Outcome), Status> {
         let version = self.replica.machine.read(|state| state.cluster().version);
         codec::batch::drop_newer_fields(&mut command, version);
-        let command = Command { command: Some(command) };
+        let mut command = Command { command: Some(command), ..Command::default() };
         codec::command::command(&command).map_err(|error| status::malformed(&error))?;
         if version == 0 {
             return Err(self.not_initialized());
@@ -201,12 +225,10 @@ impl<RT: Runtime> Edge<RT> {
         let is_upgrade = matches!(command.command, Some(command::Command::RaiseVersion(_)));
         let needed = codec::batch::version_of(&command);
         if needed > version && !is_upgrade {
-            let message = format!(
-                "this needs cluster version {needed}, but the cluster is at version {version}. Install a build that \
-                 supports {needed} on all replicas, then run `quoratectl cluster upgrade`"
-            );
-            let code = Code::FailedPrecondition;
-            return Err(status::refused(code, Reason::VersionUnsupported, &message));
+            return Err(version_too_low(needed, version));
+        }
+        if version.max(needed) >= codec::batch::SECOND {
+            audit::sign(&mut command);
         }
         let committed =
             self.replica.propose(command, call.deadline).await.map_err(status::propose)?;
@@ -250,7 +272,7 @@ impl<RT: Runtime> Edge<RT> {
         (Some(self.header_of(&cluster, cluster.revision)), result)
     }
 
-    fn header_of(&self, cluster: &Cluster, revision: Revision) -> v1::Header {
+    pub(super) fn header_of(&self, cluster: &Cluster, revision: Revision) -> v1::Header {
         let (leader, leader_address) = match self.replica.leading() {
             Leading::Here => {
                 (self.replica.identity.name.clone(), self.replica.identity.address.clone())
@@ -282,6 +304,15 @@ impl<RT: Runtime> Edge<RT> {
         }
         Err(status::wrong_incarnation(own, given.chars().take(100).collect()))
     }
+}
+
+/// The error for a call that the cluster's version does not have yet.
+pub(super) fn version_too_low(needed: u32, version: u32) -> Status {
+    let message = format!(
+        "this needs cluster version {needed}, but the cluster is at version {version}. Install a build that supports \
+         {needed} on all replicas, then run `quoratectl cluster upgrade`"
+    );
+    status::refused(Code::FailedPrecondition, Reason::VersionUnsupported, &message)
 }
 
 /// A name as a header value.

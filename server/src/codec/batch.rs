@@ -12,6 +12,8 @@ pub use quorate_state::VERSION;
 
 /// The cluster version of the first release.
 const FIRST: u32 = 1;
+/// The cluster version with the whole log of changes, and declared pools.
+pub const SECOND: u32 = 2;
 
 /// A parsed batch.
 #[derive(Debug)]
@@ -22,6 +24,8 @@ pub struct Decoded {
     pub wall_ms: u64,
     /// Its commands, in order.
     pub commands: Vec<Command>,
+    /// The messages that they were parsed from.
+    pub messages: Vec<storage::Command>,
 }
 
 /// Why a batch cannot be applied. The replica has to stop: if it skipped the batch, its state would differ from the others.
@@ -86,6 +90,11 @@ pub fn version_of(command: &storage::Command) -> u32 {
         // A replica that does not support the new version has to stop at this entry.
         Some(Command::RaiseVersion(version)) => *version,
         Some(Command::Birth(birth)) => birth.version.max(FIRST),
+        Some(Command::ApplyPools(_) | Command::ReleaseAddress(_) | Command::Note(_)) => SECOND,
+        Some(
+            Command::CreatePool(spec)
+            | Command::UpdatePool(storage::UpdatePool { spec: Some(spec), .. }),
+        ) if spec.disabled() => SECOND,
         Some(
             Command::Allocate(_)
             | Command::Release(_)
@@ -118,7 +127,12 @@ pub fn decode(bytes: &[u8], supports: u32) -> Result<Decoded, BatchError> {
         let parsed = command::command(message);
         commands.push(parsed.map_err(|source| BatchError::Command { position, source })?);
     }
-    Ok(Decoded { clock: ClusterTime(batch.clock_ns), wall_ms: batch.wall_ms, commands })
+    Ok(Decoded {
+        clock: ClusterTime(batch.clock_ns),
+        wall_ms: batch.wall_ms,
+        commands,
+        messages: batch.commands,
+    })
 }
 
 #[cfg(test)]
@@ -144,7 +158,11 @@ mod tests {
     fn entries_of_a_newer_version_are_refused() {
         for (given, understood) in [(0, false), (1, true), (2, true), (3, false)] {
             let raise = storage::command::Command::RaiseVersion(given);
-            let bytes = encode(ClusterTime(1), 0, vec![storage::Command { command: Some(raise) }]);
+            let bytes = encode(
+                ClusterTime(1),
+                0,
+                vec![storage::Command { command: Some(raise), ..Default::default() }],
+            );
             match decode(&bytes, 2) {
                 Ok(_) => assert!(understood, "{given}"),
                 Err(BatchError::TooNew { found, supports: 2 }) => {

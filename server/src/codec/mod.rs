@@ -7,18 +7,23 @@
 //! - [`command`]: requests to commands of the state machine.
 //! - [`identity`]: pod names in reservations.
 //! - [`batch`]: the payload of log entries.
-//! - [`view`]: objects of the state to messages.
+//! - [`declare`]: declared pools and their diff.
+//! - [`change`]: commands and their outcomes to events.
+//! - [`view`], [`usage`]: objects of the state to messages.
 //! - [`record`]: records of the state database.
 //! - [`raft`]: openraft's types.
 //! - [`peer`]: requests and responses between replicas.
 
 pub mod batch;
+pub mod change;
 pub mod command;
+pub mod declare;
 pub mod identity;
 pub mod parse;
 pub mod peer;
 pub mod raft;
 pub mod record;
+pub mod usage;
 pub mod view;
 
 pub use parse::Malformed;

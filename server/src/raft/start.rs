@@ -152,6 +152,7 @@ fn storage_options(settings: &Settings) -> storage::Options {
     storage::Options {
         checkpoint_interval: Duration::from_millis(settings.checkpoint_interval_ms),
         history_limit: settings.history_limit,
+        history_days: settings.history_days,
         supports: settings.supports(),
         ..storage::Options::default()
     }

@@ -2,8 +2,8 @@
 //!
 //! Encoded keys sort like the values that they stand for. A string ends with `00 01`, and a zero byte in it becomes `00 FF`,
 //! so that `a` sorts before `a\0` and before `ab`. Integers are big-endian. An address is a byte 4 or 6, followed by its
-//! bytes. The first byte of a key says which part of the database it belongs to. Any change here is a new disk format and
-//! needs a new [`FORMAT`].
+//! bytes. The first byte of a key says which part of the database it belongs to. A change of existing keys is a new disk
+//! format and needs a new [`FORMAT`].
 //!
 //! | log | |
 //! | --- | --- |
@@ -20,6 +20,12 @@
 //! | `01 kind …` | a record |
 //! | `02 space address !revision !ordinal` | a line of history; the newest of an address comes first |
 //! | `03 revision ordinal` | space and address of that line; the oldest of all comes first |
+//! | `00 'e'`, `00 't'` | start of the log of changes; the hour that is being counted |
+//! | `04 revision ordinal` | summary of the chunk of events that begins there |
+//! | `05 revision ordinal` | its events |
+//! | `06 space pool slot` | counts of one hour |
+//!
+//! The last four rows are written from cluster version 2 on, and lines of history only below it.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -39,12 +45,17 @@ pub(super) const LOG_PURGED: &[u8] = b"\x00p";
 
 pub(super) const STATE_CHECKPOINT: &[u8] = b"\x00c";
 pub(super) const STATE_HISTORY_COUNT: &[u8] = b"\x00h";
+pub(super) const STATE_CHANGES: &[u8] = b"\x00e";
+pub(super) const STATE_HOUR: &[u8] = b"\x00t";
 
 const ENTRY: u8 = 1;
 const RECORD: u8 = 1;
 const ALLOCATION: u8 = 3;
 const HISTORY: u8 = 2;
 const AGE: u8 = 3;
+const SUMMARY: u8 = 4;
+const CHUNK: u8 = 5;
+const HOUR: u8 = 6;
 
 /// Bytes that are not a valid key, because the disk is damaged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -115,12 +126,17 @@ pub(super) fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
     whole(bytes, read)
 }
 
-/// Identifies a line of history. `ordinal` distinguishes lines with the same revision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Line {
+/// The position of an event in the log of changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Line {
+    /// Revision of its command.
     pub revision: Revision,
+    /// Position among the events of that revision.
     pub ordinal: u32,
 }
+
+/// Common prefix of the keys of [`history`].
+pub(super) const HISTORIES: &[u8] = &[HISTORY];
 
 /// Key of a line of history.
 pub(super) fn history(space: &str, address: IpAddr, line: Line) -> Vec<u8> {
@@ -155,12 +171,14 @@ pub(super) fn parse_history(bytes: &[u8]) -> Result<Line, BadKey> {
 
 /// Sorts before the first key of [`age`].
 pub(super) const AGES: &[u8] = &[AGE];
-/// Sorts after the last possible key of [`age`].
-pub(super) const AGES_END: &[u8] = &[AGE + 1];
 
 /// Key that finds a line of history by its age.
 pub(super) fn age(line: Line) -> Vec<u8> {
-    let mut out = Out(vec![AGE]);
+    of_line(AGE, line)
+}
+
+fn of_line(part: u8, line: Line) -> Vec<u8> {
+    let mut out = Out(vec![part]);
     out.0.extend_from_slice(&line.revision.index.to_be_bytes());
     out.0.extend_from_slice(&line.revision.position.to_be_bytes());
     out.0.extend_from_slice(&line.ordinal.to_be_bytes());
@@ -182,6 +200,36 @@ pub(super) fn age_value(space: &str, address: IpAddr) -> Vec<u8> {
 /// Decodes a value of [`age_value`].
 pub(super) fn parse_age_value(bytes: &[u8]) -> Result<AddressKey, BadKey> {
     whole(bytes, |input| input.address())
+}
+
+/// Common prefix of the keys of [`summary`].
+pub(super) const SUMMARIES: &[u8] = &[SUMMARY];
+
+/// Key of the summary of a chunk.
+pub(super) fn summary(first: Line) -> Vec<u8> {
+    of_line(SUMMARY, first)
+}
+
+/// Decodes a key of [`summary`].
+pub(super) fn parse_summary(bytes: &[u8]) -> Result<Line, BadKey> {
+    whole(bytes, |input| if input.byte()? == SUMMARY { input.line() } else { None })
+}
+
+/// Key of the events of a chunk.
+pub(super) fn chunk(first: Line) -> Vec<u8> {
+    of_line(CHUNK, first)
+}
+
+/// Common prefix of the keys of a pool's hours.
+pub(super) fn hours_of(pool: &PoolKey) -> Vec<u8> {
+    let mut out = Out(vec![HOUR]);
+    out.pool(pool);
+    out.0
+}
+
+/// Key of the counts of a pool in one hour.
+pub(super) fn hour(pool: &PoolKey, slot: u64) -> Vec<u8> {
+    [&hours_of(pool)[..], &slot.to_be_bytes()].concat()
 }
 
 struct Out(Vec<u8>);

@@ -34,7 +34,7 @@ mod tests;
 
 pub use disk::{Disk, DiskError};
 pub use durable::FileError;
-pub use keys::BadKey;
+pub use keys::{BadKey, Line};
 pub use log::{Counters, LogDamage, LogStore, SYNC_BUCKETS_US};
 pub use options::Options;
 pub use state::{Export, Incoming, LoadError, Mark, ReceiveError, Snapshot, StateMachine};

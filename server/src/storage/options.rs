@@ -21,9 +21,11 @@ pub struct Options {
     pub checkpoint_interval: Duration,
     /// Write buffer of the state database in bytes. Default 64 MiB.
     pub state_write_buffer: usize,
-    /// Lines of address history to keep, for all addresses together. The oldest are deleted first. Default 1,000,000, which
-    /// take about 300 MB on the disk.
+    /// Most events in the log of changes. The oldest are dropped first. Default 1,000,000, which take about 300 MB on the
+    /// disk.
     pub history_limit: u64,
+    /// Days of cluster time after which events are dropped. Default 90.
+    pub history_days: u64,
     /// The highest cluster version that this replica supports. Default: that of this build.
     pub supports: u32,
     /// Largest snapshot to accept from another replica, in bytes. Default 16 GiB.
@@ -41,6 +43,7 @@ impl Default for Options {
             checkpoint_interval: Duration::from_secs(1),
             state_write_buffer: 64 * MIB,
             history_limit: 1_000_000,
+            history_days: 90,
             supports: crate::codec::batch::VERSION,
             snapshot_limit_bytes: 16 << 30,
         }

@@ -1,5 +1,6 @@
 //! Tests of log and state together, over real disks.
 
+mod changes;
 mod conformance;
 mod crash;
 mod damage;

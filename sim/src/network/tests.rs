@@ -93,6 +93,13 @@ impl Raft for Echo {
     ) -> Result<Response<pb::JoinResponse>, Status> {
         Err(Status::unimplemented(""))
     }
+    async fn note(
+        &self,
+        _: Request<pb::NoteRequest>,
+    ) -> Result<Response<pb::NoteResponse>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn digests(
         &self,
         _: Request<pb::DigestsRequest>,

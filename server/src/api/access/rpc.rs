@@ -42,11 +42,13 @@ rpcs! {
         ListMembers "ListMembers", AddMember "AddMember", RemoveMember "RemoveMember",
         ReplaceMember "ReplaceMember", PromoteMember "PromoteMember",
         TransferLeadership "TransferLeader", Backup "Backup", ExcuseNode "ExcuseNode",
-        FinishRecovery "FinishRecovery", UpgradeCluster "UpgradeCluster";
+        FinishRecovery "FinishRecovery", UpgradeCluster "UpgradeCluster",
+        ApplyPools "ApplyPools", ReleaseAddress "ReleaseAddress", MapPool "MapPool",
+        GetPoolTrend "GetPoolTrend", ListEvents "ListEvents", Explain "Explain", Watch "Watch";
     "quorate.raft.v1.Raft":
         Append "Append", Vote "Vote", PreVote "PreVote", TransferLeader "TransferLeader",
         Snapshot "Snapshot", Identify "Identify", Adopt "Adopt", Consult "Consult", Join "Join",
-        Digests "Digests";
+        Digests "Digests", Note "Note";
     "grpc.health.v1.Health":
         HealthCheck "Check", HealthWatch "Watch";
     "grpc.reflection.v1.ServerReflection":
@@ -80,11 +82,18 @@ impl Rpc {
             | Rpc::ListAgents
             | Rpc::GetStatus
             | Rpc::ListMembers
+            | Rpc::MapPool
+            | Rpc::GetPoolTrend
+            | Rpc::ListEvents
+            | Rpc::Explain
+            | Rpc::Watch
             | Rpc::Reflection
             | Rpc::ReflectionAlpha => &[Viewer, Admin],
             Rpc::CreatePool
             | Rpc::UpdatePool
             | Rpc::DeletePool
+            | Rpc::ApplyPools
+            | Rpc::ReleaseAddress
             | Rpc::CreateReservation
             | Rpc::DeleteReservation
             | Rpc::RetireNode
@@ -108,6 +117,7 @@ impl Rpc {
             | Rpc::Adopt
             | Rpc::Consult
             | Rpc::Digests
+            | Rpc::Note
             | Rpc::Join => &[Peer],
             Rpc::HealthCheck | Rpc::HealthWatch => &[Node, Viewer, Admin, Peer],
         }
@@ -131,12 +141,13 @@ mod tests {
         nap quorate.v1.Ipam Ping
         va  quorate.v1.Admin GetPool ListPools ListAddresses GetAddress ListReservations ListNodes
         va  quorate.v1.Admin GetStatus ListMembers ListAgents
+        va  quorate.v1.Admin MapPool GetPoolTrend ListEvents Explain Watch
         a   quorate.v1.Admin CreatePool UpdatePool DeletePool CreateReservation DeleteReservation
-        a   quorate.v1.Admin RetireNode AcceptNode InitCluster
+        a   quorate.v1.Admin RetireNode AcceptNode InitCluster ApplyPools ReleaseAddress
         a   quorate.v1.Admin AddMember RemoveMember ReplaceMember PromoteMember TransferLeader
         a   quorate.v1.Admin Backup ExcuseNode FinishRecovery UpgradeCluster
         p   quorate.raft.v1.Raft Append Vote PreVote TransferLeader Snapshot Identify Adopt
-        p   quorate.raft.v1.Raft Consult Join Digests
+        p   quorate.raft.v1.Raft Consult Join Digests Note
         nvap grpc.health.v1.Health Check Watch
         va  grpc.reflection.v1.ServerReflection ServerReflectionInfo
         va  grpc.reflection.v1alpha.ServerReflection ServerReflectionInfo";

@@ -54,6 +54,8 @@ scoped! { any_node:
     ListMembersRequest AddMemberRequest RemoveMemberRequest ReplaceMemberRequest PromoteMemberRequest
     TransferLeaderRequest
     BackupRequest ExcuseNodeRequest FinishRecoveryRequest UpgradeClusterRequest
+    ApplyPoolsRequest ReleaseAddressRequest MapPoolRequest GetPoolTrendRequest ListEventsRequest
+    ExplainRequest WatchRequest
 }
 
 impl Scoped for v1::ReportRequest {

@@ -7,7 +7,7 @@ fn identity(uri: &str) -> Identity {
 }
 
 fn caller(uri: &str) -> Caller {
-    Caller(Arc::new(identity(uri)))
+    Caller(Arc::new(identity(uri)), None)
 }
 
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {

@@ -247,7 +247,8 @@ pub async fn write_first_entry<RT: Runtime>(replica: Replica<RT>) {
                 version: on_disk.version,
                 recovering: !on_disk.fresh,
             };
-            let command = Command { command: Some(command::Command::Birth(first)) };
+            let command =
+                Command { command: Some(command::Command::Birth(first)), ..Command::default() };
             let deadline = Moment::<RT>::now() + Duration::from_secs(1);
             match replica.propose(command, deadline).await.map(|committed| committed.outcome) {
                 Ok(Ok(_) | Err(Refusal::AlreadyInitialized)) => return,

@@ -34,6 +34,11 @@ struct Shared {
 }
 
 impl DiskSpace {
+    /// Free bytes below which the disk is short of space.
+    pub fn least(&self) -> u64 {
+        self.0.least
+    }
+
     pub(crate) fn new(least: u64) -> DiskSpace {
         let (free, short) = (AtomicU64::new(u64::MAX), AtomicBool::new(false));
         DiskSpace(Arc::new(Shared { least, free, short, majority_short: AtomicBool::new(false) }))

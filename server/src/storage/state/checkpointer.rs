@@ -113,10 +113,8 @@ impl Checkpointer {
         self.wait_for_log(delta.applied).await?;
         let database = self.shared.database.read().clone();
         database.db.wait(Durability::Table).await;
-        database
-            .write(&delta, self.shared.options.history_limit)
-            .map_err(StopReason::Checkpoint)?;
-        self.shared.memory.write().written();
+        database.write(&delta).map_err(StopReason::Checkpoint)?;
+        self.shared.memory.write().written(&delta);
         self.shared.checkpoint.set(delta.applied);
         Ok(())
     }
@@ -161,9 +159,13 @@ impl Checkpointer {
         self.shared.folders.point_to(number).map_err(StopReason::Folder)?;
 
         let applied = loaded.applied;
-        // This also discards unsaved changes of the old state.
-        *self.shared.memory.write() = loaded;
-        let old = std::mem::replace(&mut *self.shared.database.write(), Arc::new(database));
+        let old = {
+            // Both change under one lock, because the log of changes is partly in each.
+            let mut memory = self.shared.memory.write();
+            // This also discards unsaved changes of the old state.
+            *memory = loaded;
+            std::mem::replace(&mut *self.shared.database.write(), Arc::new(database))
+        };
         self.shared.checkpoint.set(applied);
         *self.shared.current.lock() = Some(snapshot);
         let folder = old.folder.clone();

@@ -1,32 +1,30 @@
-//! The state database: records, history, and the last applied log id.
+//! The state database: records, the log of changes, and the last applied log id.
 //!
 //! It has no WAL. Each checkpoint is one batch with all changes and the new log id, and is flushed into one table. So after a
 //! crash either the whole batch is there or nothing of it.
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{self, SyncSender};
 use std::thread;
 
 use prost::Message;
-use quorate_proto::{storage::v1 as storage, v1};
-use quorate_state::outcome::Event;
+use quorate_proto::storage::v1 as storage;
 use quorate_state::record::Cluster;
 use quorate_state::{Corrupt, Key, Loading, Record};
 use rustix::process::setpriority_process;
 
 use super::super::Options;
 use super::super::durable::FileError;
-use super::super::keys::{self, BadKey, Line};
+use super::super::keys::{self, BadKey};
 use super::super::volume::{
     self, Batch, DatabaseError, DatabaseOptions, Durability, Mode, Pair, Pairs, Purpose, Volume,
 };
+use super::changes::{ChangeLog, Hours};
 use super::folders::Scratch;
 use super::memory::{Delta, Memory};
 use crate::codec::Malformed;
 use crate::codec::record::RecordError;
-use crate::codec::{raft as codec, record, view};
+use crate::codec::{raft as codec, record};
 use crate::types::{LogId, StoredMembership};
 
 /// Records that the reading thread sends to the building thread at a time.
@@ -103,8 +101,6 @@ pub(super) struct Meta {
 pub(super) struct Database {
     pub db: Box<dyn volume::Database>,
     pub folder: PathBuf,
-    /// Number of history lines. Only the checkpointer changes it.
-    lines: AtomicU64,
 }
 
 impl Database {
@@ -116,8 +112,7 @@ impl Database {
     ) -> Result<Database, LoadError> {
         let db = volume.database(folder, Mode::Existing, settings(options))?;
         check_format(&*db)?;
-        let lines = history_count(&*db)?;
-        Ok(Database { db, folder: folder.to_owned(), lines: AtomicU64::new(lines) })
+        Ok(Database { db, folder: folder.to_owned() })
     }
 
     /// Creates the database of an empty state.
@@ -127,14 +122,14 @@ impl Database {
         options: &Options,
     ) -> Result<Database, LoadError> {
         let db = volume.database(folder, Mode::Create, settings(options))?;
-        let database = Database { db, folder: folder.to_owned(), lines: AtomicU64::new(0) };
+        let database = Database { db, folder: folder.to_owned() };
         let mut empty = Memory::default();
-        database.write(&empty.take(), options.history_limit)?;
+        database.write(&empty.take())?;
         Ok(database)
     }
 
     /// Writes all changes, and returns once they are durable.
-    pub(super) fn write(&self, delta: &Delta, history: u64) -> Result<(), DatabaseError> {
+    pub(super) fn write(&self, delta: &Delta) -> Result<(), DatabaseError> {
         let mut batch = Batch::default();
         batch.put(keys::META_FORMAT, keys::FORMAT.to_be_bytes());
         for (key, value) in &delta.records {
@@ -143,80 +138,20 @@ impl Database {
                 None => batch.delete(keys::record(key)),
             }
         }
-        // Delete old lines before adding the new ones, because the deleted range could include them.
-        let lines = self.trim(&mut batch, delta.events.len() as u64, history)?;
-        for (line, event) in delta.events.iter() {
-            let key = keys::history(&event.space, event.address, *line);
-            batch.put(key, view::event(event).encode_to_vec());
-            batch.put(keys::age(*line), keys::age_value(&event.space, event.address));
-        }
-        batch.put(keys::STATE_HISTORY_COUNT, lines.to_be_bytes());
+        delta.changes.write(&*self.db, &mut batch)?;
+        batch.0.extend_from_slice(&delta.hours.0);
         let checkpoint = storage::Checkpoint {
             last_applied: delta.applied.as_ref().map(codec::log_id),
             membership: Some(codec::stored_membership(&delta.membership)),
             digest: delta.digest.to_be_bytes().to_vec(),
         };
         batch.put(keys::STATE_CHECKPOINT, checkpoint.encode_to_vec());
-        self.db.write(batch, Durability::Table)?;
-        self.lines.store(lines, Relaxed);
-        Ok(())
-    }
-
-    /// Deletes the oldest history lines, so that `added` ones fit. Returns the new number of lines.
-    fn trim(&self, batch: &mut Batch, added: u64, most: u64) -> Result<u64, DatabaseError> {
-        let before = self.lines.load(Relaxed);
-        let lines = before + added;
-        // At most `most` lines are added, so none of them has to be deleted.
-        let surplus = lines.saturating_sub(most).min(before);
-        if surplus == 0 {
-            return Ok(lines);
-        }
-        let ages = self.db.scan(keys::AGES);
-        let mut trimmed = 0;
-        let mut end = None;
-        for stored in ages {
-            let (key, value) = stored?;
-            if trimmed == surplus || key.as_ref() >= keys::AGES_END {
-                end = Some(key);
-                break;
-            }
-            if let (Ok(line), Ok(of)) = (keys::parse_age(&key), keys::parse_age_value(&value)) {
-                batch.delete(keys::history(&of.space, of.address, line));
-            }
-            trimmed += 1;
-        }
-        let end = end.as_deref().unwrap_or(keys::AGES_END);
-        batch.delete_range(keys::AGES, end.min(keys::AGES_END));
-        Ok(lines - trimmed)
-    }
-
-    /// History of an address on the disk, newest first.
-    pub(super) fn history(
-        &self,
-        space: &str,
-        address: IpAddr,
-        limit: usize,
-    ) -> Result<Vec<(Line, Event)>, LoadError> {
-        let prefix = keys::history_of(space, address);
-        let stored = self.db.scan(&prefix);
-        let mut lines = Vec::new();
-        for stored in stored.take(limit) {
-            let (key, value) = stored?;
-            if !key.starts_with(&prefix) {
-                break;
-            }
-            let bad = |_: prost::DecodeError| LoadError::Meta { what: "a line of history" };
-            let message = v1::Event::decode(&value[..]).map_err(bad)?;
-            let event = record::event(&message)
-                .map_err(|_malformed| LoadError::Meta { what: "a line of history" })?;
-            lines.push((keys::parse_history(&key)?, event));
-        }
-        Ok(lines)
+        self.db.write(batch, Durability::Table)
     }
 
     /// Loads the state, and checks its digest.
-    pub(super) fn load(&self) -> Result<Memory, LoadError> {
-        load(&*self.db)
+    pub(super) fn load(&self, options: &Options) -> Result<Memory, LoadError> {
+        load(&*self.db, options)
     }
 }
 
@@ -229,7 +164,7 @@ pub(super) fn load_read_only(folder: &Scratch, options: &Options) -> Result<Memo
             if let Err(error) = setpriority_process(None, NICE) {
                 tracing::debug!(%error, "cannot lower the priority for loading a state");
             }
-            load(&*db)
+            load(&*db, options)
         });
         loading.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
@@ -250,7 +185,7 @@ pub(super) fn open_read_only(
 }
 
 /// Loads the state from a database.
-pub(super) fn load(db: &dyn volume::Database) -> Result<Memory, LoadError> {
+pub(super) fn load(db: &dyn volume::Database, options: &Options) -> Result<Memory, LoadError> {
     let Meta { applied, membership, digest } = meta(db)?;
     let stored = db.scan(keys::RECORDS);
     // One thread reads and another one builds the state. This halves the start time of a replica with a million allocations.
@@ -266,7 +201,8 @@ pub(super) fn load(db: &dyn volume::Database) -> Result<Memory, LoadError> {
     if state.digest() != digest {
         return Err(LoadError::Digest { expected: digest, found: state.digest() });
     }
-    Ok(Memory::new(state, applied, membership))
+    let (changes, hours) = (ChangeLog::load(db, &state, options)?, Hours::load(db, &state)?);
+    Ok(Memory::new(state, applied, membership, changes, hours))
 }
 
 /// Sends all records to the building thread, until that ends.
@@ -323,12 +259,6 @@ fn meta(db: &dyn volume::Database) -> Result<Meta, LoadError> {
         membership: codec::parse_stored_membership(&membership).map_err(LoadError::Membership)?,
         digest: u128::from_be_bytes(digest),
     })
-}
-
-fn history_count(db: &dyn volume::Database) -> Result<u64, LoadError> {
-    let bytes = db.get(keys::STATE_HISTORY_COUNT)?;
-    let bytes = bytes.and_then(|bytes| <[u8; 8]>::try_from(bytes).ok());
-    bytes.map(u64::from_be_bytes).ok_or(LoadError::Meta { what: "the number of history lines" })
 }
 
 fn check_format(db: &dyn volume::Database) -> Result<(), LoadError> {

@@ -1,4 +1,4 @@
-//! Reads the whole state, including history, as the parts of a backup.
+//! Reads the whole state, including the log of changes, as the parts of a backup.
 //!
 //! Keys and values are copied unchanged. The head of the backup names their disk format.
 

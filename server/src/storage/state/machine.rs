@@ -99,13 +99,11 @@ fn apply(shared: &Arc<Shared>, entry: Entry) -> io::Result<Applied> {
     let mut outcomes = Vec::new();
     if let Some(batch) = decoded {
         outcomes.reserve(batch.commands.len());
-        for (position, command) in (0..).zip(&batch.commands) {
+        for (position, (command, message)) in (0..).zip(batch.commands.iter().zip(batch.messages)) {
             let revision = Revision { index, position };
             let wall_ms = planted::wall_of(shared, index, batch.wall_ms);
             let at = At { revision, clock: batch.clock, wall_ms };
-            let (outcome, changes) = memory.state.apply(command, at);
-            memory.merge(changes, shared.options.history_limit);
-            outcomes.push(outcome);
+            outcomes.push(memory.apply(command, message, at, &shared.options));
         }
     }
     if let EntryPayload::Membership(membership) = payload {

@@ -1,13 +1,14 @@
 //! The state in memory, with its changes since the last checkpoint.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
-use std::sync::Arc;
 
-use quorate_state::outcome::Event;
-use quorate_state::{Changes, Key, Record};
+use quorate_proto::storage::v1 as storage;
+use quorate_state::{At, Command, Key, Outcome, Record};
 
-use super::super::keys::Line;
+use super::super::Options;
+use super::super::volume::Batch;
+use super::changes::{ChangeLog, Hours, Unsaved};
+use crate::codec::change;
 use crate::types::{LogId, StoredMembership};
 
 /// A digest is kept for one in this many entries.
@@ -32,9 +33,8 @@ pub(super) struct Memory {
     pub membership: StoredMembership,
     marks: VecDeque<Mark>,
     dirty: BTreeMap<Key, Option<Record>>,
-    events: VecDeque<(Line, Event)>,
-    /// History lines that the checkpointer is writing. Readers need them until they are on the disk.
-    writing: Arc<Vec<(Line, Event)>>,
+    pub changes: ChangeLog,
+    pub hours: Hours,
 }
 
 /// The changes that a checkpoint writes.
@@ -44,7 +44,8 @@ pub(super) struct Delta {
     pub membership: StoredMembership,
     pub digest: u128,
     pub records: BTreeMap<Key, Option<Record>>,
-    pub events: Arc<Vec<(Line, Event)>>,
+    pub changes: Unsaved,
+    pub hours: Batch,
 }
 
 impl Memory {
@@ -53,20 +54,29 @@ impl Memory {
         state: quorate_state::State,
         applied: Option<LogId>,
         membership: StoredMembership,
+        changes: ChangeLog,
+        hours: Hours,
     ) -> Memory {
-        Memory { state, applied, membership, ..Memory::default() }
+        Memory { state, applied, membership, changes, hours, ..Memory::default() }
     }
 
-    /// Adds the changes of a command. Keeps at most `history` lines of history, because older ones would be deleted anyway.
-    pub(super) fn merge(&mut self, changes: Changes, history: u64) {
+    /// Applies a command, which was parsed from `message`, and records its events.
+    pub(super) fn apply(
+        &mut self,
+        command: &Command,
+        message: storage::Command,
+        at: At,
+        options: &Options,
+    ) -> Outcome {
+        self.hours.advance(&self.state, at.wall_ms);
+        let (outcome, changes) = self.state.apply_as(command, at, change::actor_name(&message));
+        let state = &self.state;
+        let decision =
+            change::Decision { state, command, at, outcome: &outcome, changes: &changes };
+        self.hours.count(&decision);
+        self.changes.append(decision.events(message), state, options);
         self.dirty.extend(changes.records);
-        for (ordinal, event) in (0..).zip(changes.events) {
-            let line = Line { revision: event.revision, ordinal };
-            self.events.push_back((line, event));
-        }
-        while self.events.len() as u64 > history {
-            self.events.pop_front();
-        }
+        outcome
     }
 
     /// Records that all commands of an entry are applied.
@@ -92,27 +102,19 @@ impl Memory {
 
     /// Takes all changes since the last call.
     pub(super) fn take(&mut self) -> Delta {
-        let events: Vec<_> = std::mem::take(&mut self.events).into();
-        self.writing = Arc::new(events);
         Delta {
             applied: self.applied,
             membership: self.membership.clone(),
             digest: self.state.digest(),
             records: std::mem::take(&mut self.dirty),
-            events: self.writing.clone(),
+            changes: self.changes.take(&self.state),
+            hours: self.hours.take(),
         }
     }
 
     /// Records that the taken changes are on the disk.
-    pub(super) fn written(&mut self) {
-        self.writing = Arc::default();
-    }
-
-    /// History of an address that may not be on the disk yet, newest first.
-    pub(super) fn history(&self, space: &str, address: IpAddr, limit: usize) -> Vec<(Line, Event)> {
-        let waiting = self.events.iter().rev();
-        let lines = waiting.chain(self.writing.iter().rev());
-        let ours = lines.filter(|(_, event)| event.address == address && event.space == space);
-        ours.take(limit).cloned().collect()
+    pub(super) fn written(&mut self, delta: &Delta) {
+        self.changes.written(&delta.changes);
+        self.hours.written();
     }
 }

@@ -5,6 +5,7 @@
 //! its digest, and openraft replays the log from there.
 //!
 //! - `memory`: the state, and its changes since the last checkpoint.
+//! - [`changes`]: the log of changes, and hourly counts of pools.
 //! - `database`: the state database.
 //! - `checkpointer`: writes the one into the other.
 //! - `folders`: which database is in use.
@@ -15,14 +16,12 @@
 
 use std::fmt;
 use std::io;
-use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
 use parking_lot::{Mutex, RwLock};
 use quorate_proto::raft::v1 as pb;
-use quorate_state::outcome::Event;
 use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::{oneshot, watch};
 
@@ -34,6 +33,7 @@ use super::watermark::Watermark;
 use crate::runtime::{Runtime, Worker};
 use crate::types::{LogId, StoredMembership};
 
+pub mod changes;
 mod checkpointer;
 mod database;
 mod export;
@@ -131,7 +131,7 @@ impl State {
             }
             None => return Err(LoadError::NoDatabase),
         };
-        let memory = database.load()?;
+        let memory = database.load(options)?;
         folders.clean(Some(&database.folder))?;
         Ok(State { memory, database, folders })
     }
@@ -218,23 +218,6 @@ impl StateMachine {
     /// Log index of the last checkpoint; 0 if there is none.
     pub fn checkpoint_index(&self) -> u64 {
         self.shared.checkpoint.get().map_or(0, |id| id.index)
-    }
-
-    /// The history of an address, newest first. Reads from the disk.
-    pub fn history(
-        &self,
-        space: &str,
-        address: IpAddr,
-        limit: usize,
-    ) -> Result<Vec<Event>, LoadError> {
-        // Read memory first. Lines that are written to the disk in between are then found twice, which is harmless, and not
-        // missed.
-        let mut lines = self.shared.memory.read().history(space, address, limit);
-        lines.extend(self.shared.database.read().history(space, address, limit)?);
-        lines.sort_by(|(a, _), (b, _)| b.cmp(a));
-        lines.dedup_by(|(a, _), (b, _)| a == b);
-        lines.truncate(limit);
-        Ok(lines.into_iter().map(|(_, event)| event).collect())
     }
 
     /// Writes the present state to the disk.

@@ -99,7 +99,7 @@ impl StateMachine {
             }
             db.write(batch, Durability::Table)?;
         }
-        let mut memory = database::load(&*db)?;
+        let mut memory = database::load(&*db, options)?;
         if !memory.state.is_whole() {
             return Err(LoadError::Meta { what: "an allocation" }.into());
         }

@@ -40,11 +40,8 @@ async fn content(folder: &Path) -> Result<Content, String> {
         super::super::open::<TokioRuntime>(&disk, small()).map_err(|e| full(&e))?;
     let bounds =
         RaftLogStorage::<TypeConfig>::get_log_state(&mut log).await.map_err(|e| e.to_string())?;
-    let mut history = 0;
-    for host in 0..=255 {
-        let address = [10, 0, 0, host].into();
-        history += state.history("default", address, 100).map_err(|e| full(&e))?.len();
-    }
+    let page = state.changes().before(&Default::default(), None, usize::MAX);
+    let history = page.map_err(|e| full(&e))?.events.len();
     Ok(Content {
         vote: RaftLogReader::<TypeConfig>::read_vote(&mut log).await.map_err(|e| e.to_string())?,
         purged: bounds.last_purged_log_id,

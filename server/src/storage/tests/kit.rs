@@ -17,6 +17,7 @@ use tempfile::TempDir;
 
 use super::super::{Disk, LogStore, OpenError, Options, StateMachine, open};
 use crate::codec::batch;
+use crate::storage::state::changes::Filter;
 use crate::storage::volume::real::LocalDisk;
 use crate::types::{Batch, Entry, LogId, TypeConfig, Vote};
 
@@ -70,6 +71,27 @@ impl Store {
         RaftLogStorage::<TypeConfig>::save_vote(&mut self.log, &Vote::new(term, 1)).await.unwrap();
     }
 
+    /// The events that match, oldest first. Checks that both directions find the same, in small pages.
+    pub(super) fn events(&self, filter: &Filter) -> Vec<v1::Event> {
+        let (search, mut forward, mut next) =
+            (self.state.changes(), Vec::new(), Some(Default::default()));
+        while let Some(begin) = next {
+            let page = search.after(filter, begin, 37).unwrap();
+            forward.extend(page.events);
+            next = page.next;
+        }
+        let mut backward = Vec::new();
+        loop {
+            let page = search.before(filter, next, 41).unwrap();
+            backward.extend(page.events);
+            next = page.next;
+            if next.is_none() {
+                assert!(forward.iter().eq(backward.iter().rev()), "the directions differ");
+                return forward;
+            }
+        }
+    }
+
     pub(super) fn digest(&self) -> u128 {
         self.state.read(quorate_state::State::digest)
     }
@@ -85,7 +107,8 @@ pub(super) fn blank(term: u64, index: u64) -> Entry {
 
 /// An entry with those commands. Its clock advances by a second per index.
 pub(super) fn commands(term: u64, index: u64, commands: Vec<command::Command>) -> Entry {
-    let commands = commands.into_iter().map(|c| Command { command: Some(c) }).collect();
+    let commands =
+        commands.into_iter().map(|c| Command { command: Some(c), ..Command::default() }).collect();
     let clock = ClusterTime(index * 1_000_000_000);
     let bytes = batch::encode(clock, 1_700_000_000_000 + index, commands);
     Entry { log_id: id(term, index), payload: EntryPayload::Normal(Batch(bytes)) }
@@ -138,7 +161,7 @@ pub(super) fn attachment(number: u64) -> v1::Attachment {
     }
 }
 
-fn stamp(number: u64) -> v1::Stamp {
+pub(super) fn stamp(number: u64) -> v1::Stamp {
     v1::Stamp { epoch: 1, boot_ns: 1_000 + number }
 }
 

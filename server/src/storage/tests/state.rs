@@ -1,11 +1,9 @@
-//! The state machine: checkpoints, restarts, history, and snapshots between disks.
+//! The state machine: checkpoints, restarts, and snapshots between disks.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use quorate_proto::raft::v1 as pb;
-use quorate_state::outcome::EventKind;
 
 use super::super::{Options, ReceiveError, Snapshot, StopReason};
 use super::kit::{Store, blank, folder, id, options, replayed, too_new, work};
@@ -22,7 +20,7 @@ fn send(snapshot: &Snapshot, to: &Store, chunk: usize) -> Result<Snapshot, Recei
 }
 
 /// Applies the rest of the log, as openraft does after a start.
-async fn replay(store: &mut Store) {
+pub(super) async fn replay(store: &mut Store) {
     let from = store.state.applied().map_or(0, |id| id.index + 1);
     let entries =
         RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, from..).await.unwrap();
@@ -105,62 +103,6 @@ async fn checkpoints_are_written_automatically() {
 }
 
 #[tokio::test]
-async fn history_is_newest_first_from_memory_and_disk() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
-    store.commit((0..20).map(|index| work(1, index)).collect()).await;
-    let first = IpAddr::from([10, 0, 0, 1]);
-    let in_memory = store.state.history("default", first, 10).unwrap();
-    assert!(in_memory.len() >= 2, "{in_memory:?}");
-    assert_eq!(in_memory.last().unwrap().kind, EventKind::Allocated);
-    assert!(in_memory.windows(2).all(|pair| pair[0].revision > pair[1].revision));
-    store.state.checkpoint().await.unwrap();
-    assert_eq!(store.state.history("default", first, 10).unwrap(), in_memory);
-    assert_eq!(store.state.history("default", first, 1).unwrap(), in_memory[..1]);
-    assert_eq!(store.state.history("other", first, 10).unwrap(), []);
-    store.commit((20..60).map(|index| work(1, index)).collect()).await;
-    let merged = store.state.history("default", first, 100).unwrap();
-    assert!(merged.len() > in_memory.len());
-    assert!(merged.ends_with(&in_memory));
-    drop(store);
-    let mut store = Store::fresh(folder.path());
-    replay(&mut store).await;
-    assert_eq!(store.state.history("default", first, 100).unwrap(), merged);
-}
-
-#[tokio::test]
-async fn history_is_limited_and_the_oldest_lines_are_deleted_first() {
-    let folder = folder();
-    let few = Options { history_limit: 10, ..options() };
-    let mut store = Store::open(folder.path(), few.clone()).unwrap();
-    let all = |store: &Store| {
-        let mut lines = Vec::new();
-        for host in 1..=255 {
-            let address = IpAddr::from([10, 0, 0, host]);
-            lines.extend(store.state.history("default", address, 100).unwrap());
-        }
-        lines.sort_by_key(|event| event.revision);
-        lines
-    };
-    for round in 0..10 {
-        store.commit((round * 4..round * 4 + 4).map(|i| work(1, i)).collect()).await;
-        store.state.checkpoint().await.unwrap();
-    }
-    let lines = all(&store);
-    assert_eq!(lines.len(), 10);
-    assert_eq!(lines.last().unwrap().revision.index, 39);
-    assert_eq!(lines.first().unwrap().revision.index, 30);
-    // More new lines than the limit.
-    store.commit((40..80).map(|i| work(1, i)).collect()).await;
-    store.state.checkpoint().await.unwrap();
-    assert_eq!(all(&store).first().unwrap().revision.index, 70);
-    assert_eq!(all(&store).len(), 10);
-    drop(store);
-    let store = Store::open(folder.path(), few).unwrap();
-    assert_eq!(all(&store).len(), 10);
-}
-
-#[tokio::test]
 async fn a_snapshot_carries_the_state_to_another_disk() {
     let (from, to) = (folder(), folder());
     let mut leader = Store::fresh(from.path());
@@ -197,11 +139,7 @@ async fn a_snapshot_carries_the_state_to_another_disk() {
     RaftLogStorage::<TypeConfig>::purge(&mut follower.log, id(1, 99)).await.unwrap();
     follower.commit((100..150).map(|index| work(1, index)).collect()).await;
     assert_eq!(follower.digest(), leader.digest());
-    let address = IpAddr::from([10, 0, 0, 1]);
-    assert_eq!(
-        follower.state.history("default", address, 100).unwrap(),
-        leader.state.history("default", address, 100).unwrap()
-    );
+    assert_eq!(follower.events(&Default::default()), leader.events(&Default::default()));
     follower.state.checkpoint().await.unwrap();
     drop((current, follower));
 

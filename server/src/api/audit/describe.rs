@@ -1,0 +1,193 @@
+//! The arguments of each recorded call, as text. Requests are not checked yet, so any field can be invalid.
+
+use std::fmt::Display;
+
+use quorate_proto::limits::MAX_TEXT_BYTES;
+use quorate_proto::v1;
+
+use crate::codec::{change, parse, view};
+
+/// A request that is recorded.
+pub(in crate::api) trait Described {
+    /// Its method and arguments, with the pool, address or node that it is about.
+    fn describe(&self) -> v1::Event;
+}
+
+macro_rules! described {
+    ($($request:ident => |$call:ident, $message:pat_param| $words:expr;)*) => {
+        $(impl Described for v1::$request {
+            fn describe(&self) -> v1::Event {
+                let ($call, $message) = (Description::default(), self);
+                $words.finish(stringify!($request).trim_end_matches("Request"))
+            }
+        })*
+    };
+}
+
+described! {
+    CreatePoolRequest => |call, r| r.spec.iter().fold(call, Description::spec);
+    UpdatePoolRequest => |call, r| r.spec.iter().fold(call, Description::spec);
+    DeletePoolRequest => |call, r| call.pool(&r.space, &r.name);
+    ApplyPoolsRequest => |call, r| call.declaration(r);
+    CreateReservationRequest => |call, r| r.reservation.iter().fold(call, Description::reservation);
+    DeleteReservationRequest => |call, r| call.address(&r.space, &r.first).field("last", &r.last);
+    ReleaseAddressRequest => |call, r| call.address(&r.space, &r.address).owner(&r.attachment);
+    RetireNodeRequest => |call, r| call.node(&r.node).field("machine-id", &r.machine_id);
+    AcceptNodeRequest => |call, r| call.node(&r.node).field("machine-id", &r.machine_id);
+    ExcuseNodeRequest => |call, r| call.node(&r.node);
+    FinishRecoveryRequest => |call, r| call.list("nodes", r.nodes.iter().map(node_name));
+    InitClusterRequest => |call, r| call.flag("fresh", r.fresh).members(&r.members);
+    UpgradeClusterRequest => |call, r| call.list("version", (r.version != 0).then_some(r.version));
+    BackupRequest => |call, _| call;
+    AddMemberRequest => |call, r| call.word(&r.name).flag("learner", r.learner);
+    RemoveMemberRequest => |call, r| call.word(&r.name).list("id", (r.id != 0).then_some(r.id));
+    ReplaceMemberRequest => |call, r| call.word(&r.old).field("new", &r.new);
+    PromoteMemberRequest => |call, r| call.word(&r.name);
+    TransferLeaderRequest => |call, r| call.word(&r.name);
+}
+
+/// Arguments such as `blue cidr=10.0.0.0/24`. Empty ones are left out.
+#[derive(Default)]
+struct Description {
+    words: Vec<String>,
+    event: v1::Event,
+}
+
+impl Description {
+    fn word(mut self, word: &str) -> Self {
+        self.words.extend(quoted(word));
+        self
+    }
+
+    fn field(mut self, name: &str, value: &str) -> Self {
+        self.words.extend(quoted(value).map(|value| format!("{name}={value}")));
+        self
+    }
+
+    fn flag(self, name: &str, is_set: bool) -> Self {
+        self.list(name, is_set.then_some(true))
+    }
+
+    fn list(self, name: &str, values: impl IntoIterator<Item: Display>) -> Self {
+        let values = values.into_iter().take(MAX_TEXT_BYTES).map(|value| value.to_string());
+        self.field(name, &values.collect::<Vec<_>>().join(","))
+    }
+
+    fn space(mut self, space: &str) -> Self {
+        self.event.space = parse::space("space", space).unwrap_or_default();
+        self.field("space", if space == quorate_proto::space::DEFAULT_SPACE { "" } else { space })
+    }
+
+    fn pool(mut self, space: &str, name: &str) -> Self {
+        self.event.pools.extend(parse::name("name", name));
+        self.word(name).space(space)
+    }
+
+    fn address(mut self, space: &str, address: &str) -> Self {
+        let parsed = parse::address("address", address);
+        self.event.address = parsed.map(|address| address.to_string()).unwrap_or_default();
+        self.word(address).space(space)
+    }
+
+    fn node(mut self, node: &Option<v1::Node>) -> Self {
+        if parse::node("node", node).is_ok() {
+            self.event.attachment =
+                Some(v1::Attachment { node: node.clone(), ..Default::default() });
+        }
+        self.word(&node.as_ref().map(node_name).unwrap_or_default())
+    }
+
+    fn owner(mut self, attachment: &Option<v1::Attachment>) -> Self {
+        let owner = parse::attachment("attachment", attachment).ok();
+        self.event.attachment = owner.as_ref().map(view::attachment);
+        self.list("owner", owner)
+    }
+
+    fn members(self, members: &[v1::InitMember]) -> Self {
+        self.list(
+            "members",
+            members.iter().map(|member| format!("{}@{}", member.name, member.address)),
+        )
+    }
+
+    fn reservation(self, reservation: &v1::Reservation) -> Self {
+        let v1::Reservation { space, first, last, identity, note, .. } = reservation;
+        self.address(space, first)
+            .field("last", last)
+            .field("identity", identity)
+            .field("note", note)
+    }
+
+    fn declaration(self, request: &v1::ApplyPoolsRequest) -> Self {
+        self.flag("prune", request.prune)
+            .list("reservations", [request.reservations.len()])
+            .list("pools", request.pools.iter().map(pool_name))
+    }
+
+    fn spec(self, spec: &v1::PoolSpec) -> Self {
+        let dns = spec.dns.clone().unwrap_or_default();
+        self.pool(&spec.space, pool_name(spec))
+            .flag("disabled", spec.disabled())
+            .field("cidr", &spec.cidr)
+            .field("first", &spec.first)
+            .field("last", &spec.last)
+            .field("gateway", &spec.gateway)
+            .flag("allocate-gateway", spec.allocate_gateway)
+            .flag("whole-prefix", spec.whole_prefix)
+            .list("order", (spec.order() == v1::Order::Sequential).then_some("sequential"))
+            .list("cool-down-ms", spec.cool_down_ms)
+            .list("exclude", &spec.exclude)
+            .list("routes", spec.routes.iter().map(route))
+            .list("nameservers", dns.nameservers)
+            .field("domain", &dns.domain)
+            .list("search", dns.search)
+            .list("dns-options", dns.options)
+    }
+
+    fn finish(self, method: &str) -> v1::Event {
+        let (method, arguments) = (method.to_owned(), change::cut(self.words.join(" ")));
+        let operation = v1::Operation { method, arguments, ..v1::Operation::default() };
+        v1::Event { operation: Some(operation), ..self.event }
+    }
+}
+
+/// A value, in quotes if it could be taken for other arguments; `None` if it is empty.
+fn quoted(value: &str) -> Option<String> {
+    let is_plain = value.chars().all(|c| c.is_ascii_graphic() && c != '"' && c != '=');
+    (!value.is_empty()).then(|| if is_plain { value.to_owned() } else { format!("{value:?}") })
+}
+
+fn node_name(node: &v1::Node) -> String {
+    format!("{}/{}", node.cluster, node.name)
+}
+
+fn pool_name(spec: &v1::PoolSpec) -> &str {
+    if spec.name.is_empty() { &spec.cidr } else { &spec.name }
+}
+
+fn route(route: &v1::Route) -> String {
+    let hop = Description::default().word(&route.dst).field("via", &route.gw);
+    let sizes = hop.list("mtu", route.mtu).list("advmss", route.advmss);
+    let all = sizes.list("priority", route.priority).list("table", route.table);
+    all.list("scope", route.scope).words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_the_caller_is_quoted_and_cut() {
+        let arguments = |note: String| {
+            let reservation =
+                v1::Reservation { first: "10.0.0.1".into(), note, ..Default::default() };
+            let request = v1::CreateReservationRequest { reservation: Some(reservation) };
+            request.describe().operation.unwrap().arguments
+        };
+        assert_eq!(arguments("a\n\x1b last=b".into()), r#"10.0.0.1 note="a\n\u{1b} last=b""#);
+        for start in ["", "x"] {
+            let long = arguments(start.to_owned() + &"é".repeat(9_000));
+            assert!(long.len() <= MAX_TEXT_BYTES && long.ends_with("é..."));
+        }
+    }
+}

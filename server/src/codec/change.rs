@@ -1,0 +1,192 @@
+//! Converts a command and its outcome to events for the log of changes.
+
+use std::collections::BTreeSet;
+
+use prost::Message;
+use quorate_proto::limits::MAX_TEXT_BYTES;
+use quorate_proto::storage::v1::{self as storage, command};
+use quorate_proto::v1;
+use quorate_state::command::{Allocate, PoolChoice};
+use quorate_state::types::PoolKey;
+use quorate_state::{At, Changes, Command, Done, Key, Outcome, Refusal, State};
+
+use super::{batch, view};
+use crate::api::status;
+
+/// Most bytes of slots in a refused ADD. With the longest lists of exclusions they would take megabytes.
+const MAX_SLOT_BYTES: usize = 16 << 10;
+/// Most pools that an operation is listed under.
+const MAX_POOLS: usize = 5_000;
+
+/// Whether the cluster's version records more than allocations and releases.
+pub fn records_all(state: &State) -> bool {
+    state.cluster().version >= batch::SECOND
+}
+
+/// Who asked for a command: the name in the certificate, or else the address.
+pub fn actor_name(message: &storage::Command) -> &str {
+    message
+        .actor
+        .as_ref()
+        .map_or("", |actor| if actor.name.is_empty() { &actor.address } else { &actor.name })
+}
+
+/// Cuts a text to the longest that an event may have.
+pub fn cut(mut text: String) -> String {
+    if text.len() > MAX_TEXT_BYTES {
+        let end = (0..=MAX_TEXT_BYTES - 3).rfind(|end| text.is_char_boundary(*end));
+        text.replace_range(end.unwrap_or(0).., "...");
+    }
+    text
+}
+
+/// Gives an event without pools those that contain its address now.
+pub fn complete_pools(event: &mut v1::Event, state: &State) {
+    if event.pools.is_empty()
+        && let Ok(address) = event.address.parse()
+    {
+        let pools = state.pools_of_address(&event.space, address);
+        event.pools = pools.into_iter().map(|pool| pool.name).collect();
+    }
+}
+
+/// A command that was applied.
+#[derive(Debug)]
+pub struct Decision<'a> {
+    /// The state after it.
+    pub state: &'a State,
+    /// The command.
+    pub command: &'a Command,
+    /// Its revision and time.
+    pub at: At,
+    /// Its answer.
+    pub outcome: &'a Outcome,
+    /// What it changed.
+    pub changes: &'a Changes,
+}
+
+impl Decision<'_> {
+    /// Its events in order: the operator's call or the refusal, then those of addresses.
+    pub fn events(&self, message: storage::Command) -> impl Iterator<Item = v1::Event> {
+        let storage::Command { command, actor, call } = message;
+        let first = match (command, call) {
+            _ if !records_all(self.state) => None,
+            (Some(command::Command::Allocate(request)), _) => self.refused_add(request),
+            (Some(command::Command::Note(result)), Some(call)) => {
+                Some(self.operation(call, result))
+            }
+            (_, call) => call.map(|call| self.operation(call, self.result())),
+        };
+        let events = first.into_iter().chain(self.changes.events.iter().map(view::event));
+        let (revision, wall_ms) = (Some(view::revision(self.at.revision)), self.at.wall_ms);
+        events.zip(0..).map(move |(event, ordinal)| v1::Event {
+            revision,
+            wall_ms,
+            ordinal,
+            actor: actor.clone(),
+            ..event
+        })
+    }
+
+    /// The ADD and its refusal, unless the plugin answers that by itself with another attempt.
+    fn refusal(&self) -> Option<(&Allocate, &Refusal)> {
+        match (self.command, self.outcome) {
+            (_, Err(Refusal::TakeoverUnconfirmed { .. } | Refusal::StaleEpoch { .. })) => None,
+            (Command::Allocate(request), Err(refusal)) => Some((request, refusal)),
+            _ => None,
+        }
+    }
+
+    /// The pools of a refused ADD, which need not exist. If one slot was full, only the pools of that slot.
+    pub fn refusing_pools(&self) -> BTreeSet<PoolKey> {
+        let mut pools = BTreeSet::new();
+        let Some((request, refusal)) = self.refusal() else { return pools };
+        let slots = match refusal {
+            Refusal::PoolExhausted { slot, .. } => {
+                request.slots.get(*slot..=*slot).unwrap_or_default()
+            }
+            _ => &request.slots,
+        };
+        for slot in slots {
+            let space = slot.space.as_ref().unwrap_or(&request.space);
+            pools.extend(slot.choices.iter().filter_map(|choice| match choice {
+                PoolChoice::Named(name) => {
+                    Some(PoolKey { space: space.clone(), name: name.clone() })
+                }
+                PoolChoice::Inline(_) => self.state.pool_of_choice(space, choice),
+            }));
+        }
+        pools
+    }
+
+    fn refused_add(&self, message: v1::AllocateRequest) -> Option<v1::Event> {
+        let (request, refusal) = self.refusal()?;
+        let v1::AllocateRequest { mut slots, requested, .. } = message;
+        if slots.iter().map(Message::encoded_len).sum::<usize>() > MAX_SLOT_BYTES {
+            slots.clear();
+        }
+        let v1::Operation { reason, message, .. } = self.result();
+        Some(v1::Event {
+            kind: v1::EventKind::Refused.into(),
+            space: request.space.clone(),
+            address: match refusal {
+                Refusal::AddressTaken { address, .. }
+                | Refusal::AddressIsGateway(address)
+                | Refusal::AddressOutsidePools { address, .. } => address.to_string(),
+                _ => String::new(),
+            },
+            attachment: Some(view::attachment(&request.attachment)),
+            pod: Some(view::pod(&request.pod)),
+            pools: self.refusing_pools().into_iter().map(|pool| pool.name).collect(),
+            refused: Some(v1::RefusedAdd { reason, message, slots, requested }),
+            ..v1::Event::default()
+        })
+    }
+
+    fn operation(&self, mut call: v1::Event, result: v1::Operation) -> v1::Event {
+        let operation = call.operation.get_or_insert_default();
+        (operation.reason, operation.message) = (result.reason, result.message);
+        let mut pools: BTreeSet<String> = call.pools.drain(..).collect();
+        for (key, _) in &self.changes.records {
+            match key {
+                Key::Pool(pool) => pools.extend([pool.name.clone()]),
+                Key::Reservation(place) => {
+                    let around = self.state.pools_of_address(&place.space, place.address);
+                    pools.extend(around.into_iter().map(|pool| pool.name));
+                }
+                _ => {}
+            }
+        }
+        pools.extend(self.changes.events.iter().map(|event| event.pool.clone()));
+        call.pools = pools.into_iter().filter(|pool| !pool.is_empty()).take(MAX_POOLS).collect();
+        complete_pools(&mut call, self.state);
+        if let Command::ReleaseAddress { attachment, .. } = self.command {
+            let released = self.changes.events.iter().find(|event| event.attachment == *attachment);
+            call.pod = released.map(|event| view::pod(&event.pod));
+        }
+        v1::Event { kind: v1::EventKind::Operation.into(), ..call }
+    }
+
+    /// Reason and message of the outcome.
+    fn result(&self) -> v1::Operation {
+        let message = match self.outcome {
+            Err(refusal) => refusal.to_string(),
+            Ok(Done::Declared(plan)) => plan.to_string(),
+            Ok(Done::Released(addresses)) => {
+                let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+                format!("released {}", addresses.join(", "))
+            }
+            Ok(Done::Retired(released)) => format!("attachments released: {}", released.len()),
+            Ok(Done::Accepted(count)) => format!("attachments accepted: {count}"),
+            Ok(Done::Version(version)) => format!("cluster version {version}"),
+            Ok(_) => String::new(),
+        };
+        let reason =
+            self.outcome.as_ref().err().map_or("", |refusal| status::kind(refusal).1.as_str());
+        v1::Operation {
+            reason: reason.to_owned(),
+            message: cut(message),
+            ..v1::Operation::default()
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Reads the log of changes, without holding the lock of the state.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_proto::storage::v1::ChunkEvents;
+use quorate_proto::v1;
+use quorate_state::record::Cluster;
+use quorate_state::types::Revision;
+
+use super::super::database::Database;
+use super::chunk::Chunk;
+use super::{Filter, damaged, decode, lines};
+use crate::codec::change;
+use crate::storage::{Line, LoadError, StateMachine, keys};
+
+/// A page ends after this many reads from the disk, even if it is empty.
+const PAGE_READS: usize = 512;
+/// A page ends once it has this many bytes. It must be well below gRPC's default limit.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// Where the log begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    /// Revision of the oldest event that is kept.
+    pub oldest: Option<Revision>,
+    /// Its time, in milliseconds since 1970.
+    pub wall_ms: u64,
+    /// The last revision of which events were dropped.
+    pub dropped: Option<Revision>,
+    /// Its time.
+    pub dropped_wall_ms: u64,
+}
+
+/// A part of the events that match a filter.
+#[derive(Debug)]
+pub struct Page {
+    /// In the order of the search. There may be none although others follow.
+    pub events: Vec<v1::Event>,
+    /// Where the search goes on; `None` at the end of the log.
+    pub next: Option<Line>,
+    /// Where the log began when the page was complete. No event after that was missed.
+    pub start: Start,
+}
+
+/// The log of changes up to one revision.
+pub struct Search<'a> {
+    /// The cluster record at that revision.
+    pub cluster: Cluster,
+    machine: &'a StateMachine,
+    database: Arc<Database>,
+    closed: Arc<VecDeque<Arc<Chunk>>>,
+    open: Option<Arc<Chunk>>,
+    recent: BTreeMap<Line, Bytes>,
+}
+
+impl StateMachine {
+    /// The log of changes as it is now.
+    pub fn changes(&self) -> Search<'_> {
+        let memory = self.shared.memory.read();
+        let (open, recent) = memory.changes.recent();
+        Search {
+            cluster: memory.state.cluster().clone(),
+            machine: self,
+            database: self.shared.database.read().clone(),
+            closed: Arc::clone(&memory.changes.closed),
+            open,
+            recent,
+        }
+    }
+
+    /// Where the log of changes begins.
+    pub fn changes_start(&self) -> Start {
+        self.shared.memory.read().changes.start()
+    }
+}
+
+impl Search<'_> {
+    /// At most `size` events before a position, or the latest ones; newest first. Blocks.
+    pub fn before(
+        &self,
+        filter: &Filter,
+        end: Option<Line>,
+        size: usize,
+    ) -> Result<Page, LoadError> {
+        let end = end.unwrap_or(Line::end_of(self.cluster.revision));
+        let count = self.closed.partition_point(|chunk| chunk.first < end);
+        let chunks = self.closed.range(..count).chain(&self.open).rev();
+        self.page(filter, chunks, size, |chunk, events| {
+            events.retain(|event| Line::of(event) < end);
+            events.reverse();
+            chunk.first.min(end)
+        })
+    }
+
+    /// At most `size` events after a position, oldest first. Blocks.
+    pub fn after(&self, filter: &Filter, begin: Line, size: usize) -> Result<Page, LoadError> {
+        let skipped = self.closed.partition_point(|chunk| chunk.last() <= begin);
+        let chunks = self.closed.range(skipped..).chain(&self.open);
+        self.page(filter, chunks, size, |chunk, events| {
+            events.retain(|event| Line::of(event) > begin);
+            chunk.last().max(begin)
+        })
+    }
+
+    /// `arrange` puts the events of a chunk into the order of the search, and returns the position behind them.
+    fn page<'c>(
+        &self,
+        filter: &Filter,
+        chunks: impl Iterator<Item = &'c Arc<Chunk>>,
+        size: usize,
+        arrange: impl Fn(&Chunk, &mut Vec<v1::Event>) -> Line,
+    ) -> Result<Page, LoadError> {
+        let (mut events, mut bytes, mut reads, mut reached) = (Vec::new(), 0, 0, None);
+        let page = |events, next| Ok(Page { events, next, start: self.machine.changes_start() });
+        for chunk in chunks.filter(|chunk| filter.may_match(chunk)) {
+            if reads >= PAGE_READS {
+                return page(events, reached);
+            }
+            let mut found = self.events(chunk, filter)?;
+            reads += 1 + if chunk.summary.in_lines { found.len() } else { 0 };
+            let behind = arrange(chunk, &mut found);
+            for event in found.into_iter().filter(|event| filter.matches(event)) {
+                if events.len() >= size || bytes >= PAGE_BYTES {
+                    return page(events, reached);
+                }
+                bytes += event.encoded_len();
+                reached = Some(Line::of(&event));
+                events.push(event);
+            }
+            reached = Some(behind);
+        }
+        page(events, None)
+    }
+
+    /// The events of a chunk, oldest first; none if it was dropped meanwhile.
+    fn events(&self, chunk: &Chunk, filter: &Filter) -> Result<Vec<v1::Event>, LoadError> {
+        let db = &*self.database.db;
+        if let Some(encoded) = self.recent.get(&chunk.first) {
+            return Ok(decode::<ChunkEvents>(encoded)?.events);
+        } else if chunk.summary.in_lines {
+            if let Some(mut events) = lines::read(db, chunk, filter.address.as_deref())? {
+                self.machine.read(|state| {
+                    events.iter_mut().for_each(|event| change::complete_pools(event, state));
+                });
+                return Ok(events);
+            }
+        } else if let Some(encoded) = db.get(&keys::chunk(chunk.first))? {
+            return Ok(decode::<ChunkEvents>(&encoded)?.events);
+        }
+        let is_dropped = self.machine.changes_start().dropped >= Some(chunk.last().revision);
+        if is_dropped { Ok(Vec::new()) } else { Err(damaged()) }
+    }
+}
