@@ -325,6 +325,7 @@ fn after_failure(error: &CallError) -> AfterFailure {
         | Reason::Recovering
         | Reason::NodesSilent
         | Reason::ReservationExists
+        | Reason::LogTrimmed
         | Reason::ReservationNotFound
         | Reason::GatewayInUse
         | Reason::MemberNotFound

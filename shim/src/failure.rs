@@ -138,6 +138,7 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::PoolInUse => "drain it, or set enable_overlapping_ranges alike everywhere",
         Reason::RevisionMismatch
         | Reason::ReservationExists
+        | Reason::LogTrimmed
         | Reason::ReservationNotFound
         | Reason::MemberNotFound
         | Reason::WouldLoseMajority
@@ -187,6 +188,7 @@ fn details(error: &CallError) -> String {
         | Reason::RevisionMismatch
         | Reason::StaleEpoch
         | Reason::ReservationExists
+        | Reason::LogTrimmed
         | Reason::ReservationNotFound
         | Reason::MemberNotFound
         | Reason::WouldLoseMajority
@@ -241,6 +243,7 @@ fn code(error: &CallError) -> Code {
         // No call of the plugin gets these answers.
         Reason::RevisionMismatch
         | Reason::ReservationExists
+        | Reason::LogTrimmed
         | Reason::ReservationNotFound
         | Reason::MemberNotFound
         | Reason::WouldLoseMajority

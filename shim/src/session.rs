@@ -395,6 +395,7 @@ pub fn reached(error: &CallError) -> Reached {
         | Reason::NodesSilent
         | Reason::VersionUnsupported
         | Reason::ReservationExists
+        | Reason::LogTrimmed
         | Reason::ReservationNotFound
         | Reason::GatewayInUse
         | Reason::MemberNotFound

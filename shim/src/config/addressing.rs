@@ -74,6 +74,23 @@ impl Addressing {
         }
     }
 
+    /// The request of an ADD, without what the node adds to it.
+    pub fn request(&self, args: Args) -> v1::AllocateRequest {
+        v1::AllocateRequest {
+            space: self.space.clone(),
+            slots: self.slots.clone(),
+            requested: self.requested.iter().map(ToString::to_string).collect(),
+            pod: Some(v1::Pod {
+                namespace: args.pod_namespace,
+                name: args.pod_name,
+                uid: args.pod_uid,
+                identity: self.identity.clone(),
+            }),
+            live_migration: self.live_migration,
+            ..v1::AllocateRequest::default()
+        }
+    }
+
     /// Parses the remaining keys, and returns all errors together with what could be read. Unknown keys are errors if
     /// `strict` is set, and warnings otherwise.
     pub fn read(network: &mut Network, args: &Args) -> (Addressing, Vec<Error>) {

@@ -6,7 +6,7 @@
 //! output for people.
 //!
 //! It reads a configuration with the same code as an ADD. Deliberately absent: whether named pools exist and have
-//! free addresses, which only the cluster knows (`quoratectl pool list`). It also cannot know whether a pool keeps
+//! free addresses, which only the cluster knows (`quoratectl explain`). It also cannot know whether a pool keeps
 //! out what the network excludes, so it warns of that.
 
 mod objects;
@@ -181,7 +181,11 @@ impl Options {
     }
 }
 
-fn read(file: &str) -> io::Result<Vec<u8>> {
+/// Reads a file of networks, or standard input for `-`.
+///
+/// # Errors
+/// If it cannot be read, or is too long.
+pub fn read(file: &str) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if file == "-" {
         io::stdin().lock().take(MAX_BYTES + 1).read_to_end(&mut bytes)?;

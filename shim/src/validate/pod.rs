@@ -4,12 +4,13 @@ use quorate_proto::identity::{Identity, Origin, is_pod_name};
 use serde_json::{Value, json};
 
 use super::plan::Plan;
+use crate::cni::args::Args;
 
 /// A pod, by its namespace and name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodName {
     namespace: String,
-    pub(super) name: String,
+    name: String,
 }
 
 impl PodName {
@@ -18,6 +19,15 @@ impl PodName {
         let (namespace, name) = text.split_once('/')?;
         let pod = PodName { namespace: namespace.to_owned(), name: name.to_owned() };
         (is_pod_name(namespace) && is_pod_name(name)).then_some(pod)
+    }
+
+    /// The arguments that a runtime passes for this pod.
+    pub(super) fn args(&self) -> Args {
+        Args {
+            pod_namespace: self.namespace.clone(),
+            pod_name: self.name.clone(),
+            ..Args::default()
+        }
     }
 }
 

@@ -7,7 +7,6 @@ use super::plan::{Choice, Plan};
 use super::pod::{PodIdentity, PodName};
 use super::shared::Link;
 use super::source::{FoundNetwork, text};
-use crate::cni::args::Args;
 use crate::cni::{Verb, Version};
 use crate::config::address::{parse_cidr, parse_ip};
 use crate::config::fields::spelling_in;
@@ -26,6 +25,8 @@ pub struct NetworkReport {
     pub name: String,
     /// What an ADD would do; `None` if the configuration cannot be read.
     pub plan: Option<Plan>,
+    /// What an ADD would send, without what the node adds to it.
+    pub request: v1::AllocateRequest,
     /// The pod of `--pod`.
     pub pod: Option<PodIdentity>,
     /// Explanations of keys that need no change.
@@ -88,9 +89,9 @@ impl NetworkReport {
         if self.errors.iter().any(|fault| fault.field == "ipam") {
             return;
         }
-        let pod_name = pod.map(|pod| pod.name.clone()).unwrap_or_default();
-        let (addressing, errors) =
-            Addressing::read(&mut network, &Args { pod_name, ..Args::default() });
+        let args = pod.map(PodName::args).unwrap_or_default();
+        let (addressing, errors) = Addressing::read(&mut network, &args);
+        self.request = addressing.request(args);
         self.errors.extend(errors.iter().map(Fault::of));
         self.warnings.extend(addressing.pool_warnings());
         for remark in network.remarks.drain(..) {

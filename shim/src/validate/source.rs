@@ -125,7 +125,7 @@ fn json(text: &str) -> Result<Vec<Value>, serde_json::Error> {
 
 /// Whether too many brackets are open at once. The time to parse YAML grows with the square of their number. Brackets
 /// in strings and comments count too, but those are usually closed.
-fn is_deep(bytes: &[u8]) -> bool {
+pub fn is_deep(bytes: &[u8]) -> bool {
     let mut open = 0_usize;
     bytes.iter().any(|byte| {
         match byte {

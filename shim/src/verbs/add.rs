@@ -185,23 +185,12 @@ fn request(
     netns: v1::Netns,
 ) -> v1::AllocateRequest {
     v1::AllocateRequest {
-        caller: None,
         attachment: Some(attachment.to_wire()),
-        stamp: None,
-        space: addressing.space.clone(),
-        slots: addressing.slots.clone(),
-        requested: addressing.requested.iter().map(ToString::to_string).collect(),
-        pod: Some(v1::Pod {
-            namespace: args.pod_namespace,
-            name: args.pod_name,
-            uid: args.pod_uid,
-            identity: addressing.identity.clone(),
-        }),
         netns: Some(netns),
         boot_id: session.boot_id.clone(),
         machine_id: session.node.machine_id.clone(),
         replaces: Some(String::new()),
-        live_migration: addressing.live_migration,
+        ..addressing.request(args)
     }
 }
 

@@ -1,0 +1,94 @@
+//! `Explain`: tries an ADD without making it.
+
+use quorate_proto::v1;
+use quorate_state::command::Allocate;
+use quorate_state::explain::Trial;
+use tonic::Status;
+use tonic_types::StatusExt as _;
+
+use super::{Edge, status};
+use crate::codec::{Malformed, command, usage};
+use crate::runtime::Runtime;
+
+/// Stands for a container, or a cluster, that the state does not know.
+const UNKNOWN: &str = "(new)";
+
+impl<RT: Runtime> Edge<RT> {
+    pub(super) fn view_explanation(
+        &self,
+        request: &v1::ExplainRequest,
+    ) -> Result<v1::ExplainResponse, Status> {
+        let mut message = request.add.clone().unwrap_or_default();
+        let add = self.complete_add(&mut message).map_err(|e| status::malformed(&e))?;
+        let now = self.replica.cluster_time();
+        let (header, (outcome, trials, retired_machines)) = self.read(|state| {
+            // A node with addresses has a machine that is not retired.
+            let node =
+                state.node(&add.attachment.node).filter(|_| !state.holds_any(&add.attachment.node));
+            let retired = node.map(|node| node.dead_machines.clone()).unwrap_or_default();
+            (state.would_get(&add, now), state.trials(&add, now), retired)
+        });
+        let pools = trials.into_iter().map(view_trial).collect();
+        let mut response =
+            v1::ExplainResponse { header, pools, retired_machines, ..Default::default() };
+        match outcome {
+            Ok(addresses) => {
+                response.addresses = addresses.iter().map(ToString::to_string).collect()
+            }
+            Err(refusal) => {
+                let status = self.not_allocated(&message, &refusal);
+                response.reason =
+                    status.get_details_error_info().map(|info| info.reason).unwrap_or_default();
+                response.message = refusal.to_string();
+                let advice = status.message().strip_prefix(&format!("{refusal}; "));
+                response.advice = advice.unwrap_or_default().to_owned();
+            }
+        }
+        Ok(response)
+    }
+
+    /// Fills in what only the plugin of a node could know.
+    fn complete_add(&self, add: &mut v1::AllocateRequest) -> Result<Allocate, Malformed> {
+        add.stamp = Some(v1::Stamp { epoch: 1, boot_ns: 1 });
+        let attachment = add.attachment.get_or_insert_default();
+        let node = attachment.node.get_or_insert_default();
+        if node.cluster.is_empty() {
+            node.cluster = self.only_cluster_of(&node.name)?;
+        }
+        for name in [&mut node.name, &mut attachment.container_id] {
+            if name.is_empty() {
+                UNKNOWN.clone_into(name);
+            }
+        }
+        command::allocate(add)
+    }
+
+    /// The cluster that has a node of this name, or else the only cluster. It decides which addresses wait for a pod.
+    fn only_cluster_of(&self, name: &str) -> Result<String, Malformed> {
+        let mut clusters = self.replica.machine.read(|state| state.clusters_for(name));
+        if clusters.len() > 1 {
+            return Err(Malformed::new(
+                "node",
+                name,
+                "could be in several clusters; give it as CLUSTER/NODE",
+            ));
+        }
+        Ok(clusters.pop_first().unwrap_or_else(|| UNKNOWN.to_owned()))
+    }
+}
+
+fn view_trial(trial: Trial) -> v1::PoolTrial {
+    let holder = |(name, addresses)| v1::Holder { name, addresses };
+    v1::PoolTrial {
+        slot: trial.slot.try_into().unwrap_or(u32::MAX),
+        space: trial.pool.space,
+        pool: trial.pool.name,
+        available: trial.available,
+        disabled: trial.disabled,
+        problem: trial.problem.map(|problem| problem.to_string()).unwrap_or_default(),
+        usage: usage::usage(trial.usage),
+        nodes: trial.holders.nodes.into_iter().map(holder).collect(),
+        namespaces: trial.holders.namespaces.into_iter().map(holder).collect(),
+        counted: trial.holders.counted,
+    }
+}
