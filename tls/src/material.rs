@@ -37,6 +37,8 @@ pub(crate) type Roots = Arc<[TrustAnchor<'static>]>;
 pub(crate) struct Material {
     pub(crate) identity: Identity,
     pub(crate) expires: Moment,
+    /// When the last of the trusted CAs ends. Only replicas determine it.
+    pub(crate) authority_expires: Option<Moment>,
     /// File with our certificate, for errors.
     pub(crate) certificate_file: String,
     /// File with the CAs, for errors.
@@ -70,13 +72,17 @@ impl Material {
         let now = Moment::now();
         let identity =
             verify::identity(&roots, leaf, between, now, Usage::Client).map_err(wrong)?;
+        let mut authority_expires = None;
         if identity.role() == Role::Peer {
             verify::identity(&roots, leaf, between, now, Usage::Server).map_err(wrong)?;
+            authority_expires =
+                certificates(&pem.ca)?.iter().filter_map(|ca| verify::expires(ca).ok()).max();
         }
         let key = Arc::new(SingleCertAndKey::from(key));
         Ok(Material {
             identity,
             expires: verify::expires(leaf).map_err(wrong)?,
+            authority_expires,
             certificate_file: pem.certificate.origin.clone(),
             ca_file: pem.ca.origin.clone(),
             client: client(&roots, &key)?,

@@ -70,6 +70,11 @@ impl Server {
         self.files.current().expires
     }
 
+    /// The last second at which one of the trusted CAs is valid, if that is known.
+    pub fn authority_expires(&self) -> Option<Moment> {
+        self.files.current().authority_expires
+    }
+
     /// A client for connections to other replicas, with the same files.
     pub fn client(&self) -> Client {
         Client::sharing(self.files.clone())

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_proto::limits::MAX_NODES;
 use quorate_proto::v1;
+use quorate_state::State;
 use quorate_state::types::NodeKey;
 use tonic::Status;
 
@@ -22,10 +23,16 @@ const MAX_AGE: Duration = Duration::from_secs(3600);
 const MAX_REASONS: usize = 32;
 /// Longest version or reason.
 const MAX_WORD: usize = 40;
+/// Most findings of a status, and of a page.
+const MAX_FINDINGS: usize = 500;
+/// Findings that the nodes share equally, if there are many nodes.
+const SHARED_FINDINGS: usize = 50_000;
 
 #[derive(Debug)]
 struct Received {
     status: v1::AgentStatus,
+    /// Apart from the status, since most readers do not need them.
+    findings: Option<v1::Findings>,
     at: Tenure,
 }
 
@@ -39,14 +46,16 @@ impl Received {
 
 /// The statuses by node. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Agents(Arc<Mutex<BTreeMap<NodeKey, Received>>>);
+pub struct Agents(Arc<Mutex<BTreeMap<NodeKey, Arc<Received>>>>);
 
 impl Agents {
     /// Keeps a status. If there are too many, the oldest makes room.
-    fn keep(&self, node: NodeKey, status: v1::AgentStatus, at: Tenure) {
+    fn keep(&self, node: NodeKey, mut status: v1::AgentStatus, at: Tenure) {
+        let share = (SHARED_FINDINGS / self.0.lock().len().max(1)).min(MAX_FINDINGS);
+        let findings = status.findings.take().map(|findings| bounded_findings(findings, share));
         let status = bounded(status);
         let mut all = self.0.lock();
-        all.insert(node, Received { status, at });
+        all.insert(node, Arc::new(Received { status, findings, at }));
         if all.len() > MAX_NODES
             && let Some((oldest, _)) =
                 all.iter().min_by_key(|(_, one)| (one.at.term, one.at.elapsed))
@@ -66,12 +75,11 @@ impl Agents {
         node: Option<&NodeKey>,
         most: usize,
         now: Tenure,
-    ) -> BTreeMap<NodeKey, (v1::AgentStatus, Duration)> {
+    ) -> BTreeMap<NodeKey, (Arc<Received>, Duration)> {
         let all = self.0.lock();
         let rest = all.range((node.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
-        let valid = rest.filter_map(|(key, one)| {
-            one.age(now).map(|age| (key.clone(), (one.status.clone(), age)))
-        });
+        let valid = rest
+            .filter_map(|(key, one)| one.age(now).map(|age| (key.clone(), (Arc::clone(one), age))));
         valid.take(most).collect()
     }
 }
@@ -79,10 +87,6 @@ impl Agents {
 /// Cuts a status to its limits instead of refusing it, so that one of a later release is still of use. Its texts become
 /// labels, where a repeated reason would be a repeated series.
 fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
-    let word = |text: &str| -> String {
-        let is_plain = |c: &char| c.is_ascii_alphanumeric() || ".+-_".contains(*c);
-        text.chars().take(MAX_WORD).filter(is_plain).collect()
-    };
     let kept = status.kept.iter().take(MAX_REASONS);
     let kept: BTreeMap<_, _> = kept.map(|kept| (word(&kept.reason), kept.count)).collect();
     v1::AgentStatus {
@@ -94,6 +98,48 @@ fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
             .collect(),
         ..status
     }
+}
+
+fn word(text: &str) -> String {
+    let is_plain = |c: &char| c.is_ascii_alphanumeric() || ".+-_".contains(*c);
+    text.chars().take(MAX_WORD).filter(is_plain).collect()
+}
+
+/// The first valid findings, without the fields that the state knows better.
+fn bounded_findings(findings: v1::Findings, most: usize) -> v1::Findings {
+    let valid = findings
+        .attachments
+        .iter()
+        .filter(|one| parse::attachment("attachment", &one.attachment).is_ok());
+    let bare = |one: &v1::Finding| v1::Finding {
+        attachment: one.attachment.clone(),
+        release: one.release,
+        reason: word(&one.reason),
+        ..v1::Finding::default()
+    };
+    let attachments: Vec<_> = valid.take(most).map(bare).collect();
+    let omitted =
+        findings.omitted.saturating_add((findings.attachments.len() - attachments.len()) as u64);
+    v1::Findings { attachments, omitted, ..findings }
+}
+
+/// The findings whose attachments still have addresses, with these addresses and their pods.
+fn completed(state: &State, findings: &v1::Findings) -> v1::Findings {
+    let attachments = findings.attachments.iter().filter_map(|one| {
+        let allocation =
+            state.allocation(&parse::attachment("attachment", &one.attachment).ok()?)?;
+        Some(v1::Finding {
+            pod: Some(view::pod(&allocation.pod)),
+            addresses: allocation
+                .addresses
+                .iter()
+                .map(|one| one.address.addr().to_string())
+                .collect(),
+            made_wall_ms: allocation.made_wall_ms,
+            ..one.clone()
+        })
+    });
+    v1::Findings { attachments: attachments.collect(), ..*findings }
 }
 
 impl<RT: Runtime> Edge<RT> {
@@ -113,18 +159,39 @@ impl<RT: Runtime> Edge<RT> {
         &self,
         request: &v1::ListAgentsRequest,
     ) -> Result<v1::ListAgentsResponse, Status> {
-        let (after, size) = (pages::node(&request.page_token)?, pages::size(request.page_size));
+        let (after, mut size) = (pages::node(&request.page_token)?, pages::size(request.page_size));
         let now = self.replica.tenure();
+        let is_wanted = |key: &NodeKey| {
+            request.node.as_ref().is_none_or(|node| {
+                node.name == key.name && ["", &key.cluster].contains(&node.cluster.as_str())
+            })
+        };
         // One more than a page shows whether another follows.
-        let mut statuses = self.agents.after(after.as_ref(), size + 1, now);
+        let most = if request.node.is_some() { MAX_NODES } else { size + 1 };
+        let mut statuses = self.agents.after(after.as_ref(), most, now);
+        statuses.retain(|key, _| is_wanted(key));
+        if request.findings {
+            let mut sum = 0;
+            let too_many = statuses.values().position(|(one, _)| {
+                sum += one.findings.as_ref().map_or(0, |findings| findings.attachments.len());
+                sum > MAX_FINDINGS
+            });
+            size = size.min(too_many.unwrap_or(size));
+        }
         let (header, (page, next_page_token)) = self.read(|state| {
-            let expected = state.active_nodes(after.as_ref()).take(size + 1);
+            let expected = state.active_nodes(after.as_ref()).take(most).filter(is_wanted);
             let nodes: BTreeSet<NodeKey> = expected.chain(statuses.keys().cloned()).collect();
             let nodes = nodes.into_iter().map(|node| (state.holds_any(&node), node));
             pages::cut(nodes, size, |(_, node)| pages::join(&[&node.cluster, &node.name]))
         });
         let agents = page.into_iter().map(|(has_addresses, node)| {
-            let (status, age) = statuses.remove(&node).unzip();
+            let (received, age) = statuses.remove(&node).unzip();
+            let status = received.map(|one| {
+                let findings = one.findings.as_ref().filter(|_| request.findings);
+                let findings =
+                    findings.map(|bare| self.replica.machine.read(|state| completed(state, bare)));
+                v1::AgentStatus { findings, ..one.status.clone() }
+            });
             let age_ms = age.unwrap_or(now.elapsed).as_millis().try_into().unwrap_or(u64::MAX);
             v1::AgentInfo { node: Some(view::node(&node)), status, age_ms, has_addresses }
         });

@@ -18,6 +18,9 @@ impl<RT: Runtime> Edge<RT> {
             self.replica.machine.read_applied(|applied, state| {
                 (applied, state.cluster().clone(), state.digest(), state.allocation_count())
             });
+        let (disk, certificate, wall_ms) =
+            (&self.replica.disk_space, self.certificate.as_ref(), RT::wall_ms());
+        let led_ms = self.replica.tenure().elapsed.as_millis().try_into().unwrap_or(u64::MAX);
         v1::GetStatusResponse {
             header: self.header(cluster.revision),
             id: self.replica.identity.id,
@@ -37,6 +40,18 @@ impl<RT: Runtime> Edge<RT> {
             recovering: cluster.recovering.is_some(),
             cluster_version: cluster.version,
             supports: self.replica.supports,
+            disk: (disk.free() < u64::MAX)
+                .then(|| v1::DiskStatus { free_bytes: disk.free(), min_free_bytes: disk.least() }),
+            certificate_expires_s: certificate.map_or(0, |ours| ours.expires().unix()),
+            authority_expires_s: certificate
+                .and_then(|ours| ours.authority_expires())
+                .map_or(0, |end| end.unix()),
+            wall_ms,
+            leads_since_wall_ms: if phase == Phase::Leader {
+                wall_ms.saturating_sub(led_ms)
+            } else {
+                0
+            },
             waits_for: match phase {
                 Phase::Joining(waits_for) => waits_for,
                 _ => String::new(),

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use quorate_proto::v1;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
@@ -33,6 +34,8 @@ pub struct Agent {
     pub delivery_patience: Duration,
     /// Attachments that this node had in the cluster after the last pass.
     held: Mutex<Option<usize>>,
+    /// Findings of the last pass, and when it ended.
+    findings: Mutex<Option<(v1::Findings, Instant)>>,
     node_file: PathBuf,
     node_file_writer: Mutex<NodeFileWriter>,
 }
@@ -50,6 +53,7 @@ impl Agent {
             deliver_interval: settings.deliver_interval,
             delivery_patience: settings.delivery_patience,
             held: Mutex::default(),
+            findings: Mutex::default(),
             node_file: settings.paths.node_file.clone(),
             node_file_writer: Mutex::new(NodeFileWriter::new(
                 settings.identity.clone(),
@@ -67,6 +71,19 @@ impl Agent {
     /// Attachments left after the last pass. `None` before the first one.
     pub fn held(&self) -> Option<usize> {
         *self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the findings of a pass.
+    pub fn set_findings(&self, findings: v1::Findings) {
+        *self.findings.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some((findings, Instant::now()));
+    }
+
+    /// Findings of the last pass. `None` before the first one.
+    pub fn findings(&self) -> Option<v1::Findings> {
+        let (findings, at) =
+            self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        Some(v1::Findings { age_s: at.elapsed().as_secs(), ..findings })
     }
 
     /// Path of the node file.

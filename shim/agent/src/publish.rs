@@ -48,7 +48,10 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
     agent.metrics.refresh(&agent.health, agent.node_file());
     let request = v1::PublishStatusRequest {
         node: Some(session.node.identity()),
-        status: Some(agent.metrics.status(&agent.dir)),
+        status: Some(v1::AgentStatus {
+            findings: agent.findings(),
+            ..agent.metrics.status(&agent.dir)
+        }),
     };
     match session.client().publish_status(request, BUDGET).await {
         Ok(_) => {}

@@ -100,6 +100,7 @@ async fn once(
         Ok(outcome) => {
             agent.set_held(outcome.attachments.len().saturating_sub(outcome.released));
             agent.health.note(Part::Reconciliation, status(&outcome));
+            agent.set_findings(outcome.findings);
         }
         Err(reconcile::Error::Call(error)) if incarnation::is_wrong(&error) => {
             incarnation::on_mismatch(agent, &session.node, &error);

@@ -8,13 +8,14 @@
 //!   namespace's path from the runtime's answer.
 //! - [`runtimes`], [`cluster`], [`records`], [`decisions`]: collect the data; [`earlier_names`]:
 //!   also for names that the node had before.
-//! - [`Reconciler`]: runs a pass; [`outcome`]: its result.
+//! - [`Reconciler`]: runs a pass; [`outcome`]: its result; `findings`: the part of it for the leader.
 //!
 //! Age alone never releases an address, and neither does missing information.
 
 pub mod cluster;
 pub mod decisions;
 pub mod earlier_names;
+mod findings;
 pub mod guard;
 pub mod outcome;
 pub mod runtimes;

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
 use quorate_shim::ledger::Record;
 use serde::Serialize;
 
 use super::decisions::Decision;
-use super::earlier_names;
 use super::rules::{Keep, Release, ThisNode, Verdict};
+use super::{earlier_names, findings};
 
 /// Result of a pass.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -50,6 +51,9 @@ pub struct Outcome {
     /// Why one running sandbox is not visible, if that did not prevent other releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unseen: Option<String>,
+    /// What the leader gets with the next status.
+    #[serde(skip)]
+    pub findings: v1::Findings,
 }
 
 /// An attachment or a ledger record, and what was decided.
@@ -121,6 +125,7 @@ impl Outcome {
                     .or_default() += 1;
             }
         }
+        self.findings = findings::of(found);
         self.attachments = found.iter().map(Line::of).collect();
         self.records = records.iter().map(Line::of).collect();
         let gone = |one: &&Decision| one.done || (self.dry_run && one.should_release());
