@@ -1,0 +1,94 @@
+//! Checks of the pools, and of the ADDs that were refused.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::v1;
+
+use super::survey::{MAX_REFUSALS, RECENT_MS, Survey};
+use crate::text::roughly;
+use crate::view::doctor::Check;
+use crate::view::doctor::Severity::{Note, Warning};
+
+const NEARLY_FULL: f64 = 0.9;
+const DAY_MS: u64 = 86_400_000;
+
+pub(super) fn name(pool: &v1::PoolStatus) -> String {
+    pool.spec.as_ref().map(|spec| format!("{}:{}", spec.space, spec.name)).unwrap_or_default()
+}
+
+/// The share of a pool that is used or reserved; 0 if it is disabled. Resting addresses are given out if need be.
+pub(super) fn share_taken(pool: &v1::PoolStatus) -> f64 {
+    let number = |text: &str| text.parse::<f64>().unwrap_or(0.0);
+    let (taken, capacity) = match &pool.usage {
+        _ if pool.spec.as_ref().is_some_and(v1::PoolSpec::disabled) => return 0.0,
+        Some(usage) => (usage.allocated as f64 + number(&usage.reserved), number(&usage.capacity)),
+        None => (pool.allocated as f64, pool.capacity as f64),
+    };
+    if taken < capacity { taken / capacity } else { 1.0 }
+}
+
+pub(super) fn room(survey: &Survey) -> Check {
+    const FILLING: &str = "docs/operate/alerts.md#quoratepoolfillingup";
+    let percent = |share: f64| format!("{}%", (share * 100.0).floor());
+    let pools = || survey.pools.iter().flatten();
+    let full = pools().filter(|pool| share_taken(pool) > NEARLY_FULL);
+    let full =
+        full.map(|pool| format!("{}: {} used or reserved", name(pool), percent(share_taken(pool))));
+    let filling = |within: std::ops::Range<u64>| {
+        survey.full_at_ms.iter().filter_map(move |(name, at_ms)| {
+            let left = at_ms.saturating_sub(survey.now_ms);
+            within.contains(&left).then(|| format!("{name}: in about {}", roughly(left)))
+        })
+    };
+    let summary =
+        survey.pools.as_ref().map(|all| match pools().map(share_taken).reduce(f64::max) {
+            Some(share) => format!("{}, the fullest at {}", all.len(), percent(share)),
+            None => "none".to_owned(),
+        });
+    Check::new("pools", summary)
+        .find(
+            Warning,
+            "Pools are full or nearly full.",
+            "docs/operate/pools.md#a-pool-is-full",
+            full,
+        )
+        .find(
+            Warning,
+            "By their trend, pools will be full within a day.",
+            FILLING,
+            filling(1..DAY_MS),
+        )
+        .find(
+            Note,
+            "By their trend, pools will be full within two weeks.",
+            FILLING,
+            filling(DAY_MS..14 * DAY_MS),
+        )
+}
+
+pub(super) fn refusals(survey: &Survey) -> Check {
+    let mut causes = BTreeMap::new();
+    for event in survey.refusals.iter().flatten() {
+        let reason = event.refused.as_ref().map_or("", |refused| &refused.reason);
+        causes.entry((reason, event.pools.join(", "))).or_insert((0, event)).0 += 1;
+    }
+    // These ADDs came late, and no pod waits for them.
+    causes.retain(|(reason, _), _| !["FENCED", "SUPERSEDED"].contains(reason));
+    let causes = causes.into_iter().map(|((reason, pools), (count, newest))| {
+        let pod = newest.pod.as_ref().filter(|pod| !pod.name.is_empty());
+        let advice =
+            pod.map(|pod| format!("; `quoratectl explain {}/{}`", pod.namespace, pod.name));
+        let pools = if pools.is_empty() { pools } else { format!(" in {pools}") };
+        format!("{count} with {reason}{pools}{}", advice.unwrap_or_default())
+    });
+    let summary = survey.refusals.as_ref().map(|all| {
+        let more = if all.len() == MAX_REFUSALS { " or more" } else { "" };
+        format!("{}{more} in the last {}", all.len(), roughly(RECENT_MS))
+    });
+    Check::new("refusals", summary).find(
+        Warning,
+        "ADDs were refused lately.",
+        "docs/operate/index.md#a-pod-gets-no-address",
+        causes,
+    )
+}

@@ -1,0 +1,134 @@
+//! The findings of `doctor`.
+
+use serde::Serialize;
+
+use crate::output::{Style, Value, View, grid};
+use crate::text::wrap;
+
+/// Most subjects of a finding in the narrow table.
+const NAMED: usize = 5;
+
+/// How urgent something is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Severity {
+    Ok,
+    /// It could not be checked.
+    Unknown,
+    /// Good to know.
+    Note,
+    /// A person has to act, and has time.
+    Warning,
+    /// New pods get no address, or two may have the same.
+    Critical,
+}
+
+impl Severity {
+    fn word(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+/// One problem, with everything that has it.
+#[derive(Debug, Serialize)]
+struct Finding {
+    severity: Severity,
+    /// Without names, so that an anonymized bundle can keep it.
+    problem: &'static str,
+    subjects: Vec<String>,
+    page: &'static str,
+}
+
+/// The findings about one part of the system.
+#[derive(Debug, Serialize)]
+pub(crate) struct Check {
+    check: &'static str,
+    status: Severity,
+    /// What was looked at. Without names, too.
+    summary: String,
+    findings: Vec<Finding>,
+}
+
+impl Check {
+    /// A check without findings. Without a summary, there was nothing to look at.
+    pub(crate) fn new(check: &'static str, summary: Option<String>) -> Check {
+        let status = if summary.is_some() { Severity::Ok } else { Severity::Unknown };
+        Check {
+            check,
+            status,
+            summary: summary.unwrap_or_else(|| "not checked".to_owned()),
+            findings: Vec::new(),
+        }
+    }
+
+    /// Adds a finding, if it has subjects.
+    pub(crate) fn find(
+        mut self,
+        severity: Severity,
+        problem: &'static str,
+        page: &'static str,
+        subjects: impl IntoIterator<Item = String>,
+    ) -> Check {
+        let subjects: Vec<String> = subjects.into_iter().collect();
+        if !subjects.is_empty() {
+            self.status = self.status.max(severity);
+            self.findings.push(Finding { severity, problem, subjects, page });
+        }
+        self
+    }
+}
+
+/// The result of `doctor`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Diagnosis {
+    /// There are no warnings and no critical findings.
+    pub(crate) healthy: bool,
+    checks: Vec<Check>,
+}
+
+impl Diagnosis {
+    pub(crate) fn new(checks: Vec<Check>) -> Diagnosis {
+        Diagnosis { healthy: checks.iter().all(|check| check.status < Severity::Warning), checks }
+    }
+}
+
+impl Finding {
+    fn paragraph(&self, style: Style) -> String {
+        let shown = if style.wide { usize::MAX } else { NAMED };
+        let mut lines =
+            vec![wrap(&format!("{}: ", self.severity.word()), self.problem, style.width)];
+        lines.extend(
+            self.subjects.iter().take(shown).map(|subject| wrap("  - ", subject, style.width)),
+        );
+        if self.subjects.len() > shown {
+            lines.push(format!("  - and {} more; -o wide shows all", self.subjects.len() - shown));
+        }
+        lines.push(format!("  see {}", self.page));
+        lines.join("\n")
+    }
+}
+
+impl View for Diagnosis {
+    fn table(&self, style: Style) -> String {
+        let row = |check: &Check| {
+            let coloured = match check.status {
+                Severity::Ok => Value::Good,
+                Severity::Unknown | Severity::Note => Value::Plain,
+                Severity::Warning | Severity::Critical => Value::Bad,
+            };
+            [check.check.into(), coloured(check.status.word()), check.summary.as_str().into()]
+        };
+        let mut findings: Vec<&Finding> =
+            self.checks.iter().flat_map(|check| &check.findings).collect();
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        let mut paragraphs =
+            vec![grid(style, ["CHECK", "STATUS", "SUMMARY"], self.checks.iter().map(row), "")];
+        paragraphs.extend(findings.iter().map(|finding| finding.paragraph(style)));
+        if self.healthy {
+            let is_all_ok = self.checks.iter().all(|check| check.status == Severity::Ok);
+            paragraphs
+                .push(if is_all_ok { "All is well." } else { "No problem was found." }.to_owned());
+        }
+        paragraphs.join("\n\n")
+    }
+}

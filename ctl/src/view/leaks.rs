@@ -1,0 +1,165 @@
+//! What agents have found on their nodes.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::v1;
+use quorate_shim::reclaim::{Keep, Release};
+use serde::Serialize;
+
+use super::parts::{Attachment, Pod};
+use crate::output::{Cell, Column, Row};
+use crate::time;
+
+/// Agents check and report every minute. What is older than this may no longer be true.
+pub(crate) const OUTDATED_MS: u64 = 5 * 60_000;
+/// Most nodes that a note names.
+const NAMED: usize = 5;
+
+/// `CLUSTER/NODE` of an agent.
+pub(crate) fn node_of(agent: &v1::AgentInfo) -> String {
+    agent.node.as_ref().map(|node| format!("{}/{}", node.cluster, node.name)).unwrap_or_default()
+}
+
+/// The findings of an agent, with their age in milliseconds.
+pub(crate) fn findings_of(agent: &v1::AgentInfo) -> Option<(&v1::Findings, u64)> {
+    let findings = agent.status.as_ref()?.findings.as_ref()?;
+    Some((findings, findings.age_s.saturating_mul(1_000).saturating_add(agent.age_ms)))
+}
+
+/// An agent's reason in words.
+pub(crate) fn because(reason: &str) -> &'static str {
+    let keep = Keep::ALL.into_iter().find(|keep| keep.name() == reason).map(Keep::text);
+    let release = Release::ALL.into_iter().find(|why| why.name() == reason).map(Release::text);
+    keep.or(release).unwrap_or("this quoratectl is too old to know the reason")
+}
+
+/// One line for each reason in a list.
+pub(crate) fn legend(leaks: &[Leak]) -> impl Iterator<Item = String> {
+    let reasons: BTreeMap<_, _> = leaks.iter().map(|leak| (&leak.reason, leak.because)).collect();
+    reasons.into_iter().map(|(reason, because)| format!("{reason}: {because}"))
+}
+
+/// An address whose container may be gone.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Leak {
+    address: String,
+    #[serde(flatten)]
+    attachment: Attachment,
+    pod: Pod,
+    since: Option<String>,
+    #[serde(skip)]
+    since_ms: u64,
+    /// `keep` or `release`.
+    verdict: &'static str,
+    reason: String,
+    because: &'static str,
+    /// The node of the agent. It differs from `node` after a rename.
+    checked_by: String,
+    checked_ago_ms: u64,
+}
+
+impl Leak {
+    pub(crate) fn all(agents: &[v1::AgentInfo]) -> Vec<Leak> {
+        let mut leaks = Vec::new();
+        for agent in agents {
+            let Some((findings, checked_ago_ms)) = findings_of(agent) else { continue };
+            for finding in &findings.attachments {
+                leaks.extend(finding.addresses.iter().map(|address| Leak {
+                    address: address.clone(),
+                    attachment: finding.attachment.clone().unwrap_or_default().into(),
+                    pod: finding.pod.clone().unwrap_or_default().into(),
+                    since: time::rfc3339(finding.made_wall_ms),
+                    since_ms: finding.made_wall_ms,
+                    verdict: if finding.release { "release" } else { "keep" },
+                    reason: finding.reason.clone(),
+                    because: because(&finding.reason),
+                    checked_by: node_of(agent),
+                    checked_ago_ms,
+                }));
+            }
+        }
+        leaks
+    }
+}
+
+/// The name by which an operator confirms a holder: that of its pod, or else the start of its container id.
+pub(super) fn holder_name(pod: &Pod, attachment: &Attachment) -> String {
+    if pod.name.is_some() {
+        pod.full_name()
+    } else {
+        attachment.container_id.chars().take(12).collect()
+    }
+}
+
+impl Row for Leak {
+    const KEY: &'static str = "leaks";
+    const EMPTY: &'static str = "no leaks reported";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("ADDRESS", |leak| Cell::whole(&leak.address)),
+        Column::new("HOLDER", |leak| Cell::Name(holder_name(&leak.pod, &leak.attachment))),
+        Column::wide("CLUSTER", |leak| Cell::whole(&leak.attachment.node.cluster)),
+        Column::new("NODE", |leak| Cell::Name(leak.attachment.node.name.clone())),
+        Column::new("AGE", |leak| Cell::age(leak.since_ms)),
+        Column::new("VERDICT", |leak| Cell::whole(leak.verdict)),
+        Column::new("REASON", |leak| Cell::whole(&leak.reason)),
+        Column::wide("NETWORK", |leak| Cell::whole(&leak.attachment.network)),
+        Column::wide("IFNAME", |leak| Cell::whole(&leak.attachment.ifname)),
+        Column::wide("CONTAINER", |leak| Cell::whole(&leak.attachment.container_id)),
+        Column::wide("CHECKED", |leak| Cell::Duration(leak.checked_ago_ms)),
+    ];
+
+    fn name(&self) -> String {
+        self.address.clone()
+    }
+}
+
+/// Nodes for which the list may be incomplete.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Gaps {
+    /// They hold addresses, and have no recent findings.
+    unchecked_nodes: Vec<String>,
+    /// They have more findings than the leader keeps.
+    truncated_nodes: Vec<String>,
+}
+
+impl Gaps {
+    pub(crate) fn of(agents: &[v1::AgentInfo]) -> Gaps {
+        let mut gaps = Gaps::default();
+        for agent in agents {
+            match findings_of(agent).filter(|(_, age_ms)| *age_ms < OUTDATED_MS) {
+                None if agent.has_addresses => gaps.unchecked_nodes.push(node_of(agent)),
+                Some((findings, _)) if findings.omitted > 0 => {
+                    gaps.truncated_nodes.push(node_of(agent))
+                }
+                _ => {}
+            }
+        }
+        gaps
+    }
+
+    pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
+        let gaps = [
+            (
+                &self.unchecked_nodes,
+                "not checked lately",
+                "The agent is silent, has just started, or runs with --no-reconcile",
+            ),
+            (
+                &self.truncated_nodes,
+                "more findings than are listed",
+                "Run `quorate-agent reconcile --dry-run` there",
+            ),
+        ];
+        gaps.into_iter().filter(|(nodes, ..)| !nodes.is_empty()).map(|(nodes, what, advice)| {
+            let (named, others) = nodes.split_at(nodes.len().min(NAMED));
+            let more = if others.is_empty() {
+                String::new()
+            } else {
+                format!(" and {} more", others.len())
+            };
+            format!("note: {what}: {}{more}. {advice}", named.join(", "))
+        })
+    }
+}

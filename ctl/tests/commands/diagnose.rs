@@ -1,0 +1,232 @@
+//! `doctor`, `explain`, `leaks` and `address release` against a replica with fixed answers.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use quorate_proto::v1;
+use quorate_scripted::{Answer, Call, Server, answer};
+use tonic::Status;
+
+use crate::fake::{Ended, quoratectl, snapshot};
+use crate::{allocation, attachment, members, pod, pools, status};
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
+}
+
+fn in_days(days: u64) -> u64 {
+    now_ms() / 1_000 + days * 86_400 + 3_600
+}
+
+fn agents() -> Vec<v1::AgentInfo> {
+    let finding = |name, reason: &str, address: &str| v1::Finding {
+        attachment: allocation(name, name).attachment,
+        pod: Some(pod(name)),
+        addresses: vec![address.into()],
+        release: reason == "gone",
+        reason: reason.into(),
+        made_wall_ms: 0,
+    };
+    let findings = v1::Findings {
+        attachments: vec![
+            finding("db-0", "blind", "10.20.0.11"),
+            finding("web\u{1b}[2J", "gone", "10.20.0.13"),
+        ],
+        revision: Some(v1::Revision { index: 60, position: 0 }),
+        ..Default::default()
+    };
+    let sick = v1::AgentStatus {
+        version: "0.3.0".into(),
+        plugin_version: "0.3.0".into(),
+        spool: Some(v1::SpoolStatus { entries: 2, oldest_age_s: 900, set_aside: 0 }),
+        kept: ["known", "blind", "guarded"]
+            .map(|reason| v1::KeptAttachments { reason: reason.into(), count: 1 })
+            .into(),
+        ledger_differences: 1,
+        incarnation_mismatch: true,
+        replicas_known: 1,
+        replicas_expected: 3,
+        earlier_name_attachments: 4,
+        certificate_expires_s: 1,
+        findings: Some(findings),
+        ..Default::default()
+    };
+    let silent = (0..8).map(|i| v1::AgentInfo {
+        node: attachment(&format!("silent-{i}"), "").node,
+        status: None,
+        age_ms: HOUR_MS,
+        has_addresses: i > 0,
+    });
+    let node = allocation("", "").attachment.unwrap().node;
+    silent
+        .chain([v1::AgentInfo { node, status: Some(sick), age_ms: 20_000, has_addresses: true }])
+        .collect()
+}
+
+fn refusal() -> v1::Event {
+    v1::Event {
+        kind: v1::EventKind::Refused.into(),
+        attachment: Some(attachment("worker-3", "cafe")),
+        pod: Some(pod("db-1")),
+        pools: vec!["prod".into()],
+        wall_ms: 1_772_323_200_123,
+        refused: Some(v1::RefusedAdd {
+            reason: "POOL_EXHAUSTED".into(),
+            slots: vec![v1::Slot::default()],
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}
+
+fn explanation() -> v1::ExplainResponse {
+    let usage = |allocated: u64, free: &str| {
+        Some(v1::PoolUsage {
+            capacity: "254".into(),
+            allocated,
+            reserved: "4".into(),
+            free: free.into(),
+            ..Default::default()
+        })
+    };
+    let pool = |name: &str| v1::PoolTrial {
+        space: "default".into(),
+        pool: name.into(),
+        ..Default::default()
+    };
+    let holds = |name: &str, addresses| vec![v1::Holder { name: name.into(), addresses }];
+    v1::ExplainResponse {
+        reason: "POOL_EXHAUSTED".into(),
+        message: "no free address in default:prod,default:old".into(),
+        advice: "node east/worker-9 has 200 of them: if it is dead, `quoratectl node retire east/worker-9` releases them".into(),
+        pools: vec![
+            v1::PoolTrial { usage: usage(250, "0"), counted: 250, nodes: holds("east/worker-9", 200), namespaces: holds("batch", 240), ..pool("prod") },
+            v1::PoolTrial { usage: usage(0, "250"), disabled: true, ..pool("old") },
+        ],
+        ..Default::default()
+    }
+}
+
+/// A cluster with nearly every problem.
+fn sick(call: Call) -> Result<Answer, Status> {
+    match call {
+        Call::GetStatus(_) => answer(v1::GetStatusResponse {
+            recovering: true,
+            disk: Some(v1::DiskStatus { free_bytes: 100 << 20, min_free_bytes: 64 << 20 }),
+            certificate_expires_s: in_days(9),
+            authority_expires_s: in_days(20),
+            wall_ms: now_ms() + 7 * HOUR_MS / 2,
+            ..status("leader", "q1")
+        }),
+        Call::ListMembers(_) => answer(members()),
+        Call::ListAgents(_) => {
+            answer(v1::ListAgentsResponse { agents: agents(), ..Default::default() })
+        }
+        Call::ListPools(_) => {
+            answer(v1::ListPoolsResponse { pools: pools(), ..Default::default() })
+        }
+        Call::GetPoolTrend(request) => {
+            let hour = |i| v1::PoolHour {
+                wall_ms: now_ms() - (48 - i) * HOUR_MS - HOUR_MS / 2,
+                allocated: i,
+                capacity: 58,
+                ..Default::default()
+            };
+            answer(v1::GetPoolTrendResponse {
+                header: None,
+                hours: (0..=48).filter(|_| request.name == "prod").map(hour).collect(),
+            })
+        }
+        Call::ListEvents(_) => answer(v1::ListEventsResponse {
+            events: vec![refusal(); 3],
+            cluster_version: 2,
+            ..Default::default()
+        }),
+        Call::ListAddresses(_) => {
+            answer(v1::ListAddressesResponse { filtered: true, ..Default::default() })
+        }
+        Call::Explain(_) => answer(explanation()),
+        Call::GetAddress(request) => {
+            let name = if request.address == "10.20.0.11" { "db-0" } else { "running" };
+            answer(v1::GetAddressResponse {
+                allocation: Some(allocation(name, name)),
+                ..Default::default()
+            })
+        }
+        Call::ReleaseAddress(request) => {
+            answer(v1::ReleaseAddressResponse { header: None, released: vec![request.address] })
+        }
+        _ => Err(Status::unimplemented("")),
+    }
+}
+
+/// Runs a command. Also returns the releases that it has sent.
+async fn run(script: fn(Call) -> Result<Answer, Status>, line: &str) -> (Ended, Vec<Call>) {
+    let server = Server::start(move |call| async move { script(call) });
+    let line = format!("--insecure --endpoints q1={} {line}", server.address());
+    let ended = quoratectl(&line.split(' ').collect::<Vec<_>>()).await;
+    (
+        ended,
+        server.calls().into_iter().filter(|call| matches!(call, Call::ReleaseAddress(_))).collect(),
+    )
+}
+
+#[tokio::test]
+async fn a_sick_cluster_is_described() {
+    for (name, line, code) in [
+        ("doctor", "doctor", 1),
+        ("explain", "explain shop/db-1", 0),
+        ("leaks", "leaks", 0),
+        ("address-release", "address release 10.20.0.11 --owner shop/db-0", 0),
+    ] {
+        let (table, _) = run(sick, line).await;
+        assert_eq!(table.code, code, "{table:?}");
+        assert!(table.stdout.lines().all(|line| line.chars().count() <= 80), "{}", table.stdout);
+        snapshot(&format!("{name}.table"), &(table.stdout + &table.stderr));
+        snapshot(&format!("{name}.json"), &run(sick, &format!("{line} -o json")).await.0.stdout);
+    }
+}
+
+#[tokio::test]
+async fn a_release_needs_the_holders_name_and_no_sign_of_life() {
+    for (arguments, code, text) in [
+        ("10.20.0.11", 2, "--owner"),
+        ("10.20.0.11 --force", 2, "--owner"),
+        ("10.20.0.11 --owner db --force", 1, "held by shop/db-0"),
+        ("10.20.0.12 --owner shop/running", 1, "add --force"),
+        ("10.20.0.12 --owner shop/running --force", 0, "keeps it (known"),
+    ] {
+        let (ended, sent) = run(sick, &format!("address release {arguments}")).await;
+        assert!(ended.code == code && ended.stderr.contains(text), "{arguments}: {ended:?}");
+        assert_eq!(sent.len(), usize::from(code == 0), "{arguments}");
+    }
+}
+
+#[tokio::test]
+async fn a_check_that_fails_does_not_pass_for_health() {
+    let script = |call| match call {
+        Call::GetStatus(_) => answer(status("leader", "q1")),
+        _ => Err(Status::invalid_argument("broken")),
+    };
+    let (ended, _) = run(script, "doctor --timeout 2s").await;
+    assert!(ended.code == 1 && ended.stdout.contains("pools were not listed"), "{ended:?}");
+}
+
+#[test]
+fn the_sections_that_doctor_names_exist() {
+    let files = std::fs::read_dir("src/command/doctor").unwrap();
+    let code: String =
+        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    let links = code.split('"').filter(|text| text.starts_with("docs/"));
+    let sections: Vec<_> = links.filter_map(|link| link.split_once('#')).collect();
+    assert!(sections.len() > 15);
+    for (page, section) in sections {
+        let text = std::fs::read_to_string(format!("../{page}")).unwrap().to_lowercase();
+        let mut titles = text.lines().filter_map(|line| line.strip_prefix("## "));
+        assert!(
+            titles.any(|title| title.replace([',', '?'], "").replace(' ', "-") == section),
+            "{page}#{section}"
+        );
+    }
+}

@@ -1,0 +1,282 @@
+//! `explain`, `doctor`, `leaks`, `address release` and `support-bundle`.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use quorate_proto::v1;
+use quorate_testbed::binaries::Binaries;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::{CLUSTER, Call, Outcome, Plugin};
+use quorate_testbed::process::Process;
+use quorate_testbed::requests::{allocate, attachment};
+use quorate_testbed::wait::until;
+use serde_json::{Value, json};
+
+/// Runs `quoratectl` in the cluster's folder. Returns its exit code, and its JSON or else its error.
+fn run(cluster: &Cluster, line: &str) -> (i32, Value) {
+    let mut command = Command::new(Binaries::find().unwrap().ctl());
+    command.current_dir(cluster.folder()).args(["-o", "json"]);
+    command.args(
+        cluster
+            .files("quorate://admin/secret-maria")
+            .map_or(vec!["--insecure".to_owned()], |files| files.arguments()),
+    );
+    command.args(cluster.endpoints().iter().map(|endpoint| format!("--endpoints={endpoint}")));
+    let output = command.args(line.split(' ')).output().unwrap();
+    let printed = serde_json::from_slice(&output.stdout)
+        .unwrap_or_else(|_| String::from_utf8_lossy(&output.stderr).into());
+    (output.status.code().unwrap(), printed)
+}
+
+fn ok(cluster: &Cluster, line: &str) -> Value {
+    let (code, printed) = run(cluster, &format!("--timeout 30s {line}"));
+    assert_eq!(code, 0, "{line}: {printed:#}");
+    printed
+}
+
+/// The plugin of `secret-node`, with its configuration in `secret-node/secret-net.json`.
+fn plugin(cluster: &Cluster, mut ipam: Value) -> Result<Plugin> {
+    let node = cluster.node("secret-node")?;
+    ipam["type"] = json!("quorate");
+    ipam["nodeFile"] = json!(node.node_file());
+    node.plugin_with(cluster.binaries().plugin(), "secret-net", ipam)
+}
+
+fn add(plugin: &Plugin, pod: &str) -> Result<Outcome> {
+    let args = &format!("K8S_POD_NAMESPACE=secret-shop;K8S_POD_NAME={pod};K8S_POD_UID=uid-{pod}");
+    plugin.run(Call { args, ..Call::new("ADD", pod) })
+}
+
+fn forecast(cluster: &Cluster, pod: &str) -> Value {
+    let line = format!(
+        "explain --config secret-node/secret-net.json --node secret-node --ifname eth0 --pod secret-shop/{pod}"
+    );
+    ok(cluster, &line)["networks"][0]["now"].take()
+}
+
+async fn single() -> Result<Cluster> {
+    Cluster::start(Config { replicas: 1, ..Config::default() }).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn explain_predicts_what_the_plugin_gets() -> Result<()> {
+    let cluster = single().await?;
+    let ipam = json!({"range": "10.1.0.0/28", "gateway": "10.1.0.1", "exclude": ["10.1.0.8/29"], "liveMigration": true});
+    let plugin = plugin(&cluster, ipam)?;
+    let agree = |pod| -> Result<()> {
+        assert_eq!(
+            forecast(&cluster, pod)["addresses"],
+            json!(add(&plugin, pod)?.addresses()?),
+            "{pod}"
+        );
+        Ok(())
+    };
+    agree("db-0")?;
+    ok(&cluster, "reservation create 10.1.0.7 --identity secret-shop/vip");
+    plugin.run(Call::new("DEL", "db-0"))?.succeeded()?;
+    ["vip", "web", "db-0", "virt-launcher-vm-aaaaa", "virt-launcher-vm-bbbbb", "x", "y"]
+        .into_iter()
+        .try_for_each(agree)?;
+    let now = forecast(&cluster, "late");
+    assert!(now["reason"] == "POOL_EXHAUSTED" && !add(&plugin, "late")?.success, "{now:#}");
+    assert_eq!(now["pools"][0]["why"], "is full: 6 of 6 in use, 0 resting, 0 reserved, 0 free");
+    assert_eq!(now["pools"][0]["topNamespaces"], json!([{"name": "secret-shop", "addresses": 6}]));
+    ok(&cluster, &format!("node retire {CLUSTER}/secret-node --yes"));
+    assert_eq!(forecast(&cluster, "late")["retiredMachines"], json!(["machine-of-secret-node"]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn explain_follows_a_pod_from_its_refusal_to_its_address() -> Result<()> {
+    let cluster = single().await?;
+    ok(&cluster, "pool create a --space blue --cidr 10.1.0.0/24");
+    ok(&cluster, "pool disable a --space blue");
+    let plugin = plugin(&cluster, json!({"space": "blue", "pools": [["a", "b"]]}))?;
+    assert!(!add(&plugin, "db-0")?.success && !add(&plugin, "db-0")?.success);
+    let explain = || ok(&cluster, "explain secret-shop/db-0");
+    let network = &explain()["networks"][0];
+    assert!(
+        network["refused"]["reason"] == "POOL_NOT_FOUND" && network["refused"]["times"] == 2,
+        "{network:#}"
+    );
+    assert_eq!([0, 1].map(|i| &network["now"]["pools"][i]["state"]), ["disabled", "unusable"]);
+    let (code, report) = run(&cluster, "doctor");
+    assert!(code == 1 && report.to_string().contains("explain secret-shop/db-0"), "{report:#}");
+
+    ok(&cluster, "pool create b --space blue --cidr 10.2.0.0/24");
+    assert_eq!(
+        explain()["networks"][0]["now"]["addresses"],
+        json!(add(&plugin, "db-0")?.addresses()?)
+    );
+    let after = explain();
+    assert!(
+        after["networks"] == json!([]) && after["holds"][0]["addresses"][0]["pool"] == "b",
+        "{after:#}"
+    );
+    assert_eq!(
+        ok(&cluster, "address release 10.2.0.1 --owner secret-shop/db-0")["released"],
+        json!(["10.2.0.1"])
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> {
+    let cluster = single().await?;
+    ok(&cluster, "pool create a --cidr 10.1.0.0/24");
+    for node in ["w1", "w2"] {
+        cluster
+            .client()
+            .allocate(allocate(&attachment(node, "net", "stuck"), "a"), PATIENCE)
+            .await?;
+    }
+    let mut agent = Command::new(cluster.binaries().agent());
+    agent.args([
+        "run",
+        "--insecure",
+        "--cluster",
+        CLUSTER,
+        "--node-name=w1",
+        "--http-listen=127.0.0.1:0",
+        "--status-interval=100ms",
+    ]);
+    agent
+        .arg(format!("--endpoint={}", cluster.endpoint(0)))
+        .arg("--plugin")
+        .arg(cluster.binaries().plugin());
+    std::fs::write(cluster.folder().join("machine-id-file"), "9f8c2d1e5b7a4c3f8e6d0a1b2c3d4e5f")?;
+    for flag in ["cni-bin-dir", "node-file", "state-dir", "runtime-socket", "machine-id-file"] {
+        agent.arg(format!("--{flag}")).arg(cluster.folder().join(flag));
+    }
+    let agent = Process::start(agent, &cluster.folder().join("agent.log"))?;
+    let list = until("the findings", PATIENCE, async || {
+        let list = ok(&cluster, "leaks");
+        ensure!(list["leaks"][0]["reason"] == "other-machine", "{list} {}", agent.tail(10));
+        anyhow::Ok(list)
+    })
+    .await?;
+    assert_eq!(list["leaks"][0]["address"], "10.1.0.1");
+    assert_eq!(list["uncheckedNodes"], json!([format!("{CLUSTER}/w2")]));
+    assert_eq!(ok(&cluster, "leaks --node w2")["leaks"], json!([]));
+    assert_eq!(run(&cluster, "leaks --node other/w1").0, 1);
+
+    ok(&cluster, "address release 10.1.0.1 --owner stuck");
+    assert_eq!(ok(&cluster, "leaks")["leaks"], json!([]));
+    assert_eq!(run(&cluster, "address release 10.1.0.1 --owner stuck").0, 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_findings_are_cut_and_come_in_pages() -> Result<()> {
+    let cluster = single().await?;
+    ok(&cluster, "pool create a --cidr 10.1.0.0/24");
+    for (node, count) in [("w1", 300), ("w2", 501), ("w3", 300)] {
+        let attachment = attachment(node, "net", "c");
+        cluster.client().allocate(allocate(&attachment, "a"), PATIENCE).await?;
+        let attachments =
+            vec![v1::Finding { attachment: Some(attachment.clone()), ..Default::default() }; count];
+        let status = Some(v1::AgentStatus {
+            findings: Some(v1::Findings { attachments, ..Default::default() }),
+            ..Default::default()
+        });
+        cluster
+            .client()
+            .publish_status(v1::PublishStatusRequest { node: attachment.node, status }, PATIENCE)
+            .await?;
+    }
+    let first = cluster
+        .client()
+        .list_agents(v1::ListAgentsRequest { findings: true, ..Default::default() }, PATIENCE)
+        .await?;
+    let list = ok(&cluster, "leaks");
+    assert_eq!((first.agents.len(), list["leaks"].as_array().unwrap().len()), (1, 1_100));
+    assert_eq!(list["truncatedNodes"], json!([format!("{CLUSTER}/w2")]));
+    Ok(())
+}
+
+fn unpacked(cluster: &Cluster, file: &str) -> Result<String> {
+    let output = Command::new("tar").arg("-xzOf").arg(cluster.folder().join(file)).output()?;
+    ensure!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_and_bundle_work_while_the_replicas_die() -> Result<()> {
+    let mut cluster = Cluster::start(Config { tls: true, ..Config::default() }).await?;
+    ok(&cluster, "pool create secret-pool --space secret-space --cidr 10.1.0.0/30");
+    let report = until("health", PATIENCE, async || {
+        let (code, report) = run(&cluster, "doctor");
+        ensure!(code == 0, "{report:#}");
+        anyhow::Ok(report)
+    })
+    .await?;
+    assert!(
+        report["checks"].as_array().unwrap().iter().all(|check| check["status"] == "ok"),
+        "{report:#}"
+    );
+    let status = cluster.status(0).await?;
+    assert!(status.certificate_expires_s.min(status.authority_expires_s) > status.wall_ms / 1_000);
+
+    ok(
+        &cluster,
+        "reservation create 10.1.0.2 --space secret-space --note secret-note --identity secret-a/secret-b",
+    );
+    assert_eq!(run(&cluster, "pool delete secret-typo").0, 1);
+    let plugin = plugin(&cluster, json!({"space": "secret-space", "pools": ["secret-pool"]}))?;
+    assert!(add(&plugin, "secret-0")?.success && !add(&plugin, "secret-1")?.success);
+    ok(&cluster, "support-bundle plain");
+    let plain = unpacked(&cluster, "plain")?;
+    assert!(
+        ["secret-maria", "secret-note", "secret-typo", "secret-1"]
+            .iter()
+            .all(|name| plain.contains(name))
+    );
+    assert!(!plain.contains("BEGIN"));
+    assert_eq!(run(&cluster, "support-bundle plain").0, 1);
+
+    for (dead, code, pools) in
+        [(&[][..], 1, "warning"), (&[0, 1], 1, "warning"), (&[2], 3, "unknown")]
+    {
+        if dead.len() > 1 {
+            cluster.agreement().await?;
+        }
+        dead.iter().try_for_each(|i| cluster.kill(*i))?;
+        until("the diagnosis", PATIENCE, async || {
+            let (ended, report) = run(&cluster, "doctor");
+            let is_leaderless = report["checks"][0]["status"] == "critical";
+            ensure!(
+                ended == code
+                    && is_leaderless != dead.is_empty()
+                    && report["checks"][7]["status"] == pools,
+                "{report:#}"
+            );
+            anyhow::Ok(())
+        })
+        .await?;
+        assert_eq!(run(&cluster, "support-bundle hidden --anonymize --force").0, 0);
+        let hidden = unpacked(&cluster, "hidden")?;
+        assert!(
+            !hidden.contains("secret") && !hidden.contains(&cluster.endpoint(0).name),
+            "{hidden}"
+        );
+        assert_eq!(hidden.contains("POOL_EXHAUSTED") && hidden.contains("10.1.0.1/30"), code == 1);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_of_the_last_release_are_checked_as_far_as_they_can_be() -> Result<()> {
+    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let cluster =
+        Cluster::start(Config { replicas: 1, binaries: Some(released), ..Config::default() })
+            .await?;
+    ok(&cluster, "pool create a --cidr 10.1.0.0/24");
+    cluster.client().allocate(allocate(&attachment("w1", "net", "c"), "a"), PATIENCE).await?;
+    assert!(ok(&cluster, "doctor").to_string().contains("too old"));
+    assert!(ok(&cluster, "support-bundle")["parts"].to_string().contains("addresses"));
+    for line in ["leaks", "explain shop/db-0", "address release 10.1.0.1 --owner c"] {
+        let (code, error) = run(&cluster, line);
+        assert!(code == 1 && error.to_string().contains("too old"), "{line}: {error}");
+    }
+    Ok(())
+}
