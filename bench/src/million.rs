@@ -1,7 +1,9 @@
 //! A cluster with a million allocations: the memory of a replica, the time until it serves after a restart, and the
 //! latency of an ADD while the leader creates and sends a snapshot, compared with that at rest.
 //!
-//! The snapshot is needed because a follower loses its disk.
+//! The snapshot is needed because a follower loses its disk. [`commands`] measures `quoratectl`.
+
+mod commands;
 
 use std::io::Write;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use serde::Serialize;
+
+use self::commands::Commands;
 
 const POOL: &str = "storage";
 const RANGE: &str = "10.0.0.0/8";
@@ -59,6 +63,8 @@ pub(crate) struct Report {
     pub(crate) rejoin_s: f64,
     /// The 99th percentile of ADDs during the snapshot, divided by that at rest.
     pub(crate) slower: f64,
+    /// The commands of an operator.
+    pub(crate) commands: Commands,
 }
 
 /// Starts and fills a cluster, and measures it.
@@ -75,6 +81,7 @@ pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
     let filled_s = filled.elapsed().as_secs_f64();
     cluster.agreement().await?;
     let memory_mb = (0..cluster.size()).map(|i| memory(&cluster, i)).collect::<Result<_>>()?;
+    let commands = Commands::measure(&cluster, allocations)?;
 
     let at_rest = measure_adds(&cluster, async || {
         tokio::time::sleep(rest).await;
@@ -112,6 +119,7 @@ pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
         during_snapshot,
         rejoin_s: rejoin.as_secs_f64(),
         slower: during_snapshot.p99_ms / at_rest.p99_ms,
+        commands,
     })
 }
 
@@ -172,11 +180,15 @@ async fn fill(cluster: &Cluster, allocations: usize) -> Result<()> {
 
 /// The resident memory of a replica, in MB.
 fn memory(cluster: &Cluster, i: usize) -> Result<f64> {
-    let pid = cluster.pid(i).context("it does not run")?;
+    memory_of(cluster.pid(i).context("it does not run")?, "VmRSS:")
+}
+
+/// A field of the status of a process, in MB.
+fn memory_of(pid: u32, field: &str) -> Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kib: f64 =
-        line.and_then(|line| line.split_whitespace().next()).context("no VmRSS")?.parse()?;
+        line.and_then(|line| line.split_whitespace().next()).context("it has ended")?.parse()?;
     Ok(kib * 1.024 / 1_000.0)
 }
 
@@ -232,6 +244,7 @@ impl Report {
             && self.restart_ms <= ms(MOST_RESTART)
             && self.ordered_restart_ms <= ms(MOST_RESTART)
             && self.slower <= MOST_SLOWER
+            && self.commands.clean()
     }
 
     /// A table for people.
@@ -256,6 +269,7 @@ impl Report {
             ),
             ("a lost disk is replaced in", format!("{:.1} s", self.rejoin_s)),
         ];
-        rows.iter().map(|(what, value)| format!("{what:<28} {value}\n")).collect()
+        let rows = rows.into_iter().chain(self.commands.rows());
+        rows.map(|(what, value)| format!("{what:<28} {value}\n")).collect()
     }
 }
