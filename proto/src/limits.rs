@@ -21,6 +21,10 @@ pub const MAX_VICTIMS: usize = 1_000;
 pub const MAX_CLAIMS: usize = 1_000;
 /// Most nodes in one list: more than a Kubernetes cluster supports.
 pub const MAX_NODES: usize = 20_000;
+/// Most pools in one `ApplyPoolsRequest`.
+pub const MAX_DECLARED_POOLS: usize = 5_000;
+/// Most reservations in one `ApplyPoolsRequest`.
+pub const MAX_DECLARED_RESERVATIONS: usize = 20_000;
 /// Most characters of an error's `remedy` metadata that the plugin shows.
 pub const MAX_REMEDY_CHARS: usize = 64;
 /// Largest epoch of a stamp: far above any number of boots, far below an overflow.

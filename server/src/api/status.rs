@@ -18,7 +18,7 @@ pub fn refused(code: Code, reason: Reason, message: &dyn Display) -> Status {
     with_metadata(code, reason, message, Vec::new())
 }
 
-fn with_metadata(
+pub(super) fn with_metadata(
     code: Code,
     reason: Reason,
     message: &dyn Display,
@@ -122,7 +122,8 @@ pub fn exhausted(refusal: &Refusal, shortage: &Shortage) -> Status {
     with_metadata(code, reason, &format_args!("{refusal}; {shortage}"), facts)
 }
 
-fn kind(refusal: &Refusal) -> (Code, Reason) {
+/// The code and reason of a refusal.
+pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
     match refusal {
         Refusal::PoolExhausted { .. } => (Code::ResourceExhausted, Reason::PoolExhausted),
         Refusal::PoolNotFound(_) => (Code::NotFound, Reason::PoolNotFound),
@@ -133,7 +134,10 @@ fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::PoolImmutable { .. } | Refusal::BadRange { .. } => {
             (Code::InvalidArgument, Reason::InvalidArgument)
         }
-        Refusal::RevisionMismatch { .. } => (Code::Aborted, Reason::RevisionMismatch),
+        Refusal::Declared { why, .. } => kind(why),
+        Refusal::RevisionMismatch { .. } | Refusal::DiffChanged | Refusal::OwnerChanged(_) => {
+            (Code::Aborted, Reason::RevisionMismatch)
+        }
         Refusal::AddressTaken { .. } => (Code::AlreadyExists, Reason::AddressTaken),
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
         Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
@@ -170,7 +174,8 @@ fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
             facts.push(("allocated", allocated.to_string()));
             facts
         }
-        Refusal::PoolImmutable { field, .. } => vec![("field", (*field).to_owned())],
+        Refusal::PoolImmutable { .. } => vec![("field", "cidr".to_owned())],
+        Refusal::Declared { why, .. } => facts(why),
         Refusal::BadRange { field, value, .. } => {
             vec![("field", (*field).to_owned()), ("value", value.clone())]
         }
@@ -201,6 +206,8 @@ fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         }
         Refusal::Recovering
         | Refusal::RevisionMismatch { .. }
+        | Refusal::DiffChanged
+        | Refusal::OwnerChanged(_)
         | Refusal::ReservationExists { .. }
         | Refusal::ReservationNotFound { .. }
         | Refusal::AlreadyInitialized => Vec::new(),

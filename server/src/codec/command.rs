@@ -9,10 +9,12 @@ use quorate_state::command::{
     Allocate, Claim, Claimed, Collect, Command, InlineRange, NodeReport, PoolChoice, PoolSpec,
     Release, ReservationSpec, Slot,
 };
-use quorate_state::types::{AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp};
+use quorate_state::types::{
+    AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
+};
 
-use super::identity;
 use super::parse::{self, Malformed, bounded, optional_name, required};
+use super::{declare, identity};
 
 /// Default cool-down of a pool in milliseconds.
 pub const DEFAULT_COOL_DOWN_MS: u64 = 30_000;
@@ -29,8 +31,12 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::CreatePool(spec) => Command::CreatePool(pool_spec(spec)?),
         Message::UpdatePool(update) => Command::UpdatePool {
             spec: pool_spec(required("spec", &update.spec)?)?,
+            keeps_disabled: update.spec.iter().all(|spec| spec.disabled.is_none()),
             if_revision: parse::revision(&update.if_revision),
         },
+        Message::ApplyPools(request) => Command::Declare(declare::declaration(request)?),
+        Message::ReleaseAddress(request) => release_address(request)?,
+        Message::Note(_) => Command::Note,
         Message::DeletePool(key) => Command::DeletePool(pool_key(&key.space, &key.name)?),
         Message::CreateReservation(reservation) => {
             Command::CreateReservation(reservation_spec(reservation)?)
@@ -179,6 +185,17 @@ fn release(request: &v1::ReleaseRequest) -> Result<Release, Malformed> {
     })
 }
 
+fn release_address(request: &v1::ReleaseAddressRequest) -> Result<Command, Malformed> {
+    Ok(Command::ReleaseAddress {
+        place: AddressKey {
+            space: parse::space("space", &request.space)?,
+            address: parse::address("address", &request.address)?,
+        },
+        attachment: parse::attachment("attachment", &request.attachment)?,
+        if_revision: *required("if_revision", &parse::revision(&request.if_revision))?,
+    })
+}
+
 fn abort(request: &v1::AbortRequest) -> Result<Release, Malformed> {
     Ok(Release {
         attachment: parse::attachment("attachment", &request.attachment)?,
@@ -232,7 +249,10 @@ pub fn pool_spec(spec: &v1::PoolSpec) -> Result<PoolSpec, Malformed> {
     let name = if spec.name.is_empty() { cidr.to_string() } else { spec.name.clone() };
     let is_cidr = name.parse::<IpNet>().is_ok();
     if is_cidr && name != cidr.to_string() {
-        let problem = format!("is a CIDR, but the pool's own is {cidr}; choose another name");
+        let problem = format!(
+            "is a CIDR, but the pool's own is {cidr}; choose another name. A pool that is named after its network \
+             cannot be widened: create a second pool with the wider network, and use that one"
+        );
         return Err(Malformed::new("spec.name", &name, problem));
     }
     let order = match v1::Order::try_from(spec.order) {
@@ -259,6 +279,7 @@ pub fn pool_spec(spec: &v1::PoolSpec) -> Result<PoolSpec, Malformed> {
         dns: dns(spec.dns.as_ref())?,
         order,
         cool_down_ms: spec.cool_down_ms.unwrap_or(DEFAULT_COOL_DOWN_MS),
+        disabled: spec.disabled(),
     })
 }
 

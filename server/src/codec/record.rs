@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
-use quorate_state::outcome::{Event, EventKind};
 use quorate_state::record::{Cluster, Cooling, Fence, Node, Pool, Reservation};
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
@@ -40,6 +39,8 @@ pub fn encode(record: &Record) -> Vec<u8> {
             created: Some(view::revision(pool.created)),
             updated: Some(view::revision(pool.updated)),
             inline: pool.inline,
+            changed_wall_ms: pool.changed_wall_ms,
+            changed_by: pool.changed_by.clone(),
         }
         .encode_to_vec(),
         Record::Cursor(address) => {
@@ -110,6 +111,8 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 created: revision(&record.created),
                 updated: revision(&record.updated),
                 inline: record.inline,
+                changed_wall_ms: record.changed_wall_ms,
+                changed_by: record.changed_by,
             }))
         }
         Key::Cursor(_) => {
@@ -154,32 +157,6 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 revision: revision(&message.revision),
             }))
         }
-    })
-}
-
-/// Parses a stored line of history.
-pub fn event(message: &v1::Event) -> Result<Event, Malformed> {
-    let kind = match v1::EventKind::try_from(message.kind) {
-        Ok(v1::EventKind::Allocated) => EventKind::Allocated,
-        Ok(v1::EventKind::Released) => EventKind::Released,
-        Ok(v1::EventKind::Aborted) => EventKind::Aborted,
-        Ok(v1::EventKind::TakenOver) => EventKind::TakenOver,
-        Ok(v1::EventKind::Collected) => EventKind::Collected,
-        Ok(v1::EventKind::Retired) => EventKind::Retired,
-        Ok(v1::EventKind::Lost) => EventKind::Lost,
-        Ok(v1::EventKind::Unspecified) | Err(prost::UnknownEnumValue(_)) => {
-            let number = message.kind.to_string();
-            return Err(Malformed::new("kind", &number, "is not a kind of event"));
-        }
-    };
-    Ok(Event {
-        revision: revision(&message.revision),
-        kind,
-        space: message.space.clone(),
-        address: parse::address("address", &message.address)?,
-        attachment: parse::attachment("attachment", &message.attachment)?,
-        pod: command::pod(message.pod.as_ref())?,
-        wall_ms: message.wall_ms,
     })
 }
 

@@ -9,7 +9,7 @@ use quorate_state::record::{Allocation, Assigned, Cooling, Pool, Reservation};
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
 };
-use quorate_state::{Difference, Full, NodeSummary, PoolCounters, ReportStatus, State};
+use quorate_state::{Difference, Full, NodeSummary, ReportStatus, State};
 
 fn text(address: Option<IpAddr>) -> String {
     address.map(|a| a.to_string()).unwrap_or_default()
@@ -128,11 +128,13 @@ pub fn pool_spec(spec: &PoolSpec) -> v1::PoolSpec {
         dns: dns(&spec.dns),
         order: order.into(),
         cool_down_ms: Some(spec.cool_down_ms),
+        disabled: spec.disabled.then_some(true),
     }
 }
 
 /// A pool and how full it is.
-pub fn pool(pool: &Pool, counters: PoolCounters) -> v1::PoolStatus {
+pub fn pool(state: &State, pool: &Pool) -> v1::PoolStatus {
+    let counters = state.counters(&pool.spec.key).unwrap_or_default();
     v1::PoolStatus {
         spec: Some(pool_spec(&pool.spec)),
         created: Some(revision(pool.created)),
@@ -141,19 +143,30 @@ pub fn pool(pool: &Pool, counters: PoolCounters) -> v1::PoolStatus {
         capacity: counters.capacity,
         allocated: counters.allocated,
         cooling: counters.cooling,
+        usage: super::usage::usage(state.usage(&pool.spec.key)),
+        changed_wall_ms: pool.changed_wall_ms,
+        changed_by: pool.changed_by.clone(),
     }
 }
 
 /// A reservation.
 pub fn reservation(reservation: &Reservation) -> v1::Reservation {
-    let ReservationSpec { space, first, last, identity, note } = &reservation.spec;
+    v1::Reservation {
+        revision: Some(revision(reservation.revision)),
+        ..reservation_spec(&reservation.spec)
+    }
+}
+
+/// The definition of a reservation.
+pub fn reservation_spec(spec: &ReservationSpec) -> v1::Reservation {
+    let ReservationSpec { space, first, last, identity, note } = spec;
     v1::Reservation {
         space: space.clone(),
         first: first.to_string(),
         last: last.to_string(),
         identity: identity.clone().unwrap_or_default(),
         note: note.clone(),
-        revision: Some(revision(reservation.revision)),
+        revision: None,
     }
 }
 
@@ -225,5 +238,7 @@ pub fn event(event: &Event) -> v1::Event {
         attachment: Some(attachment(&event.attachment)),
         pod: Some(pod(&event.pod)),
         wall_ms: event.wall_ms,
+        pools: (!event.pool.is_empty()).then(|| event.pool.clone()).into_iter().collect(),
+        ..v1::Event::default()
     }
 }

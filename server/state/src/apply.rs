@@ -8,6 +8,8 @@ mod allocate;
 mod availability;
 mod choice;
 mod cooling;
+mod declare;
+pub mod explain;
 mod fences;
 mod node;
 mod overlap_mode;
@@ -28,19 +30,23 @@ use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Key, Record};
 use crate::state::{At, State};
-use crate::types::ClusterTime;
+use crate::types::{ClusterTime, PoolKey};
 use crate::write::Write;
 
 pub use availability::Full;
 pub use cooling::{FORCED_REUSE_AFTER_MS, MAX_RESTING, WAIT_MS};
 pub use fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};
 pub use pool::INLINE_COOL_DOWN_MS;
+pub(crate) use recover::blocks_conflict;
+pub(crate) use reservation::check_reserved_range;
 pub use shortage::Shortage;
 
 /// A command that is being applied.
 pub(crate) struct Apply<'a> {
     state: &'a mut State,
     at: At,
+    /// The operator; empty if unknown.
+    actor: &'a str,
     writes: Vec<Write>,
     /// The write that undoes the one at the same position in `writes`.
     undo: Vec<Write>,
@@ -54,11 +60,16 @@ struct Savepoint {
 }
 
 impl Apply<'_> {
-    pub(crate) fn run(state: &mut State, command: &Command, at: At) -> (Outcome, Changes) {
+    pub(crate) fn run(
+        state: &mut State,
+        command: &Command,
+        at: At,
+        actor: &str,
+    ) -> (Outcome, Changes) {
         state.cluster.clock = state.cluster.clock.max(at.clock);
         state.cluster.revision = at.revision;
         let mut apply =
-            Apply { state, at, writes: Vec::new(), undo: Vec::new(), events: Vec::new() };
+            Apply { state, at, actor, writes: Vec::new(), undo: Vec::new(), events: Vec::new() };
         apply.fold_due_fences();
         apply.end_due_cool_downs();
         if planted::is(Bug::FreesBySilence) {
@@ -79,7 +90,14 @@ impl Apply<'_> {
             }
             Command::AcceptNode { node, machine_id } => self.accept_node(node, machine_id),
             Command::CreatePool(spec) => self.create_pool(spec),
-            Command::UpdatePool { spec, if_revision } => self.update_pool(spec, *if_revision),
+            Command::UpdatePool { spec, keeps_disabled, if_revision } => {
+                self.update_pool(self.state.completed(spec, *keeps_disabled), *if_revision)
+            }
+            Command::Declare(declared) => self.declare(declared),
+            Command::ReleaseAddress { place, attachment, if_revision } => {
+                self.release_address(place, attachment, *if_revision)
+            }
+            Command::Note => Ok(Done::Noted),
             Command::DeletePool(key) => self.delete_pool(key),
             Command::CreateReservation(spec) => self.create_reservation(spec),
             Command::DeleteReservation { space, first, last } => {
@@ -146,11 +164,12 @@ impl Apply<'_> {
         self.write(Write::Allocation(key, Some(Packed::new(allocation))));
     }
 
-    fn event(&mut self, kind: EventKind, space: &str, address: IpAddr, owner: &Allocation) {
+    fn event(&mut self, kind: EventKind, pool: &PoolKey, address: IpAddr, owner: &Allocation) {
         self.events.push(Event {
             revision: self.at.revision,
             kind,
-            space: space.to_owned(),
+            space: pool.space.clone(),
+            pool: pool.name.clone(),
             address,
             attachment: owner.attachment.clone(),
             pod: owner.pod.clone(),

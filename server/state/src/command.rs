@@ -3,12 +3,13 @@
 //! The server has validated a command before it proposes it: strings are within their limits, CIDRs
 //! have no host bits. Whether the command fits the current state is decided by `apply`.
 
+use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
 use crate::types::{
-    AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route, Stamp,
+    AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route, Stamp,
 };
 
 /// One request in the log.
@@ -28,11 +29,26 @@ pub enum Command {
     UpdatePool {
         /// The complete new definition.
         spec: PoolSpec,
+        /// Ignore `spec.disabled`: the request did not set it.
+        keeps_disabled: bool,
         /// If given, refuse the command unless the pool is still at this revision.
         if_revision: Option<Revision>,
     },
     /// Delete a pool. Refused while its addresses are in use.
     DeletePool(PoolKey),
+    /// Create, change and delete pools and reservations: all of them or none.
+    Declare(Declaration),
+    /// An operator confirms that an attachment no longer uses its addresses.
+    ReleaseAddress {
+        /// One of the addresses.
+        place: AddressKey,
+        /// The attachment.
+        attachment: AttachmentKey,
+        /// Refuse the command unless the allocation is still at this revision.
+        if_revision: Revision,
+    },
+    /// Change nothing. Gives a revision to an entry of the log of changes.
+    Note,
     /// Reserve a range for one pod, or for nobody.
     CreateReservation(ReservationSpec),
     /// An operator confirms that a node, or one machine of that name, is dead.
@@ -267,7 +283,7 @@ pub struct Claimed {
 pub struct PoolSpec {
     /// Space and name.
     pub key: PoolKey,
-    /// The network. It cannot be changed.
+    /// The network. It can only be widened.
     pub cidr: IpNet,
     /// First address, if not the first usable one.
     pub first: Option<IpAddr>,
@@ -290,6 +306,8 @@ pub struct PoolSpec {
     pub order: Order,
     /// Cool-down of a released address, in milliseconds of cluster time.
     pub cool_down_ms: u64,
+    /// The pool gives no new addresses.
+    pub disabled: bool,
 }
 
 /// The definition of a reservation.
@@ -305,4 +323,33 @@ pub struct ReservationSpec {
     pub identity: Option<String>,
     /// For people.
     pub note: String,
+}
+
+impl fmt::Display for ReservationSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "reservation {}:{}", self.space, self.first)?;
+        if self.first == self.last { Ok(()) } else { write!(f, "-{}", self.last) }
+    }
+}
+
+/// Pools and reservations as they should be.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Declaration {
+    /// The pools.
+    pub pools: Vec<DeclaredPool>,
+    /// The reservations.
+    pub reservations: Vec<ReservationSpec>,
+    /// Delete all others, unless they have addresses.
+    pub prune: bool,
+    /// If given, refuse the command unless its plan has this [id](crate::plan::Plan::id).
+    pub if_diff: Option<u64>,
+}
+
+/// A pool in a [`Declaration`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeclaredPool {
+    /// Its complete definition.
+    pub spec: PoolSpec,
+    /// Ignore `spec.disabled`: the request did not set it.
+    pub keeps_disabled: bool,
 }

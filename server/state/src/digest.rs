@@ -8,10 +8,11 @@
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use crate::command::PoolSpec;
+use crate::command::{PoolSpec, ReservationSpec};
 use crate::packed::Packed;
+use crate::plan::Plan;
 use crate::record::{Cluster, Cooling, Fence, Node, Pool, Reservation};
 use crate::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, NodeKey, Order, PoolKey, Revision, Route, Stamp,
@@ -59,6 +60,28 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
         bytes.revision(since);
     });
     xxh3_128(&bytes.0)
+}
+
+/// Fingerprint of the changes of a plan.
+pub(crate) fn of_plan(plan: &Plan) -> u64 {
+    let mut bytes = Bytes(Vec::new());
+    bytes.list(&plan.pools, |bytes, change| {
+        bytes.option(change.before(), |bytes, old| {
+            bytes.pool(old);
+        });
+        bytes.option(change.after(), |bytes, spec| {
+            bytes.pool_spec(spec).flag(spec.disabled);
+        });
+    });
+    bytes.list(&plan.reservations, |bytes, change| {
+        bytes.option(change.before(), |bytes, old| {
+            bytes.reservation(old);
+        });
+        bytes.option(change.after(), |bytes, spec| {
+            bytes.reservation_spec(spec);
+        });
+    });
+    xxh3_64(&bytes.0)
 }
 
 struct Bytes(Vec<u8>);
@@ -184,10 +207,16 @@ impl Bytes {
     }
 
     fn pool(&mut self, pool: &Pool) -> &mut Bytes {
-        let Pool { spec, created, updated, inline } = pool;
-        self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline)
+        let Pool { spec, created, updated, inline, changed_wall_ms, changed_by } = pool;
+        self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
+        // A pool of cluster version 1 has none of these, and keeps its bytes.
+        if spec.disabled || *changed_wall_ms != 0 || !changed_by.is_empty() {
+            self.flag(spec.disabled).number(*changed_wall_ms).text(changed_by);
+        }
+        self
     }
 
+    /// Without `disabled`.
     fn pool_spec(&mut self, spec: &PoolSpec) -> &mut Bytes {
         let PoolSpec {
             key,
@@ -202,6 +231,7 @@ impl Bytes {
             dns,
             order,
             cool_down_ms,
+            disabled: _,
         } = spec;
         self.pool_key(key).net(*cidr).optional_address(*first).optional_address(*last);
         self.list(exclude, |bytes, net| {
@@ -233,11 +263,15 @@ impl Bytes {
 
     fn reservation(&mut self, reservation: &Reservation) -> &mut Bytes {
         let Reservation { spec, revision } = reservation;
+        self.reservation_spec(spec).revision(*revision)
+    }
+
+    fn reservation_spec(&mut self, spec: &ReservationSpec) -> &mut Bytes {
         self.text(&spec.space).address(spec.first).address(spec.last);
         self.option(spec.identity.as_deref(), |bytes, identity| {
             bytes.text(identity);
         });
-        self.text(&spec.note).revision(*revision)
+        self.text(&spec.note)
     }
 }
 

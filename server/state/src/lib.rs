@@ -8,6 +8,7 @@
 //! Reading order:
 //! - [`types`], [`command`], [`outcome`], [`record`], [`state`]: the data.
 //! - `apply`, with `apply/allocate` first, and [`range`]: the decisions.
+//! - [`plan`]: what declared pools and reservations would change.
 //! - [`version`]: decisions that depend on the cluster's version.
 //! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
@@ -29,21 +30,23 @@ mod number;
 pub mod outcome;
 mod owners;
 mod packed;
+pub mod plan;
 pub mod planted;
 pub mod range;
 mod read;
 pub mod record;
 mod recovery;
+pub mod search;
 mod space;
 pub mod state;
 pub mod types;
-mod usage;
+pub mod usage;
 pub mod version;
 mod write;
 
 pub use apply::{
     FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, INLINE_COOL_DOWN_MS, MAX_FENCES_OF_NODE,
-    MAX_RESTING, Shortage, WAIT_MS,
+    MAX_RESTING, Shortage, WAIT_MS, explain,
 };
 pub use command::Command;
 pub use invariants::Broken;

@@ -273,6 +273,7 @@ mod tests {
             dns: Dns::default(),
             order: Order::Sequential,
             cool_down_ms: 30_000,
+            disabled: false,
         };
         let (first, last) = ("10.0.0.9".parse().unwrap(), "10.0.0.12".parse().unwrap());
         let identity = Some("ns/pod".to_owned());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use crate::plan::Plan;
 use crate::record::{Allocation, Key, Pool, Record, Reservation};
 use crate::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
 
@@ -22,7 +23,7 @@ pub enum Done {
         /// False if the attachment had these addresses already.
         fresh: bool,
     },
-    /// The DEL or abort is committed. The attachment no longer has these addresses.
+    /// The release is committed. The attachment no longer has these addresses.
     Released(Vec<IpAddr>),
     /// These attachments were released.
     Collected(Vec<AttachmentKey>),
@@ -39,6 +40,10 @@ pub enum Done {
     Reservation(Arc<Reservation>),
     /// The reservation was deleted.
     ReservationDeleted,
+    /// This plan was carried out.
+    Declared(Arc<Plan>),
+    /// Nothing was to be done.
+    Noted,
     /// The cluster is recovering: it assigns no new address until every node has reported those it
     /// holds.
     Recovering,
@@ -120,14 +125,35 @@ pub enum Refusal {
         /// Number of that pool's addresses in use.
         allocated: u64,
     },
-    /// A field that cannot be changed was given another value.
-    #[error("{field} of pool {pool} cannot be changed: create another pool instead")]
+    /// The network of a pool cannot be changed in this way.
+    #[error("pool {pool} cannot get network {asked}: {problem}")]
     PoolImmutable {
         /// The pool.
         pool: PoolKey,
-        /// The field.
-        field: &'static str,
+        /// The network that was requested.
+        asked: IpNet,
+        /// Why not, and what to do.
+        problem: String,
     },
+    /// A part of a declaration was refused.
+    #[error("{object}: {why}")]
+    Declared {
+        /// That part.
+        object: String,
+        /// Its refusal.
+        why: Box<Refusal>,
+    },
+    /// A declaration would make other changes than the caller has seen.
+    #[error(
+        "a pool, a reservation or the file has changed since the diff: look at the new one with `quoratectl apply \
+         --dry-run`"
+    )]
+    DiffChanged,
+    /// The allocation is not the one that the operator has seen.
+    #[error(
+        "address {0} was released or assigned again meanwhile: look at it with `quoratectl address show {0}`"
+    )]
+    OwnerChanged(IpAddr),
     /// A range or one of its bounds is invalid.
     #[error("{field} {value}: {problem}")]
     BadRange {
@@ -307,8 +333,7 @@ fn difference(there: &IpNet, asked: &IpNet) -> String {
         return "other settings: change them with `quoratectl pool update`".to_owned();
     }
     format!(
-        "network {there}, which cannot be changed: create {asked} under another name, or delete this pool first, once \
-         its addresses are released"
+        "network {there}: create {asked} under another name, or widen the pool with `quoratectl pool update --cidr`"
     )
 }
 
@@ -321,6 +346,8 @@ pub struct Event {
     pub kind: EventKind,
     /// Address space.
     pub space: String,
+    /// Name of the pool that gave the address.
+    pub pool: String,
     /// The address.
     pub address: IpAddr,
     /// The attachment that got or lost the address.
@@ -336,7 +363,7 @@ pub struct Event {
 pub enum EventKind {
     /// Assigned to the attachment.
     Allocated,
-    /// Released by its DEL.
+    /// Released by its DEL, or by an operator.
     Released,
     /// Released by the abort of its ADD.
     Aborted,

@@ -87,6 +87,25 @@ pub struct Pool {
     pub updated: Revision,
     /// Created by the first use of an inline range.
     pub inline: bool,
+    /// Wall clock of the last change, in milliseconds since 1970; 0 below cluster version 2.
+    pub changed_wall_ms: u64,
+    /// The operator who made that change; empty if unknown.
+    pub changed_by: String,
+}
+
+impl Pool {
+    /// A pool that is not stored yet.
+    pub(crate) fn of(spec: PoolSpec) -> Pool {
+        let (created, updated) = Default::default();
+        Pool {
+            spec,
+            created,
+            updated,
+            inline: false,
+            changed_wall_ms: 0,
+            changed_by: String::new(),
+        }
+    }
 }
 
 /// The addresses of an attachment.

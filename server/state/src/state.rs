@@ -102,7 +102,12 @@ impl State {
 
     /// Applies one command.
     pub fn apply(&mut self, command: &Command, at: At) -> (Outcome, Changes) {
-        Apply::run(self, command, at)
+        self.apply_as(command, at, "")
+    }
+
+    /// Applies the command of an operator. Pools keep the name of the last one who changed them.
+    pub fn apply_as(&mut self, command: &Command, at: At, actor: &str) -> (Outcome, Changes) {
+        Apply::run(self, command, at, actor)
     }
 
     /// Fingerprint of all records: equal states have equal digests. Cheap, since it is updated with

@@ -28,6 +28,10 @@ pub enum Rule {
     /// of a virtual machine may share addresses. Example: `db-0` has its address again after a
     /// restart.
     Identities,
+    /// A pool with a name of its own can get a network that contains its present one.
+    WidensPools,
+    /// A pool keeps the time of its last change, and who made it.
+    RecordsPoolChanges,
 }
 
 impl Rule {
@@ -37,7 +41,9 @@ impl Rule {
             Rule::KeepsNextHops
             | Rule::EndsEarlierEpochs
             | Rule::LinkLocalGateways
-            | Rule::Identities => 2,
+            | Rule::Identities
+            | Rule::WidensPools
+            | Rule::RecordsPoolChanges => 2,
         }
     }
 }

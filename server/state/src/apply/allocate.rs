@@ -15,6 +15,7 @@ use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned};
+use crate::state::State;
 use crate::types::Order;
 use crate::write::Write;
 
@@ -84,21 +85,6 @@ impl Apply<'_> {
         Done::Allocated { allocation, fresh: false }
     }
 
-    /// The addresses of another launcher pod of the same virtual machine, if the request allows them.
-    fn of_other_launcher<'a>(
-        &self,
-        request: &Allocate,
-        slots: &'a [Vec<Choice>],
-    ) -> Option<Vec<Pick<'a>>> {
-        if !request.live_migration || planted::is(Bug::NeverShares) {
-            return None;
-        }
-        let launchers = self.state.launchers(&request.attachment, &request.pod).map(Packed::unpack);
-        launchers
-            .filter(|launcher| self.state.is_confirmed(launcher))
-            .find_map(|launcher| movable(request, slots, &launcher))
-    }
-
     /// Assigns the addresses of the pod interface's older sandbox, those of another launcher pod, or
     /// new ones. May fail half-way.
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
@@ -119,12 +105,12 @@ impl Apply<'_> {
         if planted::is(Bug::MovesByName) {
             self.end_namesakes(attachment, pod, false);
         }
-        let addresses = match moved.or_else(|| self.of_other_launcher(request, &slots)) {
+        let addresses = match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
             Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
             None if self.state.cluster.recovering.is_some() => return Err(Refusal::Recovering),
             None => {
                 overlap_mode::check(self.state, &request.space, &slots)?;
-                self.hand_out(request, &pick(self.state, request, &slots)?)
+                self.hand_out(request, &pick(self.state, request, &slots, self.now())?)
             }
         };
         let allocation = Arc::new(Allocation {
@@ -142,7 +128,7 @@ impl Apply<'_> {
         self.store(&allocation);
         for assigned in &allocation.addresses {
             let address = assigned.address.addr();
-            self.event(EventKind::Allocated, &assigned.pool.space, address, &allocation);
+            self.event(EventKind::Allocated, &assigned.pool, address, &allocation);
         }
         Ok(Done::Allocated { allocation, fresh: true })
     }
@@ -184,6 +170,21 @@ impl Apply<'_> {
             dns,
         }
     }
+}
+
+/// The addresses of another launcher pod of the same virtual machine, if the request allows them.
+pub(super) fn of_other_launcher<'a>(
+    state: &State,
+    request: &Allocate,
+    slots: &'a [Vec<Choice>],
+) -> Option<Vec<Pick<'a>>> {
+    if !request.live_migration || planted::is(Bug::NeverShares) {
+        return None;
+    }
+    let launchers = state.launchers(&request.attachment, &request.pod).map(Packed::unpack);
+    launchers
+        .filter(|launcher| state.is_confirmed(launcher))
+        .find_map(|launcher| movable(request, slots, &launcher))
 }
 
 /// Refuses an ADD that must not end the other sandbox of its pod interface.

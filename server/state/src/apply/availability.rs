@@ -92,7 +92,7 @@ impl State {
 }
 
 /// The pool that a choice asks for. It may not exist.
-fn asked(space: &str, choice: &PoolChoice) -> PoolKey {
+pub(super) fn asked(space: &str, choice: &PoolChoice) -> PoolKey {
     let name = match choice {
         PoolChoice::Named(name) => name.clone(),
         PoolChoice::Inline(range) => range.cidr.trunc().to_string(),

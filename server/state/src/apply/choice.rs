@@ -28,6 +28,8 @@ pub(super) struct Choice {
     pub(super) exclude: Arc<Intervals>,
     /// Which free address is taken first.
     pub(super) order: Order,
+    /// The pool gives no new addresses.
+    pub(super) disabled: bool,
     /// Settings of the inline range, if the choice is one.
     pub(super) inline: Option<Inline>,
 }
@@ -68,6 +70,17 @@ pub(super) fn resolve_one(
 }
 
 impl State {
+    /// Numbers of addresses in use and of resting ones in a range, without its exclusions.
+    pub(super) fn taken_in(&self, space: &str, span: Span, exclude: &Intervals) -> (u64, u64) {
+        let side = self.side(space, span.family).filter(|_| span.first <= span.last);
+        let Some(side) = side else { return (0, 0) };
+        let count = |Span { first, last, .. }| {
+            (side.owned_in(first, last), side.cooling.range(first..=last).map(|_| 1).sum::<u64>())
+        };
+        let excluded = exclude.iter().filter_map(|(first, last)| span.intersection(first, last));
+        excluded.map(count).fold(count(span), |all, part| (all.0 - part.0, all.1 - part.1))
+    }
+
     /// The existing pool that a choice refers to.
     pub fn pool_of_choice(&self, space: &str, choice: &PoolChoice) -> Option<PoolKey> {
         let pool = resolve_one(self, space, choice).ok()?.pool;
@@ -90,6 +103,7 @@ fn named(state: &State, space: &str, name: &str) -> Result<Choice, Refusal> {
             span: entry.span,
             exclude: Arc::clone(&entry.exclude),
             order: entry.pool.spec.order,
+            disabled: entry.pool.spec.disabled,
             inline: None,
         }),
         None => Err(Refusal::PoolNotFound(key)),
@@ -113,6 +127,7 @@ fn inline(state: &State, space: &str, range: &InlineRange) -> Result<Choice, Ref
         span,
         exclude: Arc::new(exclusions(family, &range.exclude)),
         order: state.pool(&pool).map(|pool| pool.spec.order).unwrap_or_default(),
+        disabled: state.pool(&pool).is_some_and(|pool| pool.spec.disabled),
         inline: Some(Inline { gateway: range.gateway, whole_prefix: range.whole_prefix }),
         pool,
     })

@@ -4,14 +4,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ipnet::IpNet;
-
 use crate::apply::Apply;
+use crate::command::PoolSpec;
 use crate::number::{Family, Span, number};
 use crate::outcome::EventKind;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Cooling};
-use crate::types::{AddressKey, AttachmentKey, ClusterTime, Pod};
+use crate::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
 use crate::version::Rule;
 use crate::write::Write;
 
@@ -95,8 +94,9 @@ impl Apply<'_> {
     }
 
     /// Recomputes the cool-downs in a network after one of its pools has changed.
-    pub(super) fn update_cool_downs(&mut self, space: &str, net: IpNet) {
-        let Span { family, first, last } = Span::of_net(net);
+    pub(super) fn update_cool_downs(&mut self, pool: &PoolSpec) {
+        let (space, earlier) = (&pool.key.space, self.events.len());
+        let Span { family, first, last } = Span::of_net(pool.cidr);
         let Some(side) = self.state.side(space, family) else { return };
         let resting = side.cooling.range(first..=last);
         let resting: Vec<_> = resting.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
@@ -112,6 +112,10 @@ impl Apply<'_> {
                 let new = Cooling { until, ..Cooling::clone(&old) };
                 self.write(Write::Cooling(key, Some(Arc::new(new))));
             }
+        }
+        // The pool may have been deleted, so that `end_rest` could not find it.
+        for lost in self.events.iter_mut().skip(earlier) {
+            lost.pool.clone_from(&pool.key.name);
         }
     }
 
@@ -138,7 +142,10 @@ impl Apply<'_> {
             let pod = Pod { namespace, name, ..Pod::default() };
             let loser =
                 Allocation { attachment: cooling.attachment.clone(), pod, ..Allocation::default() };
-            self.event(EventKind::Lost, space, address, &loser);
+            let pool = self.state.pools_of_address(space, address).into_iter().next();
+            let pool =
+                pool.unwrap_or_else(|| PoolKey { space: space.to_owned(), name: String::new() });
+            self.event(EventKind::Lost, &pool, address, &loser);
         }
     }
 

@@ -69,6 +69,15 @@ fn own_spaces(base: &str, cidr: IpNet) -> Vec<String> {
 }
 
 impl State {
+    /// Refuses to widen a pool to a range that is in use in its own space: neither could hand out
+    /// addresses afterwards.
+    pub(super) fn check_own_spaces(&self, base: &str, cidr: IpNet) -> Result<(), Refusal> {
+        match own_spaces(base, cidr).iter().find_map(|space| self.giving_over(space, cidr)) {
+            Some((pool, allocated)) => Err(Refusal::RangeInUse { cidr, pool, allocated }),
+            None => Ok(()),
+        }
+    }
+
     /// A pool with exactly this network whose addresses are in use, and how many are.
     fn giving_over(&self, space: &str, cidr: IpNet) -> Option<(PoolKey, u64)> {
         let span = Span::of_net(cidr);

@@ -26,9 +26,10 @@ pub(super) fn pick<'a>(
     state: &State,
     request: &Allocate,
     slots: &'a [Vec<Choice>],
+    now: ClusterTime,
 ) -> Result<Vec<Pick<'a>>, Refusal> {
     let mut picks: Vec<Option<Pick<'a>>> = vec![None; slots.len()];
-    let mut search = Search::new(state, request, slots, state.cluster.clock);
+    let mut search = Search::new(state, request, slots, now);
     for address in &request.requested {
         let served = |slot: usize| picks.get(slot).is_some_and(Option::is_some);
         let (slot, choice) = search.place_requested(slots, served, *address)?;
@@ -115,13 +116,17 @@ impl<'s, 'a> Search<'s, 'a> {
             .enumerate()
             .filter(|(slot, _)| !served(*slot))
             .find_map(|(slot, choices)| {
-                Some((slot, choices.iter().find(|choice| choice.can_hold(address))?))
+                let holding = choices.iter().filter(|choice| choice.can_hold(address));
+                Some((slot, holding.min_by_key(|choice| choice.disabled)?))
             })
             .ok_or_else(|| {
                 let open = slots.iter().enumerate().filter(|(slot, _)| !served(*slot));
                 let open: Vec<&Choice> = open.flat_map(|(_, choices)| choices).collect();
                 Refusal::AddressOutsidePools { address, ranges: describe_ranges(&open, address) }
             })?;
+        if choice.disabled {
+            return Err(self.exhausted(slot, std::slice::from_ref(choice)));
+        }
         let side = self.side(choice);
         let kept_out = side.is_some_and(|side| self.state.keeps_out(side, number(address)));
         if kept_out || self.gateways.contains(&address) {
@@ -281,7 +286,7 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     fn longest_released_of(&self, choice: &Choice) -> Option<(ClusterTime, u128)> {
-        let side = self.side(choice)?;
+        let side = self.side(choice).filter(|_| !choice.disabled)?;
         let rested = |released: &ClusterTime| released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.now;
         let net = Span::of_net(choice.cidr);
         if let Some(cidr) = side.cidrs.get(choice.cidr.prefix_len(), net) {
@@ -302,8 +307,11 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     /// If a number is excluded, a gateway, already picked or reserved for others: the last number
-    /// that is blocked for the same reason.
+    /// that is blocked for the same reason. A disabled pool blocks all of its numbers.
     fn blocked_up_to(&self, choice: &Choice, number: u128) -> Option<u128> {
+        if choice.disabled {
+            return Some(choice.span.last);
+        }
         if let Some(last) = choice.exclude.last_of(number) {
             return Some(last);
         }
@@ -351,8 +359,7 @@ impl<'s, 'a> Search<'s, 'a> {
         Refusal::PoolExhausted { slot, pools: pools.join(","), allocated, capacity, cooling }
     }
 
-    /// The pools of a slot, and their counters added up. A named pool counts the addresses of its
-    /// network, an inline range only its own.
+    /// The pools of a slot, and the counters of their ranges added up.
     pub(super) fn holdings<'c>(&self, choices: &'c [Choice]) -> (Vec<&'c PoolKey>, PoolCounters) {
         let mut pools: Vec<&PoolKey> = Vec::new();
         let mut sum = PoolCounters::default();
@@ -361,11 +368,10 @@ impl<'s, 'a> Search<'s, 'a> {
             if !seen {
                 pools.push(&choice.pool);
             }
-            let counters = match choice.inline {
-                Some(_) => self.count(choice),
-                None if seen => continue,
-                None => self.state.counters(&choice.pool).unwrap_or_default(),
-            };
+            if seen && choice.inline.is_none() {
+                continue;
+            }
+            let counters = self.count(choice);
             sum.allocated = sum.allocated.saturating_add(counters.allocated);
             sum.capacity = sum.capacity.saturating_add(counters.capacity);
             sum.cooling = sum.cooling.saturating_add(counters.cooling);
@@ -374,14 +380,10 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     fn count(&self, choice: &Choice) -> PoolCounters {
-        let Span { first, last, .. } = choice.span;
-        let side = self.side(choice);
-        let resting = side.map_or(0, |side| side.cooling.range(first..=last).count());
-        PoolCounters {
-            capacity: self.state.capacity(choice.span, &choice.exclude, side),
-            allocated: side.map_or(0, |side| side.owned_in(first, last)),
-            cooling: resting.try_into().unwrap_or(u64::MAX),
-        }
+        let (allocated, cooling) =
+            self.state.taken_in(&choice.pool.space, choice.span, &choice.exclude);
+        let capacity = self.state.capacity(choice.span, &choice.exclude, self.side(choice));
+        PoolCounters { capacity, allocated, cooling }
     }
 }
 

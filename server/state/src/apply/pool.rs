@@ -14,9 +14,10 @@ use crate::outcome::{Done, Outcome, Refusal};
 use crate::range::{Bounds, check_exclusions, usable_span};
 use crate::record::Pool;
 use crate::space::{kept_out, next_hops};
+use crate::state::State;
 use crate::types::{Dns, Order, PoolKey, Revision};
 use crate::version::Rule;
-use crate::write::Write;
+use crate::write::{Write, exclusions};
 
 /// Cool-down of a pool that was created by an inline range, in milliseconds of cluster time.
 pub const INLINE_COOL_DOWN_MS: u64 = 30_000;
@@ -24,7 +25,8 @@ pub const INLINE_COOL_DOWN_MS: u64 = 30_000;
 impl Apply<'_> {
     pub(super) fn create_pool(&mut self, spec: &PoolSpec) -> Outcome {
         if let Some(there) = self.state.pool(&spec.key) {
-            return if there.spec == *spec {
+            // A script that creates its pools at each run must not fail during a drain.
+            return if there.spec == self.state.completed(spec, !spec.disabled) {
                 Ok(Done::Pool(Arc::clone(there)))
             } else {
                 Err(Refusal::PoolExists {
@@ -34,30 +36,22 @@ impl Apply<'_> {
                 })
             };
         }
-        let created = self.at.revision;
-        let pool = Pool { spec: spec.clone(), created, updated: created, inline: false };
-        self.check(&pool)?;
-        Ok(Done::Pool(self.put_pool(pool)))
+        self.state.check_settings(spec)?;
+        Ok(Done::Pool(self.put_pool(spec.clone(), false)))
     }
 
-    pub(super) fn update_pool(&mut self, spec: &PoolSpec, expected: Option<Revision>) -> Outcome {
+    pub(super) fn update_pool(&mut self, spec: PoolSpec, expected: Option<Revision>) -> Outcome {
         let Some(old) = self.state.pool(&spec.key) else {
             return Err(Refusal::PoolNotFound(spec.key.clone()));
         };
-        if old.spec.cidr != spec.cidr {
-            return Err(Refusal::PoolImmutable { pool: spec.key.clone(), field: "cidr" });
-        }
+        self.state.check_network(&spec)?;
         let actual = old.updated;
         if let Some(expected) = expected.filter(|expected| *expected != actual) {
             let pool = spec.key.clone();
             return Err(Refusal::RevisionMismatch { pool, expected, actual });
         }
-        let pool = Pool { spec: spec.clone(), updated: self.at.revision, ..Pool::clone(old) };
-        self.check(&pool)?;
-        if spec.order != Order::Sequential && self.state.cursors.contains_key(&spec.key) {
-            self.write(Write::Cursor(spec.key.clone(), None));
-        }
-        Ok(Done::Pool(self.put_pool(pool)))
+        self.state.check_settings(&spec)?;
+        Ok(Done::Pool(self.put_pool(spec, false)))
     }
 
     pub(super) fn delete_pool(&mut self, key: &PoolKey) -> Outcome {
@@ -68,12 +62,16 @@ impl Apply<'_> {
         if allocated > 0 {
             return Err(Refusal::PoolInUse { pool: key.clone(), allocated });
         }
+        self.remove_pool(key);
+        self.update_cool_downs(&old.spec);
+        Ok(Done::PoolDeleted)
+    }
+
+    pub(super) fn remove_pool(&mut self, key: &PoolKey) {
         if self.state.cursors.contains_key(key) {
             self.write(Write::Cursor(key.clone(), None));
         }
         self.write(Write::Pool(key.clone(), None));
-        self.update_cool_downs(&key.space, old.spec.cidr);
-        Ok(Done::PoolDeleted)
     }
 
     /// The pool of a choice. That of an inline range is created on first use.
@@ -94,35 +92,92 @@ impl Apply<'_> {
             dns: Dns::default(),
             order: Order::Lowest,
             cool_down_ms: INLINE_COOL_DOWN_MS,
+            disabled: false,
         };
-        let created = self.at.revision;
-        self.put_pool(Pool { spec, created, updated: created, inline: true })
+        self.put_pool(spec, true)
     }
 
-    fn put_pool(&mut self, pool: Pool) -> Arc<Pool> {
-        let pool = Arc::new(pool);
-        let key = pool.spec.key.clone();
-        self.write(Write::Pool(key, Some(Arc::clone(&pool))));
-        self.update_cool_downs(&pool.spec.key.space, pool.spec.cidr);
+    fn put_pool(&mut self, spec: PoolSpec, inline: bool) -> Arc<Pool> {
+        let pool = self.store_pool(spec, inline);
+        self.update_cool_downs(&pool.spec);
         pool
     }
 
+    /// Writes a new or changed pool. `inline` counts for a new one only.
+    pub(super) fn store_pool(&mut self, spec: PoolSpec, inline: bool) -> Arc<Pool> {
+        let (key, updated) = (spec.key.clone(), self.at.revision);
+        if spec.order != Order::Sequential && self.state.cursors.contains_key(&key) {
+            self.write(Write::Cursor(key.clone(), None));
+        }
+        let (created, inline) =
+            self.state.pool(&key).map_or((updated, inline), |old| (old.created, old.inline));
+        let mut pool = Pool { created, updated, inline, ..Pool::of(spec) };
+        if self.state.follows(Rule::RecordsPoolChanges) {
+            (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
+        }
+        let pool = Arc::new(pool);
+        self.write(Write::Pool(key, Some(Arc::clone(&pool))));
+        pool
+    }
+}
+
+impl State {
+    /// A definition, with `disabled` of the stored pool if it `keeps_disabled`.
+    pub(crate) fn completed(&self, spec: &PoolSpec, keeps_disabled: bool) -> PoolSpec {
+        let stored = self.pool(&spec.key).filter(|_| keeps_disabled);
+        PoolSpec { disabled: stored.map_or(spec.disabled, |old| old.spec.disabled), ..spec.clone() }
+    }
+
+    /// Number of addresses in use that a pool hands out `before` a change, and not `after` it.
+    pub fn left_outside(&self, before: &PoolSpec, after: &PoolSpec) -> u64 {
+        let span = |spec: &PoolSpec| usable_span(spec.cidr, Bounds::from(spec)).ok();
+        let Some((old, new)) = span(before).zip(span(after)) else { return 0 };
+        let owned = |span: Span, exclude: &[IpNet]| {
+            self.taken_in(&before.key.space, span, &exclusions(span.family, exclude)).0
+        };
+        let either = [&before.exclude[..], &after.exclude[..]].concat();
+        let inside = old.intersection(new.first, new.last).map_or(0, |both| owned(both, &either));
+        owned(old, &before.exclude).saturating_sub(inside)
+    }
+
+    /// Refuses another network for a stored pool, unless it widens the pool.
+    pub(crate) fn check_network(&self, spec: &PoolSpec) -> Result<(), Refusal> {
+        let PoolSpec { key, cidr, .. } = spec;
+        let old = self.pool(key).map(|old| old.spec.cidr);
+        let Some(old) = old.filter(|old| old != cidr) else { return Ok(()) };
+        let problem = if key.name == old.to_string() {
+            "the pool is named after its network. Create another pool instead".to_owned()
+        } else if !cidr.contains(&old) {
+            format!(
+                "it does not contain {old}. To use fewer addresses, set the first and last one. To move, create another \
+                 pool and run `quoratectl pool drain` on this one"
+            )
+        } else if !self.follows(Rule::WidensPools) {
+            let version = Rule::WidensPools.since();
+            format!("that needs cluster version {version}. Run `quoratectl cluster upgrade` first")
+        } else {
+            return self.check_own_spaces(&key.space, *cidr);
+        };
+        Err(Refusal::PoolImmutable { pool: key.clone(), asked: *cidr, problem })
+    }
+
     /// Refuses an invalid definition, and one whose gateways are in use.
-    fn check(&self, pool: &Pool) -> Result<(), Refusal> {
-        let PoolSpec { key, cidr, exclude, gateway, .. } = &pool.spec;
-        usable_span(*cidr, Bounds::from(&pool.spec))?;
+    pub(crate) fn check_settings(&self, spec: &PoolSpec) -> Result<(), Refusal> {
+        let PoolSpec { key, cidr, exclude, gateway, .. } = spec;
+        let pool = &Pool::of(spec.clone());
+        usable_span(*cidr, Bounds::from(spec))?;
         check_exclusions(*cidr, exclude)?;
         if let Some(gateway) = gateway {
             self.check_gateway(*cidr, *gateway)?;
         }
-        let is_kept = self.state.follows(Rule::KeepsNextHops);
+        let is_kept = self.follows(Rule::KeepsNextHops);
         let hops = if is_kept { next_hops(pool) } else { BTreeSet::new() };
         // A next hop that the pool already had may be in use since before version 2. Its owner
         // keeps it, and other settings of the pool can still be changed.
-        let before = self.state.pool(key).map(|old| next_hops(old)).unwrap_or_default();
+        let before = self.pool(key).map(|old| next_hops(old)).unwrap_or_default();
         let new_hops = hops.difference(&before).copied();
         for address in kept_out(pool).into_iter().chain(new_hops) {
-            let side = self.state.side(&key.space, Family::of(address));
+            let side = self.side(&key.space, Family::of(address));
             if let Some(owner) = side.and_then(|side| side.owners.get(number(address))) {
                 let holder = owner.unpack().attachment.to_string();
                 return Err(Refusal::GatewayInUse { address, holder });
@@ -138,7 +193,7 @@ impl Apply<'_> {
         let may_be_link_local = net.family == Family::V6;
         let problem = match (net.contains(gateway), is_link_local && may_be_link_local) {
             (true, _) => return Ok(()),
-            (false, true) if self.state.follows(Rule::LinkLocalGateways) => return Ok(()),
+            (false, true) if self.follows(Rule::LinkLocalGateways) => return Ok(()),
             (false, true) => format!(
                 "a link-local gateway needs cluster version {}: run `quoratectl cluster upgrade` once all replicas run \
                  the new build",

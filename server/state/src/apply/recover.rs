@@ -32,6 +32,11 @@ const USED: &str = "used without owning it, end that and then delete this:";
 /// No further containers are added to a note of this many bytes.
 const MAX_NOTE: usize = 500;
 
+/// Whether a reservation keeps back an address that a container uses without owning it.
+pub(crate) fn blocks_conflict(spec: &ReservationSpec) -> bool {
+    spec.note.contains(USED)
+}
+
 /// Result of a claim to an address.
 enum ClaimResult {
     Granted(Box<Assigned>),
@@ -204,7 +209,7 @@ impl Apply<'_> {
             self.store(&allocation);
             for new in allocation.addresses.iter().filter(|assigned| !held.contains(assigned)) {
                 let address = new.address.addr();
-                self.event(EventKind::Allocated, &new.pool.space, address, &allocation);
+                self.event(EventKind::Allocated, &new.pool, address, &allocation);
             }
         }
         waits
@@ -291,7 +296,7 @@ impl Apply<'_> {
             return;
         }
         let before = spec.identity.take().map(|identity| format!("was for {identity}"));
-        if spec.note.contains(USED) {
+        if blocks_conflict(&spec) {
             if spec.note.len() < MAX_NOTE {
                 spec.note += &format!(", {used}");
             }

@@ -1,4 +1,4 @@
-//! Ends attachments: DEL, abort, garbage collection, takeover by a newer sandbox.
+//! Ends attachments: DEL, abort, garbage collection, takeover by a newer sandbox, an operator.
 
 use std::net::IpAddr;
 use std::ops::Bound;
@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use crate::apply::Apply;
 use crate::command::{Collect, Release};
-use crate::outcome::{Done, EventKind, Outcome};
+use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::planted::{self, Bug};
-use crate::record::{Allocation, Fence};
-use crate::types::{AttachmentKey, Pod, Revision, Stamp};
+use crate::record::{Allocation, Assigned, Fence};
+use crate::types::{AddressKey, AttachmentKey, Pod, Revision, Stamp};
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -69,6 +69,24 @@ impl Apply<'_> {
             collected.push(attachment.clone());
         }
         Ok(Done::Collected(collected))
+    }
+
+    pub(super) fn release_address(
+        &mut self,
+        place: &AddressKey,
+        attachment: &AttachmentKey,
+        revision: Revision,
+    ) -> Outcome {
+        let is_it =
+            |one: &Assigned| one.pool.space == place.space && one.address.addr() == place.address;
+        let found = self.state.allocations.get(attachment);
+        let found =
+            found.filter(|found| found.revision == revision && found.addresses.iter().any(is_it));
+        let found = found.ok_or(Refusal::OwnerChanged(place.address))?;
+        let released = self.end(&found, EventKind::Released);
+        // Not a later stamp: the fence becomes the floor of a node that may be alive.
+        self.fence(attachment, found.latest);
+        Ok(Done::Released(released))
     }
 
     /// The allocation, if this node may release it: unchanged, not newer than the stamp, and made
@@ -135,7 +153,7 @@ impl Apply<'_> {
     pub(super) fn disown(&mut self, allocation: &Allocation, kind: EventKind) {
         self.write(Write::Allocation(allocation.attachment.clone(), None));
         for assigned in &allocation.addresses {
-            self.event(kind, &assigned.pool.space, assigned.address.addr(), allocation);
+            self.event(kind, &assigned.pool, assigned.address.addr(), allocation);
         }
     }
 }

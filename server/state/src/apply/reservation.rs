@@ -13,16 +13,9 @@ use crate::write::Write;
 
 impl Apply<'_> {
     pub(super) fn create_reservation(&mut self, spec: &ReservationSpec) -> Outcome {
-        let family = Family::of(spec.first);
+        check_reserved_range(spec)?;
         let (first, last) = (number(spec.first), number(spec.last));
-        if family != Family::of(spec.last) || first > last {
-            return Err(Refusal::BadRange {
-                field: "last",
-                value: spec.last.to_string(),
-                problem: format!("must be {} or a higher address of the same family", spec.first),
-            });
-        }
-        let side = self.state.side(&spec.space, family);
+        let side = self.state.side(&spec.space, Family::of(spec.first));
         if let Some(there) = side.and_then(|side| side.reservation_in(first, last)) {
             return if there.spec == *spec {
                 Ok(Done::Reservation(Arc::clone(there)))
@@ -31,10 +24,14 @@ impl Apply<'_> {
                 Err(Refusal::ReservationExists { first, last })
             };
         }
+        Ok(Done::Reservation(self.store_reservation(spec)))
+    }
+
+    pub(super) fn store_reservation(&mut self, spec: &ReservationSpec) -> Arc<Reservation> {
         let new = Arc::new(Reservation { spec: spec.clone(), revision: self.at.revision });
         let key = AddressKey { space: spec.space.clone(), address: spec.first };
         self.write(Write::Reservation(key, Some(Arc::clone(&new))));
-        Ok(Done::Reservation(new))
+        new
     }
 
     pub(super) fn delete_reservation(
@@ -48,8 +45,24 @@ impl Apply<'_> {
         if there.is_none_or(|there| there.spec.last != last) {
             return Err(Refusal::ReservationNotFound { first, last });
         }
-        let key = AddressKey { space: space.to_owned(), address: first };
-        self.write(Write::Reservation(key, None));
+        self.remove_reservation(space, first);
         Ok(Done::ReservationDeleted)
     }
+
+    pub(super) fn remove_reservation(&mut self, space: &str, first: IpAddr) {
+        let key = AddressKey { space: space.to_owned(), address: first };
+        self.write(Write::Reservation(key, None));
+    }
+}
+
+/// Refuses a range that ends before it begins, or in the other family.
+pub(crate) fn check_reserved_range(spec: &ReservationSpec) -> Result<(), Refusal> {
+    if Family::of(spec.first) != Family::of(spec.last) || spec.first > spec.last {
+        return Err(Refusal::BadRange {
+            field: "last",
+            value: spec.last.to_string(),
+            problem: format!("must be {} or a higher address of the same family", spec.first),
+        });
+    }
+    Ok(())
 }

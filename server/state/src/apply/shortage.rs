@@ -23,6 +23,8 @@ const LOOKED_AT: usize = 1_000;
 pub enum Shortage {
     /// Released addresses are cooling down: a retry gets one of them.
     CoolingDown,
+    /// The pool is disabled, and no other one can serve the request.
+    Disabled(PoolKey),
     /// Reservations keep free addresses from this pod.
     Reserved {
         /// Its address space.
@@ -56,6 +58,7 @@ impl Shortage {
     pub fn remedy(&self) -> String {
         let text = match self {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
+            Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { node, .. } => {
                 let retire = format!("`quoratectl node retire {node}` if it is dead");
@@ -77,6 +80,13 @@ impl fmt::Display for Shortage {
         match self {
             Shortage::CoolingDown => f.write_str(
                 "released addresses become free within 5 s, and the next attempt gets one",
+            ),
+            Shortage::Disabled(pool) => write!(
+                f,
+                "pool {pool} is disabled: add another pool to the network's configuration, or run `quoratectl pool \
+                 enable {}{}`",
+                pool.name,
+                option_of_space(&pool.space)
             ),
             Shortage::Reserved { space, first, last, note } => {
                 let range =
@@ -104,8 +114,13 @@ impl fmt::Display for Shortage {
             ),
             Shortage::Network(pool, cidr) => write!(
                 f,
-                "network {cidr} of pool {pool} is full, and cannot be enlarged: release addresses, or create a second \
-                 pool and add it to the network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
+                "network {cidr} of pool {pool} is full: release addresses, {}or create a second pool and add it to the \
+                 network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
+                if pool.name == cidr.to_string() {
+                    ""
+                } else {
+                    "widen it with `quoratectl pool update --cidr`, "
+                },
                 pool.name
             ),
             Shortage::Range => {
@@ -130,7 +145,15 @@ impl State {
         lives: impl Fn(&NodeKey) -> Option<bool>,
     ) -> Option<Shortage> {
         let slots = resolve(self, request).ok()?;
-        let choices = slots.get(slot)?;
+        let (disabled, enabled): (Vec<_>, Vec<_>) =
+            slots.get(slot)?.iter().cloned().partition(|choice| choice.disabled);
+        let is_needed = |choice: &Choice| {
+            enabled.is_empty() || request.requested.iter().any(|wanted| choice.can_hold(*wanted))
+        };
+        if let Some(choice) = disabled.into_iter().find(is_needed) {
+            return Some(Shortage::Disabled(choice.pool));
+        }
+        let choices = &enabled;
         let search = Search::new(self, request, &slots, self.clock());
         if choices.iter().any(|choice| search.has_resting(choice, LOOKED_AT)) {
             return Some(Shortage::CoolingDown);
@@ -255,9 +278,14 @@ mod tests {
             last: [10, 0, 0, 1].into(),
             note: String::new(),
         };
-        for other in
-            [Shortage::CoolingDown, reserved, Shortage::Bounds(pool), network, Shortage::Range]
-        {
+        for other in [
+            Shortage::CoolingDown,
+            reserved,
+            Shortage::Disabled(pool.clone()),
+            Shortage::Bounds(pool),
+            network,
+            Shortage::Range,
+        ] {
             assert!(other.remedy().chars().count() <= MAX_REMEDY_CHARS, "{other:?}");
         }
     }

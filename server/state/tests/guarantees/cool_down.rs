@@ -71,7 +71,11 @@ fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
 
 /// Whether a slot's bounds and exclusions allow an address.
 fn inside(slot: &Slot, space: &str, state: &State, address: IpAddr) -> bool {
-    slot.choices.iter().any(|choice| {
+    let is_enabled = |choice: &&PoolChoice| {
+        let pool = state.pool_of_choice(space, choice).and_then(|key| state.pool(&key));
+        pool.is_none_or(|pool| !pool.spec.disabled)
+    };
+    slot.choices.iter().filter(is_enabled).any(|choice| {
         let (cidr, first, last, exclude, whole, lenient) = match choice {
             PoolChoice::Inline(r) => {
                 (r.cidr, r.first, r.last, r.exclude.clone(), r.whole_prefix, r.lenient)

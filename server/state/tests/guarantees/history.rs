@@ -18,7 +18,9 @@ fn belongs(command: &Command, kind: EventKind) -> bool {
         EventKind::Allocated | EventKind::TakenOver => {
             matches!(command, Command::Allocate(_))
         }
-        EventKind::Released => matches!(command, Command::Release(_)),
+        EventKind::Released => {
+            matches!(command, Command::Release(_) | Command::ReleaseAddress { .. })
+        }
         EventKind::Aborted => matches!(command, Command::Abort(_)),
         EventKind::Collected => matches!(command, Command::Collect(_)),
         EventKind::Retired => matches!(command, Command::RetireNode { .. }),
@@ -36,6 +38,7 @@ proptest! {
                 for event in &scene.changes.events {
                     assert_eq!(event.revision, scene.at.revision);
                     assert!(belongs(scene.command, event.kind), "{:?}", event.kind);
+                    assert!(!event.pool.is_empty(), "{event:?}");
                     let entry = (event.space.clone(), event.address, event.attachment.clone());
                     let is_possible = match event.kind {
                         EventKind::Allocated => by_history.insert(entry),

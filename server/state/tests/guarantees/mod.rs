@@ -6,6 +6,7 @@
 mod atomic;
 mod availability;
 mod cool_down;
+mod declared;
 mod determinism;
 mod fenced;
 mod history;

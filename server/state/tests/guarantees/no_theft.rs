@@ -40,6 +40,9 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation) -> bool
                     == (&key.node, &key.network, &key.ifname)
                 && in_order(ask.stamp) > in_order(allocation.latest)
         }
+        Command::ReleaseAddress { attachment, if_revision, .. } => {
+            attachment == key && *if_revision == allocation.revision
+        }
         // An operator has named the node.
         Command::RetireNode { node, machine_id } => {
             *node == key.node && machine_id.as_ref().is_none_or(|id| *id == allocation.machine_id)

@@ -58,9 +58,9 @@ fn judge(scene: &Scene<'_>) {
     }
     // Reservations and next hops may take precedence, and a pool without a cool-down keeps nothing.
     let is_plain = state.reservations(None).next().is_none()
-        && state
-            .pools(None, None)
-            .all(|pool| pool.spec.cool_down_ms > 0 && pool.spec.routes.is_empty())
+        && state.pools(None, None).all(|pool| {
+            pool.spec.cool_down_ms > 0 && pool.spec.routes.is_empty() && !pool.spec.disabled
+        })
         && ask.slots.iter().all(|slot| slot.space.is_none() && slot.choices.len() == 1);
     if is_plain && had.len() == 1 && returns_as(&ask.pod, version).is_some() {
         after(1, &mut state, &del(ask));

@@ -73,6 +73,10 @@ fn judge(steps: &[Step]) {
                     !freed.contains(address) || !speaks_of(scene.before, ask, owner)
                 });
             }
+            (Command::ReleaseAddress { attachment, .. }, Ok(Done::Released(freed))) => {
+                by_responses
+                    .retain(|(_, address, owner)| owner != attachment || !freed.contains(address));
+            }
             (_, Ok(Done::Collected(gone) | Done::Retired(gone))) => {
                 by_responses.retain(|(_, _, owner)| !gone.contains(owner))
             }

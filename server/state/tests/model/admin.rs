@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::types::{Order, PoolKey, Revision};
 
-use super::range::Bounds;
+use super::range::{Bounds, is_own};
 use super::{Expected, Kind, Model, Pool, is_next_hop};
 
 impl Model {
@@ -15,7 +15,9 @@ impl Model {
         revision: Revision,
     ) -> Result<Expected, Kind> {
         if let Some(pool) = self.pools.get(&spec.key) {
-            return if pool.spec == *spec {
+            return if pool.spec
+                == (PoolSpec { disabled: spec.disabled || pool.spec.disabled, ..spec.clone() })
+            {
                 Ok(Expected::Pool(spec.key.clone()))
             } else {
                 Err(Kind::PoolExists)
@@ -35,7 +37,16 @@ impl Model {
     ) -> Result<Expected, Kind> {
         let pool = self.pools.get(&spec.key).ok_or(Kind::PoolNotFound(spec.key.clone()))?;
         if spec.cidr != pool.spec.cidr {
-            return Err(Kind::PoolImmutable);
+            if self.version < 2 || !spec.cidr.contains(&pool.spec.cidr) {
+                return Err(Kind::PoolImmutable);
+            }
+            let mut given = self.holdings.values().flat_map(|holding| &holding.given);
+            if given.any(|given| {
+                is_own(&spec.key.space, &given.pool.space, spec.cidr)
+                    && self.pools[&given.pool].spec.cidr == spec.cidr
+            }) {
+                return Err(Kind::RangeInUse);
+            }
         }
         if if_revision.is_some_and(|expected| expected != pool.updated) {
             return Err(Kind::RevisionMismatch);

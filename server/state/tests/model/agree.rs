@@ -195,8 +195,9 @@ fn pools(state: &State, model: &Model) {
         let capacity = model.capacity(&pool.spec);
         let counted = (counters.allocated, counters.cooling, counters.capacity);
         assert_eq!(counted, (allocated, cooling, capacity), "{key}");
-        assert_eq!(state.usage(key), Some(model.usage(&pool.spec)), "{key}");
+        assert_eq!(state.usage(key), Some(model.usage_in(&pool.spec, pool.spec.cidr)), "{key}");
     }
+    super::search::check(state, model);
     let mut cursors = BTreeMap::new();
     for (key, record) in state.records() {
         if let (Key::Cursor(key), Record::Cursor(address)) = (key, record) {

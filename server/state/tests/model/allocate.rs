@@ -193,11 +193,19 @@ impl Model {
                 .filter(|slot| request.taken[*slot].is_none())
                 .find_map(|slot| {
                     let holds = |choice: &Choice| choice.addresses.contains(wanted);
-                    request.slots[slot].iter().position(holds).map(|choice| (slot, choice))
+                    let gives = |choice: &Choice| holds(choice) && !choice.disabled;
+                    let choices = || request.slots[slot].iter();
+                    choices()
+                        .position(gives)
+                        .or(choices().position(holds))
+                        .map(|choice| (slot, choice))
                 });
             let Some((slot, choice)) = place else {
                 return Err(Kind::AddressOutsidePools(*wanted));
             };
+            if request.slots[slot][choice].disabled {
+                return Err(Kind::PoolExhausted { slot });
+            }
             let space = &request.slots[slot][choice].pool.space;
             if self.is_gateway(space, *wanted) || request.is_own_gateway(*wanted) {
                 return Err(Kind::AddressIsGateway(*wanted));
@@ -278,7 +286,7 @@ impl Model {
     }
 
     fn pick_free(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
-        request.slots[slot].iter().enumerate().find_map(|(index, choice)| {
+        request.enabled(slot).find_map(|(index, choice)| {
             let is_free = |a: &IpAddr| self.is_free(request, &choice.pool.space, *a);
             let free: Vec<IpAddr> = choice.addresses.iter().copied().filter(is_free).collect();
             let after_cursor = match choice.order {
@@ -295,7 +303,7 @@ impl Model {
 
     fn pick_oldest(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
         let mut oldest: Option<(u64, IpAddr, usize)> = None;
-        for (index, choice) in request.slots[slot].iter().enumerate() {
+        for (index, choice) in request.enabled(slot) {
             let space = &choice.pool.space;
             for address in &choice.addresses {
                 if !self.could_have(request, space, *address) {
@@ -373,6 +381,7 @@ impl Model {
             dns: Dns::default(),
             order: Order::Lowest,
             cool_down_ms: INLINE_COOL_DOWN_MS,
+            disabled: false,
         };
         let pool = Pool { spec, updated: revision, cursor: None };
         self.pools.entry(choice.pool.clone()).or_insert(pool);
@@ -397,9 +406,14 @@ impl<'a> Request<'a> {
         self.slots.iter().flatten().any(|choice| choice.gateway == Some(address))
     }
 
+    /// The choices of a slot that give new addresses, with their positions.
+    fn enabled(&self, slot: usize) -> impl Iterator<Item = (usize, &Choice)> {
+        self.slots[slot].iter().enumerate().filter(|(_, choice)| !choice.disabled)
+    }
+
     /// The first suitable address, choice by choice.
     fn find(&self, slot: usize, will_do: impl Fn(&str, IpAddr) -> bool) -> Option<(IpAddr, usize)> {
-        self.slots[slot].iter().enumerate().find_map(|(index, choice)| {
+        self.enabled(slot).find_map(|(index, choice)| {
             let will_do = |address: &IpAddr| will_do(&choice.pool.space, *address);
             let found = choice.addresses.iter().copied().find(will_do);
             found.map(|address| (address, index))

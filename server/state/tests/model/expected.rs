@@ -86,7 +86,12 @@ impl From<&Done> for Expected {
             Done::ReservationDeleted => Expected::ReservationDeleted,
             Done::Initialized => Expected::Initialized,
             Done::Version(version) => Expected::Version(*version),
-            Done::Reported { .. } | Done::Recovering | Done::Excused | Done::Recovered => {
+            Done::Reported { .. }
+            | Done::Recovering
+            | Done::Excused
+            | Done::Recovered
+            | Done::Declared(_)
+            | Done::Noted => {
                 unreachable!("no sequence asks for it")
             }
         }
@@ -103,7 +108,10 @@ impl From<&Refusal> for Kind {
             Refusal::RangeInUse { .. } => Kind::RangeInUse,
             Refusal::PoolImmutable { .. } => Kind::PoolImmutable,
             Refusal::BadRange { .. } => Kind::BadRange,
-            Refusal::RevisionMismatch { .. } => Kind::RevisionMismatch,
+            Refusal::Declared { why, .. } => Kind::from(&**why),
+            Refusal::RevisionMismatch { .. } | Refusal::DiffChanged | Refusal::OwnerChanged(_) => {
+                Kind::RevisionMismatch
+            }
             Refusal::AddressTaken { address, .. } => Kind::AddressTaken(*address),
             Refusal::AddressIsGateway(address) => Kind::AddressIsGateway(*address),
             Refusal::AddressOutsidePools { address, .. } => Kind::AddressOutsidePools(*address),

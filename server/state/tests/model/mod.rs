@@ -15,6 +15,7 @@ mod node;
 mod range;
 mod reached;
 mod release;
+mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -193,8 +194,13 @@ impl Model {
             Command::RetireNode { node, machine_id } => self.retire(node, machine_id.as_deref()),
             Command::AcceptNode { node, machine_id } => self.accept(node, machine_id, at.revision),
             Command::CreatePool(spec) => self.create_pool(spec, at.revision),
-            Command::UpdatePool { spec, if_revision } => {
-                self.update_pool(spec, *if_revision, at.revision)
+            Command::UpdatePool { spec, keeps_disabled, if_revision } => {
+                let was = self.pools.get(&spec.key).is_some_and(|pool| pool.spec.disabled);
+                let disabled = if *keeps_disabled { was } else { spec.disabled };
+                self.update_pool(&PoolSpec { disabled, ..spec.clone() }, *if_revision, at.revision)
+            }
+            Command::ReleaseAddress { place, attachment, if_revision } => {
+                self.release_address(place, attachment, *if_revision)
             }
             Command::DeletePool(key) => self.delete_pool(key),
             Command::CreateReservation(spec) => self.create_reservation(spec),
@@ -211,8 +217,11 @@ impl Model {
                 self.version = *version;
                 Ok(Expected::Initialized)
             }
-            // Recoveries are tested in `guarantees/recovering.rs`.
+            // Recoveries are tested in `guarantees/recovering.rs`, declarations in
+            // `guarantees/declared.rs`.
             Command::Report(_)
+            | Command::Declare(_)
+            | Command::Note
             | Command::BeginRecovery { .. }
             | Command::ExcuseNode(_)
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),

@@ -18,6 +18,7 @@ pub(super) struct Choice {
     pub(super) pool: PoolKey,
     pub(super) cidr: IpNet,
     pub(super) order: Order,
+    pub(super) disabled: bool,
     pub(super) cursor: Option<IpAddr>,
     pub(super) addresses: Vec<IpAddr>,
     /// Gateway of an inline range, which this request does not get.
@@ -124,7 +125,7 @@ impl Bounds<'_> {
 }
 
 /// Whether it is the own space of a range with that network. The default space has two names.
-fn is_own(base: &str, space: &str, cidr: IpNet) -> bool {
+pub(super) fn is_own(base: &str, space: &str, cidr: IpNet) -> bool {
     let unnamed = base == "default" && space == format!("own::{cidr}");
     unnamed || space == format!("own:{base}:{cidr}")
 }
@@ -137,15 +138,19 @@ impl Model {
         free.map(|_| 1).sum()
     }
 
-    /// Sorts each address of a pool's capacity into its part.
-    pub(super) fn usage(&self, spec: &PoolSpec) -> PoolUsage {
+    /// Sorts each address of a block of a pool's network into its part.
+    pub(super) fn usage_in(&self, spec: &PoolSpec, block: IpNet) -> PoolUsage {
         let (space, mut usage) = (&spec.key.space, PoolUsage::default());
-        for address in Bounds::of(spec).addresses().expect("checked when it was made") {
+        let offered = Bounds::of(spec).addresses().expect("checked when it was made");
+        for address in addresses_of(block) {
+            let is_inside = offered.contains(&address) && !self.is_gateway(space, address);
+            usage.capacity += u128::from(is_inside);
             match (self.owner(space, address), self.reservation(space, address)) {
-                _ if self.is_gateway(space, address) => {}
+                (owner, _) if !is_inside => usage.outside += u64::from(owner.is_some()),
                 (Some(_), _) => usage.used += 1,
                 (None, Some(_)) => usage.reserved += 1,
-                (None, None) => usage.free += 1,
+                _ if self.status(space, address) == "cooling" => usage.resting += 1,
+                _ => usage.free += 1,
             }
         }
         usage
@@ -183,6 +188,7 @@ impl Model {
                     pool: key,
                     cidr: pool.spec.cidr,
                     order: pool.spec.order,
+                    disabled: pool.spec.disabled,
                     cursor: pool.cursor,
                     addresses,
                     gateway: None,
@@ -218,6 +224,7 @@ impl Model {
                 Ok(Choice {
                     cidr: range.cidr,
                     order: pool.map_or(Order::Lowest, |pool| pool.spec.order),
+                    disabled: pool.is_some_and(|pool| pool.spec.disabled),
                     cursor: pool.and_then(|pool| pool.cursor),
                     addresses,
                     gateway: range.gateway,

@@ -1,9 +1,9 @@
 //! Ends attachments.
 
 use quorate_state::command::{Collect, Release};
-use quorate_state::types::{AttachmentKey, Stamp};
+use quorate_state::types::{AddressKey, AttachmentKey, Revision, Stamp};
 
-use super::{Expected, FENCE_MS, Model, NANOS_A_MS, Resting};
+use super::{Expected, FENCE_MS, Kind, Model, NANOS_A_MS, Resting};
 use crate::sequence::names::returns_as;
 
 impl Model {
@@ -75,6 +75,23 @@ impl Model {
         }
         gone.sort_unstable();
         Expected::Collected(gone)
+    }
+
+    pub(super) fn release_address(
+        &mut self,
+        place: &AddressKey,
+        key: &AttachmentKey,
+        revision: Revision,
+    ) -> Result<Expected, Kind> {
+        if !self.owners(&place.space, place.address).contains(&key)
+            || self.holdings[key].revision != revision
+        {
+            return Err(Kind::RevisionMismatch);
+        }
+        self.fence(key, self.holdings[key].latest);
+        let mut freed = self.end(key);
+        freed.sort_unstable();
+        Ok(Expected::Released(freed))
     }
 
     /// Starts the cool-down of the attachment's addresses.

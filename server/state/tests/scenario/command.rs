@@ -12,12 +12,14 @@
 //! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator.
 //! - `pool-create NAME cidr= …`, `pool-update NAME …`, `pool-delete NAME`, with `first= last=
 //!   exclude= gateway= via=A,B (next hops of routes) allocate-gateway whole order= cool-down=
-//!   if-revision=`. An update keeps the settings that it does not name.
+//!   if-revision= disabled=BOOL`. An update keeps the settings that it does not name.
 //! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
 //!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `excuse NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
 //!   nodes.
 //! - `reserve A[-B] [for=NAMESPACE/NAME]`, `unreserve A[-B]`.
+//! - `declare [prune] ; pool NAME cidr= … ; reserve A[-B] …`: declared objects.
+//! - `release-address A container=C [if-revision=]`: an operator ends an attachment.
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=1`, that of a cluster of the first release.
@@ -36,11 +38,12 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_state::command::{
-    Allocate, Claim, Claimed, Collect, Command, InlineRange, NodeReport, PoolChoice, PoolSpec,
-    Release, ReservationSpec, Slot,
+    Allocate, Claim, Claimed, Collect, Command, Declaration, DeclaredPool, InlineRange, NodeReport,
+    PoolChoice, PoolSpec, Release, ReservationSpec, Slot,
 };
 use quorate_state::types::{
-    AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route, Stamp,
+    AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision,
+    Route, Stamp,
 };
 use quorate_state::{State, VERSION};
 
@@ -61,18 +64,15 @@ impl Runner {
             "pool-create" => self.apply(Command::CreatePool(pool(&words, None)?)),
             "pool-update" => self.apply(self.pool_update(&words)?),
             "pool-delete" => self.apply(Command::DeletePool(pool_key(&words)?)),
-            "reserve" => self.apply(reserve(&words)?),
+            "reserve" => self.apply(Command::CreateReservation(reserve(&words)?)),
+            "declare" => self.apply(declare(line)?),
+            "release-address" => self.apply(self.release_address(&words)?),
             "unreserve" => {
                 let (first, last) = span(words.plain(0)?)?;
                 let space = words.text_or("space", "default");
                 self.apply(Command::DeleteReservation { space, first, last })
             }
-            "initialize" => self.apply(Command::Initialize {
-                cluster_id: words.plain(0)?.to_owned(),
-                incarnation: words.plain(0)?.to_owned(),
-                version: VERSION,
-                recovering: words.has("recovering"),
-            }),
+            "initialize" => self.apply(initialize(&words)?),
             "restore" => {
                 let id = words.plain(0)?;
                 self.state.start_recovery(id, id);
@@ -130,12 +130,7 @@ impl Runner {
     fn advance(&mut self, words: &Words<'_>) -> Result<String, String> {
         self.clock_ms += duration_ms(words.plain(0)?)?;
         // Time advances only with log entries, so apply a command without an effect.
-        let nothing = Command::DeleteReservation {
-            space: "nowhere".into(),
-            first: [0, 0, 0, 0].into(),
-            last: [0, 0, 0, 0].into(),
-        };
-        self.apply(nothing).map(|_refusal| String::new())
+        self.apply(Command::Note)
     }
 
     fn restart(&mut self) -> Result<String, String> {
@@ -304,12 +299,52 @@ impl Runner {
 
     fn pool_update(&self, words: &Words<'_>) -> Result<Command, String> {
         let stored = self.state.pool(&pool_key(words)?).map(|pool| pool.spec.clone());
-        let if_revision = words
-            .text("if-revision")
-            .map(|index| Ok::<_, String>(Revision { index: parse(index)?, position: 0 }))
-            .transpose()?;
-        Ok(Command::UpdatePool { spec: pool(words, stored)?, if_revision })
+        let (keeps_disabled, if_revision) = (words.text("disabled").is_none(), if_revision(words)?);
+        Ok(Command::UpdatePool { spec: pool(words, stored)?, keeps_disabled, if_revision })
     }
+
+    fn release_address(&self, words: &Words<'_>) -> Result<Command, String> {
+        let attachment = attachment(words);
+        let present = self.state.allocation(&attachment).map(|held| held.revision);
+        let place = AddressKey {
+            space: words.text_or("space", "default"),
+            address: parse(words.plain(0)?)?,
+        };
+        let if_revision = if_revision(words)?.or(present).unwrap_or_default();
+        Ok(Command::ReleaseAddress { place, attachment, if_revision })
+    }
+}
+
+fn if_revision(words: &Words<'_>) -> Result<Option<Revision>, String> {
+    words
+        .text("if-revision")
+        .map(|index| Ok(Revision { index: parse(index)?, position: 0 }))
+        .transpose()
+}
+
+fn initialize(words: &Words<'_>) -> Result<Command, String> {
+    Ok(Command::Initialize {
+        cluster_id: words.plain(0)?.to_owned(),
+        incarnation: words.plain(0)?.to_owned(),
+        version: VERSION,
+        recovering: words.has("recovering"),
+    })
+}
+
+fn declare(line: &str) -> Result<Command, String> {
+    let mut declared = Declaration::default();
+    for words in line.split(';').map(Words::of) {
+        match words.verb {
+            "declare" => declared.prune = words.has("prune"),
+            "pool" => declared.pools.push(DeclaredPool {
+                spec: pool(&words, None)?,
+                keeps_disabled: words.text("disabled").is_none(),
+            }),
+            "reserve" => declared.reservations.push(reserve(&words)?),
+            other => return Err(other.to_owned()),
+        }
+    }
+    Ok(Command::Declare(declared))
 }
 
 /// `NAME`, or `CLUSTER/NAME`.
@@ -404,6 +439,7 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
         "order",
         "cool-down",
         "if-revision",
+        "disabled",
     ])?;
     let mut spec = match stored {
         Some(spec) => spec,
@@ -420,6 +456,7 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
             dns: Dns::default(),
             order: Order::Lowest,
             cool_down_ms: 30_000,
+            disabled: false,
         },
     };
     let address = |text: &str| if text == "none" { Ok(None) } else { parse(text).map(Some) };
@@ -433,6 +470,7 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
             "allocate-gateway" => spec.allocate_gateway = true,
             "via" => spec.routes = value.split(',').map(default_route).collect(),
             "whole" => spec.whole_prefix = true,
+            "disabled" => spec.disabled = parse(value)?,
             "cool-down" => spec.cool_down_ms = duration_ms(value)?,
             "order" => {
                 spec.order = match *value {
@@ -451,15 +489,15 @@ fn default_route(gw: &str) -> Route {
     Route { dst: "0.0.0.0/0".into(), gw: gw.to_owned(), ..Route::default() }
 }
 
-fn reserve(words: &Words<'_>) -> Result<Command, String> {
+fn reserve(words: &Words<'_>) -> Result<ReservationSpec, String> {
     let (first, last) = span(words.plain(0)?)?;
-    Ok(Command::CreateReservation(ReservationSpec {
+    Ok(ReservationSpec {
         space: words.text_or("space", "default"),
         first,
         last,
         identity: words.text("for").map(str::to_owned),
         note: words.text_or("note", ""),
-    }))
+    })
 }
 
 fn range(words: &Words<'_>) -> Result<String, String> {

@@ -51,6 +51,12 @@ fn done(done: &Done, changes: &Changes) -> String {
             format!("reserved {}-{} for {whom}", r.spec.first, r.spec.last)
         }
         Done::ReservationDeleted => "reservation deleted".to_owned(),
+        Done::Declared(plan) => {
+            let kept =
+                plan.kept.iter().map(|(object, reason)| format!("; kept {object}: {reason}"));
+            plan.to_string() + &kept.collect::<String>()
+        }
+        Done::Noted => String::new(),
         Done::Initialized => "initialized".to_owned(),
         Done::Reported { waits: false } => "reported".to_owned(),
         Done::Reported { waits: true } => "reported, waits".to_owned(),

@@ -73,6 +73,15 @@ pub(crate) enum Action {
         node: u8,
         machine: u8,
     },
+    /// An operator releases the address of an earlier ADD.
+    ReleaseAddress(usize),
+    /// Disables a stored pool, or enables it again.
+    Switch(usize),
+    /// Gives a stored pool another network.
+    Widen {
+        pool: usize,
+        network: u8,
+    },
     CreatePool(Pool),
     UpdatePool {
         pool: Pool,
@@ -259,6 +268,9 @@ fn action() -> impl Strategy<Value = Action> {
         1 => (0..3_u8, option::weighted(0.3, 0..4_u8), prop::bool::weighted(0.75))
             .prop_map(|(node, machine, lives)| Action::Retire { node, machine, lives }),
         1 => (0..3_u8, 0..3_u8).prop_map(|(node, machine)| Action::Accept { node, machine }),
+        2 => any::<usize>().prop_map(Action::ReleaseAddress),
+        2 => any::<usize>().prop_map(Action::Switch),
+        3 => (any::<usize>(), 0..10_u8).prop_map(|(pool, network)| Action::Widen { pool, network }),
         4 => pool().prop_map(Action::CreatePool),
         4 => (pool(), prop_oneof![
                 3 => Just(RevisionPick::Any),

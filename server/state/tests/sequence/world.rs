@@ -7,7 +7,7 @@ use quorate_state::command::{
     Allocate, Collect, Command, InlineRange, PoolChoice, PoolSpec, Release, ReservationSpec, Slot,
 };
 use quorate_state::types::{
-    AttachmentKey, ClusterTime, Dns, Netns, Order, PoolKey, Revision, Route, Stamp,
+    AddressKey, AttachmentKey, ClusterTime, Dns, Netns, Order, PoolKey, Revision, Route, Stamp,
 };
 use quorate_state::{At, State};
 
@@ -88,6 +88,9 @@ impl World {
             Action::Collect { node, stamp, machine, picks } => {
                 Some(self.collect(*node, *stamp, *machine, picks, state))
             }
+            Action::ReleaseAddress(earlier) => self.release_address(*earlier, state),
+            Action::Switch(pool) => switch(*pool, state),
+            Action::Widen { pool, network } => widen(*pool, *network, state),
             Action::CreatePool(pool) => Some(Command::CreatePool(pool_spec(pool))),
             Action::UpdatePool { pool, revision } => Some(update(pool, *revision, state)),
             Action::DeletePool { space, name } => {
@@ -98,15 +101,7 @@ impl World {
                     *space, *network, *first, *length, *identity,
                 )))
             }
-            Action::Unreserve(index) => {
-                let all: Vec<_> = state.reservations(None).collect();
-                let spec = &pick(&all, *index)?.spec;
-                Some(Command::DeleteReservation {
-                    space: spec.space.clone(),
-                    first: spec.first,
-                    last: spec.last,
-                })
-            }
+            Action::Unreserve(index) => unreserve(*index, state),
             Action::Upgrade { version } => Some(Command::RaiseVersion(*version)),
             Action::Birth { version } => Some(Command::Initialize {
                 cluster_id: "c".into(),
@@ -126,6 +121,14 @@ impl World {
                 None
             }
         }
+    }
+
+    fn release_address(&self, earlier: usize, state: &State) -> Option<Command> {
+        let attachment = self.earlier_add(earlier)?.attachment;
+        let held = state.allocation(&attachment)?;
+        let one = held.addresses.last()?;
+        let place = AddressKey { space: one.pool.space.clone(), address: one.address.addr() };
+        Some(Command::ReleaseAddress { place, attachment, if_revision: held.revision })
     }
 
     fn abort_of(&self, earlier: usize, off: i8) -> Option<Command> {
@@ -316,6 +319,7 @@ fn pool_spec(pool: &Pool) -> PoolSpec {
         dns: Dns::default(),
         order: if pool.sequential { Order::Sequential } else { Order::Lowest },
         cool_down_ms: pool.cool_down_ms,
+        disabled: false,
     }
 }
 
@@ -349,7 +353,27 @@ fn update(pool: &Pool, revision: RevisionPick, state: &State) -> Command {
         RevisionPick::True => stored.map(|pool| pool.updated),
         RevisionPick::Other => Some(Revision { index: 1_000_000, position: 1 }),
     };
-    Command::UpdatePool { spec, if_revision }
+    Command::UpdatePool { spec, keeps_disabled: true, if_revision }
+}
+
+fn switch(index: usize, state: &State) -> Option<Command> {
+    let all: Vec<_> = state.pools(None, None).collect();
+    let mut spec = pick(&all, index).filter(|_| state.cluster().version >= 2)?.spec.clone();
+    spec.disabled ^= true;
+    Some(Command::UpdatePool { spec, keeps_disabled: false, if_revision: None })
+}
+
+fn widen(index: usize, to: u8, state: &State) -> Option<Command> {
+    let named: Vec<_> =
+        state.pools(None, None).filter(|pool| !pool.spec.key.name.contains('/')).collect();
+    let spec = PoolSpec { cidr: network(to), ..pick(&named, index)?.spec.clone() };
+    Some(Command::UpdatePool { spec, keeps_disabled: true, if_revision: None })
+}
+
+fn unreserve(index: usize, state: &State) -> Option<Command> {
+    let all: Vec<_> = state.reservations(None).collect();
+    let ReservationSpec { space, first, last, .. } = pick(&all, index)?.spec.clone();
+    Some(Command::DeleteReservation { space, first, last })
 }
 
 struct InNumbers {

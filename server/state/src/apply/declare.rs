@@ -1,0 +1,37 @@
+//! Carries out the plan of a declaration.
+
+use std::sync::Arc;
+
+use crate::apply::Apply;
+use crate::command::Declaration;
+use crate::outcome::{Done, Outcome};
+use crate::plan::Change;
+
+impl Apply<'_> {
+    pub(super) fn declare(&mut self, declared: &Declaration) -> Outcome {
+        let plan = self.state.plan(declared)?;
+        let mut networks = Vec::new();
+        for change in &plan.pools {
+            match change {
+                Change::Create(spec) | Change::Update(_, spec) => {
+                    networks.push(self.store_pool(spec.clone(), false));
+                }
+                Change::Delete(old) => {
+                    self.remove_pool(&old.spec.key);
+                    networks.push(Arc::clone(old));
+                }
+            }
+        }
+        // Only now: an address goes on resting if one pool takes the place of another.
+        for pool in networks {
+            self.update_cool_downs(&pool.spec);
+        }
+        for old in plan.reservations.iter().filter_map(Change::before) {
+            self.remove_reservation(&old.spec.space, old.spec.first);
+        }
+        for spec in plan.reservations.iter().filter_map(Change::after) {
+            self.store_reservation(spec);
+        }
+        Ok(Done::Declared(Arc::new(plan)))
+    }
+}

@@ -1,0 +1,55 @@
+//! A declaration does what its dry run has shown, or nothing.
+
+use proptest::prelude::*;
+use quorate_state::command::{Command, Declaration, DeclaredPool};
+use quorate_state::{At, Done, Refusal, State, VERSION};
+
+use super::{CASES, allocations, watch};
+use crate::config;
+use crate::sequence::{judged, sequences};
+
+/// The pools and reservations of a state.
+fn declaration(state: &State, prune: bool) -> Declaration {
+    let pools = state
+        .pools(None, None)
+        .map(|pool| DeclaredPool { spec: pool.spec.clone(), keeps_disabled: false });
+    let reservations = state.reservations(None).map(|one| one.spec.clone()).collect();
+    Declaration { pools: pools.collect(), reservations, prune, if_diff: None }
+}
+
+fn judge(mut state: State, mut declared: Declaration) {
+    drop(state.apply(&Command::RaiseVersion(VERSION), At::default()));
+    let (before, shown) = (state.clone(), state.plan(&declared));
+    declared.if_diff = shown.as_ref().ok().map(quorate_state::plan::Plan::id);
+    let (outcome, _) = state.apply(&Command::Declare(declared.clone()), At::default());
+    assert_eq!(outcome, shown.clone().map(|plan| Done::Declared(plan.into())));
+    let Ok(plan) = shown else { return assert_eq!(state, before) };
+    state.check_invariants().expect("the records are a valid state");
+    assert_eq!(allocations(&state), allocations(&before));
+
+    let now = declaration(&state, false);
+    assert!(declared.pools.iter().all(|pool| now.pools.contains(pool)));
+    assert!(declared.reservations.iter().all(|one| now.reservations.contains(one)));
+    let size = |all: &Declaration| all.pools.len() + all.reservations.len();
+    if declared.prune {
+        assert_eq!(size(&now), size(&declared) + plan.kept.len());
+    } else {
+        assert_eq!(size(&now) as u64, size(&declaration(&before, false)) as u64 + plan.counts()[0]);
+    }
+    if plan.counts() != [0; 3] {
+        assert_eq!(state.plan(&declared), Err(Refusal::DiffChanged));
+    }
+}
+
+proptest! {
+    #![proptest_config(config(CASES))]
+
+    #[test]
+    fn the_objects_of_one_cluster_are_applied_to_another(
+        ours in sequences(20..60_usize),
+        theirs in sequences(20..60_usize),
+        prune in any::<bool>(),
+    ) {
+        judged(|| judge(watch(&ours, |_| {}), declaration(&watch(&theirs, |_| {}), prune)))?;
+    }
+}
