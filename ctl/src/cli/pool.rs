@@ -1,12 +1,15 @@
 //! `quoratectl pool …`
 
+use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use ipnet::IpNet;
+use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
+use super::map::{MapArgs, TrendArgs};
 use super::parse::{self, OrNone};
 
 #[derive(Debug, Subcommand)]
@@ -19,14 +22,12 @@ pub(crate) enum PoolCommand {
         space: Option<String>,
     },
     /// Show one pool with all its settings
+    ///
+    /// The output of -o yaml is a file for quoratectl apply.
     #[command(after_help = "Example:\n  quoratectl pool show prod")]
-    Show {
-        /// Name of the pool
-        name: String,
-        /// Address space of the pool
-        #[arg(long, default_value = "default")]
-        space: String,
-    },
+    Show(PoolName),
+    Map(MapArgs),
+    Trend(TrendArgs),
     /// Create a pool
     ///
     /// All addresses of the network are assigned to pods, except its first and last one (see --whole-prefix), the
@@ -51,7 +52,8 @@ Example:
     /// Change settings of a pool
     ///
     /// Only the settings that you give change. A list that you give replaces the old list, and an empty value
-    /// clears a setting. Space, name and network of a pool cannot change. Addresses in use keep their owners.
+    /// clears a setting. Space and name of a pool cannot change. Addresses in use keep their owners; a warning
+    /// names those that are outside the pool afterwards.
     ///
     /// If someone else changes the pool at the same moment, the command is refused. Look at the pool, and
     /// repeat it.
@@ -59,13 +61,34 @@ Example:
 Example:
   quoratectl pool update prod --gateway '' --exclude 10.20.0.0/28")]
     Update {
-        /// Name of the pool
-        name: String,
-        /// Address space of the pool
-        #[arg(long, default_value = "default")]
-        space: String,
+        #[command(flatten)]
+        pool: PoolName,
+        /// Widen the pool to a network that contains its present one. Not for a pool that is named after its network
+        #[arg(long, value_parser = parse::cidr, value_name = "CIDR")]
+        cidr: Option<IpNet>,
         #[command(flatten)]
         fields: PoolFields,
+    },
+    /// Stop giving new addresses from a pool
+    ///
+    /// Pods keep the addresses that they have. A new pod gets one from the next pool in its network's
+    /// configuration. If there is none, the pod does not start.
+    #[command(after_help = "Example:\n  quoratectl pool disable prod")]
+    Disable(PoolName),
+    /// Let a disabled pool give addresses again
+    #[command(after_help = "Example:\n  quoratectl pool enable prod")]
+    Enable(PoolName),
+    /// Disable a pool, and list the pods to restart
+    ///
+    /// Add another pool to the configuration of the networks first. The command restarts no pod, and releases
+    /// no address. It is safe to repeat; quoratectl pool enable undoes it.
+    #[command(after_help = "Example:\n  quoratectl pool drain prod --wait")]
+    Drain {
+        #[command(flatten)]
+        pool: PoolName,
+        /// Show the progress until no pod has an address of the pool
+        #[arg(long)]
+        wait: bool,
     },
     /// Delete a pool that has no address in use
     ///
@@ -73,13 +96,30 @@ Example:
     /// quoratectl address list --pool NAME shows them. Addresses that wait for a pod to return become free;
     /// --resting shows those.
     #[command(after_help = "Example:\n  quoratectl pool delete prod")]
-    Delete {
-        /// Name of the pool
-        name: String,
-        /// Address space of the pool
-        #[arg(long, default_value = "default")]
-        space: String,
-    },
+    Delete(PoolName),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct PoolName {
+    /// Name of the pool
+    pub(crate) name: String,
+    /// Address space of the pool
+    #[arg(long, default_value = "default")]
+    pub(crate) space: String,
+}
+
+impl PoolName {
+    /// The arguments that name the pool in another command.
+    pub(crate) fn arguments(&self) -> String {
+        let PoolName { name, space } = self;
+        if space == DEFAULT_SPACE { name.clone() } else { format!("{name} --space {space}") }
+    }
+}
+
+impl fmt::Display for PoolName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.space, self.name)
+    }
 }
 
 /// Order in which free addresses are assigned.

@@ -1,216 +1,142 @@
 //! Pools.
 
+mod holder;
+mod settings;
+mod usage;
+
+use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 use serde::Serialize;
 
+use super::apply::FileVersion;
 use super::parts::{Revision, shown, some};
-use crate::output::{Style, Value, View, fields, grid};
-use crate::text::{duration_ms, escape, or_dash};
+use crate::output::{Cell, Column, List, Output, Row, Style, Value, View, fields};
+use crate::text::escape;
+use crate::time;
 
-/// Cool-down of a pool without one (see `PoolSpec.cool_down_ms`).
-const DEFAULT_COOL_DOWN_MS: u64 = 30_000;
+pub(crate) use holder::PoolHolder;
+pub(crate) use settings::Settings;
+use usage::{Usage, short};
 
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Route {
-    dst: String,
-    gw: Option<String>,
-    mtu: Option<u32>,
-    advmss: Option<u32>,
-    priority: Option<u32>,
-    table: Option<u32>,
-    scope: Option<u32>,
-}
-
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Dns {
-    nameservers: Vec<String>,
-    domain: Option<String>,
-    search: Vec<String>,
-    options: Vec<String>,
-}
-
-/// A pool, with its settings and how full it is.
+/// A pool, with its settings and how full it is. `quoratectl apply` must know each of its keys.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Pool {
-    space: String,
-    name: String,
-    cidr: String,
-    first: Option<String>,
-    last: Option<String>,
-    exclude: Vec<String>,
-    gateway: Option<String>,
-    allocate_gateway: bool,
-    whole_prefix: bool,
-    routes: Vec<Route>,
-    dns: Dns,
-    order: &'static str,
-    cool_down_ms: u64,
+    #[serde(flatten)]
+    settings: Settings,
     /// Whether the pool was created by the first use of an inline range.
     inline: bool,
-    capacity: u64,
-    /// The capacity as text: jq and JavaScript round numbers beyond 2^53.
-    capacity_text: String,
-    allocated: u64,
-    cooling: u64,
+    #[serde(flatten)]
+    usage: Usage,
     created: Option<Revision>,
     updated: Option<Revision>,
+    changed_at: Option<String>,
+    changed_by: Option<String>,
+    #[serde(skip)]
+    changed_ms: u64,
 }
 
 impl From<v1::PoolStatus> for Pool {
     fn from(status: v1::PoolStatus) -> Pool {
-        let spec = status.spec.unwrap_or_default();
-        let order = match spec.order() {
-            v1::Order::Unspecified | v1::Order::Lowest => "lowest",
-            v1::Order::Sequential => "sequential",
-        };
-        let dns = spec.dns.unwrap_or_default();
         Pool {
-            space: spec.space,
-            name: spec.name,
-            cidr: spec.cidr,
-            first: some(spec.first),
-            last: some(spec.last),
-            exclude: spec.exclude,
-            gateway: some(spec.gateway),
-            allocate_gateway: spec.allocate_gateway,
-            whole_prefix: spec.whole_prefix,
-            routes: spec.routes.into_iter().map(Route::from).collect(),
-            dns: Dns {
-                nameservers: dns.nameservers,
-                domain: some(dns.domain),
-                search: dns.search,
-                options: dns.options,
-            },
-            order,
-            cool_down_ms: spec.cool_down_ms.unwrap_or(DEFAULT_COOL_DOWN_MS),
+            usage: Usage::from(&status),
+            settings: status.spec.unwrap_or_default().into(),
             inline: status.inline,
-            capacity: status.capacity,
-            capacity_text: status.capacity.to_string(),
-            allocated: status.allocated,
-            cooling: status.cooling,
             created: status.created.map(Revision::from),
             updated: status.updated.map(Revision::from),
+            changed_at: time::rfc3339(status.changed_wall_ms),
+            changed_by: some(status.changed_by),
+            changed_ms: status.changed_wall_ms,
         }
     }
 }
 
-impl From<v1::Route> for Route {
-    fn from(route: v1::Route) -> Route {
-        Route {
-            dst: route.dst,
-            gw: some(route.gw),
-            mtu: route.mtu,
-            advmss: route.advmss,
-            priority: route.priority,
-            table: route.table,
-            scope: route.scope,
-        }
-    }
+fn optional(value: Option<impl ToString>) -> Cell {
+    Cell::Whole(value.map(|value| value.to_string()).unwrap_or_default())
 }
 
-impl Route {
-    fn text(&self) -> String {
-        let mut text = escape(&self.dst);
-        if let Some(gw) = &self.gw {
-            text.push_str(" via ");
-            text.push_str(&escape(gw));
-        }
-        let numbers = [
-            ("mtu", self.mtu),
-            ("advmss", self.advmss),
-            ("priority", self.priority),
-            ("table", self.table),
-            ("scope", self.scope),
-        ];
-        for (name, number) in numbers {
-            if let Some(number) = number {
-                text.push_str(&format!(" {name} {number}"));
+impl Row for Pool {
+    const KEY: &'static str = "pools";
+    const EMPTY: &'static str = "no pools";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |pool| Cell::Name(pool.settings.space.clone())),
+        Column::new("NAME", |pool| Cell::Name(pool.name())),
+        Column::new("CIDR", |pool| Cell::Name(pool.settings.cidr.clone())),
+        Column::narrow("CAPACITY", |pool| Cell::Whole(short(&pool.usage.capacity_text))),
+        Column::wide("CAPACITY", |pool| Cell::whole(&pool.usage.capacity_text)),
+        Column::new("ALLOCATED", |pool| Cell::whole(pool.usage.allocated)),
+        Column::new("RESTING", |pool| Cell::whole(pool.usage.resting)),
+        Column::narrow("RESERVED", |pool| optional(pool.usage.reserved_text.as_deref().map(short))),
+        Column::wide("RESERVED", |pool| optional(pool.usage.reserved_text.as_ref())),
+        Column::narrow("FREE", |pool| optional(pool.usage.free_text.as_deref().map(short))),
+        Column::wide("FREE", |pool| optional(pool.usage.free_text.as_ref())),
+        Column::narrow("USE", |pool| {
+            if pool.settings.disabled {
+                Cell::whole("off")
+            } else {
+                Cell::Whole(pool.usage.share())
             }
-        }
-        text
+        }),
+        Column::wide("USED PERCENT", |pool| optional(pool.usage.used_percent)),
+        Column::wide("OUTSIDE", |pool| optional(pool.usage.outside)),
+        Column::wide("DISABLED", |pool| Cell::whole(pool.settings.disabled)),
+        Column::wide("GATEWAY", |pool| optional(pool.settings.gateway.as_ref())),
+        Column::wide("ORDER", |pool| Cell::whole(pool.settings.order)),
+        Column::wide("CHANGED", |pool| Cell::Time(pool.changed_ms)),
+        Column::wide("CHANGED BY", |pool| optional(pool.changed_by.as_ref())),
+    ];
+
+    fn name(&self) -> String {
+        self.settings.name.clone()
     }
 }
 
 impl Pool {
-    fn row(&self) -> [Value; 8] {
-        [
-            escape(&self.space).into(),
-            escape(&self.name).into(),
-            escape(&self.cidr).into(),
-            self.allocated.into(),
-            self.cooling.into(),
-            self.fill(self.capacity_text()),
-            shown(self.gateway.as_ref()).into(),
-            self.order.into(),
-        ]
-    }
-
-    /// The highest number stands for every capacity beyond it.
-    fn capacity_text(&self) -> String {
-        if self.capacity == u64::MAX { ">= 2^64-1".to_owned() } else { self.capacity.to_string() }
-    }
-
-    /// Marks a pool that has no address left.
-    fn fill(&self, text: String) -> Value {
-        if self.allocated >= self.capacity { Value::Bad(text) } else { Value::Plain(text) }
+    /// The list for these pools. To fit a terminal, its table has no columns that say nothing.
+    pub(crate) fn list(output: Output, pools: &[Pool]) -> List<Pool> {
+        let any = |has: fn(&Pool) -> bool| pools.iter().any(has);
+        let has_spaces = any(|pool| pool.settings.space != DEFAULT_SPACE);
+        let has_resting = any(|pool| pool.usage.resting > 0);
+        let has_reserved = any(|pool| pool.usage.reserved > Some(0));
+        // There is room for two of these beside the network.
+        let has_room = !(has_spaces && has_resting && has_reserved);
+        List::new(output)
+            .column_if("SPACE", has_spaces)
+            .column_if("CIDR", has_room && any(|pool| pool.settings.name != pool.settings.cidr))
+            .column_if("RESTING", has_resting)
+            .column_if("RESERVED", has_reserved)
     }
 }
 
-fn list(items: &[String]) -> String {
-    or_dash(&items.join(", "))
-}
-
-impl View for Pool {
-    fn table(&self, style: Style) -> String {
-        let routes: Vec<String> = self.routes.iter().map(Route::text).collect();
-        let revision = |revision: Option<Revision>| match revision {
-            Some(revision) => revision.to_string(),
-            None => "-".to_owned(),
-        };
-        fields(
-            style,
-            [
-                ("Space", escape(&self.space).into()),
-                ("Name", escape(&self.name).into()),
-                ("Network", escape(&self.cidr).into()),
-                ("First", shown(self.first.as_ref()).into()),
-                ("Last", shown(self.last.as_ref()).into()),
-                ("Excluded", list(&self.exclude).into()),
-                ("Gateway", shown(self.gateway.as_ref()).into()),
-                ("Gateway assigned", self.allocate_gateway.into()),
-                ("Whole prefix", self.whole_prefix.into()),
-                ("Routes", list(&routes).into()),
-                ("Name servers", list(&self.dns.nameservers).into()),
-                ("Domain", shown(self.dns.domain.as_ref()).into()),
-                ("Search", list(&self.dns.search).into()),
-                ("Resolver options", list(&self.dns.options).into()),
-                ("Order", self.order.into()),
-                ("Cool-down", duration_ms(self.cool_down_ms).into()),
-                ("From an inline range", self.inline.into()),
-                ("Allocated", self.fill(self.allocated.to_string())),
-                ("Cooling", self.cooling.into()),
-                ("Capacity", self.capacity_text().into()),
-                ("Created at revision", revision(self.created).into()),
-                ("Updated at revision", revision(self.updated).into()),
-            ],
-        )
-    }
-}
-
-/// Pools, ordered by space and name.
+/// One pool, as a file that can be applied.
 #[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct PoolList {
-    pub(crate) pools: Vec<Pool>,
+pub(crate) struct PoolFile {
+    #[serde(flatten)]
+    version: FileVersion,
+    #[serde(flatten)]
+    pool: Pool,
 }
 
-impl View for PoolList {
+impl From<v1::PoolStatus> for PoolFile {
+    fn from(status: v1::PoolStatus) -> PoolFile {
+        PoolFile { version: FileVersion::CURRENT, pool: status.into() }
+    }
+}
+
+impl View for PoolFile {
     fn table(&self, style: Style) -> String {
-        let header =
-            ["SPACE", "NAME", "CIDR", "ALLOCATED", "COOLING", "CAPACITY", "GATEWAY", "ORDER"];
-        grid(style, header, self.pools.iter().map(Pool::row), "no pools")
+        let Pool { settings, usage, .. } = &self.pool;
+        let revision =
+            |revision: Option<Revision>| shown(revision.map(|it| it.to_string()).as_ref());
+        let names = [("Space", escape(&settings.space)), ("Name", escape(&settings.name))];
+        let origin = [
+            ("From an inline range", self.pool.inline.to_string()),
+            ("Created at revision", revision(self.pool.created)),
+            ("Updated at revision", revision(self.pool.updated)),
+            ("Changed", time::local(self.pool.changed_ms)),
+            ("Changed by", shown(self.pool.changed_by.as_ref())),
+        ];
+        let rows = names.into_iter().chain(settings.rows()).chain(origin);
+        fields(style, rows.map(|(name, text)| (name, Value::Plain(text))).chain(usage.rows()))
     }
 }

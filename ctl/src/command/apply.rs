@@ -1,0 +1,54 @@
+//! `quoratectl apply`
+
+mod file;
+mod objects;
+
+use quorate_proto::v1;
+
+use super::pool::{note_if_widened, warn_about_outsiders};
+use crate::cli::apply::ApplyArgs;
+use crate::cli::pool::PoolName;
+use crate::error::{Error, Result};
+use crate::output;
+use crate::session::Session;
+use crate::view::apply::Diff;
+
+pub(super) async fn run(session: &Session, arguments: ApplyArgs) -> Result<()> {
+    let ApplyArgs { files, dry_run, prune, if_diff } = arguments;
+    let if_diff = if_diff.unwrap_or_default();
+    let mut request = v1::ApplyPoolsRequest { dry_run, prune, if_diff, ..Default::default() };
+    for path in &files {
+        file::read(path, &mut request)?;
+    }
+    let answer = apply(session, request).await?;
+    let changes = answer.pools.clone();
+    output::write(session.output, &Diff::new(answer, dry_run))?;
+    for change in changes {
+        let Some((before, after)) = change.before.zip(change.after) else { continue };
+        note_if_widened(&before, &after);
+        if change.left_outside > 0 && !dry_run {
+            warn_about_outsiders(session, &PoolName { space: after.space, name: after.name }).await;
+        }
+    }
+    Ok(())
+}
+
+/// Gets the diff, and applies exactly that. An empty one is not sent: a job that applies its file every minute would fill
+/// the log.
+pub(super) async fn apply(
+    session: &Session,
+    mut request: v1::ApplyPoolsRequest,
+) -> Result<v1::ApplyPoolsResponse> {
+    let send = async |request| {
+        let answer = session.client.apply_pools(request, session.budget()).await;
+        answer.map_err(Error::call("the file was not applied"))
+    };
+    if !request.dry_run && request.if_diff.is_empty() {
+        let diff = send(v1::ApplyPoolsRequest { dry_run: true, ..request.clone() }).await?;
+        if [diff.created, diff.changed, diff.deleted] == [0; 3] {
+            return Ok(diff);
+        }
+        request.if_diff = diff.diff;
+    }
+    send(request).await
+}
