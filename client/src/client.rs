@@ -79,6 +79,19 @@ impl Client {
     pub async fn backup(&self, budget: Duration) -> Result<Streaming<v1::BackupPart>, CallError> {
         call::any(&self.shared, v1::BackupRequest {}, budget).await
     }
+
+    /// Follows the log of changes. `budget` limits the time until the stream begins. When it ends,
+    /// call again with the revision of its last header.
+    ///
+    /// # Errors
+    /// [`CallError`], if no replica starts to send in time.
+    pub async fn watch(
+        &self,
+        request: v1::WatchRequest,
+        budget: Duration,
+    ) -> Result<Streaming<v1::WatchResponse>, CallError> {
+        call::any(&self.shared, request, budget).await
+    }
 }
 
 macro_rules! methods {
@@ -168,4 +181,16 @@ methods! {
     finish_recovery(FinishRecoveryRequest) -> FinishRecoveryResponse;
     /// Raises the cluster's version, if all members support it.
     upgrade_cluster(UpgradeClusterRequest) -> UpgradeClusterResponse;
+    /// Creates, changes and deletes pools and reservations: all of them or none.
+    apply_pools(ApplyPoolsRequest) -> ApplyPoolsResponse;
+    /// Ends the attachment that has an address, and fences it.
+    release_address(ReleaseAddressRequest) -> ReleaseAddressResponse;
+    /// Counts the states of a pool's addresses, block by block.
+    map_pool(MapPoolRequest) -> MapPoolResponse;
+    /// Returns the hourly counts of a pool.
+    get_pool_trend(GetPoolTrendRequest) -> GetPoolTrendResponse;
+    /// Returns one page of the log of changes.
+    list_events(ListEventsRequest) -> ListEventsResponse;
+    /// Returns what an ADD would get from each of its pools, and why. Changes nothing.
+    explain(ExplainRequest) -> ExplainResponse;
 }

@@ -104,22 +104,37 @@ rpcs! { AdminClient:
     excuse_node(ExcuseNodeRequest) -> ExcuseNodeResponse, Idempotent, none;
     finish_recovery(FinishRecoveryRequest) -> FinishRecoveryResponse, Patient, none;
     upgrade_cluster(UpgradeClusterRequest) -> UpgradeClusterResponse, Patient, none;
+    apply_pools(ApplyPoolsRequest) -> ApplyPoolsResponse, Once, none;
+    release_address(ReleaseAddressRequest) -> ReleaseAddressResponse, Once, none;
+    map_pool(MapPoolRequest) -> MapPoolResponse, Read, none;
+    get_pool_trend(GetPoolTrendRequest) -> GetPoolTrendResponse, Read, none;
+    list_events(ListEventsRequest) -> ListEventsResponse, Read, none;
+    explain(ExplainRequest) -> ExplainResponse, Read, none;
 }
 
-impl Rpc for v1::BackupRequest {
-    type Response = Streaming<v1::BackupPart>;
-    const REPEAT: Repeat = Repeat::Read;
+macro_rules! streams {
+    ($($method:ident($request:ident) -> $part:ident;)*) => {
+        $(impl Rpc for v1::$request {
+            type Response = Streaming<v1::$part>;
+            const REPEAT: Repeat = Repeat::Read;
 
-    fn caller(&mut self) -> Option<&mut Option<v1::Caller>> {
-        None
-    }
+            fn caller(&mut self) -> Option<&mut Option<v1::Caller>> {
+                None
+            }
 
-    fn header(_parts: &Streaming<v1::BackupPart>) -> Option<&v1::Header> {
-        None
-    }
+            fn header(_parts: &Self::Response) -> Option<&v1::Header> {
+                None
+            }
 
-    async fn send(channel: Channel, request: Request<Self>) -> Result<Self::Response, Status> {
-        let mut client = AdminClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        client.backup(request).await.map(tonic::Response::into_inner)
-    }
+            async fn send(channel: Channel, request: Request<Self>) -> Result<Self::Response, Status> {
+                let mut client = AdminClient::new(channel).max_decoding_message_size(MAX_RESPONSE_BYTES);
+                client.$method(request).await.map(tonic::Response::into_inner)
+            }
+        })*
+    };
+}
+
+streams! {
+    backup(BackupRequest) -> BackupPart;
+    watch(WatchRequest) -> WatchResponse;
 }

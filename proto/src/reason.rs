@@ -92,6 +92,9 @@ reasons! {
     ReservationNotFound = "RESERVATION_NOT_FOUND", Refused;
     /// The address of a new gateway is in use; metadata `address`, `holder`.
     GatewayInUse = "GATEWAY_IN_USE", Refused;
+    /// The log of changes does not reach back that far; metadata `revision` and `wall_ms` of its
+    /// oldest event.
+    LogTrimmed = "LOG_TRIMMED", Refused;
     /// The cluster is already initialized.
     AlreadyInitialized = "ALREADY_INITIALIZED", Refused;
     /// No member has this name, and no replica with this name asks to join; metadata `name`.

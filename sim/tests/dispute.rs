@@ -99,7 +99,7 @@ async fn lose_a_pool(replica: &Replica<SimRuntime>, name: &str) -> Result<()> {
 
 fn delete(pool: &str) -> Command {
     let key = PoolKey { space: "default".to_owned(), name: pool.to_owned() };
-    Command { command: Some(command::Command::DeletePool(key)) }
+    Command { actor: None, call: None, command: Some(command::Command::DeletePool(key)) }
 }
 
 fn is_disputed(cluster: &Cluster, seat: usize) -> bool {

@@ -206,7 +206,7 @@ async fn pages_list_nodes_with_and_without_a_status() -> Result<()> {
     assert_eq!(cluster.agreement().await?, before, "a status is not written to the log");
     let (mut pages, mut page_token) = (Vec::new(), String::new());
     while pages.is_empty() || !page_token.is_empty() {
-        let request = v1::ListAgentsRequest { page_size: 2, page_token };
+        let request = v1::ListAgentsRequest { page_size: 2, page_token, ..Default::default() };
         let page = client_of(&cluster, 2)?.list_agents(request, PATIENCE).await?;
         let names = page
             .agents

@@ -100,6 +100,7 @@ fn both_count_the_same_number_of_addresses() {
         let whole_prefix = random.random();
         let key = PoolKey { space: "s".to_owned(), name: "p".to_owned() };
         let spec = PoolSpec {
+            disabled: false,
             key: key.clone(),
             cidr: net,
             first: None,

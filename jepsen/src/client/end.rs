@@ -45,6 +45,7 @@ fn is_decided(error: &CallError) -> bool {
         | Reason::NodesSilent
         | Reason::ReservationExists
         | Reason::ReservationNotFound
+        | Reason::LogTrimmed
         | Reason::GatewayInUse => true,
         Reason::InvalidArgument
         | Reason::WrongIncarnation

@@ -177,7 +177,7 @@ async fn count(client: &Client, pool: &str, read: &Read, budget: Duration) -> Se
 
 async fn reservations(client: &Client, read: &Read, budget: Duration) -> Sent {
     let consistency = consistency(read);
-    let request = v1::ListReservationsRequest { space: String::new(), consistency };
+    let request = v1::ListReservationsRequest { consistency, ..Default::default() };
     let response = client.list_reservations(request, budget).await?;
     let ranges = response.reservations.into_iter().map(|r| (r.first, r.last, r.identity));
     Ok(Answer::Reservations { revision: revision(response.header)?, ranges: ranges.collect() })

@@ -18,6 +18,8 @@ macro_rules! services {
             $($(#[doc = concat!("`", stringify!($method), "`")] $variant(Box<v1::$request>),)*)*
             /// `backup`
             Backup(Box<v1::BackupRequest>),
+            /// `watch`
+            Watch(Box<v1::WatchRequest>),
         }
 
         impl Call {
@@ -26,6 +28,7 @@ macro_rules! services {
                 match self {
                     $($(Call::$variant(_) => stringify!($method),)*)*
                     Call::Backup(_) => "backup",
+                    Call::Watch(_) => "watch",
                 }
             }
 
@@ -34,6 +37,7 @@ macro_rules! services {
                 match self {
                     $($(Call::$variant(request) => request,)*)*
                     Call::Backup(request) => request,
+                    Call::Watch(request) => request,
                 }
             }
         }
@@ -76,21 +80,23 @@ services! {
     }
 
     impl v1::admin_server::Admin {
-        type BackupStream = tokio_stream::Iter<std::vec::IntoIter<Result<v1::BackupPart, Status>>>;
+        type BackupStream = Parts<v1::BackupPart>;
+        type WatchStream = Parts<v1::WatchResponse>;
 
         async fn backup(
             &self,
             request: Request<v1::BackupRequest>,
         ) -> Result<Response<Self::BackupStream>, Status> {
             let (metadata, _, request) = request.into_parts();
-            let parts = match self.ask(&metadata, Call::Backup(Box::new(request))).await? {
-                Content::Header(_) => Vec::new(),
-                Content::Response(parts) => match parts.downcast::<Vec<_>>() {
-                    Ok(parts) => *parts,
-                    Err(_other) => return Err(mistaken("parts of a backup")),
-                },
-            };
-            Ok(Response::new(tokio_stream::iter(parts)))
+            parts(self.ask(&metadata, Call::Backup(Box::new(request))).await?)
+        }
+
+        async fn watch(
+            &self,
+            request: Request<v1::WatchRequest>,
+        ) -> Result<Response<Self::WatchStream>, Status> {
+            let (metadata, _, request) = request.into_parts();
+            parts(self.ask(&metadata, Call::Watch(Box::new(request))).await?)
         }
     } with {
         create_pool CreatePool(CreatePoolRequest) -> CreatePoolResponse;
@@ -118,7 +124,26 @@ services! {
         excuse_node ExcuseNode(ExcuseNodeRequest) -> ExcuseNodeResponse;
         finish_recovery FinishRecovery(FinishRecoveryRequest) -> FinishRecoveryResponse;
         upgrade_cluster UpgradeCluster(UpgradeClusterRequest) -> UpgradeClusterResponse;
+        apply_pools ApplyPools(ApplyPoolsRequest) -> ApplyPoolsResponse;
+        release_address ReleaseAddress(ReleaseAddressRequest) -> ReleaseAddressResponse;
+        map_pool MapPool(MapPoolRequest) -> MapPoolResponse;
+        get_pool_trend GetPoolTrend(GetPoolTrendRequest) -> GetPoolTrendResponse;
+        list_events ListEvents(ListEventsRequest) -> ListEventsResponse;
+        explain Explain(ExplainRequest) -> ExplainResponse;
     }
+}
+
+type Parts<T> = tokio_stream::Iter<std::vec::IntoIter<Result<T, Status>>>;
+
+/// The answer of a script as a stream.
+fn parts<T: 'static>(content: Content) -> Result<Response<Parts<T>>, Status> {
+    let parts = match content {
+        Content::Header(_) => Vec::new(),
+        Content::Response(parts) => {
+            *parts.downcast::<Vec<_>>().map_err(|_other| mistaken("the parts of a stream"))?
+        }
+    };
+    Ok(Response::new(tokio_stream::iter(parts)))
 }
 
 /// Error for a script that answers with the response of another method.

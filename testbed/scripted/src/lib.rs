@@ -41,7 +41,7 @@ pub struct Answer(Content);
 
 enum Content {
     Header(v1::Header),
-    /// The response of the called method. For a backup, its parts.
+    /// The response of the called method. For a stream, its parts.
     Response(Box<dyn Any + Send>),
 }
 
