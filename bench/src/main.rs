@@ -46,7 +46,8 @@ enum Load {
     /// Memory, restarts, and ADDs during a snapshot, with a million allocations.
     ///
     /// Exits with 1 unless a replica uses at most 500 MB, serves within 5 s after its start, and ADDs take at
-    /// most twice as long during a snapshot as at rest (99th percentile).
+    /// most twice as long during a snapshot as at rest (99th percentile). `quoratectl` must answer within 100 ms,
+    /// and export all addresses in 64 MB.
     Million {
         /// The number of allocations.
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1_000..=10_000_000))]

@@ -41,6 +41,12 @@ pub(crate) enum Error {
     #[cfg(feature = "kubernetes")]
     #[error(transparent)]
     Hook(#[from] crate::command::hook::HookError),
+    /// Options that do not go together.
+    #[error("{0}")]
+    Usage(&'static str),
+    /// A command failed for a reason of its own.
+    #[error(transparent)]
+    Command(Box<dyn std::error::Error + Send + Sync>),
     /// The endpoints cannot be used.
     #[error(transparent)]
     Options(#[from] OptionsError),
@@ -244,16 +250,6 @@ pub(crate) enum Error {
     /// The leader ignored a part of the request.
     #[error("the leader's release is too old to {0}: upgrade the replicas")]
     LeaderTooOld(&'static str),
-    /// Time was up in the middle of a list.
-    #[error(
-        "the list is longer than could be read within {budget:.1?} ({read} entries): repeat it with a longer --timeout"
-    )]
-    ListTooLong {
-        /// Entries that were read in time.
-        read: usize,
-        /// Time that was left for the list.
-        budget: std::time::Duration,
-    },
     /// A page of a list names itself as the next one.
     #[error(
         "the replica sends the same page of a list again and again. This is a bug: please report it"
@@ -283,11 +279,22 @@ impl Error {
         |source| Error::Call { what, source, remedy: None }
     }
 
+    /// The error that a command has a type of its own for.
+    pub(crate) fn command(error: impl std::error::Error + Send + Sync + 'static) -> Error {
+        Error::Command(Box::new(error))
+    }
+
+    /// Whether the cluster could not be reached, or did not answer in time.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.exit_code() == 3
+    }
+
     /// The exit code that `quoratectl --help` documents.
     pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Error::NoEndpoint
             | Error::TwoClusters
+            | Error::Usage(_)
             | Error::Options(_)
             | Error::NoSecurity
             | Error::BothSecurities
@@ -312,9 +319,9 @@ impl Error {
             Error::NoLeaderInTime(_)
             | Error::Unreachable(_)
             | Error::Refused(..)
-            | Error::CutOff(_)
-            | Error::ListTooLong { .. } => 3,
+            | Error::CutOff(_) => 3,
             Error::Member(_)
+            | Error::Command(_)
             | Error::OtherMembers { .. }
             | Error::OutOfTime(_)
             | Error::NotConfirmed
@@ -347,6 +354,9 @@ impl Error {
         let Error::Call { source, remedy, .. } = self else { return text };
         for (key, value) in &source.metadata {
             text.push_str(&format!("\n  {}: {}", escape(key), escape(value)));
+            if let ("wall_ms", Ok(ms)) = (key.as_str(), value.parse()) {
+                text.push_str(&format!(" ({})", crate::time::local(ms)));
+            }
         }
         if let Some(remedy) = remedy.or_else(|| remedy::of(source)) {
             text.push_str("\n  remedy: ");

@@ -8,7 +8,7 @@
 //! - `command`: carries the commands out, one file for each noun.
 //! - `confirm`: asks the operator for a confirmation.
 //! - `view`: the results, in types whose JSON form is stable, whatever the wire's messages become.
-//! - `output`: writes results as tables, JSON or YAML.
+//! - `output`: writes results as tables, JSON, YAML or CSV.
 //! - `error`: error messages and exit codes.
 //!
 //! Only results go to stdout; notes and errors go to stderr. Retries are up to `quorate-client`.
@@ -23,7 +23,7 @@ mod kubernetes;
 mod output;
 mod session;
 mod text;
-mod utc;
+mod time;
 mod view;
 
 use std::io::Write as _;

@@ -1,13 +1,36 @@
-//! Writes results to stdout: as tables for people, as JSON or YAML for programs.
+//! Writes results to stdout: as tables for people, as JSON, YAML or CSV for programs.
 
-use std::io::{IsTerminal as _, Write as _};
+mod cell;
+mod list;
 
-use comfy_table::{Attribute, Cell, Color, Table, presets};
+use std::io::IsTerminal as _;
+
+use comfy_table::{Attribute, Color, Table, presets};
 use serde::Serialize;
 
 use crate::cli::Format;
 use crate::error::Result;
 use crate::text::{escape_json, is_invisible};
+
+pub(crate) use cell::{Cell, Column};
+pub(crate) use list::{List, Row};
+
+/// Width of a table, unless the terminal is wider.
+const WIDTH: usize = 80;
+
+/// How the command line wants results to be written.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Output {
+    pub(crate) format: Format,
+    pub(crate) headers: bool,
+}
+
+impl Output {
+    /// Whether the format is for people.
+    pub(crate) fn is_table(self) -> bool {
+        matches!(self.format, Format::Table | Format::Wide)
+    }
+}
 
 /// A result. Its JSON and YAML keys are stable; its table is not.
 pub(crate) trait View: Serialize {
@@ -16,21 +39,23 @@ pub(crate) trait View: Serialize {
 }
 
 /// Writes a result to stdout.
-pub(crate) fn write(format: Format, view: &impl View) -> Result<()> {
-    let mut text = match format {
-        Format::Table => view.table(Style::of_stdout()),
+pub(crate) fn write(output: Output, view: &impl View) -> Result<()> {
+    let mut text = match output.format {
+        // `Cli::check` allows CSV and names only for commands that write a `List`.
+        Format::Table | Format::Wide | Format::Csv | Format::Name => {
+            view.table(Style::of_stdout(output))
+        }
         Format::Json => json(view)?,
         Format::Yaml => yaml(view)?,
     };
     if !text.ends_with('\n') {
         text.push('\n');
     }
-    let mut stdout = std::io::stdout().lock();
-    stdout.write_all(text.as_bytes())?;
-    Ok(stdout.flush()?)
+    list::print(&text)
 }
 
-fn json(view: &impl View) -> Result<String> {
+/// A value as indented JSON.
+pub(crate) fn json(view: &impl Serialize) -> Result<String> {
     Ok(escape_json(&serde_json::to_string_pretty(view)?))
 }
 
@@ -40,17 +65,31 @@ fn yaml(view: &impl View) -> Result<String> {
     if text.contains(is_invisible) { json(view) } else { Ok(text) }
 }
 
-/// Whether to use colours.
+/// How tables look.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Style {
     pub(crate) colour: bool,
+    headers: bool,
+    /// With all columns, however wide that is.
+    pub(crate) wide: bool,
+    /// Columns of the terminal.
+    pub(crate) width: usize,
 }
 
 impl Style {
+    /// For a table that does not go to stdout.
+    pub(crate) const PLAIN: Style =
+        Style { colour: false, headers: true, wide: false, width: WIDTH };
+
     /// Colours on a terminal, unless `NO_COLOR` is set (<https://no-color.org>).
-    fn of_stdout() -> Style {
+    fn of_stdout(output: Output) -> Style {
         let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        Style { colour: !unwanted && std::io::stdout().is_terminal() }
+        Style {
+            colour: !unwanted && std::io::stdout().is_terminal(),
+            headers: output.headers,
+            wide: output.format == Format::Wide,
+            width: Table::new().width().map_or(WIDTH, usize::from).max(WIDTH),
+        }
     }
 }
 
@@ -63,13 +102,17 @@ pub(crate) enum Value {
 }
 
 impl Value {
-    fn cell(self, style: Style) -> Cell {
+    fn cell(self, style: Style) -> comfy_table::Cell {
         let (text, colour) = match self {
-            Value::Plain(text) => return Cell::new(text),
+            Value::Plain(text) => return comfy_table::Cell::new(text),
             Value::Good(text) => (text, Color::Green),
             Value::Bad(text) => (text, Color::Red),
         };
-        if style.colour { Cell::new(text).fg(colour) } else { Cell::new(text) }
+        if style.colour {
+            comfy_table::Cell::new(text).fg(colour)
+        } else {
+            comfy_table::Cell::new(text)
+        }
     }
 }
 
@@ -97,11 +140,14 @@ pub(crate) fn grid_of<const N: usize>(
     empty: &str,
 ) -> String {
     let mut table = blank(style);
-    let mut header: Vec<Cell> = titles.into_iter().flatten().map(Cell::new).collect();
+    let mut header: Vec<comfy_table::Cell> =
+        titles.into_iter().flatten().map(comfy_table::Cell::new).collect();
     if style.colour {
         header = header.into_iter().map(|cell| cell.add_attribute(Attribute::Bold)).collect();
     }
-    table.set_header(header);
+    if style.headers {
+        table.set_header(header);
+    }
     for row in rows {
         table.add_row(
             row.into_iter()
@@ -119,7 +165,7 @@ pub(crate) fn fields(
 ) -> String {
     let mut table = blank(style);
     for (name, value) in rows {
-        let name = Cell::new(name);
+        let name = comfy_table::Cell::new(name);
         let name = if style.colour { name.add_attribute(Attribute::Bold) } else { name };
         table.add_row([name, value.cell(style)]);
     }

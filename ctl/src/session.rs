@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use quorate_client::{Client, Endpoint, Options};
+use quorate_proto::v1::Consistency;
 
-use crate::cli::{Cli, Format};
+use crate::cli::Cli;
 use crate::error::{Error, Result};
 #[cfg(feature = "kubernetes")]
 use crate::kubernetes::Kubernetes;
+use crate::output::Output;
 
 /// Time limit of a command without `--timeout`.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,11 +21,15 @@ const DEFAULT_INIT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_TIMEOUT: Duration = Duration::from_secs(86_400);
 
 /// One run of the program.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) endpoints: Vec<Endpoint>,
-    pub(crate) format: Format,
+    pub(crate) output: Output,
+    /// For the field `consistency` of reads.
+    pub(crate) consistency: i32,
+    /// When the operator's certificate ends, in seconds since 1970; 0 without one.
+    pub(crate) certificate_expires_s: u64,
     timeout: Option<Duration>,
     budget: Duration,
     /// Whether the endpoints are port-forwards of this run.
@@ -76,11 +82,23 @@ impl Session {
         let default = if forwarded { DEFAULT_FORWARDED_TIMEOUT } else { DEFAULT_TIMEOUT };
         let budget = timeout.unwrap_or(default);
         let mut options = Options::new(endpoints.clone());
+        let certificate_expires_s = tls.as_ref().map_or(0, |tls| tls.expires().unix());
         options.tls = tls;
         // One limit for everything, the connection included: replicas may be far away, or busy.
         options.connect_timeout = budget;
         let client = Client::new(options)?;
-        Ok(Session { client, endpoints, format: cli.output, timeout, budget, forwarded })
+        let consistency =
+            if cli.stale { Consistency::Stale } else { Consistency::Unspecified }.into();
+        Ok(Session {
+            client,
+            endpoints,
+            output: cli.output(),
+            consistency,
+            certificate_expires_s,
+            timeout,
+            budget,
+            forwarded,
+        })
     }
 
     /// An endpoint as results show it. The local port of a port-forward is gone when the command ends.

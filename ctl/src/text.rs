@@ -1,5 +1,9 @@
 //! Text for a terminal, which may come from anyone who can create a pod.
 
+mod wrap;
+
+pub(crate) use wrap::wrap;
+
 /// Escapes control characters and invisible ones. Names of pods and notes come from other people: they must not
 /// move the cursor, change the title of the window, reverse the direction of a line, or look like another name.
 pub(crate) fn escape(text: &str) -> String {

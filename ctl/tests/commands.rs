@@ -4,7 +4,15 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
 
+#[path = "commands/changes.rs"]
+mod changes;
+#[path = "commands/diagnose.rs"]
+mod diagnose;
 mod fake;
+#[path = "commands/find.rs"]
+mod find;
+#[path = "commands/pools.rs"]
+mod pools;
 
 use fake::{Ended, Replica, quoratectl, snapshot};
 use quorate_client::Reason;
@@ -63,6 +71,7 @@ fn pools() -> Vec<v1::PoolStatus> {
         capacity,
         allocated,
         cooling,
+        ..Default::default()
     };
     vec![
         status(prod, 7, false, 65_268, 1_200, 3),
@@ -158,6 +167,7 @@ fn address() -> v1::GetAddressResponse {
         attachment: Some(attachment("worker-3", "cafe")),
         pod: Some(pod(name)),
         wall_ms,
+        ..Default::default()
     };
     v1::GetAddressResponse {
         header: None,
@@ -250,7 +260,7 @@ fn status(role: &str, name: &str) -> v1::GetStatusResponse {
         recovering: false,
         cluster_version: 1,
         supports: 2,
-        waits_for: String::new(),
+        ..Default::default()
     }
 }
 
@@ -496,7 +506,11 @@ async fn a_reservation_warns_if_it_fits_other_pods_than_expected() {
 
 #[tokio::test]
 async fn addresses_in_use_that_an_old_leader_lists_are_not_shown_as_resting() {
-    let ended = against(&replica("leader", "q1"), &["address", "list", "--resting"]).await;
+    let ended = against(
+        &Replica { is_of_first_release: true, ..replica("leader", "q1") },
+        &["address", "list", "--resting"],
+    )
+    .await;
     assert!(ended.stdout.is_empty() && ended.stderr.contains("too old"), "{}", ended.stderr);
 }
 

@@ -23,6 +23,7 @@ pub(crate) struct DoctorArgs {}
 #[derive(Debug, Args)]
 #[command(
     group(ArgGroup::new("subject").required(true).multiple(true)),
+    override_usage = "quoratectl explain <NAMESPACE/NAME>\n       quoratectl explain --config <FILE> [OPTIONS]",
     after_help = "Example:\n  quoratectl explain shop/db-0\n  quoratectl explain --config blue.yaml --node worker-17 --pod shop/db-0"
 )]
 pub(crate) struct ExplainArgs {

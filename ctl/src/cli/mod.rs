@@ -1,15 +1,20 @@
 //! The command line: verbs, flags and their help. Values are parsed here; the other modules get types.
 
-mod address;
+pub(crate) mod address;
+pub(crate) mod apply;
 mod backup;
 mod certs;
+pub(crate) mod changes;
 mod cluster;
+pub(crate) mod complete;
+pub(crate) mod diagnose;
 #[cfg(feature = "kubernetes")]
 mod hook;
+pub(crate) mod map;
 mod member;
 mod node;
 pub(crate) mod parse;
-mod pool;
+pub(crate) mod pool;
 mod recovery;
 mod reservation;
 
@@ -19,6 +24,9 @@ use std::time::Duration;
 use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use quorate_client::Endpoint;
+
+use crate::error::{Error, Result};
+use crate::output::Output;
 
 pub(crate) use address::AddressCommand;
 pub(crate) use backup::{BackupArgs, BackupCommand};
@@ -87,7 +95,7 @@ pub(crate) struct Cli {
     )]
     pub(crate) kube_namespace: Option<String>,
 
-    /// Time limit of the command, such as 500ms, 5s or 2m [default: 5s; through Kubernetes: 10s; cluster init: 30s]
+    /// Time limit of each call, or page of a list, such as 500ms, 5s or 2m [default: 5s; through Kubernetes: 10s; cluster init: 30s]
     #[arg(
         long, global = true, help_heading = COMMON,
         value_parser = parse::duration, value_name = "DURATION"
@@ -124,10 +132,80 @@ pub(crate) struct Cli {
         short, long, global = true, help_heading = COMMON, value_name = "FORMAT",
         value_enum, default_value_t = Format::Table
     )]
-    pub(crate) output: Format,
+    output: Format,
+
+    /// Leave out the titles of columns
+    #[arg(long, global = true, help_heading = COMMON)]
+    no_headers: bool,
+
+    /// Read from the first replica that answers, also without a leader. The result may be out of date
+    #[arg(long, global = true, help_heading = COMMON)]
+    pub(crate) stale: bool,
 
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+impl Cli {
+    pub(crate) fn output(&self) -> Output {
+        Output { format: self.output, headers: !self.no_headers }
+    }
+
+    /// Refuses common options that the command cannot honour, before it changes anything.
+    pub(crate) fn check(&self) -> Result<()> {
+        if matches!(self.output, Format::Csv | Format::Name) && !self.command.is_list() {
+            return Err(Error::Usage(
+                "-o csv and -o name are for lists: use -o json with this command",
+            ));
+        }
+        if self.stale && !self.command.can_be_stale() {
+            return Err(Error::Usage("this command needs a leader: repeat it without --stale"));
+        }
+        Ok(())
+    }
+}
+
+impl Command {
+    fn is_list(&self) -> bool {
+        matches!(
+            self,
+            Command::Address(AddressCommand::List { .. })
+                | Command::Pool(
+                    PoolCommand::List { .. }
+                        | PoolCommand::Trend { .. }
+                        | PoolCommand::Drain { .. }
+                )
+                | Command::Reservation(ReservationCommand::List { .. })
+                | Command::Node(NodeCommand::List)
+                | Command::Member(MemberCommand::List)
+                | Command::History(_)
+                | Command::Audit(_)
+                | Command::Watch(_)
+                | Command::Leaks(_)
+        )
+    }
+
+    fn can_be_stale(&self) -> bool {
+        match self {
+            Command::Member(_)
+            | Command::Watch(_)
+            | Command::Leaks(_)
+            | Command::Pool(PoolCommand::Drain { .. }) => false,
+            Command::Address(AddressCommand::Show { .. })
+            | Command::Pool(PoolCommand::Show { .. } | PoolCommand::Map { .. })
+            | Command::Node(NodeCommand::Show { .. })
+            | Command::Cluster(ClusterCommand::Status | ClusterCommand::Version)
+            | Command::Recovery(RecoveryCommand::Status)
+            | Command::Explain(_)
+            | Command::Doctor(_)
+            | Command::SupportBundle(_)
+            | Command::Certs(_)
+            | Command::Completion { .. }
+            | Command::Names(_)
+            | Command::Version => true,
+            other => other.is_list(),
+        }
+    }
 }
 
 /// Output format.
@@ -135,15 +213,23 @@ pub(crate) struct Cli {
 pub(crate) enum Format {
     /// For people; may change with any version
     Table,
+    /// A table with all columns and nothing shortened
+    Wide,
     /// For programs; existing keys never change
     Json,
     /// The same as json, written as YAML
     Yaml,
+    /// Of lists, for spreadsheets
+    Csv,
+    /// Of lists: one name on each line
+    Name,
 }
 
 /// In the order in which an operator needs them: look first, set up last.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    Doctor(diagnose::DoctorArgs),
+    Explain(diagnose::ExplainArgs),
     /// Initialize the cluster and show the status of its replicas
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -153,7 +239,7 @@ pub(crate) enum Command {
     /// List nodes; retire dead ones, accept replaced ones
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Show who holds which address
+    /// Show who holds which address; release one that is stuck
     #[command(subcommand)]
     Address(AddressCommand),
     /// List, create and change pools of addresses
@@ -162,6 +248,12 @@ pub(crate) enum Command {
     /// Keep addresses back, or reserve them for a pod
     #[command(subcommand)]
     Reservation(ReservationCommand),
+    Apply(apply::ApplyArgs),
+    Leaks(diagnose::LeaksArgs),
+    History(changes::HistoryArgs),
+    Watch(changes::WatchArgs),
+    Audit(changes::AuditArgs),
+    SupportBundle(diagnose::BundleArgs),
     /// Write a backup of the cluster to a file
     ///
     /// The backup holds all pools, reservations, allocations and the history of addresses, as they were
@@ -193,6 +285,8 @@ pub(crate) enum Command {
         /// Name of the shell
         shell: Shell,
     },
+    #[command(hide = true)]
+    Names(complete::NamesArgs),
     /// Print the version of quoratectl
     #[command(after_help = "Example:\n  quoratectl version")]
     Version,

@@ -21,9 +21,9 @@ pub(crate) enum NodeCommand {
     /// See quoratectl node list --help for the columns.
     #[command(after_help = "Example:\n  quoratectl node show east/worker-17")]
     Show {
-        /// Cluster and name of the node, as node list shows them
-        #[arg(value_name = "CLUSTER/NODE", value_parser = parse::node)]
-        node: (String, String),
+        /// Name of the node, with its cluster if there are several
+        #[arg(value_name = "[CLUSTER/]NODE", value_parser = parse::any_node)]
+        node: quorate_proto::v1::Node,
     },
     /// Confirm that a node is dead, and release all addresses that it holds
     ///

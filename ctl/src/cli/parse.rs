@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_proto::v1;
 
 /// Why a value is wrong. clap puts the option and the value before the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -14,6 +15,14 @@ pub(crate) enum ParseError {
     /// More milliseconds than fit into 64 bits.
     #[error("the duration is too long; write a smaller one, such as 24h")]
     DurationTooLong,
+    /// Neither a time nor a duration.
+    #[error(
+        "write a time as '2026-12-21 14:03' (local), 2026-12-21T13:03:00Z, or 2h for two hours ago"
+    )]
+    Time,
+    /// A local time that was skipped, or happened twice.
+    #[error("the clocks were changed in that hour: add the offset from UTC, such as +01:00")]
+    ClocksChanged,
     /// Not an address with a prefix length.
     #[error("write a network as ADDRESS/LENGTH, such as 10.20.0.0/16")]
     Cidr,
@@ -51,7 +60,7 @@ pub(crate) enum ParseError {
 /// So many hexadecimal digits were meant to be an id of `/etc/machine-id`.
 const SHORTEST_TYPING_ERROR: usize = 16;
 
-/// A whole number with the unit ms, s, m or h.
+/// A whole number with the unit ms, s, m, h or d.
 pub(crate) fn duration(text: &str) -> Result<Duration, ParseError> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let (number, unit) = text.split_at(digits);
@@ -60,6 +69,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, ParseError> {
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
+        "d" => 86_400_000,
         _ => return Err(ParseError::Duration),
     };
     if number.is_empty() {
@@ -156,6 +166,28 @@ pub(crate) fn node(text: &str) -> Result<(String, String), ParseError> {
     pair(text, "CLUSTER/NODE")
 }
 
+/// `CLUSTER/NODE`, or `NODE` for that name in any cluster.
+pub(crate) fn any_node(text: &str) -> Result<v1::Node, ParseError> {
+    if !text.is_empty() && !text.contains('/') {
+        return Ok(v1::Node { cluster: String::new(), name: text.to_owned() });
+    }
+    pair(text, "NODE or CLUSTER/NODE").map(|(cluster, name)| v1::Node { cluster, name })
+}
+
+/// `NAMESPACE/NAME`.
+pub(crate) fn pod(text: &str) -> Result<(String, String), ParseError> {
+    pair(text, "NAMESPACE/NAME")
+}
+
+/// `INDEX.POSITION`, or `INDEX` for its first position.
+pub(crate) fn revision(text: &str) -> Result<v1::Revision, ParseError> {
+    let (index, position) = text.split_once('.').unwrap_or((text, "0"));
+    match (index.parse(), position.parse()) {
+        (Ok(index), Ok(position)) => Ok(v1::Revision { index, position }),
+        _ => Err(ParseError::Pair("INDEX.POSITION, such as 4711.0")),
+    }
+}
+
 /// `NAMESPACE/NAME` or `CLUSTER/NAMESPACE/NAME` of a pod, checked and kept.
 pub(crate) fn identity(text: &str) -> Result<String, ParseError> {
     let parts: Vec<&str> = text.split('/').collect();
@@ -199,7 +231,7 @@ mod tests {
         assert_eq!(duration("5s"), Ok(Duration::from_secs(5)));
         assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
         assert_eq!(duration("1h"), Ok(Duration::from_secs(3600)));
-        for text in ["", "5", "s", "5 s", "-1s", "1.5s", "5d"] {
+        for text in ["", "5", "s", "5 s", "-1s", "1.5s", "5w"] {
             assert_eq!(duration(text), Err(ParseError::Duration), "{text}");
         }
         for text in ["99999999999999999999s", "18446744073709551615h"] {

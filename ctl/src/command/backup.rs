@@ -10,9 +10,9 @@ use quorate_proto::v1::backup_part::Part;
 use tonic::Streaming;
 
 use super::print_note;
-use crate::cli::{BackupArgs, BackupCommand, Format};
+use crate::cli::{BackupArgs, BackupCommand};
 use crate::error::{Error, Result};
-use crate::output;
+use crate::output::{self, Output};
 use crate::session::Session;
 use crate::view::Backup;
 
@@ -20,7 +20,7 @@ use crate::view::Backup;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Runs a command that needs no cluster; false if the command needs one.
-pub(super) fn offline(format: Format, arguments: &BackupArgs) -> Result<bool> {
+pub(super) fn offline(format: Output, arguments: &BackupArgs) -> Result<bool> {
     let Some(BackupCommand::Verify { file }) = &arguments.command else { return Ok(false) };
     output::write(format, &verified(file, file)?)?;
     Ok(true)
@@ -45,7 +45,7 @@ pub(super) async fn run(session: &Session, arguments: BackupArgs) -> Result<()> 
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = File::open(folder.unwrap_or(Path::new(".")));
     folder.and_then(|folder| folder.sync_all()).map_err(failed)?;
-    output::write(session.format, &backup)
+    output::write(session.output, &backup)
 }
 
 /// The file of an incomplete backup. It is deleted unless it was renamed.

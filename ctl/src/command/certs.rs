@@ -10,12 +10,12 @@ use crate::certs::{
     self, AUTHORITY, Authority, Error as CertsError, ExistingSecrets, Folder, Issued, SECRETS,
     certificate_file, key_file,
 };
-use crate::cli::{CertsCommand, Format, InitCerts, IssueCert, SecretsArgs};
+use crate::cli::{CertsCommand, InitCerts, IssueCert, SecretsArgs};
 use crate::error::{Error, Result};
-use crate::output;
+use crate::output::{self, Output};
 use crate::view::{Certificate, CertificateList};
 
-pub(super) fn run(format: Format, command: &CertsCommand) -> Result<()> {
+pub(super) fn run(format: Output, command: &CertsCommand) -> Result<()> {
     match command {
         CertsCommand::Init(init) => output::write(format, &self::init(init)?),
         CertsCommand::Issue(issue) => output::write(format, &self::issue(issue)?),

@@ -16,14 +16,14 @@ pub(super) async fn run(session: &Session, command: ClusterCommand) -> Result<()
     match command {
         ClusterCommand::Status => status(session).await,
         ClusterCommand::Init { members, fresh } => init::run(session, &members, fresh).await,
-        ClusterCommand::Version => output::write(session.format, &versions(session).await?),
+        ClusterCommand::Version => output::write(session.output, &versions(session).await?),
         ClusterCommand::Upgrade { to, confirmed } => upgrade(session, to, confirmed.yes).await,
     }
 }
 
 async fn status(session: &Session) -> Result<()> {
     let cluster = ClusterStatus::new(ask_responsive(session).await);
-    output::write(session.format, &cluster)?;
+    output::write(session.output, &cluster)?;
     for note in cluster.notes() {
         print_note(&note);
     }
@@ -53,7 +53,7 @@ async fn versions(session: &Session) -> Result<ClusterVersions> {
 async fn upgrade(session: &Session, to: Option<u32>, confirmed: bool) -> Result<()> {
     if !confirmed {
         confirm::require_terminal()?;
-        let now = versions(session).await?.table(Style { colour: false });
+        let now = versions(session).await?.table(Style::PLAIN);
         let statement = format!(
             "{now}\n\nAfter the upgrade, replicas of an older build can no longer start or join."
         );
@@ -74,5 +74,5 @@ async fn upgrade(session: &Session, to: Option<u32>, confirmed: bool) -> Result<
         Error::Call { what: "the cluster was not upgraded".to_owned(), source, remedy }
     })?;
     let message = format!("the cluster now has version {}", answer.version);
-    output::write(session.format, &Message(message))
+    output::write(session.output, &Message(message))
 }

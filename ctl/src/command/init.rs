@@ -53,7 +53,7 @@ pub(super) async fn run(session: &Session, named: &[Endpoint], fresh: bool) -> R
         let text = |names: BTreeSet<String>| names.into_iter().collect::<Vec<_>>().join(", ");
         return Err(Error::OtherMembers { present: text(present), asked: text(asked) });
     }
-    output::write(session.format, &cluster)?;
+    output::write(session.output, &cluster)?;
     if cluster.recovering {
         let fresh = if fresh {
             "it was initialized without --fresh, which changes nothing now"

@@ -4,9 +4,9 @@ use quorate_proto::v1;
 use tokio::time::Instant;
 
 use super::{print_note, until};
-use crate::cli::MemberCommand;
+use crate::cli::{Format, MemberCommand};
 use crate::error::{Error, MemberError, Result};
-use crate::output;
+use crate::output::{self, List};
 use crate::session::Session;
 use crate::view::{LeaderTransferred, MemberList};
 
@@ -22,6 +22,9 @@ pub(super) async fn run(session: &Session, command: MemberCommand) -> Result<()>
     }
     let left = until(deadline);
     let answer = match command {
+        MemberCommand::List if matches!(session.output.format, Format::Csv | Format::Name) => {
+            return List::new(session.output).write_all(&MemberList::from(list).members);
+        }
         MemberCommand::List => Ok(list),
         MemberCommand::Add { name, learner } => {
             client.add_member(v1::AddMemberRequest { name, learner }, left).await
@@ -39,10 +42,10 @@ pub(super) async fn run(session: &Session, command: MemberCommand) -> Result<()>
         MemberCommand::TransferLeader { name } => {
             let request = v1::TransferLeaderRequest { name: name.unwrap_or_default() };
             let answer = client.transfer_leader(request, left).await.map_err(Error::call(what))?;
-            return output::write(session.format, &LeaderTransferred { leader: answer.leader });
+            return output::write(session.output, &LeaderTransferred { leader: answer.leader });
         }
     };
-    output::write(session.format, &MemberList::from(answer.map_err(Error::call(what))?))
+    output::write(session.output, &MemberList::from(answer.map_err(Error::call(what))?))
 }
 
 /// What was not done if the command fails, as the beginning of a sentence.

@@ -1,25 +1,34 @@
 //! Carries the commands out: sends requests to the cluster and shows the answers. One file for each noun.
 
 mod address;
+mod apply;
 mod backup;
+mod bundle;
 mod certs;
 mod cluster;
+mod complete;
+mod doctor;
+mod explain;
+mod history;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod hook;
 mod init;
+mod leaks;
+mod map;
 mod member;
 mod node;
 mod pages;
 mod pool;
 mod recovery;
+mod release;
 mod replicas;
 mod reservation;
 mod spaces;
+mod watch;
 
 use std::io::Write as _;
 use std::time::Duration;
 
-use clap::CommandFactory as _;
 use tokio::time::Instant;
 
 use crate::cli::{Cli, Command};
@@ -30,29 +39,20 @@ use crate::view::Version;
 
 /// Runs the command.
 pub(crate) async fn run(cli: Cli) -> Result<()> {
+    cli.check()?;
     match &cli.command {
-        Command::Completion { shell } => {
-            let mut script = Vec::new();
-            clap_complete::generate(*shell, &mut Cli::command(), "quoratectl", &mut script);
-            Ok(std::io::stdout().write_all(&script)?)
-        }
+        Command::Completion { shell } => complete::script(*shell),
+        Command::Names(arguments) => complete::names(arguments).await,
         Command::Version => {
-            output::write(cli.output, &Version { version: env!("CARGO_PKG_VERSION") })
+            output::write(cli.output(), &Version { version: env!("CARGO_PKG_VERSION") })
         }
-        Command::Certs(command) => certs::run(cli.output, command),
+        Command::Certs(command) => certs::run(cli.output(), command),
         #[cfg(feature = "kubernetes")]
         Command::Hook(arguments) => Box::pin(hook::run(&cli, arguments)).await,
-        Command::Backup(arguments) if backup::offline(cli.output, arguments)? => Ok(()),
-        Command::Cluster(_)
-        | Command::Member(_)
-        | Command::Pool(_)
-        | Command::Address(_)
-        | Command::Reservation(_)
-        | Command::Node(_)
-        | Command::Backup(_)
-        | Command::Recovery(_) => {
+        Command::Backup(arguments) if backup::offline(cli.output(), arguments)? => Ok(()),
+        _ => {
             let session = Session::open(&cli).await?;
-            with_cluster(&session, cli.command).await
+            Box::pin(with_cluster(&session, cli.command)).await
         }
     }
 }
@@ -68,7 +68,17 @@ async fn with_cluster(session: &Session, command: Command) -> Result<()> {
         Command::Node(command) => node::run(session, command).await,
         Command::Backup(arguments) => backup::run(session, arguments).await,
         Command::Recovery(command) => recovery::run(session, command).await,
-        Command::Certs(_) | Command::Completion { .. } | Command::Version => Ok(()),
+        Command::Apply(arguments) => apply::run(session, arguments).await,
+        Command::Doctor(arguments) => doctor::run(session, arguments).await,
+        Command::Explain(arguments) => explain::run(session, arguments).await,
+        Command::Leaks(arguments) => leaks::run(session, arguments).await,
+        Command::SupportBundle(arguments) => bundle::run(session, arguments).await,
+        Command::History(arguments) => history::run(session, arguments).await,
+        Command::Audit(arguments) => history::audit(session, arguments).await,
+        Command::Watch(arguments) => watch::run(session, arguments).await,
+        Command::Certs(_) | Command::Names(_) | Command::Completion { .. } | Command::Version => {
+            Ok(())
+        }
         #[cfg(feature = "kubernetes")]
         Command::Hook(_) => Ok(()),
     }

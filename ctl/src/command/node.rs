@@ -6,17 +6,15 @@ use super::{address, pages};
 use crate::cli::NodeCommand;
 use crate::confirm;
 use crate::error::{Error, Result};
-use crate::output;
+use crate::output::{self, List};
 use crate::session::Session;
 use crate::text::escape;
-use crate::view::{KnownMachine, Node, NodeAccepted, NodeDetail, NodeList, NodeRetired};
+use crate::view::{KnownMachine, Node, NodeAccepted, NodeDetail, NodeRetired};
 
 pub(super) async fn run(session: &Session, command: NodeCommand) -> Result<()> {
     match command {
-        NodeCommand::List => {
-            output::write(session.format, &NodeList { nodes: list(session).await? })
-        }
-        NodeCommand::Show { node: (cluster, name) } => show(session, cluster, name).await,
+        NodeCommand::List => List::new(session.output).write_all(&list(session).await?),
+        NodeCommand::Show { node } => show(session, node).await,
         NodeCommand::Retire { node, machine_id, force, confirmed } => {
             if !confirmed.yes {
                 confirm::require_terminal()?;
@@ -57,13 +55,25 @@ pub(super) async fn run(session: &Session, command: NodeCommand) -> Result<()> {
     }
 }
 
-async fn show(session: &Session, cluster: String, name: String) -> Result<()> {
+async fn show(session: &Session, v1::Node { mut cluster, name }: v1::Node) -> Result<()> {
     let nodes = list(session).await?;
+    if cluster.is_empty() {
+        let mut named = nodes.iter().filter(|node| node.is(node.cluster(), &name));
+        cluster = match (named.next(), named.next()) {
+            (Some(node), None) => node.cluster().to_owned(),
+            (None, _) => return Err(Error::UnknownNode(name)),
+            _ => {
+                return Err(Error::Usage(
+                    "several clusters have such a node: write it as CLUSTER/NODE",
+                ));
+            }
+        };
+    }
     let Some(node) = nodes.into_iter().find(|node| node.is(&cluster, &name)) else {
         return Err(Error::UnknownNode(format!("{cluster}/{name}")));
     };
     let addresses = address::of_node(session, v1::Node { cluster, name }).await?;
-    output::write(session.format, &NodeDetail { node, addresses })
+    output::write(session.output, &NodeDetail { node, addresses })
 }
 
 pub(super) async fn list(session: &Session) -> Result<Vec<Node>> {
@@ -76,7 +86,7 @@ pub(super) async fn infos(session: &Session) -> Result<Vec<v1::NodeInfo>> {
         let request = v1::ListNodesRequest {
             page_size: pages::PAGE_SIZE,
             page_token,
-            ..v1::ListNodesRequest::default()
+            consistency: session.consistency,
         };
         async move {
             let answer = session.client.list_nodes(request, left).await;
@@ -120,7 +130,7 @@ async fn retire(
     };
     let answer = session.client.retire_node(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;
-    output::write(session.format, &NodeRetired::new(cluster, name, machine_id, answer))
+    output::write(session.output, &NodeRetired::new(cluster, name, machine_id, answer))
 }
 
 async fn accept(
@@ -136,5 +146,5 @@ async fn accept(
     };
     let answer = session.client.accept_node(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;
-    output::write(session.format, &NodeAccepted::new(cluster, name, machine_id, known, answer))
+    output::write(session.output, &NodeAccepted::new(cluster, name, machine_id, known, answer))
 }

@@ -15,7 +15,7 @@ use crate::view::{Message, Recovery};
 
 pub(super) async fn run(session: &Session, command: RecoveryCommand) -> Result<()> {
     match command {
-        RecoveryCommand::Status => output::write(session.format, &read(session).await?),
+        RecoveryCommand::Status => output::write(session.output, &read(session).await?),
         RecoveryCommand::SkipNode { node: (cluster, name), confirmed } => {
             let full = format!("{cluster}/{name}");
             let known = read(session).await?;
@@ -38,7 +38,7 @@ pub(super) async fn run(session: &Session, command: RecoveryCommand) -> Result<(
             let answer = session.client.excuse_node(request, session.budget()).await;
             answer.map_err(Error::call(format!("{full} was not skipped")))?;
             output::write(
-                session.format,
+                session.output,
                 &Message(format!("the recovery does not wait for {full}")),
             )
         }
@@ -62,7 +62,7 @@ pub(super) async fn run(session: &Session, command: RecoveryCommand) -> Result<(
             let answer = session.client.finish_recovery(request, session.budget()).await;
             answer.map_err(Error::call("the recovery was not finished"))?;
             output::write(
-                session.format,
+                session.output,
                 &Message("the recovery is finished: the cluster assigns new addresses".to_owned()),
             )
         }

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin};
 use quorate_proto::v1;
-use tokio::time::Instant;
 
-use super::{node, print_note, spaces, until};
+use super::{node, pages, print_note, spaces};
 use crate::cli::{ReservationCommand, parse::Range};
 use crate::error::{Error, Result};
-use crate::output;
+use crate::output::{self, List};
 use crate::session::Session;
-use crate::view::{Deleted, Reservation, ReservationList};
+use crate::view::apply::FileVersion;
+use crate::view::{Deleted, Reservation};
 
 pub(super) async fn run(session: &Session, command: ReservationCommand) -> Result<()> {
     match command {
@@ -38,26 +38,47 @@ pub(super) async fn run(session: &Session, command: ReservationCommand) -> Resul
     }
 }
 
-/// The service lists the reservations of one space at a time.
 async fn list(session: &Session, space: Option<String>) -> Result<()> {
-    let deadline = Instant::now() + session.budget();
     let pools = spaces::pools(session, space.as_deref().unwrap_or(""), session.budget()).await?;
-    let mut spaces = spaces::names(&pools);
-    // A reservation may exist before the first pool of its space.
-    spaces.insert(space.clone().unwrap_or_else(|| "default".to_owned()));
-    let mut reservations = Vec::new();
-    for space in spaces {
-        let request = v1::ListReservationsRequest { space, ..Default::default() };
-        let answer = session.client.list_reservations(request, until(deadline)).await;
-        let answer = answer.map_err(Error::call("reservations were not listed"))?;
-        reservations.extend(answer.reservations.into_iter().map(Reservation::from));
-    }
-    match space {
-        Some(space) if pools.is_empty() && reservations.is_empty() => {
-            Err(Error::NoSuchSpace(space))
+    let mut unlisted = spaces::names(&pools);
+    let first = space.clone().unwrap_or_else(|| "default".to_owned());
+    unlisted.remove(&first);
+    let mut reservations = read(session, &first, space.is_none()).await?;
+    // Replicas of 0.1.0 list one space at a time.
+    if reservations.iter().all(|reservation| reservation.space == first) {
+        for space in unlisted {
+            reservations.extend(read(session, &space, false).await?);
         }
-        _ => output::write(session.format, &ReservationList { reservations }),
+        reservations.sort_by(|one, other| one.space.cmp(&other.space));
     }
+    if let Some(space) = space.filter(|_| pools.is_empty() && reservations.is_empty()) {
+        return Err(Error::NoSuchSpace(space));
+    }
+    let rows: Vec<Reservation> = reservations.into_iter().map(Reservation::from).collect();
+    let mut list = List::new(session.output);
+    list.write(&rows)?;
+    list.finish_with(&FileVersion::CURRENT)
+}
+
+/// The reservations of a space, or of all.
+pub(super) async fn read(
+    session: &Session,
+    space: &str,
+    every_space: bool,
+) -> Result<Vec<v1::Reservation>> {
+    let all = pages::all(session.budget(), |page_token, budget| async move {
+        let request = v1::ListReservationsRequest {
+            space: space.to_owned(),
+            consistency: session.consistency,
+            page_size: pages::PAGE_SIZE,
+            page_token,
+            every_space,
+        };
+        let answer = session.client.list_reservations(request, budget).await;
+        let answer = answer.map_err(Error::call("reservations were not listed"))?;
+        Ok((answer.reservations, answer.next_page_token))
+    });
+    all.await
 }
 
 async fn create(session: &Session, reservation: v1::Reservation) -> Result<()> {
@@ -66,7 +87,7 @@ async fn create(session: &Session, reservation: v1::Reservation) -> Result<()> {
     let answer = session.client.create_reservation(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;
     let reservation = answer.reservation.ok_or(Error::Incomplete("reservation"))?;
-    output::write(session.format, &Reservation::from(reservation))
+    output::write(session.output, &Reservation::from(reservation))
 }
 
 /// Only a warning, because the pool may be created later.
@@ -151,7 +172,7 @@ async fn delete(session: &Session, range: Range, space: String) -> Result<()> {
     let answer = session.client.delete_reservation(request, session.budget()).await;
     let answer = answer.map_err(Error::call(format!("{deleted} was not deleted")))?;
     let revision = answer.header.and_then(|header| header.revision).map(Into::into);
-    output::write(session.format, &Deleted { deleted, revision })
+    output::write(session.output, &Deleted { deleted, revision })
 }
 
 fn range_text(first: &str, last: &str) -> String {

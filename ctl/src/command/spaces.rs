@@ -23,7 +23,7 @@ pub(super) async fn pools(
             space: space.to_owned(),
             page_size: pages::PAGE_SIZE,
             page_token,
-            ..v1::ListPoolsRequest::default()
+            consistency: session.consistency,
         };
         async move {
             let answer = session.client.list_pools(request, left).await;

@@ -10,8 +10,9 @@ pub(super) fn of(error: &CallError) -> Option<&'static str> {
         Reason::PoolNotFound => Some("`quoratectl pool list` shows all pools"),
         Reason::PoolExists => Some("`quoratectl pool show NAME` shows the settings of the pool"),
         Reason::NoLeader | Reason::NoMajority => Some(
-            "`quoratectl cluster status` shows which replicas are missing. If the disks of a majority are lost for good, \
-             see `quorate-server recover --help` and docs/operate/backup-and-recovery.md in the manual",
+            "`quoratectl cluster status` shows which replicas are missing; reads work without them if you add --stale. \
+             If the disks of a majority are lost for good, see `quorate-server recover --help` and \
+             docs/operate/backup-and-recovery.md in the manual",
         ),
         Reason::Overloaded | Reason::DeadlineBeforeProposal | Reason::ShuttingDown => {
             Some("repeat the command, with a longer --timeout if that is not enough")
@@ -33,6 +34,7 @@ pub(super) fn of(error: &CallError) -> Option<&'static str> {
         // The message of the service says what to do.
         Reason::NotInitialized
         | Reason::PoolInUse
+        | Reason::LogTrimmed
         | Reason::RevisionMismatch
         | Reason::AddressTaken
         | Reason::GatewayInUse
@@ -57,6 +59,9 @@ pub(super) fn of(error: &CallError) -> Option<&'static str> {
 /// For an error that the service did not explain, or that came from the connection.
 fn without_reason(error: &CallError) -> Option<&'static str> {
     match error.effect {
+        _ if error.code == Code::Unimplemented => {
+            Some("the replicas run a release that is too old for this: upgrade them")
+        }
         Effect::Refused => None,
         Effect::NotProposed if error.code == Code::Unauthenticated => Some(
             "`quoratectl certs show FILE` shows the holder of a certificate, and when it expires",

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::output::{Style, Value, View, fields};
 use crate::text::escape;
-use crate::utc::rfc3339;
+use crate::time::rfc3339;
 
 /// A backup that was read from beginning to end, and found undamaged.
 #[derive(Debug, Serialize)]

@@ -3,8 +3,8 @@
 use quorate_proto::v1;
 use serde::Serialize;
 
-use crate::output::{Style, Value, View, grid};
-use crate::text::{escape, or_dash};
+use crate::output::{Cell, Column, List, Row, Style, View};
+use crate::text::escape;
 
 /// A member, as the cluster's membership has it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -33,7 +33,7 @@ impl From<v1::Member> for Member {
 /// A member, with what the leader knows of it.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct MemberState {
+pub(crate) struct MemberState {
     id: u64,
     id_text: String,
     name: String,
@@ -63,7 +63,7 @@ struct Applicant {
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct MemberList {
-    members: Vec<MemberState>,
+    pub(crate) members: Vec<MemberState>,
     applicants: Vec<Applicant>,
     /// A change of the members is in progress.
     changing: bool,
@@ -96,31 +96,32 @@ impl From<v1::ListMembersResponse> for MemberList {
     }
 }
 
-impl MemberState {
-    fn row(&self) -> [Value; 6] {
-        let role = if self.leader { "leader" } else { self.role };
-        let answers = match self.answers {
-            None => Value::Plain("-".to_owned()),
-            Some(true) => Value::Plain("yes".to_owned()),
-            Some(false) => Value::Bad("no".to_owned()),
-        };
-        let behind = self.behind.map_or_else(|| "-".to_owned(), |behind| behind.to_string());
-        [
-            escape(&self.name).into(),
-            or_dash(&self.address).into(),
-            role.to_owned().into(),
-            answers,
-            behind.into(),
-            self.id.into(),
-        ]
+impl Row for MemberState {
+    const KEY: &'static str = "members";
+    const EMPTY: &'static str = "no members";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("MEMBER", |member| Cell::whole(&member.name)),
+        Column::new("ADDRESS", |member| Cell::Name(member.address.clone())),
+        Column::new("ROLE", |member| {
+            Cell::whole(if member.leader { "leader" } else { member.role })
+        }),
+        Column::new("ANSWERS", |member| {
+            Cell::whole(member.answers.map_or("", |yes| if yes { "yes" } else { "no" }))
+        }),
+        Column::new("BEHIND", |member| {
+            Cell::Whole(member.behind.iter().map(u64::to_string).collect())
+        }),
+        Column::new("ID", |member| Cell::whole(member.id)),
+    ];
+
+    fn name(&self) -> String {
+        self.name.clone()
     }
 }
 
 impl View for MemberList {
     fn table(&self, style: Style) -> String {
-        let header = ["MEMBER", "ADDRESS", "ROLE", "ANSWERS", "BEHIND", "ID"];
-        let rows = self.members.iter().map(MemberState::row);
-        let mut text = grid(style, header, rows, "no members");
+        let mut text = List::inside(style).into_table(&self.members);
         if self.changing {
             text.push_str("\na change of the members is in progress");
         }

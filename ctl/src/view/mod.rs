@@ -2,17 +2,25 @@
 //! or removed, whatever happens to the messages of the service.
 
 mod accepted;
-mod address;
-mod address_list;
+pub(crate) mod address;
+pub(crate) mod address_list;
+pub(crate) mod apply;
 mod backup;
+pub(crate) mod bundle;
 mod certs;
 mod cluster;
+pub(crate) mod doctor;
+pub(crate) mod event;
+pub(crate) mod explain;
 mod init;
+pub(crate) mod leaks;
+pub(crate) mod map;
 mod member;
 mod node;
-mod parts;
-mod pool;
+pub(crate) mod parts;
+pub(crate) mod pool;
 mod recovery;
+pub(crate) mod release;
 mod reservation;
 mod version;
 
@@ -22,18 +30,15 @@ use crate::output::{Style, View};
 use crate::text::escape;
 
 pub(crate) use accepted::{KnownMachine, NodeAccepted};
-pub(crate) use address::AddressDetail;
-pub(crate) use address_list::{AddressList, RestingList};
 pub(crate) use backup::Backup;
 pub(crate) use certs::{Certificate, CertificateList};
 pub(crate) use cluster::ClusterStatus;
 pub(crate) use init::InitializedCluster;
 pub(crate) use member::{LeaderTransferred, Member, MemberList};
-pub(crate) use node::{Node, NodeDetail, NodeList, NodeRetired};
+pub(crate) use node::{Node, NodeDetail, NodeRetired};
 pub(crate) use parts::Revision;
-pub(crate) use pool::{Pool, PoolList};
 pub(crate) use recovery::Recovery;
-pub(crate) use reservation::{Reservation, ReservationList};
+pub(crate) use reservation::Reservation;
 pub(crate) use version::ClusterVersions;
 
 /// A pool or reservation that was deleted.

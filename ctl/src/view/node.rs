@@ -3,11 +3,11 @@
 use quorate_proto::v1;
 use serde::Serialize;
 
-use super::AddressList;
+use super::address_list::AddressList;
 use super::parts::{Attachment, Revision, some};
-use crate::output::{Style, Value, View, fields, grid};
+use crate::output::{Cell, Column, Row, Style, Value, View, fields, grid};
 use crate::text::{escape, or_dash};
-use crate::utc::rfc3339;
+use crate::time::rfc3339;
 
 /// A machine that is named in allocations of a node.
 #[derive(Clone, Debug, Serialize)]
@@ -40,6 +40,8 @@ pub(crate) struct Node {
     /// Version of the plugin or agent that called last. Null if it has not called since the leader was elected.
     version: Option<String>,
     last_contact: Option<String>,
+    #[serde(skip)]
+    last_contact_ms: u64,
 }
 
 impl From<v1::NodeInfo> for Node {
@@ -65,6 +67,7 @@ impl From<v1::NodeInfo> for Node {
             retired_machines: info.retired_machines,
             version: some(info.version),
             last_contact: rfc3339(info.last_contact_wall_ms),
+            last_contact_ms: info.last_contact_wall_ms,
         }
     }
 }
@@ -143,14 +146,25 @@ impl Node {
         }
     }
 
-    /// Marks a node with several machines: the operator has to accept or retire some.
-    fn machines(&self) -> Value {
+    fn machine_lines(&self) -> Vec<String> {
         let machine = |machine: &Machine| {
             format!("{}: {}", or_dash(&machine.machine_id), machine.attachments)
         };
         let retired = self.retired_machines.iter().map(|id| format!("{}: retired", or_dash(id)));
-        let lines: Vec<String> = self.machines.iter().map(machine).chain(retired).collect();
-        let text = lines.join("\n");
+        self.machines.iter().map(machine).chain(retired).collect()
+    }
+
+    fn machine_count(&self) -> String {
+        match (self.machines.len(), self.retired_machines.len()) {
+            (count, 0) => count.to_string(),
+            (0, retired) => format!("{retired} retired"),
+            (count, retired) => format!("{count} + {retired} retired"),
+        }
+    }
+
+    /// Marks a node with several machines: the operator has to accept or retire some.
+    fn machines(&self) -> Value {
+        let text = self.machine_lines().join("\n");
         match self.machines.len() {
             0 if text.is_empty() => Value::Plain("-".to_owned()),
             0 | 1 => Value::Plain(text),
@@ -167,27 +181,22 @@ pub(super) fn attachments(count: u64) -> String {
     if count == 1 { "1 attachment".to_owned() } else { format!("{count} attachments") }
 }
 
-/// Nodes, ordered by cluster and name.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct NodeList {
-    pub(crate) nodes: Vec<Node>,
-}
+impl Row for Node {
+    const KEY: &'static str = "nodes";
+    const EMPTY: &'static str = "no nodes";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("NODE", |node| Cell::Name(node.name())),
+        Column::new("ATTACHMENTS", |node| Cell::whole(node.attachments)),
+        Column::wide("EPOCH", |node| Cell::whole(node.epoch)),
+        Column::new("VERSION", |node| Cell::Text(node.version.clone().unwrap_or_default())),
+        Column::narrow("SEEN", |node| Cell::age(node.last_contact_ms)),
+        Column::wide("LAST CONTACT", |node| Cell::Time(node.last_contact_ms)),
+        Column::narrow("MACHINES", |node| Cell::Whole(node.machine_count())),
+        Column::wide("MACHINES", |node| Cell::Whole(node.machine_lines().join(", "))),
+    ];
 
-impl View for NodeList {
-    fn table(&self, style: Style) -> String {
-        let row = |node: &Node| -> [Value; 6] {
-            [
-                node.full_name().into(),
-                node.attachments.into(),
-                node.epoch.into(),
-                or_dash(node.version.as_deref().unwrap_or_default()).into(),
-                or_dash(node.last_contact().unwrap_or_default()).into(),
-                node.machines(),
-            ]
-        };
-        let header = ["NODE", "ATTACHMENTS", "EPOCH", "VERSION", "LAST CONTACT", "MACHINES"];
-        grid(style, header, self.nodes.iter().map(row), "no nodes")
+    fn name(&self) -> String {
+        format!("{}/{}", self.cluster, self.name)
     }
 }
 

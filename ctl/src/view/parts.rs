@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use serde::Serialize;
 
 use crate::text::or_dash;
-use crate::utc;
+use crate::time;
 
 /// An empty text of the wire becomes null.
 pub(super) fn some(text: String) -> Option<String> {
@@ -62,8 +62,8 @@ impl From<v1::Stamp> for Stamp {
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct NodeName {
-    cluster: String,
-    name: String,
+    pub(super) cluster: String,
+    pub(super) name: String,
 }
 
 impl fmt::Display for NodeName {
@@ -121,9 +121,18 @@ impl From<v1::Rest> for Rest {
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Pod {
-    namespace: Option<String>,
-    name: Option<String>,
-    uid: Option<String>,
+    pub(super) namespace: Option<String>,
+    pub(super) name: Option<String>,
+    pub(super) uid: Option<String>,
+}
+
+impl Pod {
+    /// `NAMESPACE/NAME`, not escaped; empty if both are unknown.
+    pub(super) fn full_name(&self) -> String {
+        let parts: Vec<&str> =
+            self.namespace.iter().chain(&self.name).map(String::as_str).collect();
+        parts.join("/")
+    }
 }
 
 impl From<v1::Pod> for Pod {
@@ -201,7 +210,7 @@ impl From<v1::Allocation> for Allocation {
             made: allocation.made.map(Stamp::from),
             latest: allocation.latest.map(Stamp::from),
             revision: allocation.revision.map(Revision::from),
-            since: utc::rfc3339(allocation.made_wall_ms),
+            since: time::rfc3339(allocation.made_wall_ms),
             addresses: allocation.addresses.into_iter().map(address).collect(),
         }
     }

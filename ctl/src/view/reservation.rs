@@ -4,7 +4,7 @@ use quorate_proto::v1;
 use serde::Serialize;
 
 use super::parts::{Revision, shown, some};
-use crate::output::{Style, Value, View, fields, grid};
+use crate::output::{Cell, Column, Row, Style, Value, View, fields};
 use crate::text::escape;
 
 /// A range of addresses that is kept back.
@@ -63,24 +63,17 @@ impl View for Reservation {
     }
 }
 
-/// Reservations, ordered by space.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ReservationList {
-    pub(crate) reservations: Vec<Reservation>,
-}
+impl Row for Reservation {
+    const KEY: &'static str = "reservations";
+    const EMPTY: &'static str = "no reservations";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |kept| Cell::Name(kept.space.clone())),
+        Column::new("RANGE", |kept| Cell::Whole(kept.range())),
+        Column::new("FOR", |kept| Cell::Name(kept.identity.clone().unwrap_or_default())),
+        Column::new("NOTE", |kept| Cell::Text(kept.note.clone().unwrap_or_default())),
+    ];
 
-impl View for ReservationList {
-    fn table(&self, style: Style) -> String {
-        let row = |reservation: &Reservation| -> [Value; 4] {
-            [
-                escape(&reservation.space).into(),
-                reservation.range().into(),
-                reservation.owner().into(),
-                shown(reservation.note.as_ref()).into(),
-            ]
-        };
-        let header = ["SPACE", "RANGE", "FOR", "NOTE"];
-        grid(style, header, self.reservations.iter().map(row), "no reservations")
+    fn name(&self) -> String {
+        self.range()
     }
 }

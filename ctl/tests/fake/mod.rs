@@ -14,6 +14,8 @@ use tonic::{Code, Status};
 pub(crate) struct Replica {
     pub(crate) pools: Vec<v1::PoolStatus>,
     pub(crate) addresses: Vec<v1::AddressInfo>,
+    /// It ignores the newer filters of addresses, like release 0.1.0.
+    pub(crate) is_of_first_release: bool,
     pub(crate) address: v1::GetAddressResponse,
     pub(crate) reservations: Vec<v1::Reservation>,
     pub(crate) nodes: Vec<v1::NodeInfo>,
@@ -86,7 +88,11 @@ impl Replica {
             Call::ListReservations(request) => {
                 let mut reservations = self.reservations.clone();
                 reservations.retain(|reservation| reservation.space == request.space);
-                answer(v1::ListReservationsResponse { header: revision(), reservations })
+                answer(v1::ListReservationsResponse {
+                    header: revision(),
+                    reservations,
+                    ..Default::default()
+                })
             }
             _ => return None,
         })
@@ -106,7 +112,8 @@ impl Replica {
                 let mut addresses = self.addresses.clone();
                 addresses.retain(|info| info.space == request.space);
                 let (addresses, next_page_token) = page(&addresses, &request.page_token);
-                answer(v1::ListAddressesResponse { header, addresses, next_page_token })
+                let filtered = !self.is_of_first_release;
+                answer(v1::ListAddressesResponse { header, addresses, next_page_token, filtered })
             }
             Call::ListNodes(request) => {
                 let (nodes, next_page_token) = page(&self.nodes, &request.page_token);
@@ -201,6 +208,7 @@ pub(crate) async fn quoratectl_with(environment: &[(&str, &str)], arguments: &[&
         .args(arguments)
         .env_clear()
         .env("COLUMNS", "80")
+        .env("TZ", "UTC0")
         .envs(environment.iter().copied())
         .stdin(Stdio::null())
         .kill_on_drop(true)
@@ -212,6 +220,15 @@ pub(crate) async fn quoratectl_with(environment: &[(&str, &str)], arguments: &[&
 
 /// Compares with `tests/snapshots/NAME`, or writes it where `UPDATE_SNAPSHOTS` is set.
 pub(crate) fn snapshot(name: &str, text: &str) {
+    // The fixed times of these tests are older each day.
+    let ageless =
+        text.split_inclusive([' ', '\n']).map(|word| match word.trim_end().strip_suffix('d') {
+            Some(days) if days.len() > 2 && days.parse::<u32>().is_ok() => {
+                word.replace(days, "999")
+            }
+            _ => word.to_owned(),
+        });
+    let text: String = ageless.collect();
     let file = std::path::Path::new("tests/snapshots").join(name);
     if std::env::var_os("UPDATE_SNAPSHOTS").is_some() {
         std::fs::write(file, text).unwrap();

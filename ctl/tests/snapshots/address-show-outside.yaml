@@ -1,6 +1,7 @@
 address: 192.0.2.1
 space: blue
 state: free
+withheld: null
 inPool: false
 pools: []
 identity: null

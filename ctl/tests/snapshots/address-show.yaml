@@ -1,6 +1,7 @@
 address: 10.20.0.11
 space: default
 state: allocated
+withheld: null
 inPool: true
 pools:
 - prod
@@ -70,6 +71,10 @@ history:
   revision:
     index: 52
     position: 0
+  address: 10.20.0.11
+  space: default
+  pools: []
+  actor: null
 - kind: released
   at: 2026-02-28T00:00:00.000Z
   node:
@@ -85,6 +90,10 @@ history:
   revision:
     index: 31
     position: 0
+  address: 10.20.0.11
+  space: default
+  pools: []
+  actor: null
 - kind: allocated
   at: 2026-02-27T00:00:00.000Z
   node:
@@ -100,3 +109,7 @@ history:
   revision:
     index: 20
     position: 0
+  address: 10.20.0.11
+  space: default
+  pools: []
+  actor: null

@@ -35,17 +35,27 @@ pools:
     - ndots:2
   order: sequential
   coolDownMs: 90000
+  disabled: false
   inline: false
   capacity: 65268
   capacityText: '65268'
   allocated: 1200
   cooling: 3
+  resting: 3
+  reserved: null
+  reservedText: null
+  free: null
+  freeText: null
+  usedPercent: 1
+  outside: null
   created:
     index: 7
     position: 0
   updated:
     index: 8
     position: 0
+  changedAt: null
+  changedBy: null
 - space: blue
   name: storage
   cidr: fd00:20::/64
@@ -63,17 +73,27 @@ pools:
     options: []
   order: lowest
   coolDownMs: 30000
+  disabled: false
   inline: false
   capacity: 18446744073709551615
   capacityText: '18446744073709551615'
   allocated: 0
   cooling: 0
+  resting: 0
+  reserved: null
+  reservedText: null
+  free: null
+  freeText: null
+  usedPercent: 0
+  outside: null
   created:
     index: 11
     position: 0
   updated:
     index: 12
     position: 0
+  changedAt: null
+  changedBy: null
 - space: default
   name: 10.30.0.0/31
   cidr: 10.30.0.0/31
@@ -91,14 +111,25 @@ pools:
     options: []
   order: lowest
   coolDownMs: 30000
+  disabled: false
   inline: true
   capacity: 2
   capacityText: '2'
   allocated: 2
   cooling: 0
+  resting: 0
+  reserved: null
+  reservedText: null
+  free: null
+  freeText: null
+  usedPercent: 100
+  outside: null
   created:
     index: 40
     position: 0
   updated:
     index: 41
     position: 0
+  changedAt: null
+  changedBy: null
+version: 1

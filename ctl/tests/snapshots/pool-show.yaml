@@ -1,3 +1,4 @@
+version: 1
 space: default
 name: prod
 cidr: 10.20.0.0/16
@@ -34,14 +35,24 @@ dns:
   - ndots:2
 order: sequential
 coolDownMs: 90000
+disabled: false
 inline: false
 capacity: 65268
 capacityText: '65268'
 allocated: 1200
 cooling: 3
+resting: 3
+reserved: null
+reservedText: null
+free: null
+freeText: null
+usedPercent: 1
+outside: null
 created:
   index: 7
   position: 0
 updated:
   index: 8
   position: 0
+changedAt: null
+changedBy: null

@@ -13,3 +13,4 @@ reservations:
   identity: null
   note: printers
   revision: null
+version: 1

@@ -33,7 +33,7 @@ pub(super) async fn run(session: &Session, plugin: &Path, node_file: &str) -> Re
 
     // A DEL also succeeds if the release only went to the spool.
     let space = NAME.to_owned();
-    let request = v1::GetAddressRequest { space, address: address.clone(), consistency: 0 };
+    let request = v1::GetAddressRequest { space, address: address.clone(), ..Default::default() };
     let answer = session.client.get_address(request, session.budget()).await;
     if answer.map_err(Error::call("the address was not read"))?.allocation.is_some() {
         let why = format!("{address} is still in use");

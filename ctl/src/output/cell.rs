@@ -1,0 +1,110 @@
+//! The columns and cells of lists.
+
+use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
+
+use crate::text::{escape, or_dash, roughly};
+use crate::time;
+
+/// A column of a list of `R`.
+pub(crate) struct Column<R> {
+    pub(super) title: &'static str,
+    pub(super) in_table: bool,
+    /// Whether `wide` and `csv` have it.
+    pub(super) in_wide: bool,
+    pub(super) cell: fn(&R) -> Cell,
+}
+
+impl<R> Column<R> {
+    /// A column that every format has.
+    pub(crate) const fn new(title: &'static str, cell: fn(&R) -> Cell) -> Self {
+        Column { title, in_table: true, in_wide: true, cell }
+    }
+
+    /// A column that only `wide` and `csv` have.
+    pub(crate) const fn wide(title: &'static str, cell: fn(&R) -> Cell) -> Self {
+        Column { title, in_table: false, in_wide: true, cell }
+    }
+
+    /// A column that only `table` has: the short form of others.
+    pub(crate) const fn narrow(title: &'static str, cell: fn(&R) -> Cell) -> Self {
+        Column { title, in_table: true, in_wide: false, cell }
+    }
+}
+
+/// A value in a list. Texts are escaped when they are written.
+#[derive(Clone, Debug)]
+pub(crate) enum Cell {
+    /// An address, a number or a word, which is never shortened.
+    Whole(String),
+    /// A name. If the table is too wide, it loses its middle: names of pods differ at their ends.
+    Name(String),
+    /// A sentence. If the table is too wide, it loses its end.
+    Text(String),
+    /// A time in milliseconds since 1970; 0 if it is unknown.
+    Time(u64),
+    /// A duration in milliseconds. CSV has it in seconds.
+    Duration(u64),
+}
+
+impl Cell {
+    /// A value that is never shortened.
+    pub(crate) fn whole(value: impl ToString) -> Cell {
+        Cell::Whole(value.to_string())
+    }
+
+    /// The time since a moment, which is 0 if it is unknown.
+    pub(crate) fn age(since_ms: u64) -> Cell {
+        match since_ms {
+            0 => Cell::whole(""),
+            since => Cell::Duration(time::now_ms().saturating_sub(since)),
+        }
+    }
+
+    pub(super) fn can_shrink(&self) -> bool {
+        matches!(self, Cell::Name(_) | Cell::Text(_))
+    }
+
+    /// The text for people.
+    pub(super) fn shown(&self) -> String {
+        match self {
+            Cell::Whole(text) | Cell::Name(text) | Cell::Text(text) => or_dash(text),
+            Cell::Time(ms) => time::local(*ms),
+            Cell::Duration(ms) => roughly(*ms),
+        }
+    }
+
+    /// The same in at most `width` columns, if it can shrink.
+    pub(super) fn within(&self, width: usize) -> String {
+        let text = self.shown();
+        if text.width() <= width || !self.can_shrink() {
+            return text;
+        }
+        let room = width.saturating_sub(1);
+        let tail = if matches!(self, Cell::Name(_)) { room / 2 } else { 0 };
+        let start = take(text.chars(), room - tail);
+        let end: String = take(text.chars().rev(), tail).chars().rev().collect();
+        format!("{start}…{end}")
+    }
+
+    /// The field of a CSV record.
+    pub(super) fn field(&self) -> String {
+        match self {
+            Cell::Whole(text) | Cell::Name(text) | Cell::Text(text) => {
+                // A spreadsheet would run such a text as a formula.
+                let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']);
+                if is_formula { format!("'{}", escape(text)) } else { escape(text) }
+            }
+            Cell::Time(ms) => time::rfc3339(*ms).unwrap_or_default(),
+            Cell::Duration(ms) => (ms / 1_000).to_string(),
+        }
+    }
+}
+
+/// The first characters that fit into `width` columns.
+fn take(characters: impl Iterator<Item = char>, width: usize) -> String {
+    let fitting = characters.scan(width, |left, character| {
+        *left = left.checked_sub(character.width().unwrap_or(0))?;
+        Some(character)
+    });
+    fitting.collect()
+}
