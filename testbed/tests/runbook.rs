@@ -45,7 +45,12 @@ pages! {
     alerts_nodes
     backup_and_recovery
     certificates
+    changes
     connect
+    day_to_day
+    declare
+    diagnose
+    find
     from_whereabouts
     identities
     index

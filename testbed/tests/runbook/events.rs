@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use quorate_proto::v1::{CreatePoolRequest, Node, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::Call;
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
@@ -12,6 +13,7 @@ use quorate_testbed::worker::Worker;
 use crate::desk::Desk;
 
 const POOL: &str = "blue";
+const RANGE: &str = "10.77.0.0/24";
 const CALL: Duration = Duration::from_secs(10);
 
 pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
@@ -32,7 +34,8 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
             agent.add("web")?;
             desk.set_agent(agent)
         }
-["certificate", "for", name] => desk.run(&format!("quoratectl certs issue --role admin --name {name}")),
+        ["shop"] => shop(desk, three).await,
+        ["certificate", "for", name] => desk.run(&format!("quoratectl certs issue --role admin --name {name}")),
         ["certificates"] => desk.run("quoratectl certs init"),
         ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
         ["kubectl", "prints", name] => desk.kubectl_prints(name),
@@ -48,11 +51,29 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
     }
 }
 
+async fn with_pool(config: Config) -> Result<Cluster> {
+    let cluster = Cluster::start(config).await?;
+    let spec = PoolSpec { name: POOL.into(), cidr: RANGE.into(), ..PoolSpec::default() };
+    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    Ok(cluster)
+}
+
+/// A healthy cluster with one node, which runs two pods.
+async fn shop(desk: &mut Desk, config: Config) -> Result<()> {
+    let cluster = with_pool(config).await?;
+    let worker = Worker::start(&cluster, "worker-7", RANGE).await?;
+    for pod in ["web-0", "web-1"] {
+        let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={pod}");
+        worker.plugin.run(Call { args, ..Call::new("ADD", pod) })?.succeeded()?;
+    }
+    desk.connect(cluster)?;
+    desk.set_agent(worker)?;
+    until("the agent to report", PATIENCE, async || desk.run("quoratectl doctor")).await
+}
+
 /// A cluster whose nodes hold addresses.
 async fn start(desk: &mut Desk, config: Config) -> Result<()> {
-    let cluster = Cluster::start(config).await?;
-    let spec = PoolSpec { name: POOL.into(), cidr: "10.77.0.0/24".into(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    let cluster = with_pool(config).await?;
     for name in ["worker-17", "worker-18"] {
         let mut attachment = requests::attachment(name, POOL, "c1");
         attachment.node = Some(Node { cluster: "kubernetes".into(), name: name.into() });

@@ -41,6 +41,7 @@ const PROGRAMS: &[&str] = &[
     "cat",
     "cp",
     "mkdir",
+    "tar",
     "for",
     "done",
 ];
