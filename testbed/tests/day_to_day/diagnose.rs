@@ -221,7 +221,10 @@ async fn doctor_and_bundle_work_while_the_replicas_die() -> Result<()> {
         &cluster,
         "reservation create 10.1.0.2 --space secret-space --note secret-note --identity secret-a/secret-b",
     );
-    assert_eq!(run(&cluster, "pool delete secret-typo").0, 1);
+    // It is refused, so its note is only in the arguments of the call.
+    let overlapping =
+        "reservation create 10.1.0.1-10.1.0.2 --space secret-space --note secret-typo";
+    assert_eq!(run(&cluster, overlapping).0, 1);
     let plugin = plugin(&cluster, json!({"space": "secret-space", "pools": ["secret-pool"]}))?;
     assert!(add(&plugin, "secret-0")?.success && !add(&plugin, "secret-1")?.success);
     ok(&cluster, "support-bundle plain");
