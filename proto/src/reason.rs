@@ -93,7 +93,7 @@ reasons! {
     /// The address of a new gateway is in use; metadata `address`, `holder`.
     GatewayInUse = "GATEWAY_IN_USE", Refused;
     /// The log of changes does not reach back that far; metadata `revision` and `wall_ms` of its
-    /// oldest event.
+    /// oldest event. Without them, the events of that time were lost before a recovery.
     LogTrimmed = "LOG_TRIMMED", Refused;
     /// The cluster is already initialized.
     AlreadyInitialized = "ALREADY_INITIALIZED", Refused;

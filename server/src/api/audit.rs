@@ -31,6 +31,7 @@ use crate::types::Moment;
 mod describe;
 
 pub(super) use describe::Described;
+pub(crate) use describe::changed_settings;
 
 /// Most time for writing a note. It covers an election.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(3);

@@ -14,7 +14,7 @@ pub mod access;
 mod addresses;
 pub mod admin;
 pub mod agents;
-mod audit;
+pub(crate) mod audit;
 pub mod contacts;
 mod declare;
 mod events;

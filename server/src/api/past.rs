@@ -1,7 +1,8 @@
 //! The past of one address: its latest events, and who had it at a given time.
 
+use quorate_proto::reason::Reason;
 use quorate_proto::v1::{self, EventKind, PastOwner};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::route::Edge;
 use super::{events, status};
@@ -19,6 +20,11 @@ impl<RT: Runtime> Edge<RT> {
         &self,
         request: &v1::GetAddressRequest,
     ) -> Result<v1::GetAddressResponse, Status> {
+        if self.replica.machine.has_lost_changes_at(request.at_wall_ms) {
+            let message = "the changes of that time are unknown: the cluster has lost them, and was recovered or restored \
+                           from an older backup";
+            return Err(status::refused(Code::OutOfRange, Reason::LogTrimmed, &message));
+        }
         let mut response = self.view_address(request)?;
         let filter = filter(request)?;
         let mut rewind =

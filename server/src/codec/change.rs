@@ -6,17 +6,21 @@ use prost::Message;
 use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::storage::v1::{self as storage, command};
 use quorate_proto::v1;
-use quorate_state::command::{Allocate, PoolChoice};
+use quorate_state::command::{Allocate, PoolChoice, PoolSpec};
 use quorate_state::types::PoolKey;
 use quorate_state::{At, Changes, Command, Done, Key, Outcome, Refusal, State};
 
 use super::{batch, view};
+use crate::api::audit::changed_settings;
 use crate::api::status;
 
 /// Most bytes of slots in a refused ADD. With the longest lists of exclusions they would take megabytes.
 const MAX_SLOT_BYTES: usize = 16 << 10;
 /// Most pools that an operation is listed under.
 const MAX_POOLS: usize = 5_000;
+
+/// Most pools whose changed settings an operation names.
+const MAX_UPDATES: usize = 50;
 
 /// Whether the cluster's version records more than allocations and releases.
 pub fn records_all(state: &State) -> bool {
@@ -63,6 +67,8 @@ pub struct Decision<'a> {
     pub outcome: &'a Outcome,
     /// What it changed.
     pub changes: &'a Changes,
+    /// The settings that an update of a pool has replaced.
+    pub old_pool: Option<PoolSpec>,
 }
 
 impl Decision<'_> {
@@ -171,7 +177,12 @@ impl Decision<'_> {
     fn result(&self) -> v1::Operation {
         let message = match self.outcome {
             Err(refusal) => refusal.to_string(),
-            Ok(Done::Declared(plan)) => plan.to_string(),
+            Ok(Done::Declared(plan)) => {
+                let updates = plan.pools.iter().filter_map(|pool| pool.before().zip(pool.after()));
+                let updates =
+                    updates.take(MAX_UPDATES).map(|(old, new)| changed_settings(&old.spec, new));
+                updates.fold(plan.to_string(), |all, update| all + "; " + &update)
+            }
             Ok(Done::Released(addresses)) => {
                 let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
                 format!("released {}", addresses.join(", "))
@@ -179,7 +190,11 @@ impl Decision<'_> {
             Ok(Done::Retired(released)) => format!("attachments released: {}", released.len()),
             Ok(Done::Accepted(count)) => format!("attachments accepted: {count}"),
             Ok(Done::Version(version)) => format!("cluster version {version}"),
-            Ok(_) => String::new(),
+            Ok(_) => {
+                let update =
+                    |old: &PoolSpec| Some(changed_settings(old, &self.state.pool(&old.key)?.spec));
+                self.old_pool.as_ref().and_then(update).unwrap_or_default()
+            }
         };
         let reason =
             self.outcome.as_ref().err().map_or("", |refusal| status::kind(refusal).1.as_str());

@@ -100,9 +100,9 @@ pub enum Refusal {
     },
     /// Addresses that the pool gave are still in use.
     #[error(
-        "pool {pool} cannot be deleted while it has {} in use: delete the pods first; `quoratectl address list --pool` \
+        "pool {pool} cannot be deleted while it has {} in use: delete the pods first; `quoratectl address list --pool {}` \
          shows who has them",
-        counted(.allocated, "address", "addresses")
+        counted(.allocated, "address", "addresses"), .pool.name
     )]
     PoolInUse {
         /// The pool.

@@ -100,7 +100,8 @@ async fn once(
         Ok(outcome) => {
             agent.set_held(outcome.attachments.len().saturating_sub(outcome.released));
             agent.health.note(Part::Reconciliation, status(&outcome));
-            agent.set_findings(outcome.findings);
+            let runtime_missing = outcome.runtime_problem.is_some();
+            agent.set_findings(quorate_proto::v1::Findings { runtime_missing, ..outcome.findings });
         }
         Err(reconcile::Error::Call(error)) if incarnation::is_wrong(&error) => {
             incarnation::on_mismatch(agent, &session.node, &error);

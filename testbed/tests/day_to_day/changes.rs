@@ -253,6 +253,36 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
     let trend = v1::GetPoolTrendRequest { name: "blue".into(), ..Default::default() };
     let hour = cluster.client().get_pool_trend(trend, PATIENCE).await?.hours.pop().unwrap();
     assert_eq!((hour.allocated, hour.allocations, hour.capacity), (1, 1, 65_534));
+    // Any pod may have had the address after the backup.
+    let last = before.last().unwrap().wall_ms;
+    let nodes = attachment("n1", "net", "a").node.into_iter().collect::<Vec<_>>();
+    for _before_and_after_the_recovery in 0..2 {
+        let client = cluster.client();
+        client.get_address(address_at("10.1.0.1", last), PATIENCE).await?;
+        let lost = client.get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
+        assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
+        client
+            .excuse_node(v1::ExcuseNodeRequest { node: nodes.first().cloned() }, PATIENCE)
+            .await?;
+        client
+            .finish_recovery(v1::FinishRecoveryRequest { nodes: nodes.clone() }, PATIENCE)
+            .await?;
+    }
+    cluster.ctl(&["address", "show", "10.1.0.1", "--at", "now"]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_audit_says_which_settings_of_a_pool_have_changed() -> Result<()> {
+    let cluster = single(Config::default()).await?;
+    cluster.ctl(&["pool", "update", "blue", "--gateway", "10.1.0.1"])?;
+    let file = cluster.folder().join("pools.yaml");
+    std::fs::write(&file, "{version: 1, pools: [{name: blue, cidr: 10.1.0.0/16}]}")?;
+    cluster.ctl(&["apply", "-f", &file.display().to_string()])?;
+    let audit = cluster.ctl(&["audit", "-o", "wide"])?;
+    assert!(
+        audit.contains("blue +gateway=10.1.0.1") && audit.contains("blue -gateway=10.1.0.1"),
+        "{audit}"
+    );
     Ok(())
 }
 

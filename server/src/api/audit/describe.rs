@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::v1;
+use quorate_state::command::PoolSpec;
 
 use crate::codec::{change, parse, view};
 
@@ -149,6 +150,18 @@ impl Description {
         let operation = v1::Operation { method, arguments, ..v1::Operation::default() };
         v1::Event { operation: Some(operation), ..self.event }
     }
+}
+
+/// The settings that a pool has got and lost, such as `blue +last=10.0.0.9 -disabled=true`.
+pub(crate) fn changed_settings(old: &PoolSpec, new: &PoolSpec) -> String {
+    let name = Description::default().word(&new.key.name).words;
+    let [old, new] =
+        [old, new].map(|spec| Description::default().spec(&view::pool_spec(spec)).words);
+    let changed =
+        [('+', &new, &old), ('-', &old, &new)].into_iter().flat_map(|(sign, one, other)| {
+            one.iter().filter(|word| !other.contains(word)).map(move |word| format!("{sign}{word}"))
+        });
+    name.into_iter().chain(changed).collect::<Vec<_>>().join(" ")
 }
 
 /// A value, in quotes if it could be taken for other arguments; `None` if it is empty.

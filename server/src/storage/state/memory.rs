@@ -69,10 +69,17 @@ impl Memory {
         options: &Options,
     ) -> Outcome {
         self.hours.advance(&self.state, at.wall_ms);
+        self.changes.advance(&self.state, at.wall_ms);
+        let old_pool = match command {
+            Command::UpdatePool { spec, .. } => {
+                self.state.pool(&spec.key).map(|pool| pool.spec.clone())
+            }
+            _ => None,
+        };
         let (outcome, changes) = self.state.apply_as(command, at, change::actor_name(&message));
         let state = &self.state;
         let decision =
-            change::Decision { state, command, at, outcome: &outcome, changes: &changes };
+            change::Decision { state, command, at, outcome: &outcome, changes: &changes, old_pool };
         self.hours.count(&decision);
         self.changes.append(decision.events(message), state, options);
         self.dirty.extend(changes.records);

@@ -116,10 +116,13 @@ impl fmt::Display for Shortage {
                 f,
                 "network {cidr} of pool {pool} is full: release addresses, {}or create a second pool and add it to the \
                  network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
-                if pool.name == cidr.to_string() {
-                    ""
-                } else {
-                    "widen it with `quoratectl pool update --cidr`, "
+                match cidr.supernet().filter(|_| pool.name != cidr.to_string()) {
+                    Some(wider) => format!(
+                        "widen it with `quoratectl pool update {}{} --cidr {wider}` if those addresses are yours, ",
+                        pool.name,
+                        option_of_space(&pool.space)
+                    ),
+                    None => String::new(),
                 },
                 pool.name
             ),

@@ -33,7 +33,7 @@ pub(super) fn of(found: &[Decision]) -> v1::Findings {
         attachments: doubtful.by_ref().take(MAX_FINDINGS).collect(),
         omitted: doubtful.count() as u64,
         revision: checked.max().map(|Revision(index, position)| v1::Revision { index, position }),
-        age_s: 0,
+        ..v1::Findings::default()
     }
 }
 

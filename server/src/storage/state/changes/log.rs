@@ -10,7 +10,7 @@ use quorate_state::State;
 use quorate_state::types::ClusterTime;
 
 use super::chunk::{Chunk, full_weight};
-use super::{Start, Unsaved, decode, lines, with_prefix};
+use super::{Start, Unsaved, decode, gaps, lines, with_prefix};
 use crate::codec::{change, parse};
 use crate::storage::volume::Database;
 use crate::storage::{Line, LoadError, Options, keys};
@@ -91,6 +91,22 @@ impl ChangeLog {
         self.trim(options.history_limit, ClusterTime(now.0.saturating_sub(age_ns)));
     }
 
+    /// Notes that a command of that time is about to be applied.
+    pub(in super::super) fn advance(&mut self, state: &State, wall_ms: u64) {
+        let last_event_ms = self.last_event_ms();
+        gaps::extend(&mut self.head.gaps, state.cluster(), last_event_ms, wall_ms);
+    }
+
+    pub(super) fn has_gap_at(&self, state: &State, wall_ms: u64) -> bool {
+        let mut all = self.head.gaps.clone();
+        gaps::extend(&mut all, state.cluster(), self.last_event_ms(), u64::MAX);
+        all.iter().any(|gap| gap.from_wall_ms < wall_ms && wall_ms < gap.until_wall_ms)
+    }
+
+    fn last_event_ms(&self) -> u64 {
+        self.chunks().next_back().map_or(0, |chunk| chunk.summary.latest_wall_ms)
+    }
+
     fn close(&mut self) {
         let Some((chunk, encoded)) = self.open.take() else { return };
         self.weight += chunk.weight();
@@ -156,7 +172,7 @@ impl ChangeLog {
             events,
             last_closed: self.closed.back().map(|chunk| chunk.first),
             lines: in_lines.map(|chunk| chunk.summary.events).sum(),
-            head: with_summaries.then_some(self.head),
+            head: with_summaries.then(|| self.head.clone()),
             dropped: std::mem::take(&mut self.dropped),
         }
     }

@@ -16,6 +16,7 @@ use crate::storage::volume::{Database, Pairs};
 
 mod chunk;
 mod filter;
+mod gaps;
 mod hours;
 mod lines;
 mod log;

@@ -71,6 +71,12 @@ impl StateMachine {
         }
     }
 
+    /// Whether the events of that time were lost, as those after a backup that was restored.
+    pub fn has_lost_changes_at(&self, wall_ms: u64) -> bool {
+        let memory = self.shared.memory.read();
+        memory.changes.has_gap_at(&memory.state, wall_ms)
+    }
+
     /// Where the log of changes begins.
     pub fn changes_start(&self) -> Start {
         self.shared.memory.read().changes.start()

@@ -49,7 +49,7 @@ impl Unsaved {
             }
         }
         batch.put(keys::STATE_HISTORY_COUNT, self.lines.to_be_bytes());
-        let Some(head) = self.head else { return Ok(()) };
+        let Some(head) = &self.head else { return Ok(()) };
         batch.put(keys::STATE_CHANGES, head.encode_to_vec());
         for chunk in &self.dropped {
             batch.delete(keys::summary(chunk.first));
