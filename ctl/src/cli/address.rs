@@ -32,7 +32,8 @@ pub(crate) enum AddressCommand {
     /// note on stderr names these spaces.
     #[command(after_help = "Example:\n  quoratectl address show 10.20.0.7")]
     Show {
-        /// The address, without a prefix length
+        /// The address
+        #[arg(value_parser = parse::host)]
         address: IpAddr,
         /// Address space to look in
         #[arg(long, default_value = "default")]

@@ -12,7 +12,7 @@ use crate::time;
 #[derive(Debug, Args)]
 pub(crate) struct ChangeFilter {
     /// Only changes of this address
-    #[arg(long)]
+    #[arg(long, value_parser = parse::host)]
     address: Option<IpAddr>,
     /// Only changes of this pod
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse::pod)]
@@ -130,6 +130,10 @@ pub(crate) struct WatchArgs {
     /// Begin after this revision, such as 4711.0; 0 for the whole log [default: now]
     #[arg(long, value_name = "REVISION", value_parser = parse::revision)]
     pub(crate) after: Option<v1::Revision>,
+    /// Refuse unless the cluster has this incarnation (see cluster status). After a restore it has another one, and uses
+    /// revisions again
+    #[arg(long, value_name = "ID")]
+    pub(crate) incarnation: Option<String>,
     /// End after this many changes, and the others of the same revision
     #[arg(long, value_name = "N")]
     pub(crate) limit: Option<std::num::NonZeroUsize>,

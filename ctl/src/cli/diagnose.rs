@@ -84,7 +84,8 @@ pub(crate) struct BundleArgs {
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl address release 10.20.0.7 --owner shop/db-0")]
 pub(crate) struct ReleaseArgs {
-    /// The address, without a prefix length
+    /// The address
+    #[arg(value_parser = parse::host)]
     pub(crate) address: IpAddr,
     /// Its address space [default: the one in which it is in use]
     #[arg(long)]

@@ -159,7 +159,9 @@ impl Cli {
             ));
         }
         if self.stale && !self.command.can_be_stale() {
-            return Err(Error::Usage("this command needs a leader: repeat it without --stale"));
+            return Err(Error::Usage(
+                "--stale does not work with this command, which needs a leader",
+            ));
         }
         Ok(())
     }

@@ -149,6 +149,11 @@ pub(crate) struct Range {
     pub(crate) last: IpAddr,
 }
 
+/// An address, also with the prefix length that an interface has.
+pub(crate) fn host(text: &str) -> Result<IpAddr, std::net::AddrParseError> {
+    text.parse::<IpNet>().map_or_else(|_| text.parse(), |interface| Ok(interface.addr()))
+}
+
 /// `ADDRESS` or `FIRST-LAST`.
 pub(crate) fn range(text: &str) -> Result<Range, ParseError> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));

@@ -1,5 +1,6 @@
 //! `quoratectl apply`
 
+mod expansion;
 mod file;
 mod objects;
 

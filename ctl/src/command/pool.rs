@@ -131,6 +131,18 @@ pub(super) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
          only through a router",
         old.name, old.cidr
     ));
+    if let Ok(IpNet::V4(network)) = old.cidr.parse() {
+        print_note(&format!(
+            "warning: they cannot reach a pod that gets their broadcast address. Keep it back: `quoratectl reservation \
+             create {} --space {}`",
+            network.broadcast(),
+            old.space
+        ));
+    }
+    print_note(&format!(
+        "warning: if a network has the \"range\" {}, change that too: it no longer uses this pool's gateway",
+        old.cidr
+    ));
     for (bound, old, new) in [("first", &old.first, &new.first), ("last", &old.last, &new.last)] {
         if old == new && !new.is_empty() {
             print_note(&format!("note: its {bound} address is still {new}"));

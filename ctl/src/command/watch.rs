@@ -20,7 +20,12 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(session: &Session, arguments: WatchArgs) -> Result<()> {
     let mut list = List::new(session.output).column_if("TIME", false).endless();
-    let mut changes = Changes::new(session, arguments.filter.into(), arguments.after);
+    let request = v1::WatchRequest {
+        filter: Some(arguments.filter.into()),
+        after: arguments.after,
+        incarnation: arguments.incarnation.unwrap_or_default(),
+    };
+    let mut changes = Changes::new(session, request);
     let mut left = arguments.limit.map_or(usize::MAX, usize::from);
     // The revision of the last change that was shown.
     let mut last = None;
@@ -56,8 +61,7 @@ struct Changes<'a> {
 }
 
 impl<'a> Changes<'a> {
-    fn new(session: &'a Session, filter: v1::EventFilter, after: Option<v1::Revision>) -> Self {
-        let request = v1::WatchRequest { filter: Some(filter), after, incarnation: String::new() };
+    fn new(session: &'a Session, request: v1::WatchRequest) -> Self {
         Changes { session, request, stream: None, seen: (None, 0) }
     }
 
@@ -86,7 +90,10 @@ impl<'a> Changes<'a> {
 
     fn note_how_to_resume(&self, error: &Error) {
         if let Some(after) = self.request.after.filter(|_| error.is_unreachable()) {
-            print_note(&format!("note: to go on later, add --after {}", Revision::from(after)));
+            let (after, incarnation) = (Revision::from(after), &self.request.incarnation);
+            print_note(&format!(
+                "note: to go on later, add --after {after} --incarnation={incarnation}"
+            ));
         }
     }
 }

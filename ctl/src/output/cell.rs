@@ -11,23 +11,29 @@ pub(crate) struct Column<R> {
     pub(super) in_table: bool,
     /// Whether `wide` and `csv` have it.
     pub(super) in_wide: bool,
+    pub(super) optional: bool,
     pub(super) cell: fn(&R) -> Cell,
 }
 
 impl<R> Column<R> {
     /// A column that every format has.
     pub(crate) const fn new(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, in_table: true, in_wide: true, cell }
+        Column { title, in_table: true, in_wide: true, optional: false, cell }
+    }
+
+    /// Leaves the column out of a table that is too wide.
+    pub(crate) const fn optional(self) -> Self {
+        Column { optional: true, ..self }
     }
 
     /// A column that only `wide` and `csv` have.
     pub(crate) const fn wide(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, in_table: false, in_wide: true, cell }
+        Column { title, in_table: false, in_wide: true, optional: false, cell }
     }
 
     /// A column that only `table` has: the short form of others.
     pub(crate) const fn narrow(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, in_table: true, in_wide: false, cell }
+        Column { title, in_table: true, in_wide: false, optional: false, cell }
     }
 }
 
@@ -50,6 +56,12 @@ impl Cell {
     /// A value that is never shortened.
     pub(crate) fn whole(value: impl ToString) -> Cell {
         Cell::Whole(value.to_string())
+    }
+
+    /// The name of a node without its domain, which all nodes have in common.
+    pub(crate) fn node(name: &str) -> Cell {
+        let host = name.split('.').next().filter(|host| host.contains(char::is_alphabetic));
+        Cell::Name(host.unwrap_or(name).to_owned())
     }
 
     /// The time since a moment, which is 0 if it is unknown.

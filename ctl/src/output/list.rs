@@ -198,6 +198,13 @@ impl<R: Row> List<R> {
                     width.least.max(if cell.can_shrink() { wanted.min(NARROWEST) } else { wanted });
             }
         }
+        if !self.started
+            && self.excess() > 0
+            && let Some(optional) = self.columns.iter().position(|(column, _)| column.optional)
+        {
+            self.columns.remove(optional);
+            return self.table(rows);
+        }
         let widths = self.widths();
         let mut text = String::new();
         if self.output.headers && !self.started {
@@ -211,16 +218,23 @@ impl<R: Row> List<R> {
         text
     }
 
+    /// By how much a narrow table is too wide.
+    fn excess(&self) -> usize {
+        let needed: usize = self.columns.iter().map(|(_, width)| width.wanted + GAP).sum();
+        if self.output.format == Format::Table {
+            needed.saturating_sub(self.style.width + GAP)
+        } else {
+            0
+        }
+    }
+
     /// The widths of the columns. The widest ones shrink until a narrow table fits.
     fn widths(&self) -> Vec<usize> {
         let mut widths: Vec<Width> = self.columns.iter().map(|(_, width)| *width).collect();
-        if self.output.format == Format::Table {
-            let needed: usize = widths.iter().map(|width| width.wanted + GAP).sum();
-            for _ in self.style.width + GAP..needed {
-                let can_shrink = widths.iter_mut().filter(|width| width.wanted > width.least);
-                let Some(widest) = can_shrink.max_by_key(|width| width.wanted) else { break };
-                widest.wanted -= 1;
-            }
+        for _ in 0..self.excess() {
+            let can_shrink = widths.iter_mut().filter(|width| width.wanted > width.least);
+            let Some(widest) = can_shrink.max_by_key(|width| width.wanted) else { break };
+            widest.wanted -= 1;
         }
         widths.into_iter().map(|width| width.wanted).collect()
     }

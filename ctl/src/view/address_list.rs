@@ -50,9 +50,10 @@ impl Row for AddressEntry {
             Cell::Whole(row.name() + if row.shared { " (shared)" } else { "" })
         }),
         Column::wide("ADDRESS", |row| Cell::whole(&row.address)),
-        Column::new("POOL", |row| Cell::Name(row.pool.clone().unwrap_or_default())),
+        Column::new("POOL", |row: &Self| Cell::Name(row.pool.clone().unwrap_or_default()))
+            .optional(),
         Column::narrow("POD", AddressEntry::owner),
-        Column::narrow("NODE", |row| Cell::Name(row.held.attachment.node.to_string())),
+        Column::narrow("NODE", |row| Cell::node(&row.held.attachment.node.name)),
         Column::narrow("AGE", |row| Cell::age(row.since_ms)),
         Column::wide("POD", |row| Cell::Name(row.held.pod.full_name())),
         Column::wide("CLUSTER", |row| Cell::whole(&row.held.attachment.node.cluster)),

@@ -142,6 +142,10 @@ impl Event {
 
     fn subject(&self) -> Cell {
         match (&self.call, some(self.pod.full_name()), &self.attachment) {
+            // Its arguments are all settings, and its message those that have changed.
+            (Some(call), ..) if call.method == "UpdatePool" && call.result == "ok" => {
+                Cell::Text(call.message.clone())
+            }
             (Some(call), ..) if self.is_operation() => Cell::Text(call.arguments.clone()),
             (_, None, Some(attachment)) => {
                 Cell::Name(attachment.container_id.chars().take(12).collect())
@@ -181,7 +185,10 @@ impl Row for Event {
         Column::narrow("EVENT", Event::in_words),
         Column::narrow("WHAT", Event::what),
         Column::narrow("FOR", Event::subject),
-        Column::narrow("BY", Event::by),
+        Column::narrow("BY", |event| match (&event.actor, &event.attachment) {
+            (None, Some(attachment)) => Cell::node(&attachment.node.name),
+            _ => event.by(),
+        }),
         Column::wide("KIND", |event| Cell::whole(event.kind)),
         Column::wide("SPACE", |event| known(event.space.as_ref())),
         Column::wide("ADDRESS", |event| known(event.address.as_ref())),
@@ -226,7 +233,8 @@ impl Row for AuditEntry {
         }),
         Column::new("CALL", |entry| entry.0.what()),
         Column::new("RESULT", |entry| Cell::Whole(entry.0.of_call(|call| &call.result))),
-        Column::new("ARGUMENTS", |entry| entry.0.subject()),
+        Column::narrow("WHAT", |entry| entry.0.subject()),
+        Column::wide("ARGUMENTS", |entry| Cell::Text(entry.0.of_call(|call| &call.arguments))),
         Column::wide("MESSAGE", |entry| Cell::Text(entry.0.of_call(|call| &call.message))),
     ];
 

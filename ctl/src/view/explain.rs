@@ -255,6 +255,8 @@ impl From<v1::PoolTrial> for TriedPool {
         );
         let (state, why) = if !trial.problem.is_empty() {
             ("unusable", format!("cannot be used: {}", trial.problem))
+        } else if trial.available && free == "0" {
+            ("available", format!("can give only a resting or reserved address: {numbers}"))
         } else if trial.available {
             ("available", format!("has room: {numbers}"))
         } else if trial.disabled {

@@ -79,6 +79,7 @@ impl Leak {
                 }));
             }
         }
+        leaks.sort_by_cached_key(|leak| leak.address.parse::<std::net::IpAddr>().ok());
         leaks
     }
 }
@@ -99,7 +100,8 @@ impl Row for Leak {
         Column::new("ADDRESS", |leak| Cell::whole(&leak.address)),
         Column::new("HOLDER", |leak| Cell::Name(holder_name(&leak.pod, &leak.attachment))),
         Column::wide("CLUSTER", |leak| Cell::whole(&leak.attachment.node.cluster)),
-        Column::new("NODE", |leak| Cell::Name(leak.attachment.node.name.clone())),
+        Column::narrow("NODE", |leak| Cell::node(&leak.attachment.node.name)),
+        Column::wide("NODE", |leak| Cell::whole(&leak.attachment.node.name)),
         Column::new("AGE", |leak| Cell::age(leak.since_ms)),
         Column::new("VERDICT", |leak| Cell::whole(leak.verdict)),
         Column::new("REASON", |leak| Cell::whole(&leak.reason)),
@@ -130,6 +132,9 @@ impl Gaps {
         for agent in agents {
             match findings_of(agent).filter(|(_, age_ms)| *age_ms < OUTDATED_MS) {
                 None if agent.has_addresses => gaps.unchecked_nodes.push(node_of(agent)),
+                Some((findings, _)) if findings.runtime_missing => {
+                    gaps.unchecked_nodes.push(node_of(agent))
+                }
                 Some((findings, _)) if findings.omitted > 0 => {
                     gaps.truncated_nodes.push(node_of(agent))
                 }
@@ -144,7 +149,7 @@ impl Gaps {
             (
                 &self.unchecked_nodes,
                 "not checked lately",
-                "The agent is silent, has just started, or runs with --no-reconcile",
+                "The agent is silent, has just started, cannot reach its runtime, or runs with --no-reconcile",
             ),
             (
                 &self.truncated_nodes,

@@ -61,8 +61,9 @@ impl Row for Pool {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::new("SPACE", |pool| Cell::Name(pool.settings.space.clone())),
         Column::new("NAME", |pool| Cell::Name(pool.name())),
-        Column::new("CIDR", |pool| Cell::Name(pool.settings.cidr.clone())),
-        Column::narrow("CAPACITY", |pool| Cell::Whole(short(&pool.usage.capacity_text))),
+        Column::new("CIDR", |pool: &Self| Cell::whole(&pool.settings.cidr)).optional(),
+        Column::narrow("CAPACITY", |pool: &Self| Cell::Whole(short(&pool.usage.capacity_text)))
+            .optional(),
         Column::wide("CAPACITY", |pool| Cell::whole(&pool.usage.capacity_text)),
         Column::new("ALLOCATED", |pool| Cell::whole(pool.usage.allocated)),
         Column::new("RESTING", |pool| Cell::whole(pool.usage.resting)),
@@ -78,7 +79,7 @@ impl Row for Pool {
             }
         }),
         Column::wide("USED PERCENT", |pool| optional(pool.usage.used_percent)),
-        Column::wide("OUTSIDE", |pool| optional(pool.usage.outside)),
+        Column::new("OUTSIDE", |pool| optional(pool.usage.outside)),
         Column::wide("DISABLED", |pool| Cell::whole(pool.settings.disabled)),
         Column::wide("GATEWAY", |pool| optional(pool.settings.gateway.as_ref())),
         Column::wide("ORDER", |pool| Cell::whole(pool.settings.order)),
@@ -98,13 +99,12 @@ impl Pool {
         let has_spaces = any(|pool| pool.settings.space != DEFAULT_SPACE);
         let has_resting = any(|pool| pool.usage.resting > 0);
         let has_reserved = any(|pool| pool.usage.reserved > Some(0));
-        // There is room for two of these beside the network.
-        let has_room = !(has_spaces && has_resting && has_reserved);
         List::new(output)
             .column_if("SPACE", has_spaces)
-            .column_if("CIDR", has_room && any(|pool| pool.settings.name != pool.settings.cidr))
+            .column_if("CIDR", any(|pool| pool.settings.name != pool.settings.cidr))
             .column_if("RESTING", has_resting)
             .column_if("RESERVED", has_reserved)
+            .column_if("OUTSIDE", any(|pool| pool.usage.outside > Some(0)))
     }
 }
 

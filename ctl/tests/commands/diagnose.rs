@@ -29,6 +29,7 @@ fn agents() -> Vec<v1::AgentInfo> {
         made_wall_ms: 0,
     };
     let findings = v1::Findings {
+        runtime_missing: false,
         attachments: vec![
             finding("db-0", "blind", "10.20.0.11"),
             finding("web\u{1b}[2J", "gone", "10.20.0.13"),

@@ -151,6 +151,8 @@ async fn a_mistake_in_a_file_is_named_with_its_line() {
         pool("\tname: a"),
         pool("  exclude: [10.0.0.7/28]"),
         pool("  coolDown: 30"),
+        pool("  cooling: 5m"),
+        pool(&format!("- &p {{name: {}}}\n{}", "a".repeat(10_000), "- *p\n".repeat(3_000))),
         pool("  reserved: [10.0.0.7]"),
         pool("- name: b"),
         pool("reservations: [10.0.0.7]"),

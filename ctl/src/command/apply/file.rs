@@ -9,14 +9,17 @@ use quorate_proto::v1;
 use quorate_shim::config::encoding;
 use quorate_shim::validate::source::is_deep;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeSeed as _, IgnoredAny};
 use serde_norway::Deserializer;
 
+use super::expansion::Allowance;
 use super::objects::{DeclaredLists, PoolEntry};
 use crate::error::{Error, Result};
 
 /// Largest file in MiB.
 const MAX_MIB: u64 = 16;
+/// Most bytes that aliases may add to a file.
+const MAX_REPEATED: usize = 4 << 20;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", path.display())]
@@ -49,7 +52,10 @@ enum Problem {
 
 /// The parser's message, without the keys that are accepted only to be ignored.
 fn explained(error: &serde_norway::Error) -> String {
-    let text = error.to_string();
+    let text = error.to_string().replace(
+        "expected f64",
+        "expected a count. It is not a setting like `coolDown` or `reservations`",
+    );
     match text.split_once(", `version`, `inline`").zip(error.location()) {
         Some(((start, _ignored), at)) => format!("{start} at line {}", at.line()),
         None => text,
@@ -94,6 +100,11 @@ fn parse(bytes: &[u8], request: &mut v1::ApplyPoolsRequest) -> std::result::Resu
 
 /// Each document is read twice: for its keys, and then as what they show it to be. So errors keep their line numbers.
 fn documents(text: &str, request: &mut v1::ApplyPoolsRequest) -> std::result::Result<(), Problem> {
+    if text.contains('*') {
+        let mut allowance = Allowance(text.len() + MAX_REPEATED);
+        Deserializer::from_str(text)
+            .try_for_each(|document| (&mut allowance).deserialize(document))?;
+    }
     let mut is_empty = true;
     let both = Deserializer::from_str(text).zip(Deserializer::from_str(text));
     for (index, (keys, document)) in both.enumerate() {

@@ -56,9 +56,10 @@ pub(super) fn replace(mut parts: Vec<&mut Value>) -> BTreeMap<String, String> {
             aliases.entry(name.to_owned()).or_insert(next).clone()
         });
     }
-    for (_, text) in sentences {
+    for (key, text) in sentences {
         *text = rewrite(text, |word| {
-            let other = if is_quantity(word) { word } else { DROPPED };
+            // Arguments contain notes, with telephone numbers for example.
+            let other = if is_quantity(word) && key != "arguments" { word } else { DROPPED };
             aliases.get(word).map_or(other, String::as_str).to_owned()
         });
     }

@@ -50,6 +50,9 @@ pub(super) fn agents(survey: &Survey) -> Check {
         .into_iter()
         .map(|agent| format!("{}: for at least {}", node_of(agent), roughly(agent.age_ms)));
     let unready = of_agents(survey, |status| {
+        if status.ready && status.findings.as_ref().is_some_and(|found| found.runtime_missing) {
+            return Some("it cannot reach its container runtime".to_owned());
+        }
         let why = if status.plugin_installed {
             "see `quorate-agent status`"
         } else {
@@ -65,7 +68,7 @@ pub(super) fn agents(survey: &Survey) -> Check {
         .find(Warning, "Nodes hold addresses, and their agents are silent.", SILENT, silent)
         .find(
             Warning,
-            "Agents are not ready.",
+            "Agents cannot do all of their work.",
             "docs/operate/monitoring.md#look-at-one-node",
             unready,
         )

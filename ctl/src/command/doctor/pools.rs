@@ -42,7 +42,7 @@ pub(super) fn room(survey: &Survey) -> Check {
     };
     let summary =
         survey.pools.as_ref().map(|all| match pools().map(share_taken).reduce(f64::max) {
-            Some(share) => format!("{}, the fullest at {}", all.len(), percent(share)),
+            Some(share) => format!("{} in all; the fullest is {} taken", all.len(), percent(share)),
             None => "none".to_owned(),
         });
     Check::new("pools", summary)

@@ -32,9 +32,11 @@ impl Row for PoolHolder {
     const KEY: &'static str = "pods";
     const EMPTY: &'static str = "no pods to restart";
     const COLUMNS: &'static [Column<Self>] = &[
-        Column::new("POD", |holder| Cell::Name(holder.name())),
-        Column::new("NODE", |holder| Cell::Name(holder.attachment.node.to_string())),
-        Column::new("NETWORK", |holder| Cell::Name(holder.attachment.network.clone())),
+        Column::new("POD", |holder| Cell::Whole(holder.name())),
+        Column::new("NODE", |holder: &Self| Cell::Name(holder.attachment.node.to_string()))
+            .optional(),
+        Column::new("NETWORK", |holder: &Self| Cell::Name(holder.attachment.network.clone()))
+            .optional(),
         Column::new("ADDRESS", |holder| Cell::whole(&holder.address)),
     ];
 
