@@ -131,6 +131,8 @@ methods! {
     report(ReportRequest) -> ReportResponse;
     /// Gives the leader the status of a node's agent.
     publish_status(PublishStatusRequest) -> PublishStatusResponse;
+    /// Completes the imported allocations of a node. Safe to repeat.
+    confirm_imports(ConfirmImportsRequest) -> ConfirmImportsResponse;
     /// Creates a pool. Succeeds if an equal one exists.
     create_pool(CreatePoolRequest) -> CreatePoolResponse;
     /// Changes the settings of a pool. Not retried after an unknown outcome.
@@ -193,4 +195,10 @@ methods! {
     list_events(ListEventsRequest) -> ListEventsResponse;
     /// Returns what an ADD would get from each of its pools, and why. Changes nothing.
     explain(ExplainRequest) -> ExplainResponse;
+    /// Begins, changes or ends a handover. Not retried after an unknown outcome.
+    set_handover(SetHandoverRequest) -> SetHandoverResponse;
+    /// Returns all handovers.
+    list_handovers(ListHandoversRequest) -> ListHandoversResponse;
+    /// Records addresses that another plugin has given. Safe to repeat.
+    import(ImportRequest) -> ImportResponse;
 }

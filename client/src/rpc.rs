@@ -73,6 +73,7 @@ rpcs! { IpamClient:
     ping(PingRequest) -> PingResponse, Read, caller;
     report(ReportRequest) -> ReportResponse, Read, caller;
     publish_status(PublishStatusRequest) -> PublishStatusResponse, Idempotent, none;
+    confirm_imports(ConfirmImportsRequest) -> ConfirmImportsResponse, Patient, caller;
 }
 
 // To create a pool or reservation again is safe, since an equal one counts as success. To update or
@@ -110,6 +111,9 @@ rpcs! { AdminClient:
     get_pool_trend(GetPoolTrendRequest) -> GetPoolTrendResponse, Read, none;
     list_events(ListEventsRequest) -> ListEventsResponse, Read, none;
     explain(ExplainRequest) -> ExplainResponse, Read, none;
+    set_handover(SetHandoverRequest) -> SetHandoverResponse, Once, none;
+    list_handovers(ListHandoversRequest) -> ListHandoversResponse, Read, none;
+    import(ImportRequest) -> ImportResponse, Patient, none;
 }
 
 macro_rules! streams {

@@ -19,6 +19,16 @@ pub const MAX_LIST: usize = 256;
 pub const MAX_VICTIMS: usize = 1_000;
 /// Most claims in one `ReportRequest`.
 pub const MAX_CLAIMS: usize = 1_000;
+/// Most attachments in one `ImportRequest` or `ConfirmImportsRequest`.
+pub const MAX_IMPORTS: usize = 1_000;
+/// Most handovers of a cluster.
+pub const MAX_HANDOVERS: usize = 256;
+/// Most networks in the part of a handover.
+pub const MAX_PARTS: usize = 4_096;
+/// Longest `progress` of a handover in bytes.
+pub const MAX_PROGRESS_BYTES: usize = 256 << 10;
+/// Most bytes of the parts and notes of all handovers, so that one response can list them.
+pub const MAX_HANDOVER_BYTES: usize = 3 << 20;
 /// Most nodes in one list: more than a Kubernetes cluster supports.
 pub const MAX_NODES: usize = 20_000;
 /// Most pools in one `ApplyPoolsRequest`.

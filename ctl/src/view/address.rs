@@ -89,6 +89,7 @@ fn withheld(reason: v1::Withheld) -> Option<(&'static str, &'static str)> {
     Some(match reason {
         v1::Withheld::Unspecified => return None,
         v1::Withheld::NoPool => ("no-pool", "in no pool"),
+        v1::Withheld::Handover => ("handover", "left to another plugin by a handover"),
         v1::Withheld::Excluded => ("excluded", "excluded"),
         v1::Withheld::OutsideRange => ("outside-range", "outside the pool's range"),
         v1::Withheld::NetworkAddress => ("network-address", "network address"),

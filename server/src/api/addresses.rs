@@ -103,6 +103,7 @@ fn describe(
         Some(Withheld::BroadcastAddress) => v1::Withheld::BroadcastAddress,
         Some(Withheld::OutsideRange) => v1::Withheld::OutsideRange,
         Some(Withheld::NoPool) => v1::Withheld::NoPool,
+        Some(Withheld::Handover) => v1::Withheld::Handover,
     });
     found
 }

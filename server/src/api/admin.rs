@@ -159,6 +159,29 @@ impl<RT: Runtime> Admin for Edge<RT> {
         self.change(r, local, to_leader!(apply_pools)).await
     }
 
+    async fn set_handover(
+        &self,
+        r: Request<v1::SetHandoverRequest>,
+    ) -> Answer<v1::SetHandoverResponse> {
+        let local = |message, call| self.write_handover(message, call);
+        self.change(r, local, to_leader!(set_handover)).await
+    }
+
+    async fn list_handovers(
+        &self,
+        r: Request<v1::ListHandoversRequest>,
+    ) -> Answer<v1::ListHandoversResponse> {
+        read!(self, r, view_handovers, list_handovers)
+    }
+
+    async fn import(&self, r: Request<v1::ImportRequest>) -> Answer<v1::ImportResponse> {
+        let local = |message, call| self.write_import(message, call);
+        if r.get_ref().dry_run {
+            return self.lead(r, local, to_leader!(import)).await;
+        }
+        self.change(r, local, to_leader!(import)).await
+    }
+
     async fn release_address(
         &self,
         r: Request<v1::ReleaseAddressRequest>,

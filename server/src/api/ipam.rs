@@ -13,7 +13,7 @@ use tonic::{Code, Request, Response, Status};
 use super::access::FORWARDED_BY;
 use super::route::{Call, Edge};
 use super::{pages, status};
-use crate::codec::{command, parse, view};
+use crate::codec::{command, handover, parse, view};
 use crate::raft::membership::bootstrap::random_id;
 use crate::runtime::Runtime;
 
@@ -86,6 +86,14 @@ impl<RT: Runtime> Ipam for Edge<RT> {
     async fn report(&self, request: Request<v1::ReportRequest>) -> Answer<v1::ReportResponse> {
         let local = |message, call| self.do_report(message, call);
         self.lead(request, local, to_leader!(report)).await
+    }
+
+    async fn confirm_imports(
+        &self,
+        request: Request<v1::ConfirmImportsRequest>,
+    ) -> Answer<v1::ConfirmImportsResponse> {
+        let local = |message, call| self.write_confirmations(message, call);
+        self.lead(request, local, to_leader!(confirm_imports)).await
     }
 
     async fn publish_status(
@@ -179,17 +187,18 @@ impl<RT: Runtime> Edge<RT> {
             });
         self.linearize(call).await?;
         let size = pages::size(request.page_size);
-        let (header, (page, next_page_token)) = self.read(|state| {
+        let (header, ((page, next_page_token), handovers)) = self.read(|state| {
             let found = state.allocations_of_node(&node, after.as_ref()).filter(|allocation| {
                 request.network.is_empty() || allocation.attachment.network == request.network
             });
-            pages::cut(found, size, |allocation| {
+            let page = pages::cut(found, size, |allocation| {
                 let key = &allocation.attachment;
                 pages::join(&[&key.container_id, &key.ifname, &key.network])
-            })
+            });
+            (page, state.handovers().map(|one| handover::brief(one)).collect())
         });
         let allocations = page.iter().map(|allocation| view::allocation(allocation)).collect();
-        Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token })
+        Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token, handovers })
     }
 
     async fn do_get_attachment(

@@ -2,7 +2,7 @@
 //!
 //! - [`ipam`]: the service for nodes.
 //! - [`admin`]: the service for people and tools; its parts are `addresses`, `queries`, `map`, `explain`, `declare`,
-//!   `release`, `members`, `operations` and `replica_status`.
+//!   `release`, `handover`, `members`, `operations` and `replica_status`.
 //! - `audit`: records the calls of operators; `events`, `past`, `watch`: read the log of changes.
 //! - [`raft`]: the service for other replicas.
 //! - [`access`]: which role may call what.
@@ -20,6 +20,7 @@ mod declare;
 mod events;
 mod explain;
 pub mod failures;
+mod handover;
 pub mod ipam;
 mod map;
 mod members;

@@ -135,9 +135,10 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
             (Code::InvalidArgument, Reason::InvalidArgument)
         }
         Refusal::Declared { why, .. } => kind(why),
-        Refusal::RevisionMismatch { .. } | Refusal::DiffChanged | Refusal::OwnerChanged(_) => {
-            (Code::Aborted, Reason::RevisionMismatch)
-        }
+        Refusal::RevisionMismatch { .. }
+        | Refusal::DiffChanged
+        | Refusal::OwnerChanged(_)
+        | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
         Refusal::AddressTaken { .. } => (Code::AlreadyExists, Reason::AddressTaken),
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
         Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
@@ -208,6 +209,7 @@ fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         | Refusal::RevisionMismatch { .. }
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)
+        | Refusal::HandoverChanged(_)
         | Refusal::ReservationExists { .. }
         | Refusal::ReservationNotFound { .. }
         | Refusal::AlreadyInitialized => Vec::new(),

@@ -76,6 +76,7 @@ pub fn drop_newer_fields(command: &mut storage::command::Command, version: u32) 
             request.pod.iter_mut().for_each(|pod| pod.identity = None);
         }
         Command::Report(request) => {
+            request.claims.iter_mut().for_each(|claim| claim.imported = false);
             let pods = request.claims.iter_mut().filter_map(|claim| claim.pod.as_mut());
             pods.for_each(|pod| pod.identity = None);
         }
@@ -90,7 +91,14 @@ pub fn version_of(command: &storage::Command) -> u32 {
         // A replica that does not support the new version has to stop at this entry.
         Some(Command::RaiseVersion(version)) => *version,
         Some(Command::Birth(birth)) => birth.version.max(FIRST),
-        Some(Command::ApplyPools(_) | Command::ReleaseAddress(_) | Command::Note(_)) => SECOND,
+        Some(
+            Command::ApplyPools(_)
+            | Command::ReleaseAddress(_)
+            | Command::Note(_)
+            | Command::SetHandover(_)
+            | Command::Import(_)
+            | Command::ConfirmImports(_),
+        ) => SECOND,
         Some(
             Command::CreatePool(spec)
             | Command::UpdatePool(storage::UpdatePool { spec: Some(spec), .. }),
@@ -140,17 +148,36 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_has_identities_only_after_the_upgrade() {
+    fn a_report_has_identities_and_imports_only_after_the_upgrade() {
         use quorate_proto::v1;
         let report = |identity: Option<&str>| {
             let pod = v1::Pod { identity: identity.map(str::to_owned), ..Default::default() };
-            let claims = vec![v1::Claim { pod: Some(pod), ..Default::default() }];
+            let claims = vec![v1::Claim {
+                pod: Some(pod),
+                imported: identity.is_some(),
+                ..Default::default()
+            }];
             storage::command::Command::Report(v1::ReportRequest { claims, ..Default::default() })
         };
         for (version, kept) in [(1, None), (2, Some("mail"))] {
             let mut command = report(Some("mail"));
             drop_newer_fields(&mut command, version);
             assert_eq!(command, report(kept));
+        }
+    }
+
+    #[test]
+    fn handovers_need_the_second_version() {
+        use storage::command::Command::{ConfirmImports, Import, SetHandover};
+        for one in [
+            SetHandover(Default::default()),
+            Import(Default::default()),
+            ConfirmImports(Default::default()),
+        ] {
+            assert_eq!(
+                version_of(&storage::Command { command: Some(one), ..Default::default() }),
+                SECOND
+            );
         }
     }
 

@@ -10,7 +10,7 @@ use quorate_state::command::{Allocate, PoolChoice, PoolSpec};
 use quorate_state::types::PoolKey;
 use quorate_state::{At, Changes, Command, Done, Key, Outcome, Refusal, State};
 
-use super::{batch, view};
+use super::{batch, handover, view};
 use crate::api::audit::changed_settings;
 use crate::api::status;
 
@@ -156,7 +156,7 @@ impl Decision<'_> {
         for (key, _) in &self.changes.records {
             match key {
                 Key::Pool(pool) => pools.extend([pool.name.clone()]),
-                Key::Reservation(place) => {
+                Key::Reservation(place) | Key::Handover(place) => {
                     let around = self.state.pools_of_address(&place.space, place.address);
                     pools.extend(around.into_iter().map(|pool| pool.name));
                 }
@@ -187,6 +187,7 @@ impl Decision<'_> {
                 let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
                 format!("released {}", addresses.join(", "))
             }
+            Ok(Done::Imported(results)) => handover::summary(results),
             Ok(Done::Retired(released)) => format!("attachments released: {}", released.len()),
             Ok(Done::Accepted(count)) => format!("attachments accepted: {count}"),
             Ok(Done::Version(version)) => format!("cluster version {version}"),

@@ -14,7 +14,7 @@ use quorate_state::types::{
 };
 
 use super::parse::{self, Malformed, bounded, optional_name, required};
-use super::{declare, identity};
+use super::{declare, handover, identity};
 
 /// Default cool-down of a pool in milliseconds.
 pub const DEFAULT_COOL_DOWN_MS: u64 = 30_000;
@@ -36,6 +36,9 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         },
         Message::ApplyPools(request) => Command::Declare(declare::declaration(request)?),
         Message::ReleaseAddress(request) => release_address(request)?,
+        Message::SetHandover(request) => handover::set(request)?,
+        Message::Import(request) => Command::Import(handover::import(request)?),
+        Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
         Message::Note(_) => Command::Note,
         Message::DeletePool(key) => Command::DeletePool(pool_key(&key.space, &key.name)?),
         Message::CreateReservation(reservation) => {
@@ -368,27 +371,46 @@ pub fn report(request: &v1::ReportRequest) -> Result<NodeReport, Malformed> {
     })
 }
 
-fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Claim, Malformed> {
-    let attachment = parse::attachment(format_args!("{field}.attachment"), &claim.attachment)?;
+/// An attachment that must be of the calling node.
+pub(super) fn own_attachment(
+    node: &NodeKey,
+    field: impl Display,
+    attachment: &Option<v1::Attachment>,
+) -> Result<AttachmentKey, Malformed> {
+    let attachment = parse::attachment(format_args!("{field}.attachment"), attachment)?;
     if attachment.node != *node {
         let problem = format!("is not the reporting node, {node}");
         let value = attachment.node.to_string();
         return Err(Malformed::new(format_args!("{field}.attachment.node"), &value, problem));
     }
-    bounded(format_args!("{field}.addresses"), &claim.addresses, MAX_SLOTS)?;
-    if claim.spaces.len() != claim.addresses.len() {
-        let problem =
-            format!("must have one space per address, which are {}", claim.addresses.len());
-        let count = claim.spaces.len().to_string();
+    Ok(attachment)
+}
+
+/// Addresses, each with its space.
+pub(super) fn claimed(
+    field: impl Display,
+    texts: &[String],
+    spaces: &[String],
+) -> Result<Vec<Claimed>, Malformed> {
+    bounded(format_args!("{field}.addresses"), texts, MAX_SLOTS)?;
+    if spaces.len() != texts.len() {
+        let problem = format!("must have one space per address, which are {}", texts.len());
+        let count = spaces.len().to_string();
         return Err(Malformed::new(format_args!("{field}.spaces"), &count, problem));
     }
-    let mut addresses = Vec::with_capacity(claim.addresses.len());
-    for (i, (address, space)) in claim.addresses.iter().zip(&claim.spaces).enumerate() {
+    let mut addresses = Vec::with_capacity(texts.len());
+    for (i, (address, space)) in texts.iter().zip(spaces).enumerate() {
         addresses.push(Claimed {
             space: parse::space(format_args!("{field}.spaces[{i}]"), space)?,
             address: parse::assigned_address(format_args!("{field}.addresses[{i}]"), address)?,
         });
     }
+    Ok(addresses)
+}
+
+fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Claim, Malformed> {
+    let attachment = own_attachment(node, &field, &claim.attachment)?;
+    let addresses = claimed(&field, &claim.addresses, &claim.spaces)?;
     Ok(Claim {
         attachment,
         // Not `parse::stamp`, because records in a node's ledger can be older than its rules.
@@ -400,6 +422,7 @@ fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Cl
         pod: pod(claim.pod.as_ref())?,
         netns: netns(claim.netns.as_ref())?,
         gone: claim.gone,
+        imported: claim.imported,
         addresses,
     })
 }

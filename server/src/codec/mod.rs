@@ -8,6 +8,7 @@
 //! - [`identity`]: pod names in reservations.
 //! - [`batch`]: the payload of log entries.
 //! - [`declare`]: declared pools and their diff.
+//! - [`handover`]: handovers, imports and their confirmations.
 //! - [`change`]: commands and their outcomes to events.
 //! - [`view`], [`usage`]: objects of the state to messages.
 //! - [`record`]: records of the state database.
@@ -18,6 +19,7 @@ pub mod batch;
 pub mod change;
 pub mod command;
 pub mod declare;
+pub mod handover;
 pub mod identity;
 pub mod parse;
 pub mod peer;

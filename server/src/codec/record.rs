@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
-use quorate_state::record::{Cluster, Cooling, Fence, Node, Pool, Reservation};
+use quorate_state::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Reservation};
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
 
-use super::{Malformed, command, parse, view};
+use super::{Malformed, command, handover, parse, view};
 
 /// Why a record cannot be decoded, which means that the disk is damaged.
 #[derive(Debug, thiserror::Error)]
@@ -75,6 +75,11 @@ pub fn encode(record: &Record) -> Vec<u8> {
             until_ns: cooling.until.0,
             attachment: Some(view::attachment(&cooling.attachment)),
             pod_uid: cooling.pod_uid.clone(),
+        }
+        .encode_to_vec(),
+        Record::Handover(record) => storage::HandoverRecord {
+            handover: Some(handover::message(record, record.changed)),
+            changed_ns: record.changed.0,
         }
         .encode_to_vec(),
         Record::Reservation(reservation) => {
@@ -149,6 +154,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 pod_uid: record.pod_uid,
             }))
         }
+        Key::Handover(_) => Record::Handover(Arc::new(decode_handover(bytes)?)),
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
             let message = parse::required("reservation", &record.reservation)?;
@@ -157,6 +163,16 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 revision: revision(&message.revision),
             }))
         }
+    })
+}
+
+fn decode_handover(bytes: &[u8]) -> Result<Handover, RecordError> {
+    let record = storage::HandoverRecord::decode(bytes)?;
+    let message = parse::required("handover", &record.handover)?;
+    Ok(Handover {
+        spec: handover::spec(message)?,
+        revision: revision(&message.revision),
+        changed: ClusterTime(record.changed_ns),
     })
 }
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::outcome::{Event, EventKind};
-use quorate_state::record::{Allocation, Assigned, Cooling, Pool, Reservation};
+use quorate_state::record::{Allocation, Assigned, Cooling, Origin, Pool, Reservation};
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
 };
@@ -95,6 +95,12 @@ pub fn allocation(allocation: &Allocation) -> v1::Allocation {
         revision: Some(revision(allocation.revision)),
         made_wall_ms: allocation.made_wall_ms,
         addresses: allocation.addresses.iter().map(assigned).collect(),
+        origin: match allocation.origin {
+            Origin::Given => v1::Origin::Unspecified,
+            Origin::Imported => v1::Origin::Imported,
+            Origin::Confirmed => v1::Origin::Confirmed,
+        }
+        .into(),
     }
 }
 
@@ -204,7 +210,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
     v1::NodeInfo {
         node: Some(node(&summary.key)),
         epoch: summary.epoch,
-        attachments: summary.machines.values().sum(),
+        attachments: summary.machines.values().sum::<u64>() + summary.unconfirmed,
         machines: machines.collect(),
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {

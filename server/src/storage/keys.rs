@@ -96,6 +96,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Node(node) => out.byte(5).node(node),
         Key::Cooling(address) => out.byte(6).address(&address.space, address.address),
         Key::Reservation(address) => out.byte(7).address(&address.space, address.address),
+        Key::Handover(address) => out.byte(8).address(&address.space, address.address),
     };
     out.0
 }
@@ -120,6 +121,7 @@ pub(super) fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             5 => Key::Node(input.node()?),
             6 => Key::Cooling(input.address()?),
             7 => Key::Reservation(input.address()?),
+            8 => Key::Handover(input.address()?),
             _ => return None,
         })
     };

@@ -51,6 +51,7 @@ fn key() -> impl Strategy<Value = Key> {
         attachment().prop_map(|a| Key::Node(a.node)),
         address().prop_map(Key::Cooling),
         address().prop_map(Key::Reservation),
+        address().prop_map(Key::Handover),
     ]
 }
 

@@ -7,10 +7,13 @@
 mod allocate;
 mod availability;
 mod choice;
+mod confirm;
 mod cooling;
 mod declare;
 pub mod explain;
 mod fences;
+mod handover;
+mod import;
 mod node;
 mod overlap_mode;
 mod pick;
@@ -36,6 +39,7 @@ use crate::write::Write;
 pub use availability::Full;
 pub use cooling::{FORCED_REUSE_AFTER_MS, MAX_RESTING, WAIT_MS};
 pub use fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};
+pub use import::{ImportConflict, ImportResult};
 pub use pool::INLINE_COOL_DOWN_MS;
 pub(crate) use recover::blocks_conflict;
 pub(crate) use reservation::check_reserved_range;
@@ -97,6 +101,11 @@ impl Apply<'_> {
             Command::ReleaseAddress { place, attachment, if_revision } => {
                 self.release_address(place, attachment, *if_revision)
             }
+            Command::SetHandover { spec, if_revision, end } => {
+                self.set_handover(spec, *if_revision, *end)
+            }
+            Command::Import(all) => self.import(all),
+            Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
             Command::Note => Ok(Done::Noted),
             Command::DeletePool(key) => self.delete_pool(key),
             Command::CreateReservation(spec) => self.create_reservation(spec),

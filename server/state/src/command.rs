@@ -47,6 +47,19 @@ pub enum Command {
         /// Refuse the command unless the allocation is still at this revision.
         if_revision: Revision,
     },
+    /// Begin, change or end a handover.
+    SetHandover {
+        /// Its complete definition.
+        spec: HandoverSpec,
+        /// Revision of the stored handover; `None` if there must be none.
+        if_revision: Option<Revision>,
+        /// Delete it, which opens its whole range.
+        end: bool,
+    },
+    /// Record addresses that another plugin has given.
+    Import(Vec<Foreign>),
+    /// A node completes its imported allocations.
+    ConfirmImports(Confirm),
     /// Change nothing. Gives a revision to an entry of the log of changes.
     Note,
     /// Reserve a range for one pod, or for nobody.
@@ -265,6 +278,8 @@ pub struct Claim {
     pub netns: Netns,
     /// The container is known to be gone.
     pub gone: bool,
+    /// Another plugin gave the addresses.
+    pub imported: bool,
     /// Its addresses.
     pub addresses: Vec<Claimed>,
 }
@@ -276,6 +291,65 @@ pub struct Claimed {
     pub space: String,
     /// The address, with the prefix length of its network.
     pub address: IpNet,
+}
+
+/// The definition of a handover: a range from which another plugin may still give addresses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HandoverSpec {
+    /// Address space.
+    pub space: String,
+    /// The range.
+    pub cidr: IpNet,
+    /// The networks inside it from which this cluster may give addresses.
+    pub part: Vec<IpNet>,
+    /// An import is incomplete, so `part` gives nothing either.
+    pub importing: bool,
+    /// Notes of the tool that leads the handover.
+    pub progress: String,
+}
+
+impl HandoverSpec {
+    /// The key of its record.
+    pub(crate) fn key(&self) -> AddressKey {
+        AddressKey { space: self.space.clone(), address: self.cidr.network() }
+    }
+}
+
+/// An interface that has addresses from another plugin.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Foreign {
+    /// The attachment. In an import, all but its node may be guessed.
+    pub attachment: AttachmentKey,
+    /// Its pod.
+    pub pod: Pod,
+    /// Its network namespace. An import ignores it.
+    pub netns: Netns,
+    /// Its addresses.
+    pub addresses: Vec<Claimed>,
+}
+
+/// What a node knows about its containers that have addresses from another plugin.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Confirm {
+    /// The node of all attachments.
+    pub node: NodeKey,
+    /// When the node looked at its containers.
+    pub stamp: Stamp,
+    /// Kernel boot id of the node.
+    pub boot_id: String,
+    /// Machine id of the node.
+    pub machine_id: String,
+    /// One for each interface.
+    pub confirmations: Vec<Confirmation>,
+}
+
+/// One interface in a [`Confirm`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Confirmation {
+    /// The allocations that stood for it. Nothing happens unless all are at these revisions.
+    pub replaces: Vec<(AttachmentKey, Revision)>,
+    /// The interface as it really is.
+    pub foreign: Foreign,
 }
 
 /// The definition of a pool.

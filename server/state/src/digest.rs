@@ -10,10 +10,10 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use crate::command::{PoolSpec, ReservationSpec};
+use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
 use crate::plan::Plan;
-use crate::record::{Cluster, Cooling, Fence, Node, Pool, Reservation};
+use crate::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Reservation};
 use crate::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, NodeKey, Order, PoolKey, Revision, Route, Stamp,
 };
@@ -38,6 +38,7 @@ pub(crate) fn of_write(write: &Write) -> u128 {
         Write::Reservation(key, reservation) => reservation
             .as_ref()
             .map(|reservation| bytes.tag(7).address_key(key).reservation(reservation)),
+        Write::Handover(_, handover) => handover.as_ref().map(|one| bytes.tag(8).handover(one)),
     }
     .is_some();
     if there { xxh3_128(&bytes.0) } else { 0 }
@@ -243,6 +244,15 @@ impl Bytes {
             Order::Sequential => 2,
         };
         self.routes(routes).dns(dns).tag(order).number(*cool_down_ms)
+    }
+
+    fn handover(&mut self, handover: &Handover) -> &mut Bytes {
+        let Handover { spec, revision, changed } = handover;
+        let HandoverSpec { space, cidr, part, importing, progress } = spec;
+        self.text(space).net(*cidr).list(part, |bytes, net| {
+            bytes.net(*net);
+        });
+        self.flag(*importing).text(progress).revision(*revision).time(*changed)
     }
 
     fn fence(&mut self, fence: &Fence) -> &mut Bytes {

@@ -20,8 +20,8 @@ fn returning(pod: &Pod) -> Option<Identity<'_>> {
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 
-/// An interface of a virtual machine. Only allocations of the same one may have an address in
-/// common.
+/// An interface of a virtual machine. Apart from imported ones, only allocations of the same one
+/// may have an address in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct VmInterface {
     cluster: String,
@@ -109,8 +109,11 @@ impl State {
         attachment: &AttachmentKey,
         pod: &Pod,
     ) -> Option<IpAddr> {
-        let mut addresses = held.addresses.iter();
-        let shared = addresses.find(|one| self.is_shared(&one.pool.space, one.address.addr()))?;
+        let shared = held.addresses.iter().find(|one| {
+            let (space, address) = (&one.pool.space, one.address.addr());
+            let mut given = self.owners_of(space, address).filter(|owner| !owner.is_foreign());
+            self.is_shared(space, address) && given.nth(1).is_some()
+        })?;
         (!self.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
     }
 

@@ -11,6 +11,7 @@
 //! - [`plan`]: what declared pools and reservations would change.
 //! - [`version`]: decisions that depend on the cluster's version.
 //! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
+//! - `handover`: ranges that are shared with another plugin for a while.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
 //!   `allocations`, `fences`.
@@ -22,6 +23,7 @@ mod cidrs;
 pub mod command;
 mod digest;
 mod fences;
+mod handover;
 mod identity;
 mod intervals;
 pub mod invariants;
@@ -45,8 +47,8 @@ pub mod version;
 mod write;
 
 pub use apply::{
-    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, INLINE_COOL_DOWN_MS, MAX_FENCES_OF_NODE,
-    MAX_RESTING, Shortage, WAIT_MS, explain,
+    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, INLINE_COOL_DOWN_MS, ImportConflict, ImportResult,
+    MAX_FENCES_OF_NODE, MAX_RESTING, Shortage, WAIT_MS, explain,
 };
 pub use command::Command;
 pub use invariants::Broken;

@@ -59,6 +59,13 @@ impl State {
                 self.check_reservation(&key, &reservation)?;
                 Write::Reservation(key, Some(reservation))
             }
+            (Key::Handover(key), Record::Handover(handover)) => {
+                let spec = &handover.spec;
+                if key != spec.key() || self.handover_in(&spec.space, spec.cidr).is_some() {
+                    return Err(Corrupt::Contradiction(Box::new(Key::Handover(key))));
+                }
+                Write::Handover(key, Some(handover))
+            }
             (key, _) => return Err(Corrupt::WrongKind(Box::new(key))),
         };
         self.write(write);
@@ -218,7 +225,7 @@ fn spaces(
     for (name, mut addresses) in by_space {
         addresses.sort_unstable_by_key(|(address, _)| *address);
         let mut same_address = addresses.chunk_by(|one, next| one.0 == next.0);
-        if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !is_one_vm(owners)) {
+        if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !may_share(owners)) {
             return Err(Corrupt::TwoOwners { space: name, address: twice[0].0 });
         }
         let mut space = Space::default();
@@ -233,11 +240,14 @@ fn spaces(
     Ok(spaces)
 }
 
-/// Whether these are different launcher pods of one virtual machine.
-fn is_one_vm(owners: &[(IpAddr, Packed)]) -> bool {
-    let vms: BTreeSet<_> = owners.iter().map(|(_, owner)| VmInterface::of_packed(owner)).collect();
+/// Whether these are different attachments, of which this cluster gave the address to at most one, or
+/// to launcher pods of one virtual machine.
+fn may_share(owners: &[(IpAddr, Packed)]) -> bool {
+    let given = owners.iter().filter(|(_, owner)| !owner.is_foreign());
+    let vms: Vec<_> = given.map(|(_, owner)| VmInterface::of_packed(owner)).collect();
     let attachments: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.key()).collect();
-    vms.len() == 1 && !vms.contains(&None) && attachments.len() == owners.len()
+    vms.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1])
+        && attachments.len() == owners.len()
 }
 
 fn key_of(allocation: &Packed) -> Key {
@@ -249,8 +259,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::command::PoolChoice;
     use crate::command::{Allocate, Command, PoolSpec, Release, ReservationSpec, Slot};
+    use crate::command::{HandoverSpec, PoolChoice};
     use crate::record::Allocation;
     use crate::state::At;
     use crate::types::{AttachmentKey, ClusterTime, Dns, Order, Revision, Stamp};
@@ -287,6 +297,11 @@ mod tests {
             },
             Command::CreatePool(spec),
             Command::CreateReservation(reservation),
+            Command::SetHandover {
+                spec: HandoverSpec { space: "other".into(), ..HandoverSpec::default() },
+                if_revision: None,
+                end: false,
+            },
         ];
         let stamp = Stamp { epoch: 1, boot_ns: 5 };
         for container in ["a", "b", "c"] {
@@ -352,7 +367,7 @@ mod tests {
         let mut kinds: Vec<_> =
             records.iter().map(|(key, _)| std::mem::discriminant(key)).collect();
         kinds.dedup();
-        assert_eq!(kinds.len(), 8);
+        assert_eq!(kinds.len(), 9);
         for _ in 0..records.len() {
             records.rotate_left(1);
             let loaded = State::from_records(records.clone()).unwrap();

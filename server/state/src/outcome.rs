@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use crate::apply::ImportResult;
 use crate::plan::Plan;
-use crate::record::{Allocation, Key, Pool, Record, Reservation};
+use crate::record::{Allocation, Handover, Key, Pool, Record, Reservation};
 use crate::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
 
 /// The answer to a command.
@@ -42,6 +43,12 @@ pub enum Done {
     ReservationDeleted,
     /// This plan was carried out.
     Declared(Arc<Plan>),
+    /// The handover as it is now; `None` if it has ended.
+    Handover(Option<Arc<Handover>>),
+    /// What an import did with each address.
+    Imported(Vec<ImportResult>),
+    /// The allocations that a node has completed.
+    Confirmed(Vec<Allocation>),
     /// Nothing was to be done.
     Noted,
     /// The cluster is recovering: it assigns no new address until every node has reported those it
@@ -154,6 +161,12 @@ pub enum Refusal {
         "address {0} was released or assigned again meanwhile: look at it with `quoratectl address show {0}`"
     )]
     OwnerChanged(IpAddr),
+    /// The handover is not the one that the caller has seen.
+    #[error(
+        "the handover of {0} was begun, changed or ended meanwhile: check that no other `quoratectl` works on it, \
+         then run the command again"
+    )]
+    HandoverChanged(IpNet),
     /// A range or one of its bounds is invalid.
     #[error("{field} {value}: {problem}")]
     BadRange {

@@ -18,7 +18,7 @@ use triomphe::ThinArc;
 
 use self::coding::{ID_DIGITS, Reader, Writer, half, is_id, write_hex};
 pub(crate) use self::names::{Pattern, Tag};
-use crate::record::{Allocation, Assigned};
+use crate::record::{Allocation, Assigned, Origin};
 use crate::types::{AttachmentKey, Netns, NodeKey, Pod, PoolKey, Revision};
 
 /// A packed allocation. Clones share the bytes. The indexes hold three clones of each, so this type
@@ -43,6 +43,7 @@ impl Packed {
             revision,
             made_wall_ms,
             addresses,
+            origin,
         } = allocation;
         let key = key(attachment);
         let mut out = Writer(Vec::with_capacity(key.len() + 256));
@@ -67,6 +68,7 @@ impl Packed {
         });
         out.number(revision.index).number(u64::from(revision.position)).number(*made_wall_ms);
         // Last and without a flag, so that other allocations have the bytes of format version 1.
+        out.origin(*origin);
         if let Some(identity) = &pod.identity {
             out.text(identity);
         }
@@ -159,6 +161,11 @@ impl Packed {
         Some(bytes)
     }
 
+    /// Whether another plugin gave the addresses. False also if the bytes are invalid.
+    pub(crate) fn is_foreign(&self) -> bool {
+        self.read().is_some_and(|allocation| allocation.origin != Origin::Given)
+    }
+
     /// Whether these are exactly the bytes that [`Packed::new`] would produce.
     pub(crate) fn is_whole(&self) -> bool {
         self.read().is_some_and(|allocation| Packed::new(&allocation) == *self)
@@ -194,6 +201,7 @@ impl Packed {
         let revision =
             Revision { index: bytes.number()?, position: u32::try_from(bytes.number()?).ok()? };
         let made_wall_ms = bytes.number()?;
+        let origin = bytes.origin();
         let identity = if bytes.0.is_empty() { None } else { Some(bytes.text()?) };
         let pod = Pod { namespace, name, uid, identity };
         Some(Allocation {
@@ -207,6 +215,7 @@ impl Packed {
             revision,
             made_wall_ms,
             addresses,
+            origin,
         })
     }
 }

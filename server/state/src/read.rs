@@ -9,7 +9,7 @@ use crate::command::{Claim, Claimed};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::packed::Packed;
-use crate::record::{Allocation, Cooling, Key, Node, Pool, Record, Reservation};
+use crate::record::{Allocation, Cooling, Key, Node, Origin, Pool, Record, Reservation};
 use crate::recovery::ReportStatus;
 use crate::space::{Side, Space};
 use crate::state::{AddressStatus, PoolCounters, State};
@@ -25,6 +25,8 @@ pub struct NodeSummary {
     pub epoch: u64,
     /// Number of allocations by machine id.
     pub machines: BTreeMap<String, u64>,
+    /// Number of imported allocations that have no machine yet.
+    pub unconfirmed: u64,
     /// Retired machines of the node. They get no addresses until an operator accepts them.
     pub dead_machines: Vec<String>,
     /// Whether the recovery needs the node's report; `None` if the cluster is not recovering.
@@ -72,8 +74,13 @@ impl State {
                 (key, Record::Reservation(Arc::clone(reservation)))
             })
         });
+        let handovers = self
+            .handovers()
+            .map(|one| (Key::Handover(one.spec.key()), Record::Handover(Arc::clone(one))));
         let named = cluster.into_iter().chain(pools).chain(cursors).chain(allocations);
-        Box::new(named.chain(fences).chain(nodes).chain(cooling).chain(reservations))
+        Box::new(
+            named.chain(fences).chain(nodes).chain(cooling).chain(reservations).chain(handovers),
+        )
     }
 
     /// Number of allocations.
@@ -178,7 +185,8 @@ impl State {
         })
     }
 
-    /// The owners of an address: none, one, or the launcher pods of one virtual machine.
+    /// The owners of an address: none, one, or the launcher pods of one virtual machine; and
+    /// those that an import has added.
     pub fn owners_of(
         &self,
         space: &str,
@@ -188,7 +196,7 @@ impl State {
         side.into_iter().flat_map(move |side| side.all_owners(number(address)))
     }
 
-    /// Whether several launcher pods have an address.
+    /// Whether an address has several owners.
     pub fn is_shared(&self, space: &str, address: IpAddr) -> bool {
         self.owners_of(space, address).nth(1).is_some()
     }
@@ -313,8 +321,10 @@ impl State {
 
     fn summary(&self, key: NodeKey) -> NodeSummary {
         let mut machines: BTreeMap<String, u64> = BTreeMap::new();
+        let mut unconfirmed = 0;
         for allocation in self.allocations_of_node(&key, None) {
             match machines.get_mut(&allocation.machine_id) {
+                _ if allocation.origin == Origin::Imported => unconfirmed += 1,
                 Some(count) => *count += 1,
                 None => {
                     machines.insert(allocation.machine_id.clone(), 1);
@@ -322,7 +332,14 @@ impl State {
             }
         }
         let Node { epoch, dead_machines, .. } = self.node(&key).cloned().unwrap_or_default();
-        NodeSummary { epoch, dead_machines, report_status: self.report_status(&key), key, machines }
+        NodeSummary {
+            epoch,
+            dead_machines,
+            report_status: self.report_status(&key),
+            key,
+            machines,
+            unconfirmed,
+        }
     }
 
     /// Claimed addresses that are not assigned to their claimant or its virtual machine, in the order
@@ -346,7 +363,7 @@ impl State {
         claims.into_iter().flat_map(differs).collect()
     }
 
-    fn sides(&self) -> impl Iterator<Item = (&str, Family, &Side)> {
+    pub(crate) fn sides(&self) -> impl Iterator<Item = (&str, Family, &Side)> {
         self.spaces.iter().flat_map(|(name, space)| {
             sides_of(space).map(move |(family, side)| (name.as_str(), family, side))
         })

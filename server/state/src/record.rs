@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use crate::command::{PoolSpec, ReservationSpec};
+use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
 use crate::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Pod, PoolKey, Revision, Route,
@@ -34,6 +34,8 @@ pub enum Key {
     Cooling(AddressKey),
     /// A [`Reservation`], by its first address.
     Reservation(AddressKey),
+    /// A [`Handover`], by its first address.
+    Handover(AddressKey),
 }
 
 /// The content of a record.
@@ -55,6 +57,8 @@ pub enum Record {
     Cooling(Arc<Cooling>),
     /// Content of [`Key::Reservation`].
     Reservation(Arc<Reservation>),
+    /// Content of [`Key::Handover`].
+    Handover(Arc<Handover>),
 }
 
 /// Facts about the whole cluster.
@@ -131,6 +135,27 @@ pub struct Allocation {
     pub made_wall_ms: u64,
     /// One address for each slot.
     pub addresses: Vec<Assigned>,
+    /// Where they come from.
+    pub origin: Origin,
+}
+
+impl Allocation {
+    /// Whether another plugin gave the addresses.
+    pub fn is_foreign(&self) -> bool {
+        self.origin != Origin::Given
+    }
+}
+
+/// Where the addresses of an allocation come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// This cluster gave them.
+    #[default]
+    Given,
+    /// Another plugin gave them. Machine, boot, network namespace and stamps are empty.
+    Imported,
+    /// Another plugin gave them, and the node has completed the allocation.
+    Confirmed,
 }
 
 /// One address of an allocation.
@@ -213,4 +238,15 @@ pub struct Reservation {
     pub spec: ReservationSpec,
     /// Revision that created it.
     pub revision: Revision,
+}
+
+/// A handover.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Handover {
+    /// Its definition.
+    pub spec: HandoverSpec,
+    /// Revision of the last change.
+    pub revision: Revision,
+    /// Time of the last change.
+    pub changed: ClusterTime,
 }

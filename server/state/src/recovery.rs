@@ -59,7 +59,8 @@ impl State {
     /// end sets a fence or raises the node's floor.)
     ///
     /// Only claims of the last seen boot, or of a boot that the cluster does not know, can prove
-    /// it: times of different boots cannot be compared. Always false during a recovery.
+    /// it: times of different boots cannot be compared. Always false during a recovery, and for
+    /// imported addresses: a confirmation replaces their allocation without a fence.
     pub fn has_forgotten(&self, claim: &Claim) -> bool {
         let Claim { attachment, stamp, boot_id, addresses, gone, .. } = claim;
         let has_not_ended = match self.nodes.get(&attachment.node) {
@@ -79,7 +80,7 @@ impl State {
         let holds =
             |one| own.iter().any(|own| own.addresses.iter().any(|it| is_same_address(it, one)));
         let is_unknown = !addresses.iter().all(holds);
-        self.cluster.recovering.is_none() && !gone && has_not_ended && is_unknown
+        self.cluster.recovering.is_none() && !gone && !claim.imported && has_not_ended && is_unknown
     }
 
     /// Whether an allocation is known to be current. During a recovery it is only after its node

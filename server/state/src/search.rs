@@ -220,7 +220,11 @@ impl<'a> Search<'a> {
             at = at.max(part.first);
             while at <= part.last {
                 let reserved = || side.reservation_over(at).map(|kept| number(kept.spec.last));
-                let blocked_to = side.taken.last_of(at).or_else(reserved);
+                let blocked_to = side
+                    .taken
+                    .last_of(at)
+                    .or_else(reserved)
+                    .or_else(|| side.handovers.closed_up_to(at));
                 if blocked_to.is_none() && !state.keeps_out(side, at) {
                     self.add(state, span.family.address(at), Hit::Free(pool.to_owned()))?;
                 }

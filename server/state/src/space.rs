@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use crate::allocations::ByAttachment;
 use crate::cidrs::Cidrs;
+use crate::handover::Handovers;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::owners::Owners;
@@ -114,7 +115,7 @@ pub(crate) struct Side {
     family: Family,
     /// Addresses that are in use or cooling down.
     pub(crate) taken: Intervals,
-    /// Of launcher pods that share an address, this has the first by attachment.
+    /// Of several owners of an address, this has the first by attachment.
     pub(crate) owners: Owners,
     /// All owners of the addresses that have several.
     shared: BTreeMap<u128, BTreeSet<ByAttachment>>,
@@ -131,6 +132,7 @@ pub(crate) struct Side {
     /// Reservations by their first number. They do not overlap.
     pub(crate) reservations: BTreeMap<u128, Arc<Reservation>>,
     pub(crate) cidrs: Cidrs,
+    pub(crate) handovers: Handovers,
 }
 
 impl Side {
@@ -147,11 +149,15 @@ impl Side {
             next_hops: BTreeMap::new(),
             reservations: BTreeMap::new(),
             cidrs: Cidrs::default(),
+            handovers: Handovers::default(),
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.taken.is_empty() && self.reservations.is_empty() && self.cidrs.is_empty()
+        self.taken.is_empty()
+            && self.reservations.is_empty()
+            && self.cidrs.is_empty()
+            && self.handovers.is_empty()
     }
 
     /// The reservation that contains a number.

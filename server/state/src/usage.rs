@@ -41,6 +41,8 @@ pub enum Withheld {
     OutsideRange,
     /// It is in the network of no pool.
     NoPool,
+    /// A pool offers it, but a handover leaves it to another plugin.
+    Handover,
 }
 
 impl PoolEntry {
@@ -59,13 +61,14 @@ impl PoolEntry {
 }
 
 impl State {
-    /// Why the settings of all pools keep an address back; `None` if one of them offers it.
+    /// Why no pool hands out an address; `None` if one does.
     pub fn withheld(&self, space: &str, address: IpAddr) -> Option<Withheld> {
         let keys = self.pools_of_address(space, address);
         let mut pools = keys.iter().filter_map(|key| self.pools.get(key));
-        pools.try_fold(Withheld::NoPool, |reason, pool| {
+        let by_pools = pools.try_fold(Withheld::NoPool, |reason, pool| {
             Some(reason.min(pool.withholds(number(address))?))
-        })
+        });
+        by_pools.or_else(|| self.is_closed(space, address).then_some(Withheld::Handover))
     }
 
     /// The usage of a pool. Takes time for its exclusions and reservations, not for each allocation.

@@ -11,7 +11,7 @@ use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::packed::{Packed, PoolAddress};
 use crate::range::{Bounds, usable_span};
-use crate::record::{Cooling, Fence, Key, Node, Pool, Record, Reservation};
+use crate::record::{Cooling, Fence, Handover, Key, Node, Pool, Record, Reservation};
 use crate::space::{Side, Space};
 use crate::state::State;
 use crate::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
@@ -26,6 +26,7 @@ pub(crate) enum Write {
     Node(NodeKey, Option<Node>),
     Cooling(AddressKey, Option<Arc<Cooling>>),
     Reservation(AddressKey, Option<Arc<Reservation>>),
+    Handover(AddressKey, Option<Arc<Handover>>),
 }
 
 impl Write {
@@ -38,6 +39,7 @@ impl Write {
             Write::Node(key, new) => (Key::Node(key), new.map(Record::Node)),
             Write::Cooling(key, new) => (Key::Cooling(key), new.map(Record::Cooling)),
             Write::Reservation(key, new) => (Key::Reservation(key), new.map(Record::Reservation)),
+            Write::Handover(key, new) => (Key::Handover(key), new.map(Record::Handover)),
         }
     }
 }
@@ -111,6 +113,11 @@ impl State {
             Write::Reservation(key, new) => {
                 let old = self.write_reservation(&key, new);
                 Write::Reservation(key, old)
+            }
+            Write::Handover(key, new) => {
+                let set = |side: &mut Side| side.handovers.set(number(key.address), new);
+                let old = self.change_side(&key.space, Family::of(key.address), set);
+                Write::Handover(key, old)
             }
         };
         self.sum = self.sum.wrapping_add(added).wrapping_sub(digest::of_write(&undo));

@@ -77,6 +77,7 @@ services! {
         ping Ping(PingRequest) -> PingResponse;
         report Report(ReportRequest) -> ReportResponse;
         publish_status PublishStatus(PublishStatusRequest) -> PublishStatusResponse;
+        confirm_imports ConfirmImports(ConfirmImportsRequest) -> ConfirmImportsResponse;
     }
 
     impl v1::admin_server::Admin {
@@ -130,6 +131,9 @@ services! {
         get_pool_trend GetPoolTrend(GetPoolTrendRequest) -> GetPoolTrendResponse;
         list_events ListEvents(ListEventsRequest) -> ListEventsResponse;
         explain Explain(ExplainRequest) -> ExplainResponse;
+        set_handover SetHandover(SetHandoverRequest) -> SetHandoverResponse;
+        list_handovers ListHandovers(ListHandoversRequest) -> ListHandoversResponse;
+        import Import(ImportRequest) -> ImportResponse;
     }
 }
 
@@ -163,6 +167,7 @@ impl Call {
             Call::GetAttachment(request) => request.caller.as_ref(),
             Call::Ping(request) => request.caller.as_ref(),
             Call::Report(request) => request.caller.as_ref(),
+            Call::ConfirmImports(request) => request.caller.as_ref(),
             _ => None,
         }
     }

@@ -29,7 +29,7 @@ rpcs! {
     "quorate.v1.Ipam":
         Allocate "Allocate", Release "Release", Abort "Abort", Collect "Collect",
         ListAttachments "ListAttachments", GetAttachment "GetAttachment", Ping "Ping",
-        Report "Report", PublishStatus "PublishStatus";
+        Report "Report", PublishStatus "PublishStatus", ConfirmImports "ConfirmImports";
     "quorate.v1.Admin":
         CreatePool "CreatePool", UpdatePool "UpdatePool", DeletePool "DeletePool",
         GetPool "GetPool", ListPools "ListPools",
@@ -44,7 +44,8 @@ rpcs! {
         TransferLeadership "TransferLeader", Backup "Backup", ExcuseNode "ExcuseNode",
         FinishRecovery "FinishRecovery", UpgradeCluster "UpgradeCluster",
         ApplyPools "ApplyPools", ReleaseAddress "ReleaseAddress", MapPool "MapPool",
-        GetPoolTrend "GetPoolTrend", ListEvents "ListEvents", Explain "Explain", Watch "Watch";
+        GetPoolTrend "GetPoolTrend", ListEvents "ListEvents", Explain "Explain", Watch "Watch",
+        SetHandover "SetHandover", ListHandovers "ListHandovers", Import "Import";
     "quorate.raft.v1.Raft":
         Append "Append", Vote "Vote", PreVote "PreVote", TransferLeader "TransferLeader",
         Snapshot "Snapshot", Identify "Identify", Adopt "Adopt", Consult "Consult", Join "Join",
@@ -70,6 +71,7 @@ impl Rpc {
             | Rpc::ListAttachments
             | Rpc::GetAttachment
             | Rpc::Report
+            | Rpc::ConfirmImports
             | Rpc::PublishStatus => &[Node, Admin],
             // Replicas call it for their own readiness check.
             Rpc::Ping => &[Node, Admin, Peer],
@@ -86,6 +88,7 @@ impl Rpc {
             | Rpc::GetPoolTrend
             | Rpc::ListEvents
             | Rpc::Explain
+            | Rpc::ListHandovers
             | Rpc::Watch
             | Rpc::Reflection
             | Rpc::ReflectionAlpha => &[Viewer, Admin],
@@ -93,6 +96,8 @@ impl Rpc {
             | Rpc::UpdatePool
             | Rpc::DeletePool
             | Rpc::ApplyPools
+            | Rpc::SetHandover
+            | Rpc::Import
             | Rpc::ReleaseAddress
             | Rpc::CreateReservation
             | Rpc::DeleteReservation
@@ -137,15 +142,15 @@ mod tests {
     /// allowed roles: (n)ode, (v)iewer, (a)dmin, (p)eer.
     const EXPECTED: &str = "
         na  quorate.v1.Ipam Allocate Release Abort Collect ListAttachments GetAttachment Report
-        na  quorate.v1.Ipam PublishStatus
+        na  quorate.v1.Ipam PublishStatus ConfirmImports
         nap quorate.v1.Ipam Ping
         va  quorate.v1.Admin GetPool ListPools ListAddresses GetAddress ListReservations ListNodes
         va  quorate.v1.Admin GetStatus ListMembers ListAgents
-        va  quorate.v1.Admin MapPool GetPoolTrend ListEvents Explain Watch
+        va  quorate.v1.Admin MapPool GetPoolTrend ListEvents Explain Watch ListHandovers
         a   quorate.v1.Admin CreatePool UpdatePool DeletePool CreateReservation DeleteReservation
         a   quorate.v1.Admin RetireNode AcceptNode InitCluster ApplyPools ReleaseAddress
         a   quorate.v1.Admin AddMember RemoveMember ReplaceMember PromoteMember TransferLeader
-        a   quorate.v1.Admin Backup ExcuseNode FinishRecovery UpgradeCluster
+        a   quorate.v1.Admin Backup ExcuseNode FinishRecovery UpgradeCluster SetHandover Import
         p   quorate.raft.v1.Raft Append Vote PreVote TransferLeader Snapshot Identify Adopt
         p   quorate.raft.v1.Raft Consult Join Digests Note
         nvap grpc.health.v1.Health Check Watch

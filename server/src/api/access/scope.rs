@@ -44,6 +44,8 @@ macro_rules! scoped {
 
 scoped! { of_attachment, attachment: AllocateRequest ReleaseRequest AbortRequest GetAttachmentRequest }
 scoped! { of_node, node: CollectRequest ListAttachmentsRequest PublishStatusRequest }
+// Its attachments are refused as malformed unless they are of this node.
+scoped! { of_node, node: ConfirmImportsRequest }
 scoped! { any_node: PingRequest }
 // Nodes may not call these at all.
 scoped! { any_node:
@@ -55,7 +57,7 @@ scoped! { any_node:
     TransferLeaderRequest
     BackupRequest ExcuseNodeRequest FinishRecoveryRequest UpgradeClusterRequest
     ApplyPoolsRequest ReleaseAddressRequest MapPoolRequest GetPoolTrendRequest ListEventsRequest
-    ExplainRequest WatchRequest
+    ExplainRequest WatchRequest SetHandoverRequest ListHandoversRequest ImportRequest
 }
 
 impl Scoped for v1::ReportRequest {

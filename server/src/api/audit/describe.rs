@@ -33,6 +33,8 @@ described! {
     CreateReservationRequest => |call, r| r.reservation.iter().fold(call, Description::reservation);
     DeleteReservationRequest => |call, r| call.address(&r.space, &r.first).field("last", &r.last);
     ReleaseAddressRequest => |call, r| call.address(&r.space, &r.address).owner(&r.attachment);
+    SetHandoverRequest => |call, r| r.handover.iter().fold(call, |call, one| call.handover(one, r.end));
+    ImportRequest => |call, r| call.list("attachments", [r.attachments.len()]);
     RetireNodeRequest => |call, r| call.node(&r.node).field("machine-id", &r.machine_id);
     AcceptNodeRequest => |call, r| call.node(&r.node).field("machine-id", &r.machine_id);
     ExcuseNodeRequest => |call, r| call.node(&r.node);
@@ -117,6 +119,11 @@ impl Description {
             .field("last", last)
             .field("identity", identity)
             .field("note", note)
+    }
+
+    fn handover(self, handover: &v1::Handover, end: bool) -> Self {
+        let range = self.word(&handover.cidr).space(&handover.space).flag("end", end);
+        range.flag("importing", handover.importing).list("part", &handover.part)
     }
 
     fn declaration(self, request: &v1::ApplyPoolsRequest) -> Self {

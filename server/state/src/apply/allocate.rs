@@ -14,7 +14,7 @@ use crate::number::Family;
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
-use crate::record::{Allocation, Assigned};
+use crate::record::{Allocation, Assigned, Origin};
 use crate::state::State;
 use crate::types::Order;
 use crate::write::Write;
@@ -39,21 +39,28 @@ impl Apply<'_> {
         {
             return Err(Refusal::Recovering);
         }
-        if let Some(own) = own {
+        if let Some(own) = own.as_deref().filter(|own| !own.is_foreign()) {
             // The attachment reported more addresses; whether it keeps them depends on another
             // node's report.
             let is_part = own.addresses.len() < request.slots.len();
             if is_part && self.state.cluster.recovering.is_some() {
                 return Err(Refusal::Recovering);
             }
-            if let Some(address) = self.state.kept_by_vm(&own, attachment, pod) {
+            if let Some(address) = self.state.kept_by_vm(own, attachment, pod) {
                 let holder =
                     self.state.returning_identity(attachment, &own.pod).unwrap_or_default();
                 return Err(Refusal::AddressTaken { address, holder });
             }
-            return Ok(self.repeat(request, &own, other.as_deref()));
+            return Ok(self.repeat(request, own, other.as_deref()));
         }
         let savepoint = self.savepoint();
+        // The interface had addresses of another plugin, which got its DEL. This is not a repetition.
+        if let Some(imported) = own {
+            if *stamp <= imported.latest {
+                return Err(Refusal::Fenced { fence: imported.latest });
+            }
+            self.end(&imported, EventKind::TakenOver);
+        }
         let outcome = self.take(request, other.as_deref());
         if outcome.is_err() {
             self.roll_back(&savepoint);
@@ -90,9 +97,7 @@ impl Apply<'_> {
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
         let slots = resolve(self.state, request)?;
         let Allocate { attachment, pod, .. } = request;
-        let moved = older
-            .filter(|older| self.state.kept_by_vm(older, attachment, pod).is_none())
-            .and_then(|older| movable(request, &slots, older));
+        let moved = older.and_then(|older| movable(self.state, request, &slots, older));
         if let Some(older) = older {
             match moved {
                 Some(_) => self.disown(older, EventKind::TakenOver),
@@ -124,6 +129,7 @@ impl Apply<'_> {
             revision: self.at.revision,
             made_wall_ms: self.at.wall_ms,
             addresses,
+            origin: Origin::Given,
         });
         self.store(&allocation);
         for assigned in &allocation.addresses {
@@ -184,7 +190,7 @@ pub(super) fn of_other_launcher<'a>(
     let launchers = state.launchers(&request.attachment, &request.pod).map(Packed::unpack);
     launchers
         .filter(|launcher| state.is_confirmed(launcher))
-        .find_map(|launcher| movable(request, slots, &launcher))
+        .find_map(|launcher| movable(state, request, slots, &launcher))
 }
 
 /// Refuses an ADD that must not end the other sandbox of its pod interface.
@@ -205,6 +211,7 @@ fn check_takeover(request: &Allocate, other: &Allocation) -> Result<(), Refusal>
 /// Another sandbox's addresses as picks of this request, if each slot accepts the address at its
 /// position.
 fn movable<'a>(
+    state: &State,
     request: &Allocate,
     slots: &'a [Vec<Choice>],
     old: &Allocation,
@@ -221,5 +228,21 @@ fn movable<'a>(
     }
     let picks: Vec<_> = slots.iter().zip(&old.addresses).map(accept).collect::<Option<_>>()?;
     let among = |wanted: &IpAddr| picks.iter().any(|pick| pick.address == *wanted);
-    request.requested.iter().all(among).then_some(picks)
+    (request.requested.iter().all(among) && may_pass(state, request, old)).then_some(picks)
+}
+
+/// Whether no other pod has the addresses of a sandbox, or can get them from another plugin.
+fn may_pass(state: &State, request: &Allocate, old: &Allocation) -> bool {
+    let is_related = |owner: Arc<Allocation>| {
+        owner.attachment == old.attachment
+            || state.is_same_vm(&request.attachment, &request.pod, &owner)
+    };
+    // A recovery accepts imported addresses without waiting for other nodes, which may claim them.
+    let is_disputable = old.is_foreign() && state.cluster.recovering.is_some();
+    !is_disputable
+        && old.addresses.iter().all(|held| {
+            let (space, address) = (&held.pool.space, held.address.addr());
+            !state.is_closed(space, address)
+                && state.owners_of(space, address).map(Packed::unpack).all(is_related)
+        })
 }

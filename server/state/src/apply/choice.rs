@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use crate::command::{Allocate, InlineRange, PoolChoice, Slot};
+use crate::command::{Allocate, Claimed, InlineRange, PoolChoice, Slot};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
@@ -79,6 +79,26 @@ impl State {
         };
         let excluded = exclude.iter().filter_map(|(first, last)| span.intersection(first, last));
         excluded.map(count).fold(count(span), |all, part| (all.0 - part.0, all.1 - part.1))
+    }
+
+    /// The stored pool of the address's network, or the one that an inline range would create.
+    /// `None` for a gateway, which cannot have an owner.
+    pub(super) fn network_of(&self, claimed: &Claimed) -> Option<Choice> {
+        let address = claimed.address.addr();
+        let side = self.side(&claimed.space, Family::of(address));
+        if side.is_some_and(|side| side.gateways.contains_key(&number(address))) {
+            return None;
+        }
+        let of = |whole_prefix| {
+            let range = InlineRange {
+                whole_prefix,
+                lenient: true,
+                ..InlineRange::of(claimed.address.trunc())
+            };
+            let choice = resolve_one(self, &claimed.space, &PoolChoice::Inline(range)).ok();
+            choice.filter(|choice| choice.can_hold(address))
+        };
+        of(false).or_else(|| of(true))
     }
 
     /// The existing pool that a choice refers to.

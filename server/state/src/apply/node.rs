@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::apply::Apply;
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
-use crate::record::{Allocation, Node};
+use crate::record::{Allocation, Node, Origin};
 use crate::types::{NodeKey, Revision, Stamp};
 use crate::write::Write;
 
@@ -63,7 +63,8 @@ impl Apply<'_> {
             self.write(Write::Node(node.clone(), Some(known)));
         }
         let others = self.state.allocations_of_node(node, None);
-        let others = others.filter(|allocation| allocation.machine_id != machine_id);
+        let others =
+            others.filter(|one| one.machine_id != machine_id && one.origin != Origin::Imported);
         let others: Vec<Arc<Allocation>> = others.collect();
         let mut accepted = 0;
         for other in others {

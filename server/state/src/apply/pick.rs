@@ -138,7 +138,7 @@ impl<'s, 'a> Search<'s, 'a> {
         }
     }
 
-    /// The owner or reservation that keeps an address from this request.
+    /// The owner, handover or reservation that keeps an address from this request.
     fn holder(&self, side: Option<&Side>, address: IpAddr) -> Option<String> {
         if self.picked.contains(&address) {
             return Some(self.request.attachment.to_string());
@@ -146,6 +146,9 @@ impl<'s, 'a> Search<'s, 'a> {
         let side = side?;
         if let Some(owner) = side.owners.get(number(address)) {
             return Some(owner.unpack().attachment.to_string());
+        }
+        if let Some(handover) = side.handovers.closing(number(address), number(address)) {
+            return Some(format!("the handover of {}", handover.spec.cidr));
         }
         let reservation = side.reservation_over(number(address))?;
         (!self.is_ours(reservation)).then(|| {
@@ -306,8 +309,8 @@ impl<'s, 'a> Search<'s, 'a> {
             && self.blocked_up_to(choice, number).is_none()
     }
 
-    /// If a number is excluded, a gateway, already picked or reserved for others: the last number
-    /// that is blocked for the same reason. A disabled pool blocks all of its numbers.
+    /// If a number is excluded, a gateway, already picked, closed by a handover or reserved for
+    /// others: the last number that is blocked for the same reason. A disabled pool blocks all.
     fn blocked_up_to(&self, choice: &Choice, number: u128) -> Option<u128> {
         if choice.disabled {
             return Some(choice.span.last);
@@ -320,6 +323,9 @@ impl<'s, 'a> Search<'s, 'a> {
             return Some(number);
         }
         let side = self.side(choice)?;
+        if let Some(last) = side.handovers.closed_up_to(number) {
+            return Some(last);
+        }
         if self.state.keeps_out(side, number) {
             return Some(number);
         }

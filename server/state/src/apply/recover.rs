@@ -12,15 +12,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::apply::Apply;
-use crate::apply::choice::{Choice, resolve_one};
 use crate::apply::pick::Pick;
-use crate::command::{Claim, Claimed, InlineRange, NodeReport, PoolChoice, ReservationSpec};
+use crate::command::{Claim, Claimed, NodeReport, ReservationSpec};
 use crate::number::{Family, number};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
-use crate::record::{Allocation, Assigned, Node, Reservation};
+use crate::record::{Allocation, Assigned, Node, Origin, Reservation};
 use crate::recovery::{ReportStatus, is_same_address};
-use crate::types::{AddressKey, AttachmentKey, NodeKey};
+use crate::types::{AddressKey, AttachmentKey, NodeKey, Stamp};
 use crate::write::Write;
 
 /// Most nodes that an error names.
@@ -155,8 +154,16 @@ impl Apply<'_> {
         if end.is_some() && seen.is_some_and(|node| node.boot_id == claim.boot_id) {
             return false;
         }
+        if self.state.allocations.get(attachment).map_or(claim.imported, |own| own.is_foreign()) {
+            self.claim_foreign(claim, stamp, &report.machine_id);
+            return false;
+        }
         let sandbox = self.state.allocations.of_pod(attachment, &claim.pod.uid);
-        if let Some(other) = sandbox.filter(|sandbox| sandbox.attachment != *attachment) {
+        if let Some(mut other) = sandbox.as_deref().filter(|other| other.is_foreign()).cloned() {
+            // Its stamp is not that of an ADD, and cannot tell which sandbox is newer.
+            other.pod.uid.clear();
+            self.store(&other);
+        } else if let Some(other) = sandbox.filter(|sandbox| sandbox.attachment != *attachment) {
             let is_silent =
                 self.state.report_status(&attachment.node) == Some(ReportStatus::Missing);
             let is_confirmed = self.state.is_confirmed(&other);
@@ -176,6 +183,11 @@ impl Apply<'_> {
                 self.fence_add(&other.attachment, stamp);
             }
         }
+        self.grant(report, claim, stamp)
+    }
+
+    /// The second half of [`Apply::claim`], once no other sandbox has the pod interface.
+    fn grant(&mut self, report: &NodeReport, claim: &Claim, stamp: Stamp) -> bool {
         let own = self.known_as_claimed(claim);
         let held = own.as_ref().map(|own| own.addresses.clone()).unwrap_or_default();
         let (mut addresses, mut waits) = (Vec::<Assigned>::new(), false);
@@ -195,7 +207,7 @@ impl Apply<'_> {
         }
         if !addresses.is_empty() {
             let allocation = Allocation {
-                attachment: attachment.clone(),
+                attachment: claim.attachment.clone(),
                 pod: claim.pod.clone(),
                 netns: claim.netns.clone(),
                 boot_id: claim.boot_id.clone(),
@@ -205,6 +217,7 @@ impl Apply<'_> {
                 revision: self.at.revision,
                 made_wall_ms: own.as_ref().map_or(self.at.wall_ms, |own| own.made_wall_ms),
                 addresses,
+                origin: Origin::Given,
             };
             self.store(&allocation);
             for new in allocation.addresses.iter().filter(|assigned| !held.contains(assigned)) {
@@ -233,10 +246,10 @@ impl Apply<'_> {
     fn claim_address(&mut self, claimed: &Claimed, claim: &Claim) -> ClaimResult {
         let Claim { attachment: claimant, pod, .. } = claim;
         let (space, address) = (&claimed.space, claimed.address.addr());
-        let side = self.state.side(space, Family::of(address));
-        let is_gateway = side.is_some_and(|side| side.gateways.contains_key(&number(address)));
-        // Several owners are of one virtual machine, so the first one decides for all.
+        // An imported owner may be alive without a ledger record, so it stays beside the claimant.
         let owners = self.state.owners_of(space, address).map(Packed::unpack);
+        let owners = owners.filter(|owner| !owner.is_foreign());
+        // The others are of one virtual machine, so the first one decides for all.
         let rivals: Vec<_> =
             owners.take_while(|owner| !self.state.is_same_vm(claimant, pod, owner)).collect();
         if rivals.iter().any(|rival| self.state.is_confirmed(rival)) {
@@ -250,26 +263,12 @@ impl Apply<'_> {
         for rival in rivals {
             self.end(&rival, EventKind::Collected);
         }
-        let Some(choice) = self.network_of(claimed).filter(|_| !is_gateway) else {
+        let Some(choice) = self.state.network_of(claimed) else {
             self.block_address(space, address, claimant);
             return ClaimResult::Conflict;
         };
         self.end_rest(space, address, Some((claimant, pod)));
         ClaimResult::Granted(Box::new(self.assign(&Pick { choice: &choice, address })))
-    }
-
-    /// The stored pool of the address's network, or the one that an inline range would create.
-    fn network_of(&self, claimed: &Claimed) -> Option<Choice> {
-        let of = |whole_prefix| {
-            let range = InlineRange {
-                whole_prefix,
-                lenient: true,
-                ..InlineRange::of(claimed.address.trunc())
-            };
-            let choice = resolve_one(self.state, &claimed.space, &PoolChoice::Inline(range)).ok();
-            choice.filter(|choice| choice.can_hold(claimed.address.addr()))
-        };
-        of(false).or_else(|| of(true))
     }
 
     /// Reserves an address that a container uses although it belongs to another one, or to none.

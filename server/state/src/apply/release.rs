@@ -109,19 +109,24 @@ impl Apply<'_> {
         gone.then_some(allocation)
     }
 
-    /// Ends an allocation. Its addresses start to rest, unless another launcher pod has them.
+    /// Ends an allocation. Its addresses start to rest, unless they have another owner.
     pub(super) fn end(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
         self.disown(allocation, kind);
         if planted::is(Bug::ReleasesShared) {
             self.end_namesakes(&allocation.attachment, &allocation.pod, true);
         }
+        self.rest_unowned(allocation);
+        allocation.addresses.iter().map(|assigned| assigned.address.addr()).collect()
+    }
+
+    /// Lets those addresses of a former allocation rest that have no owner now.
+    pub(super) fn rest_unowned(&mut self, allocation: &Allocation) {
         for assigned in &allocation.addresses {
             let (space, address) = (&assigned.pool.space, assigned.address.addr());
             if self.state.owners_of(space, address).next().is_none() {
                 self.cool_down(space, address, allocation);
             }
         }
-        allocation.addresses.iter().map(|assigned| assigned.address.addr()).collect()
     }
 
     /// The fault of [`Bug::FreesBySilence`]: a lease that expires by the wall clock.

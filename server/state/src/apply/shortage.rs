@@ -25,6 +25,13 @@ pub enum Shortage {
     CoolingDown,
     /// The pool is disabled, and no other one can serve the request.
     Disabled(PoolKey),
+    /// A handover keeps addresses for another plugin.
+    Handover {
+        /// Its network.
+        cidr: IpNet,
+        /// It keeps all of them until an import is complete.
+        importing: bool,
+    },
     /// Reservations keep free addresses from this pod.
     Reserved {
         /// Its address space.
@@ -59,6 +66,7 @@ impl Shortage {
         let text = match self {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
+            Shortage::Handover { .. } => "the range is in a handover: finish `quoratectl takeover`",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { node, .. } => {
                 let retire = format!("`quoratectl node retire {node}` if it is dead");
@@ -87,6 +95,16 @@ impl fmt::Display for Shortage {
                  enable {}{}`",
                 pool.name,
                 option_of_space(&pool.space)
+            ),
+            Shortage::Handover { cidr, importing: true } => write!(
+                f,
+                "the handover of {cidr} gives no address until its import is complete: if `quoratectl import` or \
+                 `quoratectl takeover` was interrupted, run it again"
+            ),
+            Shortage::Handover { cidr, importing: false } => write!(
+                f,
+                "the handover of {cidr} leaves the other addresses to another plugin: finish it with `quoratectl \
+                 takeover`"
             ),
             Shortage::Reserved { space, first, last, note } => {
                 let range =
@@ -160,6 +178,12 @@ impl State {
         let search = Search::new(self, request, &slots, self.clock());
         if choices.iter().any(|choice| search.has_resting(choice, LOOKED_AT)) {
             return Some(Shortage::CoolingDown);
+        }
+        let closing = choices.iter().find_map(|Choice { pool, span, .. }| {
+            self.side(&pool.space, span.family)?.handovers.closing(span.first, span.last)
+        });
+        if let Some(spec) = closing.map(|handover| &handover.spec) {
+            return Some(Shortage::Handover { cidr: spec.cidr, importing: spec.importing });
         }
         if let Some(reserved) = self.reserved(&search, choices) {
             return Some(reserved);
@@ -284,6 +308,7 @@ mod tests {
         for other in [
             Shortage::CoolingDown,
             reserved,
+            Shortage::Handover { cidr: IpNet::default(), importing: false },
             Shortage::Disabled(pool.clone()),
             Shortage::Bounds(pool),
             network,

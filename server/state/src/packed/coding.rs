@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use crate::record::Assigned;
+use crate::record::{Assigned, Origin};
 use crate::types::{Dns, PoolKey, Route, Stamp};
 
 /// Length of a container id that is packed as hexadecimal digits.
@@ -67,6 +67,10 @@ const RUN: usize = 2;
 /// A UUID. The value is 0.
 const UUID: usize = 3;
 const LAST: u8 = 4;
+
+// No text begins with one of these bytes: they would be heads of a UUID with a value.
+const IMPORTED: u8 = 0x0b;
+const CONFIRMED: u8 = 0x13;
 
 pub(super) struct Writer(pub(super) Vec<u8>);
 
@@ -144,6 +148,15 @@ impl Writer {
             None => self.0.push(0),
         }
         self
+    }
+
+    /// Nothing but a text may follow, since the usual origin takes no byte.
+    pub(super) fn origin(&mut self, origin: Origin) -> &mut Writer {
+        match origin {
+            Origin::Given => self,
+            Origin::Imported => self.byte(IMPORTED),
+            Origin::Confirmed => self.byte(CONFIRMED),
+        }
     }
 
     pub(super) fn stamp(&mut self, stamp: Stamp) -> &mut Writer {
@@ -291,6 +304,16 @@ impl<'a> Reader<'a> {
                 return Some(empty);
             }
         }
+    }
+
+    pub(super) fn origin(&mut self) -> Origin {
+        let (origin, rest) = match self.0 {
+            [IMPORTED, rest @ ..] => (Origin::Imported, rest),
+            [CONFIRMED, rest @ ..] => (Origin::Confirmed, rest),
+            all => (Origin::Given, all),
+        };
+        self.0 = rest;
+        origin
     }
 
     pub(super) fn stamp(&mut self) -> Option<Stamp> {

@@ -81,6 +81,7 @@ fn any_allocation() -> impl Strategy<Value = Allocation> {
                 latest: Stamp { epoch: n[4], boot_ns: n[5] },
                 revision: Revision { index: n[6], position },
                 made_wall_ms: n[7],
+                origin: [Origin::Given, Origin::Imported, Origin::Confirmed][position as usize % 3],
                 addresses,
             }
         },
@@ -147,6 +148,7 @@ fn of_a_real_pod() -> Allocation {
         latest: Stamp { epoch: 7, boot_ns: 86_400_000_000_000 },
         revision: Revision { index: 1_000_000, position: 512 },
         made_wall_ms: 1_790_000_000_000,
+        origin: Origin::Given,
         addresses: vec![Assigned {
             address: "10.20.0.7/16".parse().unwrap(),
             gateway: Some("10.20.0.1".parse().unwrap()),

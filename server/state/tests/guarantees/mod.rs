@@ -9,6 +9,7 @@ mod cool_down;
 mod declared;
 mod determinism;
 mod fenced;
+mod handover;
 mod history;
 mod idempotent;
 mod no_theft;

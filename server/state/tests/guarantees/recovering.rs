@@ -70,6 +70,7 @@ fn claim(held: &Allocation) -> Claim {
         .iter()
         .map(|assigned| Claimed { space: assigned.pool.space.clone(), address: assigned.address });
     Claim {
+        imported: false,
         attachment: held.attachment.clone(),
         stamp: held.latest,
         boot_id: held.boot_id.clone(),

@@ -91,6 +91,9 @@ impl From<&Done> for Expected {
             | Done::Excused
             | Done::Recovered
             | Done::Declared(_)
+            | Done::Handover(_)
+            | Done::Imported(_)
+            | Done::Confirmed(_)
             | Done::Noted => {
                 unreachable!("no sequence asks for it")
             }
@@ -109,9 +112,10 @@ impl From<&Refusal> for Kind {
             Refusal::PoolImmutable { .. } => Kind::PoolImmutable,
             Refusal::BadRange { .. } => Kind::BadRange,
             Refusal::Declared { why, .. } => Kind::from(&**why),
-            Refusal::RevisionMismatch { .. } | Refusal::DiffChanged | Refusal::OwnerChanged(_) => {
-                Kind::RevisionMismatch
-            }
+            Refusal::RevisionMismatch { .. }
+            | Refusal::DiffChanged
+            | Refusal::OwnerChanged(_)
+            | Refusal::HandoverChanged(_) => Kind::RevisionMismatch,
             Refusal::AddressTaken { address, .. } => Kind::AddressTaken(*address),
             Refusal::AddressIsGateway(address) => Kind::AddressIsGateway(*address),
             Refusal::AddressOutsidePools { address, .. } => Kind::AddressOutsidePools(*address),

@@ -218,10 +218,13 @@ impl Model {
                 Ok(Expected::Initialized)
             }
             // Recoveries are tested in `guarantees/recovering.rs`, declarations in
-            // `guarantees/declared.rs`.
+            // `guarantees/declared.rs`. Handovers are tested in `guarantees/handover.rs`.
             Command::Report(_)
             | Command::Declare(_)
             | Command::Note
+            | Command::SetHandover { .. }
+            | Command::Import(_)
+            | Command::ConfirmImports(_)
             | Command::BeginRecovery { .. }
             | Command::ExcuseNode(_)
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),

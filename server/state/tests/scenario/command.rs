@@ -20,6 +20,7 @@
 //! - `reserve A[-B] [for=NAMESPACE/NAME]`, `unreserve A[-B]`.
 //! - `declare [prune] ; pool NAME cidr= … ; reserve A[-B] …`: declared objects.
 //! - `release-address A container=C [if-revision=]`: an operator ends an attachment.
+//! - `handover`, `import`, `confirm`: see `handover.rs`. A `report` can be `imported`.
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=1`, that of a cluster of the first release.
@@ -67,6 +68,7 @@ impl Runner {
             "reserve" => self.apply(Command::CreateReservation(reserve(&words)?)),
             "declare" => self.apply(declare(line)?),
             "release-address" => self.apply(self.release_address(&words)?),
+            "handover" | "import" | "confirm" => self.apply(self.of_handover(&words)?),
             "unreserve" => {
                 let (first, last) = span(words.plain(0)?)?;
                 let space = words.text_or("space", "default");
@@ -140,7 +142,7 @@ impl Runner {
         Ok(if same { "the same state" } else { "ANOTHER STATE" }.to_owned())
     }
 
-    fn stamp(&self, words: &Words<'_>) -> Result<Stamp, String> {
+    pub(super) fn stamp(&self, words: &Words<'_>) -> Result<Stamp, String> {
         let now = Stamp { epoch: 1, boot_ns: self.index * 1_000 };
         Ok(words.stamp()?.unwrap_or(now))
     }
@@ -219,7 +221,10 @@ impl Runner {
         let stamp = self.stamp(words)?;
         let others = [
             &WHO[..],
-            &["pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun"],
+            &[
+                "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun",
+                "imported",
+            ],
         ]
         .concat();
         let claims = words.pairs.iter().filter(|(name, _)| !others.contains(name));
@@ -237,6 +242,7 @@ impl Runner {
                     pod: pod(words),
                     netns: Netns::default(),
                     gone: words.has("gone"),
+                    imported: words.has("imported"),
                     addresses: addresses.split(',').map(claimed).collect::<Result<_, _>>()?,
                 })
             })
@@ -315,7 +321,7 @@ impl Runner {
     }
 }
 
-fn if_revision(words: &Words<'_>) -> Result<Option<Revision>, String> {
+pub(super) fn if_revision(words: &Words<'_>) -> Result<Option<Revision>, String> {
     words
         .text("if-revision")
         .map(|index| Ok(Revision { index: parse(index)?, position: 0 }))
@@ -353,7 +359,7 @@ fn node(name: &str) -> NodeKey {
     NodeKey { cluster: cluster.into(), name: name.to_owned() }
 }
 
-fn pod(words: &Words<'_>) -> Pod {
+pub(super) fn pod(words: &Words<'_>) -> Pod {
     let (namespace, name) = words.text("pod").and_then(|p| p.split_once('/')).unwrap_or_default();
     Pod {
         namespace: namespace.to_owned(),
@@ -363,7 +369,7 @@ fn pod(words: &Words<'_>) -> Pod {
     }
 }
 
-fn attachment(words: &Words<'_>) -> AttachmentKey {
+pub(super) fn attachment(words: &Words<'_>) -> AttachmentKey {
     AttachmentKey {
         node: node(&words.text_or("node", "n1")),
         container_id: words.text_or("container", ""),
@@ -513,6 +519,6 @@ fn range(words: &Words<'_>) -> Result<String, String> {
 }
 
 /// By default, each epoch is a separate boot.
-fn boot(words: &Words<'_>, stamp: Stamp) -> String {
+pub(super) fn boot(words: &Words<'_>, stamp: Stamp) -> String {
     words.text_or("boot", &format!("b{}", stamp.epoch))
 }

@@ -3,6 +3,7 @@
 //! Reading order: [`command`], [`words`], [`show`].
 
 mod command;
+mod handover;
 mod show;
 mod words;
 

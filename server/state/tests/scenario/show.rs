@@ -56,6 +56,14 @@ fn done(done: &Done, changes: &Changes) -> String {
                 plan.kept.iter().map(|(object, reason)| format!("; kept {object}: {reason}"));
             plan.to_string() + &kept.collect::<String>()
         }
+        Done::Handover(Some(handover)) => format!("handover of {}", handover.spec.cidr),
+        Done::Handover(None) => "handover ended".to_owned(),
+        Done::Imported(results) => join(results.iter().map(|result| match &result.conflict {
+            Some(conflict) => conflict.to_string(),
+            None => if result.is_added { "imported" } else { "known" }.to_owned(),
+        })),
+        Done::Confirmed(all) if all.is_empty() => "confirmed nothing".to_owned(),
+        Done::Confirmed(all) => format!("confirmed {}", join(all.iter().map(assigned))),
         Done::Noted => String::new(),
         Done::Initialized => "initialized".to_owned(),
         Done::Reported { waits: false } => "reported".to_owned(),
@@ -149,9 +157,12 @@ pub(super) fn pools(state: &State) -> String {
 
 pub(super) fn owners(state: &State, space: &str) -> String {
     let from_v4 = state.owners_from(space, IpAddr::from([0, 0, 0, 0]));
-    lines(from_v4.map(|(address, owner)| format!("{address} {}", owner.attachment)).collect(), {
-        "nobody"
-    })
+    let owners = from_v4.map(|(address, owner)| {
+        let origin =
+            if owner.is_foreign() { format!(" {:?}", owner.origin) } else { String::new() };
+        format!("{address} {}{origin}", owner.attachment)
+    });
+    lines(owners.collect(), "nobody")
 }
 
 pub(super) fn fences(state: &State) -> String {

@@ -1,0 +1,169 @@
+//! Converts handovers, imports and their confirmations.
+
+use std::fmt::Display;
+
+use prost::Message as _;
+use quorate_proto::limits::{MAX_IMPORTS, MAX_PARTS, MAX_PROGRESS_BYTES, MAX_SLOTS};
+use quorate_proto::v1::{self, ImportOutcome};
+use quorate_state::command::{Command, Confirm, Confirmation, Foreign, HandoverSpec};
+use quorate_state::record::Handover;
+use quorate_state::types::{ClusterTime, NodeKey};
+use quorate_state::{ImportConflict, ImportResult};
+
+use super::command::{self, own_attachment};
+use super::parse::{self, Malformed, bounded, required};
+use super::view;
+
+/// Most bytes of other owners in the response to an import. Further conflicts have only a reason.
+const MAX_OWNER_BYTES: usize = 2 << 20;
+
+/// The command that begins, changes or ends a handover.
+pub fn set(request: &v1::SetHandoverRequest) -> Result<Command, Malformed> {
+    let message = required("handover", &request.handover)?;
+    let if_revision = parse::revision(&message.revision);
+    Ok(Command::SetHandover { spec: spec(message)?, if_revision, end: request.end })
+}
+
+/// The definition of a handover.
+pub fn spec(message: &v1::Handover) -> Result<HandoverSpec, Malformed> {
+    let cidr = parse::network("handover.cidr", &message.cidr)?;
+    if message.progress.len() > MAX_PROGRESS_BYTES {
+        let problem = format!(
+            "has {} bytes; at most {MAX_PROGRESS_BYTES} are allowed",
+            message.progress.len()
+        );
+        return Err(Malformed::new("handover.progress", "", problem));
+    }
+    let part = each("handover.part", &message.part, MAX_PARTS, |field, text| {
+        let net = Some(parse::network(field, text)?).filter(|net| cidr.contains(net));
+        net.ok_or_else(|| Malformed::new(field, text, format!("must be inside {cidr}")))
+    })?;
+    Ok(HandoverSpec {
+        space: parse::space("handover.space", &message.space)?,
+        cidr,
+        part,
+        importing: message.importing,
+        progress: message.progress.clone(),
+    })
+}
+
+/// The attachments of an import.
+pub fn import(request: &v1::ImportRequest) -> Result<Vec<Foreign>, Malformed> {
+    each("attachments", &request.attachments, MAX_IMPORTS, foreign)
+}
+
+/// The confirmations of a node. All attachments in them must be its own.
+pub fn confirm(request: &v1::ConfirmImportsRequest) -> Result<Confirm, Malformed> {
+    let node = parse::node("node", &request.node)?;
+    Ok(Confirm {
+        stamp: parse::stamp("stamp", &request.stamp)?,
+        boot_id: parse::optional_name("boot_id", &request.boot_id)?,
+        machine_id: parse::optional_name("machine_id", &request.machine_id)?,
+        confirmations: each("confirmations", &request.confirmations, MAX_IMPORTS, |field, one| {
+            confirmation(&node, field, one)
+        })?,
+        node,
+    })
+}
+
+fn confirmation(
+    node: &NodeKey,
+    field: &dyn Display,
+    message: &v1::Confirmation,
+) -> Result<Confirmation, Malformed> {
+    let replaces =
+        each(format_args!("{field}.replaces"), &message.replaces, MAX_SLOTS, |field, old| {
+            let revision =
+                *required(format_args!("{field}.revision"), &parse::revision(&old.revision))?;
+            Ok((own_attachment(node, field, &old.attachment)?, revision))
+        })?;
+    let field = format_args!("{field}.attachment");
+    let new = required(field, &message.attachment)?;
+    own_attachment(node, field, &new.attachment)?;
+    Ok(Confirmation { replaces, foreign: foreign(&field, new)? })
+}
+
+fn foreign(field: &dyn Display, message: &v1::ForeignAttachment) -> Result<Foreign, Malformed> {
+    let addresses = command::claimed(field, &message.addresses, &message.spaces)?;
+    // The network of each address becomes a pool.
+    for (i, (text, one)) in message.addresses.iter().zip(&addresses).enumerate() {
+        let field = format_args!("{field}.addresses[{i}]");
+        if !text.contains('/') {
+            return Err(Malformed::new(field, text, "needs a prefix length, as in 10.0.0.7/24"));
+        }
+        parse::network(field, &one.address.trunc().to_string())?;
+    }
+    Ok(Foreign {
+        attachment: parse::attachment(format_args!("{field}.attachment"), &message.attachment)?,
+        pod: command::pod(message.pod.as_ref())?,
+        netns: command::netns(message.netns.as_ref())?,
+        addresses,
+    })
+}
+
+/// Parses a list of at most `most` items.
+fn each<T, U>(
+    field: impl Display,
+    items: &[T],
+    most: usize,
+    parse: impl Fn(&dyn Display, &T) -> Result<U, Malformed>,
+) -> Result<Vec<U>, Malformed> {
+    bounded(&field, items, most)?;
+    items.iter().enumerate().map(|(i, item)| parse(&format_args!("{field}[{i}]"), item)).collect()
+}
+
+/// What nodes need to know about a handover.
+pub fn brief(handover: &Handover) -> v1::Handover {
+    v1::Handover {
+        space: handover.spec.space.clone(),
+        cidr: handover.spec.cidr.to_string(),
+        revision: Some(view::revision(handover.revision)),
+        ..v1::Handover::default()
+    }
+}
+
+/// A handover at the time `now`.
+pub fn message(handover: &Handover, now: ClusterTime) -> v1::Handover {
+    v1::Handover {
+        part: handover.spec.part.iter().map(ToString::to_string).collect(),
+        importing: handover.spec.importing,
+        progress: handover.spec.progress.clone(),
+        age_ms: now.0.saturating_sub(handover.changed.0) / 1_000_000,
+        ..brief(handover)
+    }
+}
+
+fn outcome(result: &ImportResult) -> ImportOutcome {
+    match result.conflict {
+        Some(_) => ImportOutcome::Conflict,
+        None if result.is_added => ImportOutcome::Imported,
+        None => ImportOutcome::Known,
+    }
+}
+
+/// The results of an import.
+pub fn results(results: &[ImportResult]) -> Vec<v1::ImportResult> {
+    let mut bytes = 0;
+    let one = |result: &ImportResult| {
+        let other = match &result.conflict {
+            Some(ImportConflict::Shared(other) | ImportConflict::Replaced(other))
+                if bytes < MAX_OWNER_BYTES =>
+            {
+                Some(view::allocation(other))
+            }
+            _ => None,
+        };
+        bytes += other.as_ref().map_or(0, v1::Allocation::encoded_len);
+        let reason = result.conflict.as_ref().map(ToString::to_string).unwrap_or_default();
+        v1::ImportResult { outcome: outcome(result).into(), reason, other }
+    };
+    results.iter().map(one).collect()
+}
+
+/// The results of an import, counted for the log of changes.
+pub fn summary(results: &[ImportResult]) -> String {
+    let [imported, known, conflicts] =
+        [ImportOutcome::Imported, ImportOutcome::Known, ImportOutcome::Conflict]
+            .map(|wanted| results.iter().filter(|result| outcome(result) == wanted).count());
+    format!("addresses imported: {imported}, known: {known}, in conflict: {conflicts}")
+}

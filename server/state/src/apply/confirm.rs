@@ -1,0 +1,137 @@
+//! A node completes allocations whose addresses another plugin has given
+//! (docs/develop/semantics.md#imports).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_proto::limits::MAX_SLOTS;
+
+use crate::apply::Apply;
+use crate::apply::choice::Choice;
+use crate::apply::import::{MAX_OWNERS, unconfirmed};
+use crate::command::{Claim, Claimed, Confirm, Confirmation, Foreign};
+use crate::outcome::{Done, EventKind, Outcome};
+use crate::record::{Allocation, Assigned, Origin};
+use crate::recovery::is_same_address;
+use crate::types::Stamp;
+use crate::write::Write;
+
+impl Apply<'_> {
+    pub(super) fn confirm_imports(&mut self, confirm: &Confirm) -> Outcome {
+        let stamp = self.place_stamp(&confirm.node, confirm.stamp, &confirm.boot_id, false)?;
+        self.check_machine(&confirm.node, &confirm.machine_id)?;
+        let written =
+            confirm.confirmations.iter().filter_map(|one| self.confirm(confirm, stamp, one));
+        Ok(Done::Confirmed(written.collect()))
+    }
+
+    fn confirm(&mut self, by: &Confirm, stamp: Stamp, one: &Confirmation) -> Option<Allocation> {
+        let (state, foreign) = (&*self.state, &one.foreign);
+        let may_change = |held: &Allocation| match held.origin {
+            Origin::Given => false,
+            Origin::Imported => true,
+            Origin::Confirmed => held.machine_id == by.machine_id && held.latest <= stamp,
+        };
+        let mut replaced = BTreeMap::new();
+        for (key, revision) in &one.replaces {
+            let held = state.allocations.get(key);
+            replaced
+                .insert(key, held.filter(|held| held.revision == *revision && may_change(held))?);
+        }
+        let replaced: Vec<_> = replaced.into_values().collect();
+        let has_ended =
+            state.fences.get(&foreign.attachment).is_some_and(|fence| stamp <= fence.ended);
+        if has_ended
+            || state.allocations.get(&foreign.attachment).is_some_and(|own| !may_change(&own))
+        {
+            return None;
+        }
+        // An agent that was down may confirm after the handover has ended.
+        let counts = |one: &&Claimed| {
+            state.is_handed_over(one)
+                || !replaced.is_empty()
+                    && !state.pools_of_address(&one.space, one.address.addr()).is_empty()
+        };
+        let addresses: Vec<_> = foreign.addresses.iter().filter(counts).collect();
+        self.replace(confirmed(foreign, stamp, &by.boot_id, &by.machine_id), &addresses, &replaced)
+    }
+
+    /// Restores a confirmed allocation from a node's ledger.
+    pub(super) fn claim_foreign(&mut self, claim: &Claim, stamp: Stamp, machine_id: &str) {
+        let Claim { attachment, pod, netns, addresses, .. } = claim.clone();
+        let foreign = Foreign { attachment, pod, netns, addresses };
+        let addresses: Vec<_> = foreign.addresses.iter().collect();
+        self.replace(confirmed(&foreign, stamp, &claim.boot_id, machine_id), &addresses, &[]);
+    }
+
+    /// Gives addresses to an attachment, and ends the allocations that stood for it. Unless its own
+    /// is among these, it also keeps what it has.
+    fn replace(
+        &mut self,
+        mut new: Allocation,
+        addresses: &[&Claimed],
+        replaced: &[Arc<Allocation>],
+    ) -> Option<Allocation> {
+        let stays = |held: &Assigned| addresses.iter().any(|one| is_same_address(held, one));
+        if let Some(own) = self.state.allocations.get(&new.attachment) {
+            let keeps_all = !replaced.contains(&own);
+            new.addresses
+                .extend(own.addresses.iter().filter(|held| keeps_all || stays(held)).cloned());
+        }
+        let added = self.lacking(&new, addresses);
+        let is_crowded = |(one, _): &(&Claimed, Choice)| {
+            let mut owners = self.state.owners_of(&one.space, one.address.addr());
+            replaced.is_empty() && owners.nth(MAX_OWNERS - 1).is_some()
+        };
+        let size = new.addresses.len() + added.len();
+        if size > MAX_SLOTS || added.iter().any(is_crowded) {
+            return None;
+        }
+        for old in replaced {
+            let is_own = old.attachment == new.attachment;
+            if !is_own || size == 0 {
+                self.write(Write::Allocation(old.attachment.clone(), None));
+            }
+            for held in old.addresses.iter().filter(|held| !(is_own && stays(held))) {
+                let kind = if stays(held) { EventKind::TakenOver } else { EventKind::Collected };
+                self.event(kind, &held.pool, held.address.addr(), old);
+            }
+        }
+        let written = (size > 0).then(|| self.store_foreign(new, &added));
+        replaced.iter().for_each(|old| self.rest_unowned(old));
+        written
+    }
+
+    /// The addresses that an allocation does not have yet and can get, each once, with their pools.
+    fn lacking<'a>(
+        &self,
+        allocation: &Allocation,
+        addresses: &[&'a Claimed],
+    ) -> Vec<(&'a Claimed, Choice)> {
+        let mut lacking: Vec<(&Claimed, Choice)> = Vec::new();
+        for &one in addresses {
+            let is_it = |other: &Claimed| {
+                other.space == one.space && other.address.addr() == one.address.addr()
+            };
+            if !allocation.addresses.iter().any(|held| is_same_address(held, one))
+                && !lacking.iter().any(|(other, _)| is_it(other))
+            {
+                lacking.extend(self.state.network_of(one).map(|choice| (one, choice)));
+            }
+        }
+        lacking
+    }
+}
+
+/// A confirmed allocation without addresses.
+fn confirmed(foreign: &Foreign, stamp: Stamp, boot_id: &str, machine_id: &str) -> Allocation {
+    Allocation {
+        netns: foreign.netns.clone(),
+        boot_id: boot_id.to_owned(),
+        machine_id: machine_id.to_owned(),
+        made: stamp,
+        latest: stamp,
+        origin: Origin::Confirmed,
+        ..unconfirmed(foreign)
+    }
+}
