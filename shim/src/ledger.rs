@@ -51,9 +51,36 @@ pub struct Record {
     /// those of all clusters in one ledger.
     #[serde(default)]
     pub is_of_ledger: bool,
+    /// Whether another plugin gave the addresses. The agent writes these records.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub imported: bool,
 }
 
 impl Record {
+    /// The record of an allocation.
+    pub fn of(allocation: v1::Allocation, stamp: Stamp, incarnation: String) -> Record {
+        let imported = allocation.origin() != v1::Origin::Unspecified;
+        let pod = allocation.pod.unwrap_or_default();
+        let netns = allocation.netns.unwrap_or_default();
+        Record {
+            attachment: allocation.attachment.unwrap_or_default().into(),
+            addresses: allocation.addresses.iter().map(Into::into).collect(),
+            stamp,
+            netns: netns.path,
+            netns_device: netns.device,
+            netns_inode: netns.inode,
+            boot_id: allocation.boot_id,
+            machine_id: allocation.machine_id,
+            pod_namespace: pod.namespace,
+            pod_name: pod.name,
+            pod_uid: pod.uid,
+            identity: pod.identity,
+            incarnation,
+            is_of_ledger: true,
+            imported,
+        }
+    }
+
     /// The network namespace as the plugin saw it.
     pub fn network_namespace(&self) -> v1::Netns {
         v1::Netns { path: self.netns.clone(), device: self.netns_device, inode: self.netns_inode }
@@ -263,6 +290,7 @@ mod tests {
             identity: None,
             incarnation: "i".into(),
             is_of_ledger: true,
+            imported: false,
         }
     }
 

@@ -36,6 +36,7 @@ pub struct Agent {
     held: Mutex<Option<usize>>,
     /// Findings of the last pass, and when it ended.
     findings: Mutex<Option<(v1::Findings, Instant)>>,
+    handovers_checked: Mutex<Option<v1::Revision>>,
     node_file: PathBuf,
     node_file_writer: Mutex<NodeFileWriter>,
 }
@@ -54,6 +55,7 @@ impl Agent {
             delivery_patience: settings.delivery_patience,
             held: Mutex::default(),
             findings: Mutex::default(),
+            handovers_checked: Mutex::default(),
             node_file: settings.paths.node_file.clone(),
             node_file_writer: Mutex::new(NodeFileWriter::new(
                 settings.identity.clone(),
@@ -84,6 +86,16 @@ impl Agent {
         let (findings, at) =
             self.findings.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
         Some(v1::Findings { age_s: at.elapsed().as_secs(), ..findings })
+    }
+
+    /// Records the revision at which a pass has checked the handovers.
+    pub fn set_handovers_checked(&self, revision: Option<v1::Revision>) {
+        *self.handovers_checked.lock().unwrap_or_else(PoisonError::into_inner) = revision;
+    }
+
+    /// The revision at which the last pass has checked the handovers, if it could.
+    pub fn handovers_checked(&self) -> Option<v1::Revision> {
+        *self.handovers_checked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Path of the node file.

@@ -363,6 +363,7 @@ impl Metrics {
             certificate_expires_s: value(&self.certificate_expires),
             last_contact_s: value(&self.last_contact_age),
             findings: None,
+            handovers_checked: None,
         }
     }
 

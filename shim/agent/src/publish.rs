@@ -50,6 +50,7 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
         node: Some(session.node.identity()),
         status: Some(v1::AgentStatus {
             findings: agent.findings(),
+            handovers_checked: agent.handovers_checked(),
             ..agent.metrics.status(&agent.dir)
         }),
     };

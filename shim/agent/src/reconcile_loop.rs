@@ -33,6 +33,7 @@ pub fn pass_settings(runtime: &Runtime) -> reconcile::PassSettings {
         min_age: runtime.min_age,
         apart: runtime.listings_apart,
         agree: runtime.guard_time,
+        cache_dirs: runtime.cni_cache_dirs.clone(),
     }
 }
 
@@ -100,6 +101,7 @@ async fn once(
         Ok(outcome) => {
             agent.set_held(outcome.attachments.len().saturating_sub(outcome.released));
             agent.health.note(Part::Reconciliation, status(&outcome));
+            agent.set_handovers_checked(outcome.handovers_checked);
             let runtime_missing = outcome.runtime_problem.is_some();
             agent.set_findings(quorate_proto::v1::Findings { runtime_missing, ..outcome.findings });
         }
@@ -141,6 +143,9 @@ fn may_be_undelivered(error: &Error) -> bool {
 fn status(outcome: &Outcome) -> Result<String, String> {
     if let Some(problem) = &outcome.runtime_problem {
         return Err(format!("releasing only addresses left over from earlier boots: {problem}"));
+    }
+    if let Some(problem) = &outcome.import_problem {
+        return Err(format!("not all imported addresses are confirmed: {problem}"));
     }
     if let Some(why) = &outcome.blind {
         return Err(format!("releasing nothing from the current boot: {why}"));

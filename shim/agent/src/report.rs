@@ -236,6 +236,7 @@ fn claim(record: &Record, gone: bool) -> v1::Claim {
         }),
         gone,
         incarnation: record.incarnation.clone(),
+        imported: record.imported,
     }
 }
 

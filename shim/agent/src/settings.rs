@@ -252,6 +252,14 @@ pub struct Runtime {
     )]
     pub runtime_sockets: Vec<PathBuf>,
 
+    /// Folder where the container runtime or Multus caches CNI results; may be repeated
+    ///
+    /// They show which containers have addresses from whereabouts or host-local. Read only during
+    /// a takeover, and while this node has imported addresses.
+    #[arg(long = "cni-cache-dir", env = "QUORATE_AGENT_CNI_CACHE_DIRS", value_name = "DIR",
+          value_delimiter = ',', default_values = crate::reconcile::CACHE_DIRS)]
+    pub cni_cache_dirs: Vec<PathBuf>,
+
     /// Keep younger attachments even if the runtime does not list them
     ///
     /// A pod sandbox that is still starting is not listed yet, so this must be longer than the

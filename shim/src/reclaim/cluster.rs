@@ -17,6 +17,10 @@ pub struct Listed {
     pub allocations: Vec<v1::Allocation>,
     /// False if there were too many to read all.
     pub is_complete: bool,
+    /// Header of the first page.
+    pub header: v1::Header,
+    /// The handovers at the time of the first page.
+    pub handovers: Vec<v1::Handover>,
 }
 
 /// Lists the attachments of a node in one network, or in all if `network` is empty.
@@ -41,6 +45,10 @@ pub async fn list(
                 client.list_attachments(request.clone(), left).await
             })
             .await?;
+        if request.page_token.is_empty() {
+            listed.header = page.header.unwrap_or_default();
+            listed.handovers = page.handovers;
+        }
         listed.allocations.extend(page.allocations);
         if page.next_page_token.is_empty() {
             listed.is_complete = true;

@@ -10,6 +10,8 @@
 //!   a folder where this process sees others.
 //! - From an earlier boot of this machine: its namespace does not exist, and the node already had its present name.
 //! - From another machine: never.
+//! - Imported from another plugin: the same, once the agent has confirmed it. If its namespace was never seen, the
+//!   listings decide.
 //!
 //! An address is kept in any case while another container of this node may use it.
 
@@ -76,6 +78,22 @@ pub struct Candidate {
     pub latest_ns: u64,
     /// What this process sees of its network namespace.
     pub netns: Netns,
+    /// Who gave its addresses.
+    pub source: Source,
+}
+
+/// Who gave the addresses of a candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// Quorate.
+    Quorate,
+    /// Another plugin. The agent has not looked for the container yet.
+    Imported,
+    /// Another plugin. The agent has looked for the container.
+    Confirmed {
+        /// Whether it found a network namespace.
+        with_netns: bool,
+    },
 }
 
 impl Candidate {
@@ -89,6 +107,11 @@ impl Candidate {
             boot_id: allocation.boot_id.clone(),
             latest_ns: allocation.latest.unwrap_or_default().boot_ns,
             netns: Netns::look(&netns),
+            source: match allocation.origin() {
+                v1::Origin::Unspecified => Source::Quorate,
+                v1::Origin::Imported => Source::Imported,
+                v1::Origin::Confirmed => Source::Confirmed { with_netns: netns.inode != 0 },
+            },
         }
     }
 
@@ -101,6 +124,10 @@ impl Candidate {
             boot_id: record.boot_id.clone(),
             latest_ns: record.stamp.boot_ns,
             netns: Netns::look(&record.network_namespace()),
+            source: match record.imported {
+                true => Source::Confirmed { with_netns: record.netns_inode != 0 },
+                false => Source::Quorate,
+            },
         }
     }
 
@@ -222,6 +249,9 @@ pub fn judge(candidate: &Candidate, evidence: &Evidence) -> Verdict {
     if !is_own && !here.earlier.iter().any(is_ours) {
         return Verdict::Keep(Keep::OtherNode);
     }
+    if candidate.source == Source::Imported {
+        return Verdict::Keep(Keep::Imported);
+    }
     match on_this_machine(candidate, evidence) {
         Verdict::Release(Release::EarlierBoot) if !is_own => Verdict::Keep(Keep::OtherName),
         Verdict::Release(_) if is_in_use(candidate, evidence) => Verdict::Keep(Keep::InUse),
@@ -266,7 +296,12 @@ fn of_an_earlier_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
     if evidence.ready.contains(&candidate.attachment.container_id) {
         return Verdict::Keep(Keep::Known);
     }
-    Verdict::Release(Release::EarlierBoot)
+    // The other plugin may have given the address to the pod's next sandbox.
+    match (candidate.source, &evidence.listings) {
+        (Source::Quorate, _) | (_, Listings::Two(..)) => Verdict::Release(Release::EarlierBoot),
+        (_, Listings::None) => Verdict::Keep(Keep::NoRuntime),
+        (_, Listings::Incomplete) => Verdict::Keep(Keep::ListingFailed),
+    }
 }
 
 fn of_this_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
@@ -282,6 +317,14 @@ fn of_this_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
     let container = &candidate.attachment.container_id;
     if first.contains(container) || second.contains(container) {
         return Verdict::Keep(Keep::Known);
+    }
+    if candidate.source == (Source::Confirmed { with_netns: false }) {
+        // A runtime without any sandbox may not be the one that runs the pods.
+        return match (evidence.visibility.proves_nothing(), second.is_empty()) {
+            (true, _) => Verdict::Keep(Keep::Blind),
+            (false, true) => Verdict::Keep(Keep::NetnsUnknown),
+            (false, false) => Verdict::Release(Release::Gone),
+        };
     }
     match evidence.visibility.reason_to_keep(candidate.netns) {
         Some(keep) => Verdict::Keep(keep),

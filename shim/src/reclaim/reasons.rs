@@ -64,11 +64,13 @@ pub enum Keep {
     InUse,
     /// Too many attachments look gone at once. It is released once listings have agreed for long enough.
     Guarded,
+    /// Another plugin gave its addresses, and the agent has not looked for its container yet.
+    Imported,
 }
 
 impl Keep {
     /// All of them, for metrics.
-    pub const ALL: [Keep; 17] = [
+    pub const ALL: [Keep; 18] = [
         Keep::OtherNode,
         Keep::OtherMachine,
         Keep::OtherName,
@@ -86,6 +88,7 @@ impl Keep {
         Keep::PlaceUnproved,
         Keep::InUse,
         Keep::Guarded,
+        Keep::Imported,
     ];
 
     /// Its name in metrics and JSON.
@@ -108,6 +111,7 @@ impl Keep {
             Keep::PlaceUnproved => "place-unproved",
             Keep::InUse => "in-use",
             Keep::Guarded => "guarded",
+            Keep::Imported => "imported",
         }
     }
 
@@ -159,6 +163,7 @@ impl Keep {
                 "more than half of the node's attachments look gone at once: waiting for later checks to \
                  confirm it"
             }
+            Keep::Imported => "imported from another plugin, and not yet confirmed by the agent",
         }
     }
 
@@ -182,6 +187,7 @@ impl Keep {
             | Keep::ListingFailed
             | Keep::Known
             | Keep::NetnsAlive
+            | Keep::Imported
             | Keep::InUse => false,
         }
     }

@@ -310,24 +310,15 @@ impl Call {
         let is_of_node = session.dir.is_of_another_cluster()
             && !incarnation.is_empty()
             && incarnation == session.node.incarnation;
-        let pod = request.pod.clone().unwrap_or_default();
-        let netns = request.netns.clone().unwrap_or_default();
-        let record = Record {
-            attachment: self.attachment.clone(),
-            addresses: allocation.addresses.iter().map(Into::into).collect(),
-            stamp,
-            netns: netns.path,
-            netns_device: netns.device,
-            netns_inode: netns.inode,
+        let as_requested = v1::Allocation {
+            attachment: Some(self.attachment.to_wire()),
+            pod: request.pod.clone(),
+            netns: request.netns.clone(),
             boot_id: request.boot_id.clone(),
             machine_id: request.machine_id.clone(),
-            pod_namespace: pod.namespace,
-            pod_name: pod.name,
-            pod_uid: pod.uid,
-            identity: pod.identity,
-            incarnation,
-            is_of_ledger: true,
+            ..allocation.clone()
         };
+        let record = Record::of(as_requested, stamp, incarnation);
         let (dir, begun) = if is_of_node {
             (session.dir.of_node(), begun.map(|_elsewhere| None))
         } else {

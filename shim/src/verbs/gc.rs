@@ -89,7 +89,8 @@ async fn collect(
     let ledger = ledger(&session.dir)?;
     let (node, network) = (session.node.identity(), &invocation.network.name);
     let listed = cluster::list(session, &node, network, deadline).await;
-    let Listed { allocations, is_complete } = listed.map_err(|error| failure::of_call(&error))?;
+    let Listed { allocations, is_complete, .. } =
+        listed.map_err(|error| failure::of_call(&error))?;
     if !is_complete {
         let msg = "TRY_AGAIN: the cluster lists more attachments than one node can have, so nothing was \
                    released: check the node with `quoratectl node list`";

@@ -62,8 +62,12 @@ pub(super) fn decide(
         ready: valid.clone(),
         visibility,
     };
-    let verdicts: Vec<Verdict> =
-        evidence.allocations.iter().map(|candidate| reclaim::judge(candidate, &evidence)).collect();
+    let judge = |candidate: &Candidate| match candidate.source {
+        reclaim::Source::Quorate => reclaim::judge(candidate, &evidence),
+        // Its names may be guesses, and only the agent sees the other sandboxes of its pod.
+        _ => Verdict::Keep(Keep::Imported),
+    };
+    let verdicts: Vec<Verdict> = evidence.allocations.iter().map(judge).collect();
     log_kept(&verdicts);
     Decisions { verdicts, of_this_boot: of_this_boot_count }
 }

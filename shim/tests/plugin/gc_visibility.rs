@@ -63,6 +63,16 @@ fn collect_on(
 }
 
 #[test]
+fn imported_addresses_are_left_to_the_agent() {
+    let server = Server::healthy();
+    let mut guessed = held("guessed", v1::Netns::default());
+    guessed.set_origin(v1::Origin::Confirmed);
+    server.insert(guessed);
+    gc(&Node::of(&server), listing(&["real"])).assert_silent();
+    assert_eq!(left(&server), ["guessed"]);
+}
+
+#[test]
 fn without_visible_namespaces_only_earlier_boots_are_released() {
     let folder = tempfile::tempdir().unwrap();
     let (empty, missing) = (folder.path(), &folder.path().join("missing"));

@@ -69,6 +69,7 @@ impl View for Outcome {
             ("only addresses left over from earlier boots are released", &self.runtime_problem),
             ("nothing from the current boot is released", blind),
             ("addresses under an earlier node name are kept", &self.earlier_problem),
+            ("not all imported addresses are confirmed", &self.import_problem),
             ("one running sandbox is kept because the runtime lists it", &self.unseen),
         ];
         for (what, why) in limits {

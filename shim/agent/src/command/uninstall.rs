@@ -136,7 +136,7 @@ fn of_cluster(node_file: &Path, ledger: &Ledger) -> Result<Vec<String>, Error> {
             let earlier = earlier_names::before(&session.node, &ledger.records);
             let mut held = Vec::new();
             for name in std::iter::once(node).chain(earlier) {
-                held.extend(cluster::list(&mut session, &name).await?);
+                held.extend(cluster::list(&mut session, &name).await?.allocations);
             }
             Ok(held)
         });

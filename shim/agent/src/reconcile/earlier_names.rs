@@ -62,9 +62,9 @@ pub async fn list(session: &mut Session, here: &ThisNode) -> EarlierAllocations 
     let mut held = EarlierAllocations::default();
     for name in &here.earlier {
         match cluster::list(session, name).await {
-            Ok(allocations) => held
-                .allocations
-                .extend(allocations.into_iter().filter(|one| one.machine_id == here.machine_id)),
+            Ok(listed) => held.allocations.extend(
+                listed.allocations.into_iter().filter(|one| one.machine_id == here.machine_id),
+            ),
             Err(error) => held.refuse(name, &error),
         }
     }

@@ -8,6 +8,7 @@
 //!   namespace's path from the runtime's answer.
 //! - [`runtimes`], [`cluster`], [`records`], [`decisions`]: collect the data; [`earlier_names`]:
 //!   also for names that the node had before.
+//! - `imports`: finds the containers of addresses that another plugin gave.
 //! - [`Reconciler`]: runs a pass; [`outcome`]: its result; `findings`: the part of it for the leader.
 //!
 //! Age alone never releases an address, and neither does missing information.
@@ -17,6 +18,7 @@ pub mod decisions;
 pub mod earlier_names;
 mod findings;
 pub mod guard;
+mod imports;
 pub mod outcome;
 pub mod runtimes;
 pub mod sandbox;
@@ -24,6 +26,7 @@ pub mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use quorate_client::CallError;
@@ -54,6 +57,8 @@ pub const MIN_AGE: Duration = Duration::from_secs(360);
 pub const APART: Duration = Duration::from_secs(5);
 /// How long more than half of a node's attachments must look gone before they are released at once.
 pub const AGREE: Duration = Duration::from_secs(600);
+/// Where container runtimes and Multus cache the results of ADDs.
+pub const CACHE_DIRS: [&str; 2] = ["/var/lib/cni/results", "/var/lib/cni/multus/results"];
 
 /// Settings of a reconciliation pass.
 #[derive(Clone, Debug)]
@@ -66,11 +71,19 @@ pub struct PassSettings {
     pub apart: Duration,
     /// See [`AGREE`].
     pub agree: Duration,
+    /// See [`CACHE_DIRS`].
+    pub cache_dirs: Vec<PathBuf>,
 }
 
 impl Default for PassSettings {
     fn default() -> PassSettings {
-        PassSettings { sockets: Sockets::Usual, min_age: MIN_AGE, apart: APART, agree: AGREE }
+        PassSettings {
+            sockets: Sockets::Usual,
+            min_age: MIN_AGE,
+            apart: APART,
+            agree: AGREE,
+            cache_dirs: CACHE_DIRS.map(PathBuf::from).to_vec(),
+        }
     }
 }
 
@@ -119,6 +132,8 @@ pub struct Reconciler {
     guard: Guard,
     /// Containers that an operator has confirmed to be gone.
     attested: BTreeSet<String>,
+    /// Imported addresses that the last pass could not confirm.
+    unconfirmed: BTreeSet<String>,
     /// Warnings of the last pass, which are not logged again.
     logged: BTreeSet<String>,
 }
@@ -142,6 +157,7 @@ impl Reconciler {
             observations: Observations::default(),
             guard: Guard::default(),
             attested: BTreeSet::new(),
+            unconfirmed: BTreeSet::new(),
             logged: BTreeSet::new(),
         }
     }
@@ -177,14 +193,18 @@ impl Reconciler {
         }
         // Read before the cluster's list: a record is written after its allocation is committed. So
         // if the list lacks a record, its allocation is gone, not still to come.
-        let ledger = records::read(&session.dir).map_err(Error::Ledger)?;
+        let mut ledger = records::read(&session.dir).map_err(Error::Ledger)?;
         let here = ThisNode::of(session, earlier_names::before(&session.node, &ledger.records));
-        let mut allocations = cluster::list(session, &here.node).await?;
+        let mut listed = cluster::list(session, &here.node).await?;
         let mut earlier = earlier_names::list(session, &here).await;
-        let listed_ns = kernel::boot_ns();
-        allocations.append(&mut earlier.allocations);
         let answers = self.list_sandboxes().await;
-        let mut found = decisions::of_allocations(&here, allocations);
+        let listing = answers.listing.as_ref();
+        let imports = self
+            .confirm_imports(session, &here, stamp, listing, &mut listed, &mut ledger.records)
+            .await?;
+        let listed_ns = kernel::boot_ns();
+        listed.allocations.append(&mut earlier.allocations);
+        let mut found = decisions::of_allocations(&here, listed.allocations);
         let mut records = decisions::of_records(&here, &ledger.records, &found);
         // If the cluster refused to list a name, its records are all that is known of these
         // attachments: keep them.
@@ -204,7 +224,7 @@ impl Reconciler {
             here,
             visibility,
         };
-        self.judge(&mut found, &mut records, &evidence);
+        self.judge(&mut found, &mut records, &evidence, &imports.kept);
         let mut outcome =
             self.begin_outcome(&evidence, answers.listing.as_ref(), answers.problem, dry_run);
         outcome.damaged_records = ledger.damaged.into_iter().map(|(name, _why)| name).collect();
@@ -212,6 +232,8 @@ impl Reconciler {
             release(session, &evidence, &mut found, &mut earlier).await?;
             forget(session, &found, &mut records, &ledger.records, stamp);
         }
+        outcome.import_problem = imports.problem;
+        outcome.handovers_checked = imports.checked;
         outcome.earlier_problem = earlier.problem();
         outcome.finish(&evidence.here, &found, &records, &ledger.records);
         outcome.log(&mut self.logged);
@@ -265,7 +287,7 @@ impl Reconciler {
             }
         }
         let second = listings.pop();
-        let ids = |listing: &Listing| listing.all.clone();
+        let ids = |listing: &Listing| listing.all.keys().cloned().collect();
         let listings = match (listings.first().map(ids), second.as_ref().map(ids)) {
             (Some(first), Some(second)) => Listings::Two(first, second),
             _ => Listings::None,
@@ -293,9 +315,19 @@ impl Reconciler {
         visibility
     }
 
-    fn judge(&mut self, found: &mut [Decision], records: &mut [Decision], evidence: &Evidence) {
+    /// `kept` are imported attachments whose pod has another sandbox.
+    fn judge(
+        &mut self,
+        found: &mut [Decision],
+        records: &mut [Decision],
+        evidence: &Evidence,
+        kept: &BTreeSet<Attachment>,
+    ) {
         for one in found.iter_mut() {
-            one.verdict = rules::judge(&one.candidate, evidence);
+            one.verdict = match kept.contains(&one.candidate.attachment) {
+                true => Verdict::Keep(Keep::Known),
+                false => rules::judge(&one.candidate, evidence),
+            };
         }
         for one in records.iter_mut() {
             one.verdict = rules::judge_record(&one.candidate, evidence);

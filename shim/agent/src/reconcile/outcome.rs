@@ -51,6 +51,12 @@ pub struct Outcome {
     /// Why one running sandbox is not visible, if that did not prevent other releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unseen: Option<String>,
+    /// Why imported addresses are not confirmed, and what to do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub import_problem: Option<String>,
+    /// The cluster knows all containers that had addresses of a handover at this revision.
+    #[serde(skip)]
+    pub handovers_checked: Option<v1::Revision>,
     /// What the leader gets with the next status.
     #[serde(skip)]
     pub findings: v1::Findings,

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use quorate_cri::v1;
 use quorate_cri::v1::runtime_service_client::RuntimeServiceClient;
 use quorate_cri::{ConnectError, connect, runtime};
-use quorate_proto::v1::Netns;
+use quorate_proto::v1::{Netns, Pod};
 use quorate_shim::kernel::NetnsState;
 use tokio::time::timeout;
 use tonic::transport::Channel;
@@ -76,8 +76,8 @@ pub enum Sockets {
 /// The pod sandboxes of all runtimes.
 #[derive(Clone, Debug, Default)]
 pub struct Listing {
-    /// Ids of all sandboxes in any state.
-    pub all: BTreeSet<String>,
+    /// Ids of all sandboxes in any state, with their pods.
+    pub all: BTreeMap<String, Pod>,
     /// Ids of running sandboxes, with the socket of their runtime.
     ready: BTreeMap<String, PathBuf>,
 }
@@ -148,7 +148,9 @@ impl Runtimes {
                 if item.state() == v1::PodSandboxState::SandboxReady {
                     listing.ready.insert(item.id.clone(), socket.clone());
                 }
-                listing.all.insert(item.id);
+                let v1::PodSandboxMetadata { namespace, name, uid, .. } =
+                    item.metadata.unwrap_or_default();
+                listing.all.insert(item.id, Pod { namespace, name, uid, identity: None });
             }
             self.answered.insert(socket);
         }
@@ -226,6 +228,10 @@ impl Runtimes {
         }
         let location = match self.status(id, socket, true).await {
             Ok(status) => sandbox::reported_netns(&status),
+            // It has ended since the listing.
+            Err(Error::Call { status, .. }) if status.code() == Code::NotFound => {
+                ReportedNetns::Unknown
+            }
             Err(error) => {
                 tracing::warn!(sandbox = id, %error, "cannot get the status of a pod sandbox");
                 ReportedNetns::Unknown

@@ -93,6 +93,7 @@ impl Run {
         let mut folders = vec![state_dir.clone(), cni_bin_dir.clone(), PathBuf::from(NETNS)];
         let of_files = [node_file].into_iter().chain(&sockets).filter_map(|file| file.parent());
         folders.extend(of_files.map(PathBuf::from));
+        folders.extend(self.runtime.cni_cache_dirs.iter().cloned());
         folders
     }
 

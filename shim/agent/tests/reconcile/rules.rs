@@ -33,6 +33,7 @@ pub(crate) fn held(address: &str) -> Held {
 /// A candidate that is certainly gone in [`world`].
 pub(crate) fn dead() -> Candidate {
     Candidate {
+        source: quorate_shim::reclaim::Source::Quorate,
         attachment: attachment("dead"),
         addresses: vec![held("10.0.0.5/24"), held("fd00::5/64")],
         machine_id: "machine".into(),

@@ -184,7 +184,11 @@ impl State {
                 };
                 let all: Vec<_> = self.allocations.values().filter(listed).cloned().collect();
                 let (allocations, next_page_token) = page(&all, &request.page_token);
-                answer(v1::ListAttachmentsResponse { header: None, allocations, next_page_token })
+                answer(v1::ListAttachmentsResponse {
+                    allocations,
+                    next_page_token,
+                    ..Default::default()
+                })
             }
             Call::GetAttachment(request) => {
                 let allocation = self.allocations.get(&key(request.attachment.as_ref())).cloned();

@@ -147,6 +147,7 @@ impl Node {
             identity: None,
             incarnation: "one".into(),
             is_of_ledger: true,
+            imported: false,
         };
         ledger::write(&self.dir(), &record).unwrap();
     }

@@ -20,6 +20,8 @@ struct Epochs {
 struct Shared {
     epochs: Mutex<Epochs>,
     allocations: Mutex<Vec<v1::Allocation>>,
+    handovers: Mutex<Vec<v1::Handover>>,
+    confirmations: Mutex<usize>,
     collected: Mutex<Vec<v1::CollectRequest>>,
     reports: Mutex<Vec<v1::ReportRequest>>,
     /// Differences for the next reports, one answer each. Then none.
@@ -50,7 +52,25 @@ impl Cluster {
         self.shared.allocations.lock().unwrap().push(allocation);
     }
 
-    /// From now on releases nothing, as if every attachment had changed meanwhile.
+    pub(crate) fn hand_over(&self, space: &str, cidr: &str) {
+        let handover =
+            v1::Handover { space: space.into(), cidr: cidr.into(), ..Default::default() };
+        self.shared.handovers.lock().unwrap().push(handover);
+    }
+
+    /// Number of accepted confirmations.
+    pub(crate) fn confirmations(&self) -> usize {
+        *self.shared.confirmations.lock().unwrap()
+    }
+
+    /// Dates all allocations back to the start of their boot.
+    pub(crate) fn age(&self) {
+        for held in self.shared.allocations.lock().unwrap().iter_mut() {
+            held.latest.get_or_insert_default().boot_ns = 1;
+        }
+    }
+
+    /// From now on releases and confirms nothing, as if every attachment had changed meanwhile.
     pub(crate) fn refuse(&self) {
         *self.shared.refused.lock().unwrap() = true;
     }
@@ -90,6 +110,7 @@ impl Shared {
         match call {
             Call::ListAttachments(request) => self.list(&request),
             Call::Collect(request) => self.collect(&request),
+            Call::ConfirmImports(request) => self.confirm(*request),
             Call::Report(request) => {
                 let mut answers = self.differences.lock().unwrap();
                 let differences = if answers.is_empty() || request.claims.is_empty() {
@@ -117,7 +138,34 @@ impl Shared {
         let mut all = self.allocations.lock().unwrap().clone();
         all.retain(|held| held.attachment.as_ref().unwrap().node == request.node);
         let (allocations, next_page_token) = page(&all, &request.page_token);
-        answer(v1::ListAttachmentsResponse { header: None, allocations, next_page_token })
+        let revision = Some(v1::Revision { index: 9, position: 0 });
+        let header = Some(v1::Header { revision, ..Default::default() });
+        let handovers = self.handovers.lock().unwrap().clone();
+        answer(v1::ListAttachmentsResponse { header, allocations, next_page_token, handovers })
+    }
+
+    fn confirm(&self, request: v1::ConfirmImportsRequest) -> Result<Answer, Status> {
+        let mut all = self.allocations.lock().unwrap();
+        for one in request.confirmations.into_iter().filter(|_| !*self.refused.lock().unwrap()) {
+            *self.confirmations.lock().unwrap() += 1;
+            all.retain(|held| !one.replaces.contains(held));
+            let v1::ForeignAttachment { attachment, pod, addresses, spaces, netns } =
+                one.attachment.unwrap();
+            let address = |(cidr, space)| v1::Address { cidr, space, ..Default::default() };
+            all.push(v1::Allocation {
+                attachment,
+                pod,
+                netns,
+                addresses: addresses.into_iter().zip(spaces).map(address).collect(),
+                boot_id: request.boot_id.clone(),
+                machine_id: request.machine_id.clone(),
+                latest: request.stamp,
+                revision: Some(v1::Revision::default()),
+                origin: v1::Origin::Confirmed.into(),
+                ..Default::default()
+            });
+        }
+        answer(v1::ConfirmImportsResponse::default())
     }
 
     /// The order of a stamp among others: epoch, then time.
@@ -146,7 +194,7 @@ impl Shared {
         if !*self.refused.lock().unwrap() {
             let victim = |held: &v1::Allocation| {
                 let attachment = held.attachment.clone().unwrap();
-                let latest = held.latest.unwrap();
+                let latest = held.latest.unwrap_or_default();
                 attachment.node == request.node
                     && (latest.epoch, latest.boot_ns) <= stamp
                     && request.victims.iter().any(|victim| {

@@ -63,6 +63,11 @@ impl Node {
         self.folder.path()
     }
 
+    /// The folder of cached CNI results.
+    pub(crate) fn cache(&self) -> PathBuf {
+        self.path().join("results")
+    }
+
     /// A new session.
     pub(crate) fn session(&self) -> Session {
         let file = self.path().join("node.json");
@@ -83,7 +88,13 @@ impl Node {
     /// A reconciler whose guard waits for this time.
     pub(crate) fn guarded(&self, sockets: Sockets, agree: Duration) -> Reconciler {
         let (min_age, apart) = (Duration::from_secs(1), Duration::ZERO);
-        Reconciler::new(PassSettings { sockets, min_age, apart, agree })
+        Reconciler::new(PassSettings {
+            sockets,
+            min_age,
+            apart,
+            agree,
+            cache_dirs: vec![self.cache()],
+        })
     }
 
     pub(crate) fn reconciler_of(&self, runtime: &Runtime) -> Reconciler {
@@ -131,6 +142,7 @@ impl Node {
             identity: None,
             incarnation: "one".into(),
             is_of_ledger: true,
+            imported: false,
         }
     }
 

@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 /// A pod sandbox.
 #[derive(Clone, Debug)]
 pub(crate) struct Sandbox {
+    /// Up to the first dot, also the name of its pod.
     pub(crate) id: String,
     pub(crate) ready: bool,
     /// Path of its network namespace. `None` if it uses the host's; empty if the runtime does not
@@ -162,6 +163,11 @@ impl RuntimeService for Service {
         };
         let listed = (self.0.script.lock().unwrap().as_mut().unwrap())(number)?;
         let items = listed.iter().map(|sandbox| v1::PodSandbox {
+            metadata: Some(v1::PodSandboxMetadata {
+                namespace: "ns".into(),
+                name: sandbox.id.split('.').next().unwrap().into(),
+                ..Default::default()
+            }),
             id: sandbox.id.clone(),
             state: state(sandbox),
             ..Default::default()
