@@ -127,6 +127,7 @@ BREAKS = {
         lambda o: mount(agent(o), "containerd").update(mountPropagation="None"),
         lambda o: mount(agent(o), "cni-bin").update(mountPath="/host/opt/cni/bin"),
         lambda o: mount(agent(o), "state").update(readOnly=True),
+        lambda o: remove(agent(o)["volumeMounts"], lambda m: m["name"] == "multus-results"),
         lambda o: o.agent.volumes()["machine-id"]["hostPath"].update(type="File"),
         lambda o: remove(agent(o)["volumeMounts"], lambda m: m["name"] == "machine-id"),
         lambda o: agent(o)["args"].append("--state-dir=/var/lib/quorate"),

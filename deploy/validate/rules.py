@@ -238,7 +238,8 @@ def the_agent_sees_the_node_at_its_own_paths(objects, facts):
     if settings is None:
         return
     needs = [(settings["cniBinDir"], True), (posixpath.dirname(settings["nodeFile"]), True),
-             (settings["stateDir"], True), (settings["machineIdFile"], False)]
+             (settings["stateDir"], True), (settings["machineIdFile"], False),
+             *((path, False) for path in settings["cniCacheDirs"])]
     for path, writes in needs:
         if path not in host:
             yield f"{agent}: {path} of the node is not mounted"

@@ -112,6 +112,9 @@ spec:
             - { name: state, mountPath: /var/lib/cni/quorate }
             - { name: machine-id, mountPath: /etc/machine-id, readOnly: true }
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
+            # Cached CNI results show which containers have addresses from the plugin that Quorate takes over from.
+            - { name: cni-results, mountPath: /var/lib/cni/results, readOnly: true }
+            - { name: multus-results, mountPath: /var/lib/cni/multus/results, readOnly: true }
             # HostToContainer makes network namespaces visible that are created later. Without it, the agent cannot see which
             # containers are gone, and releases nothing for them.
             - { name: netns, mountPath: /run/netns, readOnly: true, mountPropagation: HostToContainer }
@@ -122,6 +125,8 @@ spec:
             {{- end }}
       volumes:
         {{- include "quorate.pluginVolumes" . | nindent 8 }}
+        - { name: cni-results, hostPath: { path: /var/lib/cni/results, type: DirectoryOrCreate } }
+        - { name: multus-results, hostPath: { path: /var/lib/cni/multus/results, type: DirectoryOrCreate } }
         - { name: netns, hostPath: { path: /run/netns, type: DirectoryOrCreate } }
         {{- range $name, $path := $layout.runtimes }}
         - { name: {{ $name }}, hostPath: { path: {{ $path }}, type: DirectoryOrCreate } }

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_cri::v1::PodSandboxConfig;
+use quorate_proto::v1;
 use quorate_testbed::wait::until;
+use serde_json::json;
 
 use super::{Scenario, scripts};
 use crate::runtime::agent;
@@ -21,6 +23,14 @@ pub(super) const DEPLOYED_AGENT: Scenario = Scenario {
     quick: false,
     tls: true,
     run: |stage| Box::pin(deployed_agent(stage)),
+};
+
+pub(super) const CACHED_RESULTS: Scenario = Scenario {
+    name: "cached-results",
+    about: "the agent's pod finds host-local's addresses in containerd's cache, and releases them",
+    quick: false,
+    tls: true,
+    run: |stage| Box::pin(cached_results(stage)),
 };
 
 const SOON: Duration = Duration::from_secs(30);
@@ -60,6 +70,28 @@ async fn deployed_agent(stage: &mut Stage) -> Result<()> {
     stage.exercised(format!(
         "an agent in a pod installed the plugin; two agents made up for {swallowed} swallowed DELs"
     ));
+    Ok(())
+}
+
+async fn cached_results(stage: &mut Stage) -> Result<()> {
+    let cidr = "10.79.0.0/24";
+    let network = Network::bridge("pods", &[]).ipam_key("type", json!("host-local"));
+    let at = stage.node("node-1", &[network.ipam_key("subnet", json!(cidr))]).await?;
+    let mut ids = stage.run(at, &["a", "b", "c"].map(Pod::new)).await?;
+    let set = Deployed::create(stage, at).await?;
+    let container = set.start(stage, 0).await?;
+    let handover = Some(v1::Handover { cidr: cidr.to_owned(), ..v1::Handover::default() });
+    let request = v1::SetHandoverRequest { handover, end: false };
+    stage.cluster.client().set_handover(request, SOON).await?;
+    while !ids.is_empty() {
+        stage.until_held(ids.len(), SOON).await?;
+        stage.check_count(ids.len()).await?;
+        stage.remove(at, &ids.split_off(ids.len() - 1)).await?;
+    }
+    stage.until_held(0, SOON).await?;
+    stage.at(at).cri()?.remove_container(&container).await?;
+    stage.at(at).cri()?.remove(&set.sandbox).await?;
+    stage.exercised("3 pods had their ADD and DEL with host-local");
     Ok(())
 }
 

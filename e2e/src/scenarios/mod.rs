@@ -60,6 +60,7 @@ pub(crate) fn all() -> Vec<Scenario> {
         agent::DRAINED_NODE,
         agent::AGENT_KILLED,
         deployed::DEPLOYED_AGENT,
+        deployed::CACHED_RESULTS,
         reboot::REBOOT,
         reboot::REBOOT_LOST,
     ]
