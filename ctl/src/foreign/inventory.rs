@@ -1,0 +1,168 @@
+//! All objects of one reading, and how they belong together.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io;
+use std::iter::successors;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use ipnet::IpNet;
+
+use super::objects::{self, Object};
+use super::pool::splits;
+use super::{DefinedRange, Definition, IpPool, IpReservation, Kubectl, Meta, Pod};
+use crate::error::{Error, Result};
+
+/// A kind of objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Definitions,
+    Pools,
+    Reservations,
+    Pods,
+}
+
+impl Kind {
+    /// kubectl lists one kind after the other. With the pods last, an entry's pod is missing only
+    /// if it has been deleted.
+    pub(crate) const ALL: [Kind; 4] =
+        [Kind::Definitions, Kind::Pools, Kind::Reservations, Kind::Pods];
+
+    /// Its full name for kubectl. A bare `ippools` may mean those of Calico.
+    pub(crate) fn resource(self) -> &'static str {
+        match self {
+            Kind::Definitions => "network-attachment-definitions.k8s.cni.cncf.io",
+            Kind::Pools => "ippools.whereabouts.cni.cncf.io",
+            Kind::Reservations => "overlappingrangeipreservations.whereabouts.cni.cncf.io",
+            Kind::Pods => "pods",
+        }
+    }
+}
+
+/// What Kubernetes knows about whereabouts. The lists are sorted by namespace and name.
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    pub(crate) definitions: Vec<Definition>,
+    pub(crate) pools: Vec<IpPool>,
+    pub(crate) reservations: Vec<IpReservation>,
+    /// By `NAMESPACE/NAME`.
+    pub(crate) pods: BTreeMap<String, Pod>,
+    /// Positions of definitions and of their ranges, by `network_name` and range.
+    ranges: BTreeMap<(String, IpNet), Vec<(usize, usize)>>,
+}
+
+impl Inventory {
+    /// Reads the files, of which `-` is standard input. Without files, it asks kubectl for `kinds`.
+    /// If an object occurs twice, the later one counts.
+    pub(crate) fn read(kubectl: &Kubectl, files: &[PathBuf], kinds: &[Kind]) -> Result<Inventory> {
+        let mut inventory = Inventory::default();
+        if files.is_empty() {
+            let kinds = kinds.iter().map(|kind| kind.resource()).collect::<Vec<_>>().join(",");
+            let arguments = ["get", &kinds, "-A", "-o", "json"];
+            inventory.add(kubectl.read(&arguments, &[], |output| objects::parse(output))?);
+        }
+        for path in files {
+            let objects = match path.to_str() {
+                Some("-") => objects::parse(io::stdin().lock()),
+                _ => File::open(path).and_then(objects::parse),
+            };
+            inventory.add(objects.map_err(|source| Error::File { path: path.clone(), source })?);
+        }
+        keep_latest(&mut inventory.definitions, |definition| &definition.meta);
+        keep_latest(&mut inventory.pools, |pool| &pool.meta);
+        keep_latest(&mut inventory.reservations, |reservation| &reservation.meta);
+        inventory.connect_pools();
+        inventory.connect_reservations();
+        Ok(inventory)
+    }
+
+    /// The definition `NAMESPACE/NAME`.
+    pub(crate) fn definition(&self, name: &str) -> Option<&Definition> {
+        let wanted = name.split_once('/')?;
+        let found = self.definitions.binary_search_by(|one| key(&one.meta).cmp(&wanted));
+        self.definitions.get(found.ok()?)
+    }
+
+    /// The definitions whose range a pool records, including those that now use Quorate.
+    pub(crate) fn users<'a>(
+        &'a self,
+        pool: &IpPool,
+    ) -> impl Iterator<Item = (&'a Definition, &'a DefinedRange)> + use<'a> {
+        let positions = self.ranges.get(&(pool.network_name.clone(), pool.defined_net()));
+        positions.into_iter().flatten().filter_map(|&(definition, range)| {
+            let definition = self.definitions.get(definition)?;
+            Some((definition, definition.ranges.get(range)?))
+        })
+    }
+
+    fn add(&mut self, objects: Vec<Object>) {
+        for object in objects {
+            match object {
+                Object::List(items) => self.add(items),
+                Object::Definition(definition) => self.definitions.push(*definition),
+                Object::Pool(pool) => self.pools.push(*pool),
+                Object::Reservation(reservation) => self.reservations.push(*reservation),
+                Object::Pod(pod) => drop(self.pods.insert(pod.meta.to_string(), *pod)),
+                Object::Other => {}
+            }
+        }
+    }
+
+    /// Indexes the ranges, and recognizes node slices, which are named `[NETWORK_NAME-]NODE-SLICE`.
+    fn connect_pools(&mut self) {
+        let mut sliced = BTreeSet::new();
+        for (position, definition) in self.definitions.iter().enumerate() {
+            for (at, range) in definition.ranges.iter().enumerate() {
+                let name = &definition.network_name;
+                self.ranges.entry((name.clone(), range.net)).or_default().push((position, at));
+                if definition.sliced {
+                    sliced.insert((name.as_str(), range.net));
+                }
+            }
+        }
+        for pool in &mut self.pools {
+            let own = (pool.network_name.clone(), pool.range.trunc());
+            if own.0.is_empty() || self.ranges.contains_key(&own) {
+                continue;
+            }
+            let mut names = splits(&own.0).rev().map(|(name, _node)| name);
+            let found = names.find_map(|name| Some((name, enclosing(&sliced, name, own.1)?)));
+            if let Some((name, net)) = found {
+                (pool.network_name, pool.slice_of) = (name.to_owned(), Some(net));
+            }
+        }
+    }
+
+    /// Reads the names of reservations. `db-fd00--1` is `db:fd00::1`, or `fd00::1` of the network
+    /// `db`: the pools decide.
+    fn connect_reservations(&mut self) {
+        let pools = self.pools.iter().map(|pool| (pool.network_name.as_str(), pool.range.trunc()));
+        let pools: BTreeSet<_> = pools.collect();
+        for reservation in &mut self.reservations {
+            let readings: Vec<(&str, IpAddr)> = splits(&reservation.meta.name)
+                .filter_map(|(name, rest)| Some((name, rest.replace('-', ":").parse().ok()?)))
+                .collect();
+            let known =
+                readings.iter().find(|(name, ip)| enclosing(&pools, name, (*ip).into()).is_some());
+            if let Some(&(name, ip)) = known.or(readings.first()) {
+                (reservation.network_name, reservation.address) = (name.to_owned(), Some(ip));
+            }
+        }
+    }
+}
+
+/// The smallest of the networks with this name that contains `inner`.
+pub(crate) fn enclosing(nets: &BTreeSet<(&str, IpNet)>, name: &str, inner: IpNet) -> Option<IpNet> {
+    successors(Some(inner), IpNet::supernet).find(|net| nets.contains(&(name, *net)))
+}
+
+fn key(meta: &Meta) -> (&str, &str) {
+    (&meta.namespace, &meta.name)
+}
+
+fn keep_latest<T>(objects: &mut Vec<T>, meta: fn(&T) -> &Meta) {
+    objects.reverse();
+    objects.sort_by(|a, b| key(meta(a)).cmp(&key(meta(b))));
+    objects.dedup_by(|a, b| key(meta(a)) == key(meta(b)));
+}

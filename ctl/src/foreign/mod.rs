@@ -1,0 +1,24 @@
+//! Reads the records of other IPAM plugins. Nothing here needs a Quorate cluster.
+//!
+//! - `inventory`: what Kubernetes knows of whereabouts: each `definition`, `pool` and `pod`.
+//! - `objects`: parses the JSON that `kubectl` prints, which `stream` decodes piece by piece.
+//! - [`hostlocal`]: the files of host-local on one node; [`cache`]: the CNI results beside them.
+
+pub(crate) mod cache;
+mod definition;
+pub(crate) mod hostlocal;
+mod inventory;
+mod kubectl;
+mod objects;
+mod pod;
+mod pool;
+mod range;
+mod stream;
+
+pub(crate) use definition::Definition;
+pub(crate) use inventory::{Inventory, Kind, enclosing};
+pub(crate) use kubectl::{Kubectl, quote};
+pub(crate) use objects::Meta;
+pub(crate) use pod::{Phase, Pod};
+pub(crate) use pool::{Entry, IpPool, IpReservation, pool_name, reservation_name};
+pub(crate) use range::{DefinedRange, address, number};
