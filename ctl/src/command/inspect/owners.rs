@@ -1,0 +1,162 @@
+//! Judges each address of whereabouts: it must have one owner, and a record that names this owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use super::claims::{Claim, Claims, Scope, can_hold};
+use super::runs::Runs;
+use super::show::Show;
+use crate::foreign::{Inventory, Phase, Pod};
+use crate::view::inspect::{AuditFinding, Problem};
+
+/// One address that is being judged.
+struct Case<'a> {
+    inventory: &'a Inventory,
+    show: &'a Show,
+    address: IpAddr,
+    claim: &'a Claim<'a>,
+}
+
+pub(super) fn check(inventory: &Inventory, claims: &Claims<'_>, show: &Show) -> Vec<AuditFinding> {
+    let mut given: BTreeMap<Scope<'_>, Vec<_>> = BTreeMap::new();
+    let mut without_ranges = BTreeSet::new();
+    for definition in inventory.definitions.iter().filter(|one| one.is_whereabouts()) {
+        if definition.problem.is_some() {
+            without_ranges.insert(definition.network_name.as_str());
+        }
+        for range in &definition.ranges {
+            let scope = claims.scope(&definition.network_name, range.net);
+            given.entry(scope).or_default().push(Runs::given(definition, range));
+        }
+    }
+    let given: BTreeMap<_, _> =
+        given.into_iter().map(|(scope, all)| (scope, Runs::union(all))).collect();
+    let mut findings = Vec::new();
+    for (&(scope, address), claim) in &claims.by_address {
+        let case = Case { inventory, show, address, claim };
+        let can_be_given = without_ranges.contains(scope.0)
+            || given.get(&scope).is_some_and(|runs| runs.contains(address));
+        // The record of an address in use is never called leaked: it keeps new pods away from it.
+        if claim.pods.is_empty() {
+            findings.extend(case.leaked());
+        } else {
+            findings.extend(case.duplicate().or_else(|| case.unrecorded(can_be_given)));
+        }
+    }
+    findings
+}
+
+/// The duplicates in `net` between two scopes that should have been one.
+pub(super) fn across<'a>(
+    inventory: &Inventory,
+    claims: &Claims<'a>,
+    show: &Show,
+    [a, b]: [Scope<'a>; 2],
+    net: IpNet,
+) -> Vec<AuditFinding> {
+    let of_a = claims.by_address.range((a, net.network())..=(a, net.broadcast()));
+    let found = of_a.filter(|(_, one)| !one.pods.is_empty()).filter_map(|(&(_, address), one)| {
+        let other = claims.by_address.get(&(b, address)).filter(|other| !other.pods.is_empty())?;
+        let mut both = one.clone();
+        both.entries.extend(&other.entries);
+        both.pods.extend(&other.pods);
+        Case { inventory, show, address, claim: &both }.duplicate()
+    });
+    found.collect()
+}
+
+impl Case<'_> {
+    fn duplicate(&self) -> Option<AuditFinding> {
+        let pods = || self.claim.pods.values().copied();
+        if owners(pods()) < 2 {
+            return None;
+        }
+        let is_certain = owners(pods().filter(|pod| !pod.terminating)) > 1;
+        Some(self.in_use(if is_certain { Problem::Duplicate } else { Problem::PossibleDuplicate }))
+    }
+
+    fn unrecorded(&self, can_be_given: bool) -> Option<AuditFinding> {
+        let Claim { entries, pods, needs_entry, .. } = self.claim;
+        let fits = |pod: &str| pod.is_empty() || pods.contains_key(pod);
+        if !needs_entry || entries.iter().any(|(_, entry)| fits(&entry.pod)) {
+            return None;
+        }
+        // The DEL of a terminating pod removes its entry before the pod disappears.
+        let is_at_risk = can_be_given && pods.values().any(|pod| !pod.terminating);
+        Some(self.in_use(if is_at_risk { Problem::Unrecorded } else { Problem::Unmanaged }))
+    }
+
+    /// Says who uses the address, and for whom it is recorded.
+    fn in_use(&self, kind: Problem) -> AuditFinding {
+        let Claim { entries, pods, .. } = self.claim;
+        let users: Vec<String> = pods.values().map(|pod| describe(pod)).collect();
+        let mut records = Vec::new();
+        let mut commands: Vec<String> = pods.keys().map(|pod| self.show.pod(pod)).collect();
+        for (pool, entry) in entries {
+            let owner = if entry.pod.is_empty() { &entry.container_id } else { &entry.pod };
+            records.push(format!("pool {} records it for {owner}", pool.meta.name));
+            commands.push(self.show.entry(pool, entry));
+        }
+        if entries.is_empty() {
+            records.push("no pool records it".to_owned());
+            commands.extend(pods.values().map(|pod| self.show.entries_of(&pod.meta)));
+        }
+        let detail = format!("is used by {}; {}", users.join(" and "), records.join("; "));
+        AuditFinding::at(kind, self.address, &detail).about(pods.keys()).shown_by(commands)
+    }
+
+    fn leaked(&self) -> Vec<AuditFinding> {
+        let Claim { entries, reservation, .. } = self.claim;
+        let shows_reservation = reservation.map(|one| self.show.reservation(one));
+        let mut findings = Vec::new();
+        for (pool, entry) in entries {
+            let commands = [Some(self.show.entry(pool, entry)), shows_reservation.clone()];
+            let finding = self.left_by(&entry.pod, &format!("in pool {}", pool.meta.name));
+            findings.extend(finding.map(|one| one.shown_by(commands.into_iter().flatten())));
+        }
+        if let Some(reservation) = reservation.filter(|_| entries.is_empty()) {
+            let may_have = |pod: &Pod| pod.has(self.address) || pod.interfaces.is_empty();
+            let pod = self.inventory.pods.get(&reservation.pod);
+            if !pod.is_some_and(|pod| can_hold(pod) && may_have(pod)) {
+                let finding = self.left_by(&reservation.pod, "in a reservation only");
+                findings.extend(finding.map(|one| one.shown_by(shows_reservation)));
+            }
+        }
+        findings
+    }
+
+    /// The finding for a record whose pod does not use the address.
+    fn left_by(&self, name: &str, place: &str) -> Option<AuditFinding> {
+        if name.is_empty() {
+            let detail = format!("is recorded {place} without a pod's name, and no pod shows it");
+            return Some(AuditFinding::at(Problem::Unchecked, self.address, &detail));
+        }
+        let state = match self.inventory.pods.get(name) {
+            None => "does not exist",
+            // Its next ADD takes the entry over, or its DEL removes it.
+            Some(pod) if pod.phase == Phase::Starting || pod.terminating => return None,
+            Some(pod) if pod.phase == Phase::Finished => "has finished",
+            Some(_) => "now has other addresses",
+        };
+        let detail = format!("is recorded {place} for {name}, which {state}");
+        let finding = AuditFinding::at(Problem::Leaked, self.address, &detail);
+        Some(finding.about([name]).shown_by([self.show.pod(name)]))
+    }
+}
+
+/// Counts pods. The launcher pods of a migrating virtual machine count as one.
+fn owners<'a>(pods: impl Iterator<Item = &'a Pod>) -> usize {
+    let owner = |pod: &'a Pod| (&pod.meta.namespace, pod.machine.as_ref().ok_or(&pod.meta.name));
+    pods.map(owner).collect::<BTreeSet<_>>().len()
+}
+
+fn describe(pod: &Pod) -> String {
+    let state = match pod.phase {
+        _ if pod.terminating => " (terminating)",
+        Phase::Starting => " (starting)",
+        Phase::Running | Phase::Finished => "",
+    };
+    format!("{} on {}{state}", pod.meta, pod.node)
+}

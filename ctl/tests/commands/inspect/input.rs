@@ -1,0 +1,98 @@
+//! Where the audit gets its objects: files as people save them, and kubectl.
+
+use std::path::Path;
+
+use super::{audit, findings, list, pod, troubled};
+use crate::fake::{Ended, quoratectl_with};
+
+/// Runs quoratectl with a shell script as the only program in its `PATH`. The script runs in `folder`.
+pub(super) async fn with_program(
+    folder: &Path,
+    name: &str,
+    script: &str,
+    arguments: &[&str],
+) -> Ended {
+    // Another process writes it: a file that this one has open while a test forks cannot be executed.
+    let text = format!("#!/bin/sh\ncd \"$PATH\"; PATH=/usr/bin:/bin\n{script}\n");
+    let write = ["-c", r#"printf %s "$1" >"$0" && chmod +x "$0""#, name, &text];
+    assert!(
+        std::process::Command::new("sh")
+            .args(write)
+            .current_dir(folder)
+            .status()
+            .unwrap()
+            .success()
+    );
+    quoratectl_with(&[("PATH", folder.to_str().unwrap())], arguments).await
+}
+
+#[tokio::test]
+async fn encodings_and_repeated_objects_give_the_same_result() {
+    let mut items = troubled();
+    // In one of the two halves, a surrogate pair lies across the end of a piece.
+    items[0]["metadata"]["labels"]["x"] = format!("{0}x{0}", "🙂".repeat(20_000)).into();
+    let text = list(&items);
+    let expected = findings(&audit(&text, "json").await);
+    let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let singly: String = items.iter().map(ToString::to_string).collect();
+    for file in [
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        marked.into_bytes(),
+        (text.replace("10.0.0.128/25", "10.0.0.0/25") + &singly).into_bytes(),
+    ] {
+        assert_eq!(findings(&audit(file, "json").await), expected);
+    }
+}
+
+#[tokio::test]
+async fn incomplete_input_is_refused_with_its_cause() {
+    let items = troubled();
+    for (file, cause) in [
+        ("", "it is empty"),
+        ("apiVersion: v1\n", "YAML is not read"),
+        (&list(&items)[..900], "cut off in line"),
+        (&list(&items[..4]), "contain no pods"),
+        (&list(&items[2..]), "contain no ippools.whereabouts"),
+        (r#"{"items": [{}]}"#, "no `kind`"),
+        (r#"{"kind": "IPPool"}"#, "not a CIDR"),
+        (&r#"{"items": ["#.repeat(9_999), "recursion limit"),
+    ] {
+        let Ended { code, stdout, stderr } = audit(file, "table").await;
+        assert!(code == 1 && stdout.is_empty() && stderr.contains(cause), "{cause}: {stderr}");
+    }
+}
+
+#[tokio::test]
+async fn a_living_cluster_is_read_twice() {
+    let folder = tempfile::tempdir().unwrap();
+    for (file, ip) in [("now", "10.0.0.50"), ("later", "10.0.0.51")] {
+        let items = [troubled(), vec![pod(file, "Running", "blue", &[ip])]].concat();
+        std::fs::write(folder.path().join(file), list(&items)).unwrap();
+    }
+    let script = r#"echo "$@" >>calls; cat now; cp later now"#;
+    let arguments = ["audit-whereabouts", "--kubeconfig", "a b", "--context", "east", "-o", "json"];
+    let ended = with_program(folder.path(), "kubectl", script, &arguments).await;
+    assert_eq!(findings(&ended), findings(&audit(list(&troubled()), "json").await));
+    assert!(ended.stdout.contains("kubectl --kubeconfig 'a b' --context east describe pod"));
+    let call = "--kubeconfig a b --context east get network-attachment-definitions.k8s.cni.cncf.io,\
+        ippools.whereabouts.cni.cncf.io,overlappingrangeipreservations.whereabouts.cni.cncf.io,pods -A -o json\n";
+    assert_eq!(std::fs::read_to_string(folder.path().join("calls")).unwrap(), call.repeat(2));
+}
+
+#[tokio::test]
+async fn a_failure_of_kubectl_is_not_a_clean_result() {
+    for (program, script, message) in [
+        ("other", "", "cannot run kubectl"),
+        (
+            "kubectl",
+            r#"echo '{"items": []}'; echo Forbidden >&2; exit 1"#,
+            "kubectl failed: Forbidden",
+        ),
+        ("kubectl", "exec yes", "cannot read the output of kubectl"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let ended = with_program(folder.path(), program, script, &["audit-whereabouts"]).await;
+        assert!(ended.code == 1 && ended.stderr.contains(message), "{}", ended.stderr);
+    }
+}
