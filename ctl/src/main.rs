@@ -5,6 +5,7 @@
 //! - `session`: the client, made from the command line.
 //! - `kubernetes`: finds the replicas and their certificates through a kubeconfig.
 //! - `certs`: a certificate authority in a folder.
+//! - `foreign`: reads the records of whereabouts and host-local; `handover`: plans the move of their ranges.
 //! - `command`: carries the commands out, one file for each noun.
 //! - `confirm`: asks the operator for a confirmation.
 //! - `view`: the results, in types whose JSON form is stable, whatever the wire's messages become.
@@ -18,6 +19,8 @@ mod cli;
 mod command;
 mod confirm;
 mod error;
+mod foreign;
+mod handover;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 mod output;

@@ -40,7 +40,8 @@ impl Session {
     /// Finds the replicas and reads the certificates. Does not connect to a replica yet.
     pub(crate) async fn open(cli: &Cli) -> Result<Session> {
         if !cli.endpoints.is_empty() {
-            if cli.kubeconfig.is_some() || cli.kube_context.is_some() {
+            let names_kubernetes = cli.kubeconfig.is_some() || cli.kube_context.is_some();
+            if names_kubernetes && !cli.command.runs_kubectl() {
                 return Err(Error::TwoClusters);
             }
             return Session::new(cli, cli.endpoints.clone(), tls(cli)?);

@@ -11,6 +11,8 @@ mod diagnose;
 mod fake;
 #[path = "commands/find.rs"]
 mod find;
+#[path = "commands/inspect.rs"]
+mod inspect;
 #[path = "commands/pools.rs"]
 mod pools;
 
@@ -130,6 +132,7 @@ fn allocation(name: &str, container_id: &str) -> v1::Allocation {
         ..Default::default()
     };
     v1::Allocation {
+        origin: v1::Origin::Unspecified.into(),
         attachment: Some(attachment("worker-17", container_id)),
         pod: Some(pod(name)),
         netns: Some(v1::Netns { path: "/var/run/netns/n1".into(), device: 4, inode: 4026532 }),

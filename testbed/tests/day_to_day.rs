@@ -10,3 +10,7 @@ mod diagnose;
 mod find;
 #[path = "day_to_day/pools.rs"]
 mod pools;
+#[path = "day_to_day/site.rs"]
+mod site;
+#[path = "day_to_day/takeover.rs"]
+mod takeover;

@@ -10,6 +10,7 @@ pub(crate) mod complete;
 pub(crate) mod diagnose;
 #[cfg(feature = "kubernetes")]
 mod hook;
+pub(crate) mod inspect;
 pub(crate) mod map;
 mod member;
 mod node;
@@ -17,6 +18,7 @@ pub(crate) mod parse;
 pub(crate) mod pool;
 mod recovery;
 mod reservation;
+pub(crate) mod takeover;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -168,6 +170,11 @@ impl Cli {
 }
 
 impl Command {
+    /// Whether it needs a kubeconfig even if it has endpoints.
+    pub(crate) fn runs_kubectl(&self) -> bool {
+        matches!(self, Command::Takeover(_) | Command::Import(_) | Command::ExportWhereabouts(_))
+    }
+
     fn is_list(&self) -> bool {
         matches!(
             self,
@@ -273,6 +280,11 @@ pub(crate) enum Command {
     /// it holds. Running pods keep theirs, and pods can be deleted.
     #[command(subcommand)]
     Recovery(RecoveryCommand),
+    AuditWhereabouts(inspect::WhereaboutsArgs),
+    AuditHostLocal(inspect::HostLocalArgs),
+    Takeover(takeover::TakeoverArgs),
+    Import(takeover::ImportArgs),
+    ExportWhereabouts(takeover::ExportArgs),
     /// Create and inspect certificates; needs no cluster
     #[command(subcommand)]
     Certs(CertsCommand),

@@ -9,10 +9,14 @@ mod cluster;
 mod complete;
 mod doctor;
 mod explain;
+mod export;
+mod handovers;
 mod history;
 #[cfg(feature = "kubernetes")]
 pub(crate) mod hook;
+mod import;
 mod init;
+mod inspect;
 mod leaks;
 mod map;
 mod member;
@@ -24,6 +28,7 @@ mod release;
 mod replicas;
 mod reservation;
 mod spaces;
+mod takeover;
 mod watch;
 
 use std::io::Write as _;
@@ -33,6 +38,7 @@ use tokio::time::Instant;
 
 use crate::cli::{Cli, Command};
 use crate::error::Result;
+use crate::foreign::Kubectl;
 use crate::output;
 use crate::session::Session;
 use crate::view::Version;
@@ -46,19 +52,21 @@ pub(crate) async fn run(cli: Cli) -> Result<()> {
         Command::Version => {
             output::write(cli.output(), &Version { version: env!("CARGO_PKG_VERSION") })
         }
+        Command::AuditWhereabouts(arguments) => inspect::whereabouts(&cli, arguments),
+        Command::AuditHostLocal(arguments) => inspect::host_local(&cli, arguments),
         Command::Certs(command) => certs::run(cli.output(), command),
         #[cfg(feature = "kubernetes")]
         Command::Hook(arguments) => Box::pin(hook::run(&cli, arguments)).await,
         Command::Backup(arguments) if backup::offline(cli.output(), arguments)? => Ok(()),
         _ => {
             let session = Session::open(&cli).await?;
-            Box::pin(with_cluster(&session, cli.command)).await
+            Box::pin(with_cluster(&session, &Kubectl::new(&cli), cli.command)).await
         }
     }
 }
 
 /// Runs a command that needs a cluster.
-async fn with_cluster(session: &Session, command: Command) -> Result<()> {
+async fn with_cluster(session: &Session, kubectl: &Kubectl, command: Command) -> Result<()> {
     match command {
         Command::Cluster(command) => cluster::run(session, command).await,
         Command::Member(command) => member::run(session, command).await,
@@ -76,9 +84,15 @@ async fn with_cluster(session: &Session, command: Command) -> Result<()> {
         Command::History(arguments) => history::run(session, arguments).await,
         Command::Audit(arguments) => history::audit(session, arguments).await,
         Command::Watch(arguments) => watch::run(session, arguments).await,
-        Command::Certs(_) | Command::Names(_) | Command::Completion { .. } | Command::Version => {
-            Ok(())
-        }
+        Command::Takeover(arguments) => Box::pin(takeover::run(session, kubectl, arguments)).await,
+        Command::Import(arguments) => import::run(session, kubectl, arguments).await,
+        Command::ExportWhereabouts(arguments) => export::run(session, kubectl, arguments).await,
+        Command::AuditWhereabouts(_)
+        | Command::AuditHostLocal(_)
+        | Command::Certs(_)
+        | Command::Names(_)
+        | Command::Completion { .. }
+        | Command::Version => Ok(()),
         #[cfg(feature = "kubernetes")]
         Command::Hook(_) => Ok(()),
     }

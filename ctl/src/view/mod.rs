@@ -13,6 +13,7 @@ pub(crate) mod doctor;
 pub(crate) mod event;
 pub(crate) mod explain;
 mod init;
+pub(crate) mod inspect;
 pub(crate) mod leaks;
 pub(crate) mod map;
 mod member;
@@ -22,6 +23,7 @@ pub(crate) mod pool;
 mod recovery;
 pub(crate) mod release;
 mod reservation;
+pub(crate) mod takeover;
 mod version;
 
 use serde::Serialize;

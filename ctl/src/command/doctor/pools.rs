@@ -29,6 +29,7 @@ pub(super) fn share_taken(pool: &v1::PoolStatus) -> f64 {
 
 pub(super) fn room(survey: &Survey) -> Check {
     const FILLING: &str = "docs/operate/alerts.md#quoratepoolfillingup";
+    const TAKEOVER: &str = "docs/operate/takeover.md#if-it-stops";
     let percent = |share: f64| format!("{}%", (share * 100.0).floor());
     let pools = || survey.pools.iter().flatten();
     let full = pools().filter(|pool| share_taken(pool) > NEARLY_FULL);
@@ -45,7 +46,24 @@ pub(super) fn room(survey: &Survey) -> Check {
             Some(share) => format!("{} in all; the fullest is {} taken", all.len(), percent(share)),
             None => "none".to_owned(),
         });
+    let handovers = |importing: bool| {
+        let found = survey.handovers.iter().filter(move |one| one.importing == importing);
+        found
+            .map(|one| format!("{}:{}: unchanged for {}", one.space, one.cidr, roughly(one.age_ms)))
+    };
     Check::new("pools", summary)
+        .find(
+            Warning,
+            "Ranges give no address until their import is complete.",
+            TAKEOVER,
+            handovers(true),
+        )
+        .find(
+            Note,
+            "Ranges are shared with another plugin until their takeover is finished.",
+            TAKEOVER,
+            handovers(false),
+        )
         .find(
             Warning,
             "Pools are full or nearly full.",

@@ -8,7 +8,7 @@ use tonic::Code;
 use super::pools::{name, share_taken};
 use crate::command::address::finder::Finder;
 use crate::command::replicas::{Answer, ask_responsive};
-use crate::command::{leaks, map, pages, spaces};
+use crate::command::{handovers, leaks, map, pages, spaces};
 use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::time;
@@ -36,6 +36,7 @@ pub(crate) struct Survey {
     pub(crate) members: Option<v1::ListMembersResponse>,
     pub(crate) agents: Option<Vec<v1::AgentInfo>>,
     pub(crate) pools: Option<Vec<v1::PoolStatus>>,
+    pub(crate) handovers: Vec<v1::Handover>,
     /// Pools that are filling up, with the time at which they will be full.
     pub(crate) full_at_ms: Vec<(String, u64)>,
     pub(crate) refusals: Option<Vec<v1::Event>>,
@@ -69,6 +70,7 @@ impl Survey {
         }
         let session = &survey.session(session);
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
+        survey.handovers = survey.keep(handovers::list(session).await).unwrap_or_default();
         let trends = survey.trends(session).await;
         survey.full_at_ms = survey.keep(trends).unwrap_or_default();
         let filter =

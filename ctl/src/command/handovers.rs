@@ -1,0 +1,112 @@
+//! The calls that `import`, `takeover` and `export-whereabouts` share.
+
+use std::collections::BTreeSet;
+
+use ipnet::IpNet;
+use quorate_proto::v1;
+
+use super::{leaks, pages, print_note};
+use crate::cli::takeover::{ClusterName, Consent};
+use crate::confirm;
+use crate::error::{Error, Result};
+use crate::handover::HandoverError;
+use crate::handover::export::Holding;
+use crate::handover::scope::SharedRange;
+use crate::output::{Style, View};
+use crate::session::Session;
+use crate::view::takeover::some_of;
+
+pub(super) async fn list(session: &Session) -> Result<Vec<v1::Handover>> {
+    let request = v1::ListHandoversRequest { consistency: session.consistency };
+    let answer = session.client.list_handovers(request, session.budget()).await;
+    Ok(answer.map_err(Error::call("handovers were not listed"))?.handovers)
+}
+
+/// The handover of each range. One that is not stored has no revision.
+pub(super) async fn of(session: &Session, ranges: &[SharedRange]) -> Result<Vec<v1::Handover>> {
+    let stored = list(session).await?;
+    let of = |SharedRange { space, net }: &SharedRange| {
+        let mut found = stored
+            .iter()
+            .filter(|one| one.space == *space && one.cidr.parse::<IpNet>() == Ok(*net));
+        let new =
+            || v1::Handover { space: space.clone(), cidr: net.to_string(), ..Default::default() };
+        found.next().cloned().unwrap_or_else(new)
+    };
+    Ok(ranges.iter().map(of).collect())
+}
+
+/// Stores a handover, unless somebody else has changed it.
+pub(super) async fn save(session: &Session, handover: &mut v1::Handover) -> Result<()> {
+    *handover = set(session, handover, false).await?.ok_or(Error::Incomplete("handover"))?;
+    Ok(())
+}
+
+/// Opens the whole range.
+pub(super) async fn end(session: &Session, handover: &v1::Handover) -> Result<()> {
+    set(session, handover, true).await.map(drop)
+}
+
+async fn set(
+    session: &Session,
+    handover: &v1::Handover,
+    end: bool,
+) -> Result<Option<v1::Handover>> {
+    let request = v1::SetHandoverRequest { handover: Some(handover.clone()), end };
+    let answer = session.client.set_handover(request, session.budget()).await;
+    Ok(answer
+        .map_err(Error::call(format!("the handover of {} was not changed", handover.cidr)))?
+        .handover)
+}
+
+/// The name of the Kubernetes cluster. No agent would ever release what is imported under a wrong one.
+pub(super) async fn cluster(session: &Session, given: &ClusterName) -> Result<String> {
+    let agents = leaks::agents(session, None).await?;
+    let known: BTreeSet<_> =
+        agents.into_iter().filter_map(|agent| Some(agent.node?.cluster)).collect();
+    let name = match &given.name {
+        Some(name) => Some(name).filter(|name| known.is_empty() || known.contains(*name)),
+        None => known.first().filter(|_| known.len() == 1),
+    };
+    Ok(name.cloned().ok_or_else(|| HandoverError::WhichCluster(some_of(&known)))?)
+}
+
+/// The addresses of a range that are in use.
+pub(super) async fn holdings(
+    session: &Session,
+    range: &SharedRange,
+    cluster: &str,
+) -> Result<Vec<Holding>> {
+    pages::all(session.budget(), |page_token, left| async move {
+        let request = v1::ListAddressesRequest {
+            space: range.space.clone(),
+            cidr: range.net.to_string(),
+            page_size: pages::PAGE_SIZE,
+            page_token,
+            ..Default::default()
+        };
+        let page = session.client.list_addresses(request, left).await;
+        let page = page.map_err(Error::call("addresses were not listed"))?;
+        let holdings = page.addresses.into_iter().map(|line| Holding::new(line, cluster));
+        Ok((
+            holdings.collect::<Option<_>>().ok_or(Error::Incomplete("owner"))?,
+            page.next_page_token,
+        ))
+    })
+    .await
+}
+
+/// Writes a plan or an interim result to stderr.
+pub(super) fn show(session: &Session, view: &impl View) {
+    let mut style = Style::PLAIN;
+    style.wide = session.output.format == crate::cli::Format::Wide;
+    view.table(style).lines().for_each(print_note);
+}
+
+pub(super) fn ask(consent: &Consent, statement: &str, word: &str) -> Result<()> {
+    if consent.yes {
+        return Ok(());
+    }
+    confirm::require_terminal()?;
+    confirm::ask(statement, word)
+}

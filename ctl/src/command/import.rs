@@ -1,0 +1,153 @@
+//! `quoratectl import`
+
+use quorate_proto::limits::MAX_IMPORTS;
+use quorate_proto::v1::{self, ImportOutcome};
+
+use super::{handovers, print_note};
+use crate::cli::takeover::ImportArgs;
+use crate::error::{Error, Result};
+use crate::foreign::{Inventory, Kind, Kubectl};
+use crate::handover::HandoverError;
+use crate::handover::claims::Claims;
+use crate::handover::scope::Scope;
+use crate::output;
+use crate::session::Session;
+use crate::view::takeover::{ImportRemark, ImportSummary, some_of};
+
+/// Pods come last, so that the pod of every entry is listed unless it is gone.
+pub(super) const KINDS: [Kind; 3] = [Kind::Definitions, Kind::Pools, Kind::Pods];
+
+pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) -> Result<()> {
+    let inventory = Inventory::read(kubectl, &arguments.files, &KINDS)?;
+    let scope = Scope::named_or_all(&inventory, &arguments.networks, "whereabouts")?;
+    if inventory.pods.is_empty() && !arguments.files.is_empty() {
+        return Err(HandoverError::NoPods.into());
+    }
+    let cluster = handovers::cluster(session, &arguments.cluster).await?;
+    let claims = Claims::of(&scope);
+    let plan = plan(session, &cluster, &scope, &claims).await?;
+    if arguments.consent.dry_run {
+        return output::write(session.output, &plan);
+    }
+    if !arguments.consent.yes {
+        handovers::show(session, &plan);
+    }
+    let statement = "Quorate gives no address of these ranges until the import is complete and whereabouts has left them.";
+    handovers::ask(&arguments.consent, statement, "import")?;
+    let mut stored = handovers::of(session, &scope.ranges).await?;
+    for handover in &mut stored {
+        handover.importing = true;
+        handovers::save(session, handover).await?;
+    }
+    let summary = send(session, &cluster, &scope, &claims, false).await.inspect_err(|_| {
+        print_note("The import is incomplete, so its ranges give no address. Run it again.");
+    })?;
+    for (range, handover) in scope.ranges.iter().zip(&mut stored) {
+        let has_takeover = !handover.progress.is_empty();
+        if !has_takeover && !scope.whereabouts_gives(range) {
+            handovers::end(session, handover).await?;
+            continue;
+        }
+        handover.importing = false;
+        handovers::save(session, handover).await?;
+        if !has_takeover {
+            print_note(&format!(
+                "whereabouts still gives addresses of {}, so Quorate gives none. Go on with `quoratectl takeover`.",
+                range.net
+            ));
+        }
+    }
+    output::write(session.output, &summary)
+}
+
+/// Asks what an import would do, and warns of users of the ranges that a move would miss.
+pub(super) async fn plan(
+    session: &Session,
+    cluster: &str,
+    scope: &Scope<'_>,
+    claims: &Claims<'_>,
+) -> Result<ImportSummary> {
+    scope.doubts().for_each(|doubt| print_note(&doubt));
+    if !claims.other_networks.is_empty() {
+        print_note(&format!(
+            "warning: pods also have addresses of these ranges through {}. Make sure that no new pod gets one that way",
+            some_of(&claims.other_networks)
+        ));
+    }
+    send(session, cluster, scope, claims, true).await
+}
+
+/// Sends the addresses in parts.
+pub(super) async fn send(
+    session: &Session,
+    cluster: &str,
+    scope: &Scope<'_>,
+    claims: &Claims<'_>,
+    dry_run: bool,
+) -> Result<ImportSummary> {
+    let left_out = claims.stale.iter().map(|stale| ImportRemark {
+        address: stale.entry.address,
+        space: stale.space.to_owned(),
+        pod: stale.entry.pod.clone(),
+        reason: stale.why.to_owned(),
+    });
+    let mut summary = ImportSummary {
+        dry_run,
+        networks: scope.names(),
+        left_out: left_out.collect(),
+        ..Default::default()
+    };
+    for part in claims.parts(MAX_IMPORTS) {
+        let attachments = part.iter().map(|claim| claim.to_wire(cluster)).collect();
+        let answer = session
+            .client
+            .import(v1::ImportRequest { attachments, dry_run }, session.budget())
+            .await;
+        let results = answer.map_err(Error::call("addresses were not imported"))?.results;
+        if results.len() != part.len() {
+            return Err(Error::Incomplete("result for every address"));
+        }
+        for (claim, result) in part.iter().zip(results) {
+            match result.outcome() {
+                ImportOutcome::Imported => summary.imported += 1,
+                ImportOutcome::Conflict
+                    if claims.is_alone(claim) && is_of_deleted_pod(&result, cluster, scope) =>
+                {
+                    summary.imported += 1;
+                    summary.reused += 1;
+                }
+                ImportOutcome::Known => summary.known += 1,
+                ImportOutcome::Conflict | ImportOutcome::Unspecified => {
+                    summary.conflicts.push(ImportRemark {
+                        address: claim.address,
+                        space: claim.space.to_owned(),
+                        pod: claim.pod.meta.to_string(),
+                        reason: reason(result),
+                    })
+                }
+            }
+        }
+    }
+    Ok(summary)
+}
+
+/// Whether the other owner is an imported pod that is gone. It is normal that whereabouts gives its address again.
+fn is_of_deleted_pod(result: &v1::ImportResult, cluster: &str, scope: &Scope<'_>) -> bool {
+    let Some(other) = &result.other else { return false };
+    let node = other.attachment.as_ref().and_then(|attachment| attachment.node.as_ref());
+    let Some((node, pod)) = node.zip(other.pod.as_ref()) else { return false };
+    let listed = scope.inventory.pods.get(&format!("{}/{}", pod.namespace, pod.name));
+    other.origin() != v1::Origin::Unspecified
+        && node.cluster == cluster
+        && listed.is_none_or(|listed| listed.uid != pod.uid)
+}
+
+fn reason(result: v1::ImportResult) -> String {
+    let other = result.other.and_then(|other| Some((other.pod?, other.attachment?.node?)));
+    match other.filter(|(pod, _)| !pod.name.is_empty()) {
+        Some((pod, node)) => {
+            format!("{} ({}/{} on {})", result.reason, pod.namespace, pod.name, node.name)
+        }
+        None => result.reason,
+    }
+}

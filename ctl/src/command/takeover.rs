@@ -1,0 +1,180 @@
+//! `quoratectl takeover`
+//!
+//! Two rules keep the plugins apart. Quorate gives only addresses that every definition of whereabouts excludes, and for
+//! which it has no entry. A plugin gets more of the range only after the other one's last ADD there has ended, and
+//! the addresses were copied.
+
+mod begin;
+mod copy;
+mod definitions;
+mod progress;
+
+use std::time::Duration;
+
+use ipnet::IpNet;
+
+use self::progress::{MovingRange, Stage};
+use super::{handovers, print_note};
+use crate::cli::takeover::TakeoverArgs;
+use crate::error::Result;
+use crate::foreign::{Inventory, Kind, Kubectl};
+use crate::handover::HandoverError;
+use crate::handover::scope::{Scope, SharedRange};
+use crate::output;
+use crate::session::Session;
+use crate::text::roughly;
+use crate::view::Message;
+use crate::view::takeover::{DividedRange, TakeoverStatus};
+
+/// How often the definitions are read during a wait.
+const POLL: Duration = Duration::from_secs(5);
+
+/// One run of the command.
+struct Takeover<'a> {
+    session: &'a Session,
+    kubectl: &'a Kubectl,
+    arguments: &'a TakeoverArgs,
+    network: &'a str,
+    cluster: String,
+    /// The names of all definitions that move.
+    networks: Vec<String>,
+    ranges: Vec<MovingRange>,
+    /// How often definitions were changed back.
+    setbacks: usize,
+}
+
+pub(super) async fn run(
+    session: &Session,
+    kubectl: &Kubectl,
+    arguments: TakeoverArgs,
+) -> Result<()> {
+    if let Some(net) = arguments.abandon {
+        return abandon(session, &arguments, net).await;
+    }
+    let mut takeover = Takeover {
+        session,
+        kubectl,
+        arguments: &arguments,
+        network: arguments.network.as_deref().unwrap_or_default(),
+        cluster: handovers::cluster(session, &arguments.cluster).await?,
+        networks: Vec::new(),
+        ranges: Vec::new(),
+        setbacks: 0,
+    };
+    takeover.begin().await?;
+    while !takeover.ranges.is_empty() && !arguments.consent.dry_run {
+        takeover.step().await?;
+    }
+    output::write(session.output, &takeover.status())
+}
+
+impl Takeover<'_> {
+    /// Carries out one stage, or returns to an earlier one if the definitions have changed.
+    async fn step(&mut self) -> Result<()> {
+        if !self.is_on_course().await? {
+            return Ok(());
+        }
+        let stage = self.stage();
+        let (number, title) = stage.step(self.arguments.back);
+        print_note(&format!("Step {number} of 6: {title}"));
+        let (done, next) = match stage {
+            Stage::Exclude => (self.change_definitions()?, Stage::Wait),
+            Stage::Wait => (self.wait().await?, Stage::Copy),
+            Stage::Copy => (self.copy().await?, Stage::Switch),
+            Stage::Switch => (self.change_definitions()?, Stage::WaitAgain),
+            Stage::WaitAgain => (self.wait().await?, Stage::CopyAgain),
+            Stage::CopyAgain => (self.copy().await?, Stage::Open),
+            Stage::Open => {
+                if self.change_definitions()? {
+                    for moving in self.ranges.drain(..).filter(MovingRange::is_stored) {
+                        handovers::end(self.session, &moving.handover).await?;
+                    }
+                }
+                return Ok(());
+            }
+        };
+        if done { self.go_to(next).await } else { Ok(()) }
+    }
+
+    /// Returns whether the time has passed without a change of the definitions.
+    async fn wait(&mut self) -> Result<bool> {
+        print_note(&format!(
+            "{} left",
+            roughly(u64::try_from(self.time_left().as_millis() + 999).unwrap_or(u64::MAX))
+        ));
+        while !self.time_left().is_zero() {
+            tokio::time::sleep(self.time_left().min(POLL)).await;
+            if !self.is_on_course().await? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn time_left(&self) -> Duration {
+        self.arguments
+            .wait
+            .saturating_sub(self.ranges.iter().map(MovingRange::age).min().unwrap_or_default())
+    }
+
+    /// The ranges are saved one by one, so the stage is that of the one that is behind.
+    fn stage(&self) -> Stage {
+        self.ranges.iter().map(|moving| moving.progress.stage).min().unwrap_or(Stage::Open)
+    }
+
+    async fn go_to(&mut self, stage: Stage) -> Result<()> {
+        for moving in &mut self.ranges {
+            moving.progress.stage = stage;
+            moving.save(self.session).await?;
+        }
+        Ok(())
+    }
+
+    fn read(&self, kinds: &[Kind]) -> Result<Inventory> {
+        Inventory::read(self.kubectl, &[], kinds)
+    }
+
+    fn scope<'i>(&self, inventory: &'i Inventory) -> Result<Scope<'i>> {
+        let scope = Scope::of(inventory, self.network)?;
+        scope.check_unsliced()?;
+        if !scope.ranges.iter().eq(self.ranges.iter().map(|moving| &moving.range)) {
+            return Err(HandoverError::RangesChanged.into());
+        }
+        Ok(scope)
+    }
+
+    /// Whether every definition has the plugin that it is to have at the end.
+    fn is_switched(&self, scope: &Scope<'_>) -> bool {
+        scope
+            .definitions
+            .iter()
+            .all(|definition| definition.is_whereabouts() == self.arguments.back)
+    }
+
+    fn status(&self) -> TakeoverStatus {
+        let ranges = self.ranges.iter().map(|MovingRange { range, progress, .. }| DividedRange {
+            space: range.space.clone(),
+            cidr: range.net,
+            part: progress.division.part.clone(),
+        });
+        TakeoverStatus {
+            networks: self.networks.clone(),
+            to: if self.arguments.back { "whereabouts" } else { "quorate" },
+            done: self.ranges.is_empty(),
+            step: self.stage().step(self.arguments.back).0,
+            ranges: ranges.collect(),
+            commands: Vec::new(),
+        }
+    }
+}
+
+async fn abandon(session: &Session, arguments: &TakeoverArgs, net: IpNet) -> Result<()> {
+    let space = &arguments.space;
+    let found = handovers::of(session, &[SharedRange { space: space.clone(), net }]).await?;
+    let handover = found.first().filter(|handover| handover.revision.is_some());
+    let handover = handover.ok_or_else(|| HandoverError::NoHandover(net, space.clone()))?;
+    let statement = "Quorate will give addresses of the whole range. If whereabouts still uses it, two pods can get one.";
+    handovers::ask(&arguments.consent, statement, &handover.cidr)?;
+    handovers::end(session, handover).await?;
+    output::write(session.output, &Message(format!("the handover of {net} has ended")))
+}

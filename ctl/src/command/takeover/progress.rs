@@ -1,0 +1,130 @@
+//! The state of a takeover. It is stored in the handovers, so that any later run can continue.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ipnet::IpNet;
+use quorate_proto::limits::MAX_PARTS;
+use quorate_proto::v1;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::command::handovers;
+use crate::error::Result;
+use crate::handover::HandoverError;
+use crate::handover::edit::Division;
+use crate::handover::scope::SharedRange;
+use crate::handover::spans::Spans;
+use crate::session::Session;
+
+/// What comes next. Each stage can be repeated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Stage {
+    #[default]
+    Exclude,
+    Wait,
+    Copy,
+    Switch,
+    WaitAgain,
+    CopyAgain,
+    Open,
+}
+
+impl Stage {
+    /// Its number in the manual, and what it does.
+    pub(super) fn step(self, back: bool) -> (u8, &'static str) {
+        match (self, back) {
+            (Stage::Exclude, false) => (1, "whereabouts excludes Quorate's part"),
+            (Stage::Exclude, true) => (1, "Quorate gives from its part only"),
+            (Stage::Wait, _) => (2, "wait for running ADDs"),
+            (Stage::Copy, false) => (3, "import the addresses"),
+            (Stage::Copy, true) => (3, "export the addresses"),
+            (Stage::Switch, _) => (4, "switch the definitions"),
+            (Stage::WaitAgain, _) => (5, "wait for running ADDs"),
+            (Stage::CopyAgain, false) => (5, "import the difference"),
+            (Stage::CopyAgain, true) => (5, "export the difference"),
+            (Stage::Open, _) => (6, "open the whole range"),
+        }
+    }
+}
+
+/// The field `progress` of a handover.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Progress {
+    pub(super) back: bool,
+    pub(super) stage: Stage,
+    pub(super) division: Division,
+    /// A hash of the definitions' versions when the wait began.
+    pub(super) versions: u64,
+}
+
+/// One range of the takeover.
+pub(super) struct MovingRange {
+    pub(super) range: SharedRange,
+    pub(super) handover: v1::Handover,
+    pub(super) progress: Progress,
+    read_at: Instant,
+}
+
+impl MovingRange {
+    pub(super) async fn load(
+        session: &Session,
+        ranges: &[SharedRange],
+    ) -> Result<Vec<MovingRange>> {
+        let mut all = Vec::new();
+        for (range, handover) in ranges.iter().zip(handovers::of(session, ranges).await?) {
+            let progress = match handover.progress.as_str() {
+                "" => Progress::default(),
+                text => serde_json::from_str(text).or(Err(HandoverError::Unreadable(range.net)))?,
+            };
+            all.push(MovingRange {
+                range: range.clone(),
+                handover,
+                progress,
+                read_at: Instant::now(),
+            });
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn save(&mut self, session: &Session) -> Result<()> {
+        self.handover.progress = serde_json::to_string(&self.progress)?;
+        handovers::save(session, &mut self.handover).await?;
+        self.read_at = Instant::now();
+        Ok(())
+    }
+
+    pub(super) fn is_stored(&self) -> bool {
+        self.handover.revision.is_some()
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        !self.handover.progress.is_empty()
+    }
+
+    /// The time since it was saved.
+    pub(super) fn age(&self) -> Duration {
+        Duration::from_millis(self.handover.age_ms) + self.read_at.elapsed()
+    }
+
+    /// The addresses that whereabouts is to exclude.
+    pub(super) fn part(&self) -> Spans {
+        Spans::of_nets(&self.progress.division.part)
+    }
+
+    /// The addresses of the part that Quorate gives.
+    pub(super) fn open(&self) -> Spans {
+        Spans::of_nets(&Vec::from_iter(
+            self.handover.part.iter().filter_map(|net| net.parse().ok()),
+        ))
+    }
+
+    /// Of a set with too many holes, only the largest pieces are opened.
+    pub(super) fn set_open(&mut self, open: &Spans) {
+        let mut nets = open.nets(self.range.net);
+        nets.sort_by_key(IpNet::prefix_len);
+        let largest: BTreeSet<_> = nets.into_iter().take(MAX_PARTS).collect();
+        self.handover.part = largest.iter().map(ToString::to_string).collect();
+    }
+}

@@ -1,0 +1,73 @@
+//! Why a range cannot move.
+
+use ipnet::IpNet;
+
+use crate::error::Error;
+
+/// Why `import`, `takeover` or `export-whereabouts` stops.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HandoverError {
+    #[error(
+        "there is no definition {0}: `kubectl get network-attachment-definitions -A` lists them"
+    )]
+    NoDefinition(String),
+    #[error(
+        "no definition has a range and the IPAM type {0}: name the networks as NAMESPACE/NETWORK"
+    )]
+    NoneOfType(&'static str),
+    #[error("{name} cannot move: {why}. See docs/operate/takeover.md in the manual")]
+    Unfit { name: String, why: String },
+    #[error(
+        "no pod was read, so the addresses of whereabouts have no owners. Add the output of `kubectl get pods -A -o \
+         json` with -f"
+    )]
+    NoPods,
+    #[error(
+        "give the name that the agents use for this Kubernetes cluster with --cluster. Known names: {0}"
+    )]
+    WhichCluster(String),
+    #[error("--part {0} is not inside a range that moves: correct it")]
+    PartOutside(IpNet),
+    #[error("the takeover of {0} has begun with another part: leave out --part")]
+    OtherPart(IpNet),
+    #[error(
+        "{name} would have no free address of {net} in {plugin} during the move. Free some addresses, or divide the \
+         range yourself with --part"
+    )]
+    NoRoom { name: String, net: IpNet, plugin: &'static str },
+    #[error("the handover of {0} was begun by another tool or release: finish it with that one")]
+    Unreadable(IpNet),
+    #[error("there is no handover of {0} in space {1}: `quoratectl doctor` lists the open ones")]
+    NoHandover(IpNet, String),
+    #[error("the definitions now have other ranges than at the start: run this command again")]
+    RangesChanged,
+    #[error(
+        "the takeover is not finished: change the definitions as shown, then run this command again"
+    )]
+    Unfinished,
+    #[error(
+        "something keeps changing {0} back. Suspend the tool that manages it, such as Argo CD or Flux, then run this \
+         command again at once"
+    )]
+    ChangedBack(String),
+    #[error(
+        "the agents of {0} have not checked their containers. See `quorate-agent status` there, then run this command \
+         again. For a node that is switched off, add --skip-node"
+    )]
+    AgentsMissing(String),
+    #[error(
+        "{0} is in use through another cluster or network, which whereabouts would not know of. End those pods, then \
+         run this command again"
+    )]
+    OtherUser(String),
+    #[error(
+        "the IPPools do not show in which namespace whereabouts runs: give --whereabouts-namespace"
+    )]
+    WhichNamespace,
+}
+
+impl From<HandoverError> for Error {
+    fn from(error: HandoverError) -> Error {
+        Error::command(error)
+    }
+}

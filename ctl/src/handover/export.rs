@@ -1,0 +1,208 @@
+//! Turns Quorate's allocations into the objects of whereabouts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use quorate_proto::v1;
+use serde_json::{Map, Value, json};
+
+use super::HandoverError;
+use super::claims::may_run;
+use super::scope::{Scope, SharedRange};
+use super::spans::Spans;
+use crate::foreign::{
+    Definition, Entry, IpPool, IpReservation, number, pool_name, reservation_name,
+};
+
+const API_VERSION: &str = "whereabouts.cni.cncf.io/v1alpha1";
+
+/// An address that is in use according to Quorate.
+pub(crate) struct Holding {
+    pub(crate) address: IpAddr,
+    pub(crate) attachment: v1::Attachment,
+    /// `NAMESPACE/NAME`. Empty unless it is a pod of this cluster: the reconciler keeps entries without a pod.
+    pub(crate) pod: String,
+    pub(crate) imported: bool,
+    made_wall_ms: u64,
+}
+
+impl Holding {
+    pub(crate) fn new(line: v1::AddressInfo, cluster: &str) -> Option<Holding> {
+        let allocation = line.allocation?;
+        let imported = allocation.origin() != v1::Origin::Unspecified;
+        let attachment = allocation.attachment?;
+        let is_here = attachment.node.as_ref()?.cluster == cluster;
+        let pod = allocation.pod.filter(|pod| is_here && !pod.name.is_empty());
+        Some(Holding {
+            address: line.address.split('/').next()?.parse().ok()?,
+            attachment,
+            pod: pod.map(|pod| format!("{}/{}", pod.namespace, pod.name)).unwrap_or_default(),
+            imported,
+            made_wall_ms: allocation.made_wall_ms,
+        })
+    }
+
+    /// Whether its pod shows the address, and is not about to end.
+    fn stays(&self, scope: &Scope<'_>) -> bool {
+        let pod = scope.inventory.pods.get(&self.pod);
+        pod.is_some_and(|pod| may_run(pod) && !pod.terminating && pod.has(self.address))
+    }
+}
+
+/// New entries of one IPPool.
+pub(crate) struct PoolUpdate<'a> {
+    pub(crate) present: Option<&'a IpPool>,
+    range: IpNet,
+    /// By offset.
+    pub(crate) entries: Map<String, Value>,
+    /// whereabouts could give one of the addresses meanwhile, so the pool must still be as it was read.
+    pub(crate) contested: bool,
+}
+
+/// What whereabouts lacks.
+pub(crate) struct Export<'a> {
+    scope: &'a Scope<'a>,
+    reservations: BTreeMap<&'a str, &'a IpReservation>,
+    pub(crate) namespace: String,
+    /// By name.
+    pub(crate) pools: BTreeMap<String, PoolUpdate<'a>>,
+    pub(crate) new_reservations: Vec<Value>,
+    pub(crate) changed_reservations: Vec<Value>,
+    /// Addresses whose offset is too large for an IPPool.
+    pub(crate) too_far: Vec<IpAddr>,
+}
+
+impl<'a> Export<'a> {
+    pub(crate) fn new(
+        scope: &'a Scope<'a>,
+        namespace: Option<&str>,
+    ) -> Result<Export<'a>, HandoverError> {
+        let found: BTreeSet<_> =
+            scope.inventory.pools.iter().map(|pool| pool.meta.namespace.as_str()).collect();
+        let only = found.first().copied().filter(|_| found.len() == 1);
+        let namespace = namespace.or(only).ok_or(HandoverError::WhichNamespace)?;
+        let reservations =
+            scope.inventory.reservations.iter().filter(|one| one.meta.namespace == namespace);
+        Ok(Export {
+            scope,
+            reservations: reservations.map(|one| (one.meta.name.as_str(), one)).collect(),
+            namespace: namespace.to_owned(),
+            pools: BTreeMap::new(),
+            new_reservations: Vec::new(),
+            changed_reservations: Vec::new(),
+            too_far: Vec::new(),
+        })
+    }
+
+    /// Adds the addresses of a range. whereabouts gives no new address of `excluded`.
+    pub(crate) fn add(
+        &mut self,
+        range: &SharedRange,
+        mut holdings: Vec<Holding>,
+        excluded: &Spans,
+    ) {
+        let scope = self.scope;
+        // An entry has one owner. Of the launcher pods of a VM, the newest lives longest.
+        holdings.sort_by_cached_key(|one| {
+            (one.address, !one.stays(scope), u64::MAX - one.made_wall_ms)
+        });
+        holdings.dedup_by_key(|one| one.address);
+        let users: BTreeMap<_, _> =
+            scope.users(range).map(|(one, defined)| ((defined.net, &one.network), one)).collect();
+        let is_active = scope.whereabouts_gives(range);
+        for holding in &holdings {
+            let mut around = users.iter().filter(|((net, _), _)| net.contains(&holding.address));
+            let own =
+                around.clone().find(|((_, network), _)| **network == holding.attachment.network);
+            let Some((&(net, _), definition)) = own.or_else(|| around.next()) else { continue };
+            let update = self.pool(definition, net);
+            let offset = number(holding.address).checked_sub(number(update.range.addr()));
+            let Some(offset) = offset.and_then(|offset| i64::try_from(offset).ok()) else {
+                self.too_far.push(holding.address);
+                continue;
+            };
+            let entry = update.present.and_then(|pool| {
+                pool.entries.get(
+                    pool.entries
+                        .binary_search_by_key(&holding.address, |entry| entry.address)
+                        .ok()?,
+                )
+            });
+            let contested = is_active && (entry.is_some() || !excluded.contains(holding.address));
+            if is_needed(scope, holding, entry, contested) {
+                let v1::Attachment { container_id, ifname, .. } = &holding.attachment;
+                update
+                    .entries
+                    .insert(offset.to_string(), allocation(container_id, &holding.pod, ifname));
+                update.contested |= contested;
+            } else if holding.imported || entry.is_none_or(|entry| entry.pod != holding.pod) {
+                continue;
+            }
+            if definition.overlapping && (!contested || holding.stays(scope)) {
+                self.reserve(definition, holding);
+            }
+        }
+        self.pools.retain(|_, update| !update.entries.is_empty());
+    }
+
+    fn pool(&mut self, definition: &Definition, net: IpNet) -> &mut PoolUpdate<'a> {
+        self.pools.entry(pool_name(&definition.network_name, net)).or_insert_with_key(|name| {
+            let mut pools = self.scope.inventory.pools.iter();
+            let present =
+                pools.find(|pool| pool.meta.name == *name && pool.meta.namespace == self.namespace);
+            let range = present.map_or(net, |pool| pool.range);
+            PoolUpdate { present, range, entries: Map::new(), contested: false }
+        })
+    }
+
+    fn reserve(&mut self, definition: &Definition, holding: &Holding) {
+        let name = reservation_name(&definition.network_name, holding.address);
+        let spec = json!({"podref": holding.pod, "ifname": holding.attachment.ifname});
+        let object = self.object("OverlappingRangeIPReservation", &name, spec);
+        match self.reservations.get(name.as_str()) {
+            None => self.new_reservations.push(object),
+            Some(present) if present.pod != holding.pod => self.changed_reservations.push(object),
+            Some(_) => {}
+        }
+    }
+
+    /// An IPPool with its present entries and the new ones. Kubernetes refuses it if the pool has changed.
+    pub(crate) fn whole_pool(&self, name: &str, update: &PoolUpdate<'_>) -> Value {
+        let present = update.present.iter().flat_map(|pool| &pool.entries);
+        let present = present.map(|one| {
+            (one.offset.to_string(), allocation(&one.container_id, &one.pod, &one.ifname))
+        });
+        let allocations: Map<_, _> = present.chain(update.entries.clone()).collect();
+        let mut pool = self.object(
+            "IPPool",
+            name,
+            json!({"range": update.range.to_string(), "allocations": allocations}),
+        );
+        if let Some(present) = update.present {
+            pool["metadata"]["resourceVersion"] = json!(present.meta.resource_version);
+        }
+        pool
+    }
+
+    fn object(&self, kind: &str, name: &str, spec: Value) -> Value {
+        json!({"apiVersion": API_VERSION, "kind": kind, "metadata": {"namespace": self.namespace, "name": name}, "spec": spec})
+    }
+}
+
+/// Whether an address gets a new entry. Where whereabouts gives addresses, its entry may be newer than Quorate's
+/// allocation, and only a pod that shows the address overrules it.
+fn is_needed(scope: &Scope<'_>, holding: &Holding, entry: Option<&Entry>, contested: bool) -> bool {
+    let is_other_pod = entry.is_none_or(|entry| entry.pod != holding.pod);
+    match entry {
+        // whereabouts may have given an imported address after its pools were read.
+        _ if contested => !holding.imported && is_other_pod && holding.stays(scope),
+        Some(_) if holding.imported => is_other_pod && holding.stays(scope),
+        Some(entry) => is_other_pod || entry.container_id != holding.attachment.container_id,
+        None => true,
+    }
+}
+
+fn allocation(container_id: &str, pod: &str, ifname: &str) -> Value {
+    json!({"id": container_id, "podref": pod, "ifname": ifname})
+}

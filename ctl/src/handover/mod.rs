@@ -1,0 +1,17 @@
+//! Plans the move of ranges between whereabouts and Quorate, over data alone. The commands `import`, `takeover` and
+//! `export-whereabouts` carry the plans out.
+//!
+//! - `scope`: the definitions and ranges that move together.
+//! - `part`: where Quorate gives addresses while both plugins run; `spans`: sets of addresses.
+//! - `edit`: changes of definitions.
+//! - `claims`: what an import writes; `export`: what whereabouts needs on the way back.
+
+pub(crate) mod claims;
+pub(crate) mod edit;
+mod error;
+pub(crate) mod export;
+pub(crate) mod part;
+pub(crate) mod scope;
+pub(crate) mod spans;
+
+pub(crate) use error::HandoverError;

@@ -1,0 +1,147 @@
+//! The results of `import`, `takeover` and `export-whereabouts`.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use serde::Serialize;
+
+use crate::output::{self, Style, Value, View, fields, grid};
+use crate::text::{escape, or_dash, wrap};
+
+/// Most items of a list in a narrow table or a message.
+const NAMED: usize = 10;
+
+/// The first items, and how many more there are.
+pub(crate) fn some_of<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let mut items = items.into_iter();
+    let named: Vec<_> = items.by_ref().take(NAMED).map(|item| item.to_string()).collect();
+    match items.count() {
+        0 if named.is_empty() => "none".to_owned(),
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
+/// The plan or the result of an import.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ImportSummary {
+    pub(crate) dry_run: bool,
+    pub(crate) networks: Vec<String>,
+    pub(crate) imported: usize,
+    /// Those of `imported` that a deleted pod had before.
+    pub(crate) reused: usize,
+    pub(crate) known: usize,
+    pub(crate) conflicts: Vec<ImportRemark>,
+    pub(crate) left_out: Vec<ImportRemark>,
+}
+
+/// An address that is not simply taken over.
+#[derive(Debug, Serialize)]
+pub(crate) struct ImportRemark {
+    pub(crate) address: IpAddr,
+    pub(crate) space: String,
+    pub(crate) pod: String,
+    pub(crate) reason: String,
+}
+
+impl View for ImportSummary {
+    fn table(&self, style: Style) -> String {
+        let mut lines = vec![fields(
+            style,
+            [
+                ("Networks", escape(&some_of(&self.networks)).into()),
+                (if self.dry_run { "To import" } else { "Imported" }, self.imported.into()),
+                ("  of those, reused", self.reused.into()),
+                ("Known already", self.known.into()),
+                ("Conflicts", self.conflicts.len().into()),
+                ("Left out", self.left_out.len().into()),
+            ],
+        )];
+        for (title, remarks) in [
+            (
+                "Conflicts. No new pod gets these addresses while one of their owners runs:",
+                &self.conflicts,
+            ),
+            (
+                "Left out. If a container still has such an address, its agent imports it:",
+                &self.left_out,
+            ),
+        ] {
+            let shown = if style.wide { remarks.len() } else { NAMED };
+            lines.extend(remarks.first().map(|_| format!("\n{title}")));
+            for ImportRemark { address, pod, reason, .. } in remarks.iter().take(shown) {
+                lines.push(wrap(
+                    &format!("  {address}  "),
+                    &format!("{}: {reason}", or_dash(pod)),
+                    style.width,
+                ));
+            }
+            if remarks.len() > shown {
+                lines.push(format!("  and {} more, which -o wide shows", remarks.len() - shown));
+            }
+        }
+        lines.join("\n")
+    }
+}
+
+/// Where a takeover stands.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct TakeoverStatus {
+    pub(crate) networks: Vec<String>,
+    /// The IPAM type at the end.
+    pub(crate) to: &'static str,
+    pub(crate) done: bool,
+    /// From 1 to 6.
+    pub(crate) step: u8,
+    pub(crate) ranges: Vec<DividedRange>,
+    /// What the operator has to run before it can go on.
+    pub(crate) commands: Vec<String>,
+}
+
+/// A range, and Quorate's part of it during the move.
+#[derive(Debug, Serialize)]
+pub(crate) struct DividedRange {
+    pub(crate) space: String,
+    pub(crate) cidr: IpNet,
+    pub(crate) part: Vec<IpNet>,
+}
+
+impl View for TakeoverStatus {
+    fn table(&self, style: Style) -> String {
+        let (networks, to) = (escape(&some_of(&self.networks)), self.to);
+        if self.done {
+            return format!("Done: {to} gives the addresses of {networks}.");
+        }
+        if !self.commands.is_empty() {
+            return self.commands.iter().map(|line| escape(line) + "\n").collect();
+        }
+        let rows = self.ranges.iter().map(|range| {
+            [range.cidr.to_string(), escape(&range.space), some_of(&range.part)].map(Value::from)
+        });
+        let ranges = grid(style, ["RANGE", "SPACE", "QUORATE'S PART DURING THE MOVE"], rows, "");
+        format!("Move to {to}, at step {} of 6: {networks}\n{ranges}", self.step)
+    }
+}
+
+/// Objects for kubectl.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ObjectList {
+    api_version: &'static str,
+    kind: &'static str,
+    items: Vec<serde_json::Value>,
+}
+
+impl ObjectList {
+    pub(crate) fn new(items: Vec<serde_json::Value>) -> ObjectList {
+        ObjectList { api_version: "v1", kind: "List", items }
+    }
+}
+
+impl View for ObjectList {
+    fn table(&self, _style: Style) -> String {
+        output::json(self).unwrap_or_default()
+    }
+}

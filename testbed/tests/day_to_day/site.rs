@@ -1,0 +1,138 @@
+//! A replica, and a Kubernetes cluster with whereabouts that is only a file.
+
+use std::fs;
+use std::process::Command;
+
+use quorate_proto::v1;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::{CLUSTER, Call, Node};
+use serde_json::{Value, json};
+
+pub(crate) const RANGE: &str = "10.5.0.0/24";
+
+fn meta(name: &str) -> Value {
+    json!({"namespace": "shop", "name": name, "resourceVersion": "1", "uid": format!("uid-{name}")})
+}
+
+pub(crate) fn definition(name: &str, mut ipam: Value) -> Value {
+    ipam["type"] = ipam.get("type").cloned().unwrap_or("whereabouts".into());
+    let config = json!({"cniVersion": "1.0.0", "plugins": [{"type": "macvlan", "note": "it's $HOME", "ipam": ipam}]});
+    json!({"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition", "metadata": meta(name),
+        "spec": {"config": config.to_string()}})
+}
+
+pub(crate) fn pool(entries: &[(u32, &str)]) -> Value {
+    let entries = entries.iter().map(|(offset, pod)| {
+        (
+            offset.to_string(),
+            json!({"id": format!("id-{pod}"), "podref": format!("shop/{pod}"), "ifname": "net1"}),
+        )
+    });
+    json!({"apiVersion": "whereabouts.cni.cncf.io/v1alpha1", "kind": "IPPool", "metadata": meta("10.5.0.0-24"),
+        "spec": {"range": RANGE, "allocations": Value::from_iter(entries)}})
+}
+
+/// A pod of the network `blue`. Without an address it is starting.
+pub(crate) fn pod(name: &str, address: &str) -> Value {
+    let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": meta(name), "spec": {"nodeName": "n"},
+        "status": {"phase": "Pending"}});
+    if !address.is_empty() {
+        let status = json!([{"name": "shop/blue", "interface": "net1", "ips": [address]}]);
+        pod["metadata"]["annotations"] =
+            json!({"k8s.v1.cni.cncf.io/network-status": status.to_string()});
+        pod["status"]["phase"] = "Running".into();
+    }
+    pod
+}
+
+pub(crate) struct Site {
+    pub(crate) cluster: Cluster,
+    node: Node,
+}
+
+impl Site {
+    pub(crate) async fn with(objects: &[Value]) -> Site {
+        let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await.unwrap();
+        let script = fs::canonicalize("tests/day_to_day/kubectl.sh").unwrap();
+        std::os::unix::fs::symlink(script, cluster.folder().join("kubectl")).unwrap();
+        let site = Site { node: cluster.node("n").unwrap(), cluster };
+        site.save(objects);
+        site.agent_has_checked(u64::MAX).await;
+        site
+    }
+
+    pub(crate) async fn agent_has_checked(&self, index: u64) {
+        let handovers_checked = Some(v1::Revision { index, position: 0 });
+        let request = v1::PublishStatusRequest {
+            node: Some(v1::Node { cluster: CLUSTER.into(), name: "n".into() }),
+            status: Some(v1::AgentStatus { handovers_checked, ..Default::default() }),
+        };
+        self.cluster.client().publish_status(request, PATIENCE).await.unwrap();
+    }
+
+    fn save(&self, objects: &[Value]) {
+        let list = json!({"kind": "List", "items": objects});
+        fs::write(self.cluster.folder().join("objects.json"), list.to_string()).unwrap();
+    }
+
+    fn objects(&self) -> Vec<Value> {
+        let file = fs::read(self.cluster.folder().join("objects.json")).unwrap();
+        serde_json::from_slice::<Value>(&file).unwrap()["items"].as_array().unwrap().clone()
+    }
+
+    pub(crate) fn put(&self, object: Value) {
+        let mut objects = self.objects();
+        objects.retain(|other| other["metadata"]["name"] != object["metadata"]["name"]);
+        objects.push(object);
+        self.save(&objects);
+    }
+
+    pub(crate) fn spec(&self, name: &str) -> Value {
+        self.objects().into_iter().find(|one| one["metadata"]["name"] == name).unwrap_or_default()["spec"].clone()
+    }
+
+    pub(crate) fn ipam(&self, name: &str) -> Value {
+        let config: Value =
+            serde_json::from_str(self.spec(name)["config"].as_str().unwrap()).unwrap();
+        config["plugins"][0]["ipam"].clone()
+    }
+
+    /// A shell that runs `quoratectl LINE`.
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let (folder, mut shell) = (self.cluster.folder(), Command::new("/bin/sh"));
+        shell
+            .args(["-c", &format!("exec \"$0\" --insecure --timeout 30s {line}")])
+            .arg(self.cluster.binaries().ctl());
+        shell.env("PATH", format!("{}:/usr/bin:/bin", folder.display())).current_dir(folder);
+        shell.env("QUORATE_ENDPOINTS", self.cluster.endpoint(0).to_string());
+        shell
+    }
+
+    /// Checks the exit code and a text of stderr, and returns stdout if it is JSON.
+    #[track_caller]
+    pub(crate) fn expect(&self, line: &str, code: i32, note: &str) -> Value {
+        let output = self.command(line).output().unwrap();
+        let notes = String::from_utf8_lossy(&output.stderr);
+        assert!(
+            output.status.code() == Some(code) && notes.contains(note),
+            "{line}: {}\n{notes}",
+            output.status
+        );
+        serde_json::from_slice(&output.stdout).unwrap_or_default()
+    }
+
+    /// Starts a pod through Quorate, and returns the last byte of its address.
+    pub(crate) fn start(&self, name: &str) -> Option<u8> {
+        let plugin = self.node.plugin(self.cluster.binaries().plugin(), "blue", RANGE).unwrap();
+        let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={name};K8S_POD_UID=uid-{name}");
+        let address = plugin
+            .run(Call { args, ..Call::new("ADD", name) })
+            .unwrap()
+            .addresses()
+            .ok()?
+            .remove(0);
+        let address = address.trim_end_matches("/24");
+        self.put(pod(name, address));
+        address.rsplit('.').next()?.parse().ok()
+    }
+}

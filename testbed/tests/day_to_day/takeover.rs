@@ -1,0 +1,198 @@
+//! Import, takeover and export, one step at a time. The test `takeover` rehearses them under load.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use serde_json::{Value, json};
+
+use crate::site::{RANGE, Site, definition, pod, pool};
+
+const TAKEOVER: &str = "takeover shop/blue --yes --wait 0s";
+
+fn blue(ipam_type: &str) -> Value {
+    definition("blue", json!({"type": ipam_type, "range": RANGE}))
+}
+
+/// Goes on to the next change of definitions, and runs the printed commands.
+#[track_caller]
+fn by_hand(site: &Site, flags: &str, step: &str) {
+    site.expect(&format!("{TAKEOVER} {flags} | sh -e"), 0, step);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_finds_every_owner_and_can_be_repeated() {
+    let mut ending = pod("ending", "10.5.0.3");
+    ending["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+    let mut job = pod("job", "10.5.0.5");
+    job["status"]["phase"] = "Succeeded".into();
+    let entries = pool(&[(1, "web"), (2, "starting"), (4, "gone"), (5, "job"), (6, "web")]);
+    let (web, twin) = (pod("web", "10.5.0.1"), pod("twin", "10.5.0.1"));
+    let site =
+        Site::with(&[blue("whereabouts"), entries, web, twin, pod("starting", ""), ending, job])
+            .await;
+    site.expect("import", 2, "add --yes");
+    let plan = site.expect("import --dry-run -f objects.json -o json", 0, "");
+    let left: Value =
+        plan["leftOut"].as_array().unwrap().iter().map(|one| one["reason"].clone()).collect();
+    assert_eq!(
+        left,
+        json!(["the pod is gone", "the pod does not run", "the pod has other addresses"])
+    );
+    assert_eq!(
+        (&plan["imported"], &plan["conflicts"][0]["address"]),
+        (&json!(3), &json!("10.5.0.1"))
+    );
+    assert_eq!(site.expect("import --yes -o json", 0, "Quorate gives none")["imported"], 3);
+    assert_eq!(site.start("early"), None);
+    site.expect("doctor | grep default:10.5.0.0/24:.unchanged", 0, "");
+    site.put(blue("quorate"));
+    assert_eq!(site.expect("import shop/blue --yes -o json", 0, "")["imported"], 0);
+    assert_eq!(site.start("new"), Some(4));
+    let mut successor = pod("ending", "10.5.0.3");
+    successor["metadata"]["uid"] = "another".into();
+    site.put(successor);
+    assert_eq!(site.expect("import shop/blue --yes -o json", 0, "")["reused"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_range_moves_there_and_back_by_the_printed_commands() {
+    let site = Site::with(&[
+        blue("whereabouts"),
+        pool(&[(1, "web"), (128, "gone")]),
+        pod("web", "10.5.0.1"),
+    ])
+    .await;
+    by_hand(&site, "", "Step 1");
+    assert_eq!(site.ipam("blue")["exclude"], json!(["10.5.0.128/25"]));
+    assert_eq!(site.start("early"), None);
+    by_hand(&site, "", "Step 4");
+    assert_eq!(site.spec("blue"), blue("quorate")["spec"]);
+    assert_eq!(site.start("a"), Some(129), "a pod named gone would get 128 from whereabouts");
+    site.put(pod("late", "10.5.0.2"));
+    site.expect(TAKEOVER, 0, "Step 6");
+    assert_eq!(site.start("b"), Some(3));
+    assert_eq!(site.expect(&format!("{TAKEOVER} -o json"), 0, "")["done"], true);
+
+    site.put(pool(&[(1, "web"), (3, "stale"), (128, "gone")]));
+    let owners = |spec: &Value| -> Value {
+        let entries = spec["allocations"].as_object().unwrap();
+        entries
+            .iter()
+            .map(|(offset, entry)| (offset, &entry["podref"].as_str().unwrap()[5..]))
+            .collect()
+    };
+    let exported = &site.expect("export-whereabouts", 0, "")["items"][0];
+    assert_eq!(
+        owners(&exported["spec"]),
+        json!({"1": "web", "2": "late", "3": "b", "128": "gone", "129": "a"})
+    );
+    assert_eq!(exported["metadata"]["resourceVersion"], "1");
+    by_hand(&site, "--back", "Step 4");
+    assert_eq!(
+        owners(&site.spec("10.5.0.0-24")),
+        json!({"1": "web", "2": "late", "3": "b", "128": "gone"})
+    );
+    assert_eq!(site.ipam("blue")["exclude"], json!(["10.5.0.128/25"]));
+    assert_eq!(site.start("slow"), Some(130));
+    by_hand(&site, "--back", "Step 6");
+    assert_eq!(site.start("too-slow"), None);
+    site.expect(&format!("{TAKEOVER} --back"), 0, "Step 6");
+    assert_eq!(owners(&site.spec("10.5.0.0-24"))["130"], "slow");
+    assert_eq!(site.spec("10.5.0.129")["podref"], "shop/a");
+    assert_eq!(site.spec("blue"), blue("whereabouts")["spec"]);
+    site.expect("export-whereabouts shop/blue", 0, "nothing to apply");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_that_share_a_range_move_and_get_their_own_exclusions_back() {
+    let all = [
+        definition("blue", json!({"range": RANGE, "Exclude": ["10.5.0.9/32"]})),
+        definition("low", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})),
+        definition("dual", json!({"ipRanges": [{"range": "10.5.0.0/25"}, {"range": "fd00::/64"}]})),
+        definition("six", json!({"range": "fd00::/64"})),
+        definition("apart", json!({"range": RANGE, "network_name": "red"})),
+    ];
+    let site = Site::with(&all).await;
+    let plan = site.expect("takeover shop/blue --dry-run -o json", 0, "");
+    assert_eq!(plan["networks"], json!(["shop/blue", "shop/dual", "shop/low", "shop/six"]));
+    assert_eq!(plan["ranges"][0]["part"], json!(["10.5.0.64/26", "10.5.0.192/26"]));
+    by_hand(&site, "--part 10.5.0.128/25", "Step 1");
+    assert_eq!(site.ipam("dual")["ipRanges"][1]["exclude"], json!(["fd00::8000:0/97"]));
+    assert_eq!(site.ipam("blue")["Exclude"], json!(["10.5.0.9/32", "10.5.0.128/25"]));
+    site.expect(&format!("{TAKEOVER} --part 10.5.0.0/25"), 1, "another part");
+    by_hand(&site, "", "Step 4");
+    assert_eq!(site.start("a"), Some(128));
+    site.expect(&format!("{TAKEOVER} --back --patch"), 1, "--whereabouts-namespace");
+    site.expect(&format!("{TAKEOVER} --back --patch --whereabouts-namespace shop"), 0, "Step 6");
+    assert_eq!(site.spec("10.5.0.0-24")["allocations"]["128"]["podref"], "shop/a");
+    for before in all {
+        assert_eq!(site.spec(before["metadata"]["name"].as_str().unwrap()), before["spec"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_definition_that_is_added_or_changed_back_repeats_the_steps() {
+    let site = Site::with(&[blue("whereabouts")]).await;
+    by_hand(&site, "", "Step 1");
+    by_hand(&site, "", "Step 4");
+    interrupt(&site, "--wait 1h", "Step 5");
+    site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
+    site.expect(TAKEOVER, 1, "the wait starts again");
+    assert_eq!(site.start("a"), Some(128));
+    site.put(blue("whereabouts"));
+    site.expect(TAKEOVER, 1, "Quorate's part through shop/blue");
+    assert_eq!(site.start("b"), None);
+    site.expect(&format!("{TAKEOVER} --patch"), 0, "Step 6");
+    assert_eq!(site.ipam("copy"), json!({"type": "quorate", "range": RANGE}));
+}
+
+/// Kills a takeover when it has printed a text.
+fn interrupt(site: &Site, flags: &str, text: &str) {
+    let mut command = site.command(&format!("takeover shop/blue --yes --patch {flags}"));
+    let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+    let seen = BufReader::new(child.stderr.take().unwrap())
+        .lines()
+        .any(|line| line.unwrap().contains(text));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(seen, "it ended without {text:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_opens_until_the_agents_have_checked() {
+    let site = Site::with(&[blue("whereabouts")]).await;
+    site.agent_has_checked(1).await;
+    interrupt(&site, "--wait 0s", "check their containers: n");
+    assert_eq!(site.start("a"), None);
+    site.expect(&format!("{TAKEOVER} --skip-node n"), 1, "Step 4");
+    site.expect(&format!("takeover --abandon {RANGE} --yes"), 0, "");
+    assert_eq!(site.start("b"), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_move_is_refused_before_any_change() {
+    let site = Site::with(&[definition("twin", json!({"range": RANGE}))]).await;
+    site.expect(TAKEOVER, 1, "no definition shop/blue");
+    site.expect("import --yes -f objects.json", 1, "no pod was read");
+    for (ipam, flags, why) in [
+        (json!({"range": RANGE, "node_slice_size": "/28"}), "", "node_slice_size"),
+        (json!({"range": RANGE, "enable_overlapping_ranges": false}), "", "shares the IPPool"),
+        (json!({"range": RANGE, "range_start": "10.9.0.1"}), "", "lenient"),
+        (json!({"range": "10.5.0.7-10.5.0.7/24"}), "", "no free address"),
+        (json!({}), "", "no range"),
+        (json!({"range": RANGE}), "--part 10.6.0.0/25", "not inside"),
+        (json!({"range": RANGE}), "--cluster typo", "Known names"),
+    ] {
+        site.put(definition("blue", ipam));
+        site.expect(&format!("{TAKEOVER} --patch {flags}"), 1, why);
+    }
+    site.expect(&format!("takeover --abandon {RANGE} --yes"), 1, "no handover");
+    site.start("of-blue").unwrap();
+    site.put(definition("blue", json!({"type": "quorate", "pools": [RANGE]})));
+    site.put(definition("twin", json!({"type": "quorate", "range": RANGE})));
+    site.expect(
+        "takeover shop/twin --back --yes --whereabouts-namespace shop",
+        1,
+        "another cluster or network",
+    );
+}
