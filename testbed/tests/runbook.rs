@@ -43,6 +43,8 @@ macro_rules! pages {
 pages! {
     alerts
     alerts_nodes
+    audit_whereabouts
+    back_to_whereabouts
     backup_and_recovery
     certificates
     changes
@@ -68,8 +70,10 @@ pages! {
     pools
     replicas
     rescue_pod
+    takeover
     uninstall
     upgrade
+    whereabouts_script
 }
 
 fn file_name(test: &str) -> String {

@@ -157,7 +157,7 @@ impl Desk {
         Ok(())
     }
 
-    fn install(&self, program: &str, script: &str) -> Result<()> {
+    pub(crate) fn install(&self, program: &str, script: &str) -> Result<()> {
         let path = self.folder.path().join("bin").join(program);
         fs::write(&path, script)?;
         Ok(fs::set_permissions(path, fs::Permissions::from_mode(0o755))?)
@@ -181,9 +181,11 @@ impl Desk {
         )?;
         let server = format!("#!/bin/sh\nexec '{folder}/quorate-server' \"$@\"{settings}\n");
         self.install("quorate-server", &server)?;
+        let no_wait = "[ \"$1\" != takeover ] || set -- \"$@\" --wait 0s\n";
         // The ports of a page are those of no test, and its machine may be slow.
-        let ctl =
-            format!("#!/bin/sh\n{endpoints}exec '{folder}/quoratectl' --timeout 30s \"$@\"\n");
+        let ctl = format!(
+            "#!/bin/sh\n{endpoints}{no_wait}exec '{folder}/quoratectl' --timeout 30s \"$@\"\n"
+        );
         self.install("quoratectl", &ctl)
     }
 

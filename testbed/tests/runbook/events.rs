@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quorate_proto::v1::{CreatePoolRequest, Node, PoolSpec};
+use quorate_proto::v1::{self, CreatePoolRequest, Node, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::Call;
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
+use serde_json::json;
 
 use crate::desk::Desk;
 
@@ -39,6 +40,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
         ["certificates"] => desk.run("quoratectl certs init"),
         ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
         ["kubectl", "prints", name] => desk.kubectl_prints(name),
+        ["network", "of", plugin] => network(desk, three, plugin).await,
         ["pods", "end"] => desk.pods_end(),
         [verb, names @ ..] => {
             let cluster = desk.cluster.as_mut().context("no cluster runs")?;
@@ -49,6 +51,28 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
         }
         [] => bail!("the comment says nothing"),
     }
+}
+
+/// Kubernetes has a network of this IPAM plugin without pods, and one node whose agent has checked everything.
+async fn network(desk: &mut Desk, replicas: Config, plugin: &str) -> Result<()> {
+    // An election would lose the status, which is sent only once.
+    desk.connect(Cluster::start(Config { replicas: 1, ..replicas }).await?)?;
+    let config =
+        json!({"cniVersion": "1.0.0", "type": "macvlan", "ipam": {"type": plugin, "range": RANGE}});
+    let objects = json!({"kind": "List", "items": [
+        {"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
+            "metadata": {"namespace": "default", "name": "blue"}, "spec": {"config": config.to_string()}},
+        {"apiVersion": "whereabouts.cni.cncf.io/v1alpha1", "kind": "IPPool",
+            "metadata": {"namespace": "kube-system", "name": "10.77.0.0-24"}, "spec": {"range": RANGE, "allocations": {}}},
+    ]});
+    desk.write("objects.json", &objects.to_string())?;
+    desk.install("kubectl", include_str!("../day_to_day/kubectl.sh"))?;
+    let handovers_checked = Some(v1::Revision { index: u64::MAX, position: 0 });
+    let status = Some(v1::AgentStatus { handovers_checked, ..Default::default() });
+    let node = Some(Node { cluster: "kubernetes".into(), name: "worker-7".into() });
+    let client = desk.cluster.as_ref().context("no cluster runs")?.client();
+    client.publish_status(v1::PublishStatusRequest { node, status }, CALL).await?;
+    Ok(())
 }
 
 async fn with_pool(config: Config) -> Result<Cluster> {
