@@ -4,7 +4,7 @@
 //! In reading order:
 //! - [`cluster`]: three replicas on loopback, with their disks, certificates and clients.
 //! - [`plugin`]: the CNI plugin, run as a container runtime runs it.
-//! - [`worker`]: a node with an agent, and containers.
+//! - [`worker`]: a node with an agent, and containers; [`cri`]: a container runtime for the agent to ask.
 //! - [`requests`]: the requests of a plugin, for tests that call the service directly.
 //! - [`allocated`]: the addresses that are allocated.
 //! - [`http`]: what a probe or a scraper asks.
@@ -14,6 +14,7 @@
 pub mod allocated;
 pub mod binaries;
 pub mod cluster;
+pub mod cri;
 pub mod http;
 pub mod latency;
 pub mod plugin;

@@ -25,6 +25,7 @@ pub struct Worker {
     /// The plugin that the agent installed, for a network of one range.
     pub plugin: Plugin,
     name: String,
+    flags: Vec<String>,
 }
 
 impl Worker {
@@ -33,13 +34,27 @@ impl Worker {
     /// # Errors
     /// That takes longer than [`PATIENCE`].
     pub async fn start(cluster: &Cluster, name: &str, range: &str) -> Result<Worker> {
+        let flags = ["--no-reconcile", "--refresh-interval=200ms", "--reconcile-interval=500ms"];
+        Worker::start_with(cluster, name, range, flags.map(String::from).into()).await
+    }
+
+    /// The same with other flags for the agent. They must name a runtime's socket, or turn reconciliation off.
+    ///
+    /// # Errors
+    /// As [`Worker::start`].
+    pub async fn start_with(
+        cluster: &Cluster,
+        name: &str,
+        range: &str,
+        flags: Vec<String>,
+    ) -> Result<Worker> {
         // Only the folder is used: the agent has to write the node file itself.
         let node = cluster.node(name)?;
         std::fs::remove_file(node.node_file())?;
-        let (agent, http) = run(cluster, name, &node, &cluster.endpoints())?;
+        let (agent, http) = run(cluster, name, &node, &cluster.endpoints(), &flags)?;
         until("the node to be ready", PATIENCE, async || ready(&http).await).await?;
         let plugin = node.plugin(folder(&node).join("bin/quorate"), "blue", range)?;
-        let site = Worker { agent, http, node, plugin, name: name.to_owned() };
+        let site = Worker { agent, http, node, plugin, name: name.to_owned(), flags };
         until("the agent to pin the incarnation", PATIENCE, async || {
             ensure!(!site.pinned()?.is_empty(), "the node file has none");
             anyhow::Ok(())
@@ -54,7 +69,7 @@ impl Worker {
     /// The node is not ready within [`PATIENCE`].
     pub async fn restart(&mut self, cluster: &Cluster, endpoints: &[Endpoint]) -> Result<()> {
         self.agent.kill()?;
-        (self.agent, self.http) = run(cluster, &self.name, &self.node, endpoints)?;
+        (self.agent, self.http) = run(cluster, &self.name, &self.node, endpoints, &self.flags)?;
         until("the node to be ready", PATIENCE, async || ready(&self.http).await).await
     }
 
@@ -119,12 +134,12 @@ fn run(
     name: &str,
     node: &Node,
     endpoints: &[Endpoint],
+    flags: &[String],
 ) -> Result<(Process, String)> {
     let http = format!("127.0.0.1:{}", ports::reserve(1)?[0]);
     let mut command = Command::new(cluster.binaries().agent());
-    command.args(["run", "--cluster", CLUSTER, "--node-name", name, "--no-reconcile"]);
-    command.args(["--http-listen", &http, "--refresh-interval", "200ms"]);
-    command.args(["--deliver-interval", "500ms", "--reconcile-interval", "500ms"]);
+    command.args(["run", "--cluster", CLUSTER, "--node-name", name]).args(flags);
+    command.args(["--http-listen", &http, "--deliver-interval", "500ms"]);
     // A variable, because the agent of the released build does not have the flag.
     command.env("QUORATE_AGENT_STATUS_INTERVAL", "200ms");
     command.arg("--cni-bin-dir").arg(folder(node).join("bin"));

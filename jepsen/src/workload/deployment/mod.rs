@@ -5,11 +5,10 @@
 //! - [`site`]: the nodes of a run, and the waves of pods on them.
 //! - `kubelet`: creates and deletes one pod.
 //! - `call`: one run of the plugin, recorded in the history.
-//! - `node`: a node with its agent and container runtime (`cri`); `netns`: network namespaces.
+//! - `node`: a node with its agent and container runtime; `netns`: network namespaces.
 //! - [`result`], [`table`]: the measured figures, next to published ones.
 
 mod call;
-mod cri;
 mod kubelet;
 mod netns;
 mod node;

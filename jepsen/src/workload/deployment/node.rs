@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use quorate_client::Endpoint;
+use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{self, CLUSTER};
 use quorate_testbed::process::Process;
 use serde_json::{Value, json};
 
 use super::POOL;
-use super::cri::Runtime;
 use super::netns::Netns;
 use super::scale::Scale;
 

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use tonic::{Request, Response, Status};
 
 /// A running server. Stops when dropped.
-pub(super) struct Runtime {
+pub struct Runtime {
     socket: PathBuf,
     sandboxes: Sandboxes,
     serving: JoinHandle<()>,
@@ -28,11 +28,15 @@ struct Sandboxes(Arc<Mutex<BTreeMap<String, Sandbox>>>);
 struct Sandbox {
     ready: bool,
     netns: PathBuf,
+    pod: Option<v1::PodSandboxMetadata>,
 }
 
 impl Runtime {
     /// Starts the server without any sandbox.
-    pub(super) fn serve(socket: PathBuf) -> Result<Runtime> {
+    ///
+    /// # Errors
+    /// The socket cannot be created.
+    pub fn serve(socket: PathBuf) -> Result<Runtime> {
         let listener = UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
         let incoming = futures::stream::unfold(listener, async |listener| {
             let accepted = listener.accept().await.map(|(stream, _)| stream);
@@ -49,25 +53,30 @@ impl Runtime {
     }
 
     /// Path of the socket.
-    pub(super) fn socket(&self) -> &Path {
+    pub fn socket(&self) -> &Path {
         &self.socket
     }
 
     /// Adds a running sandbox.
-    pub(super) fn add(&self, id: &str, netns: &Path) {
-        let sandbox = Sandbox { ready: true, netns: netns.to_owned() };
+    pub fn add(&self, id: &str, netns: &Path) {
+        self.add_for(None, id, netns);
+    }
+
+    /// Adds a running sandbox, and names its pod.
+    pub fn add_for(&self, pod: Option<v1::PodSandboxMetadata>, id: &str, netns: &Path) {
+        let sandbox = Sandbox { ready: true, netns: netns.to_owned(), pod };
         self.sandboxes.0.lock().insert(id.to_owned(), sandbox);
     }
 
     /// Marks a sandbox as not ready. It is still listed.
-    pub(super) fn stop(&self, id: &str) {
+    pub fn stop(&self, id: &str) {
         if let Some(sandbox) = self.sandboxes.0.lock().get_mut(id) {
             sandbox.ready = false;
         }
     }
 
     /// Removes a sandbox.
-    pub(super) fn remove(&self, id: &str) {
+    pub fn remove(&self, id: &str) {
         self.sandboxes.0.lock().remove(id);
     }
 }
@@ -95,6 +104,7 @@ impl Sandbox {
         let namespaces = Some(v1::Namespace { options: Some(options) });
         let status = v1::PodSandboxStatus {
             id,
+            metadata: self.pod.clone(),
             state: self.state(),
             linux: Some(v1::LinuxPodSandboxStatus { namespaces }),
             ..Default::default()
@@ -122,6 +132,7 @@ impl RuntimeService for Sandboxes {
         let sandboxes = self.0.lock();
         let items = sandboxes.iter().map(|(id, sandbox)| v1::PodSandbox {
             id: id.clone(),
+            metadata: sandbox.pod.clone(),
             state: sandbox.state(),
             ..Default::default()
         });
