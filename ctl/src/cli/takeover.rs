@@ -28,7 +28,7 @@ pub(crate) struct TakeoverArgs {
     /// Give the network back to whereabouts, also in the middle of a takeover
     #[arg(long)]
     pub(crate) back: bool,
-    /// Where Quorate gives addresses during the move; can be repeated [default: the upper half of the free ones]
+    /// Where Quorate gives addresses during the move; can be repeated [default: about half of the free ones]
     #[arg(long, value_name = "CIDR", value_parser = parse::cidr)]
     pub(crate) part: Vec<IpNet>,
     /// The longest time that an ADD can take
@@ -68,6 +68,9 @@ pub(crate) struct ImportArgs {
     /// Read definitions, IPPools and pods from this output of kubectl get -o json; can be repeated
     #[arg(short, long = "file", alias = "filename", value_name = "FILE")]
     pub(crate) files: Vec<PathBuf>,
+    /// Open the range without the check of this node's agent; can be repeated
+    #[arg(long, value_name = "NAME")]
+    pub(crate) skip_node: Vec<String>,
     #[command(flatten)]
     pub(crate) cluster: ClusterName,
     #[command(flatten)]

@@ -19,9 +19,10 @@ use crate::view::takeover::{ObjectList, some_of};
 const PATCH_ENTRIES: usize = 200;
 
 pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ExportArgs) -> Result<()> {
+    handovers::check_not_recovering(session).await?;
     let inventory = Inventory::read(kubectl, &arguments.files, &Kind::ALL)?;
     let scope = Scope::named_or_all(&inventory, &arguments.networks, "quorate")?;
-    scope.check_unsliced()?;
+    scope.check_movable()?;
     let cluster = handovers::cluster(session, &arguments.cluster).await?;
     let mut export = Export::new(&scope, arguments.whereabouts_namespace.as_deref())?;
     for range in &scope.ranges {

@@ -11,7 +11,7 @@ use crate::confirm;
 use crate::error::{Error, Result};
 use crate::handover::HandoverError;
 use crate::handover::export::Holding;
-use crate::handover::scope::SharedRange;
+use crate::handover::scope::{SharedRange, overlap};
 use crate::output::{Style, View};
 use crate::session::Session;
 use crate::view::takeover::some_of;
@@ -26,14 +26,29 @@ pub(super) async fn list(session: &Session) -> Result<Vec<v1::Handover>> {
 pub(super) async fn of(session: &Session, ranges: &[SharedRange]) -> Result<Vec<v1::Handover>> {
     let stored = list(session).await?;
     let of = |SharedRange { space, net }: &SharedRange| {
-        let mut found = stored
-            .iter()
-            .filter(|one| one.space == *space && one.cidr.parse::<IpNet>() == Ok(*net));
-        let new =
-            || v1::Handover { space: space.clone(), cidr: net.to_string(), ..Default::default() };
-        found.next().cloned().unwrap_or_else(new)
+        let in_space = stored.iter().filter(|one| one.space == *space);
+        let mut nets = in_space.filter_map(|one| Some((one, one.cidr.parse::<IpNet>().ok()?)));
+        match nets.find(|(_, other)| overlap(*other, *net)) {
+            Some((found, other)) if other == *net => Ok(found.clone()),
+            Some((_, other)) => Err(HandoverError::Resized(*net, other, space.clone()).into()),
+            None => Ok(v1::Handover {
+                space: space.clone(),
+                cidr: net.to_string(),
+                ..Default::default()
+            }),
+        }
     };
-    Ok(ranges.iter().map(of).collect())
+    ranges.iter().map(of).collect()
+}
+
+/// A cluster that recovers gives no address, and does not know all that are in use.
+pub(super) async fn check_not_recovering(session: &Session) -> Result<()> {
+    let request = v1::ListNodesRequest { page_size: 1, ..Default::default() };
+    let answer = session.client.list_nodes(request, session.budget()).await;
+    if answer.map_err(Error::call("nodes were not listed"))?.recovering {
+        return Err(HandoverError::Recovering.into());
+    }
+    Ok(())
 }
 
 /// Stores a handover, unless somebody else has changed it.
@@ -66,6 +81,7 @@ pub(super) async fn cluster(session: &Session, given: &ClusterName) -> Result<St
         agents.into_iter().filter_map(|agent| Some(agent.node?.cluster)).collect();
     let name = match &given.name {
         Some(name) => Some(name).filter(|name| known.is_empty() || known.contains(*name)),
+        None if known.is_empty() => return Err(HandoverError::NoAgents.into()),
         None => known.first().filter(|_| known.len() == 1),
     };
     Ok(name.cloned().ok_or_else(|| HandoverError::WhichCluster(some_of(&known)))?)

@@ -1,8 +1,11 @@
 //! `quoratectl import`
 
+pub(super) mod agents;
+
 use quorate_proto::limits::MAX_IMPORTS;
 use quorate_proto::v1::{self, ImportOutcome};
 
+use self::agents::Agents;
 use super::{handovers, print_note};
 use crate::cli::takeover::ImportArgs;
 use crate::error::{Error, Result};
@@ -18,11 +21,16 @@ use crate::view::takeover::{ImportRemark, ImportSummary, some_of};
 pub(super) const KINDS: [Kind; 3] = [Kind::Definitions, Kind::Pools, Kind::Pods];
 
 pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) -> Result<()> {
+    handovers::check_not_recovering(session).await?;
     let inventory = Inventory::read(kubectl, &arguments.files, &KINDS)?;
     let scope = Scope::named_or_all(&inventory, &arguments.networks, "whereabouts")?;
     if inventory.pods.is_empty() && !arguments.files.is_empty() {
         return Err(HandoverError::NoPods.into());
     }
+    if inventory.pools.is_empty() && !arguments.files.is_empty() {
+        return Err(HandoverError::NoPools.into());
+    }
+    scope.check_readable()?;
     let cluster = handovers::cluster(session, &arguments.cluster).await?;
     let claims = Claims::of(&scope);
     let plan = plan(session, &cluster, &scope, &claims).await?;
@@ -45,6 +53,10 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
     for (range, handover) in scope.ranges.iter().zip(&mut stored) {
         let has_takeover = !handover.progress.is_empty();
         if !has_takeover && !scope.whereabouts_gives(range) {
+            // The agents must reach a revision after the import.
+            handovers::save(session, handover).await?;
+            let agents = Agents::new(&cluster, &claims, &arguments.skip_node);
+            agents.wait(session, handover.revision, async || Ok(true)).await?;
             handovers::end(session, handover).await?;
             continue;
         }

@@ -4,6 +4,7 @@
 //! which it has no entry. A plugin gets more of the range only after the other one's last ADD there has ended, and
 //! the addresses were copied.
 
+mod back;
 mod begin;
 mod copy;
 mod definitions;
@@ -51,6 +52,7 @@ pub(super) async fn run(
     if let Some(net) = arguments.abandon {
         return abandon(session, &arguments, net).await;
     }
+    handovers::check_not_recovering(session).await?;
     let mut takeover = Takeover {
         session,
         kubectl,
@@ -74,6 +76,7 @@ impl Takeover<'_> {
         if !self.is_on_course().await? {
             return Ok(());
         }
+        handovers::check_not_recovering(self.session).await?;
         let stage = self.stage();
         let (number, title) = stage.step(self.arguments.back);
         print_note(&format!("Step {number} of 6: {title}"));
@@ -136,7 +139,7 @@ impl Takeover<'_> {
 
     fn scope<'i>(&self, inventory: &'i Inventory) -> Result<Scope<'i>> {
         let scope = Scope::of(inventory, self.network)?;
-        scope.check_unsliced()?;
+        scope.check_movable()?;
         if !scope.ranges.iter().eq(self.ranges.iter().map(|moving| &moving.range)) {
             return Err(HandoverError::RangesChanged.into());
         }

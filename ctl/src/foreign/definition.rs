@@ -65,15 +65,22 @@ impl Definition {
         if let Some(name) = text(&top, "name") {
             name.clone_into(&mut self.network);
         }
-        let found = with_pointers(&top, "", "plugins").find_map(|(pointer, plugin)| {
+        let sections = with_pointers(&top, "", "plugins").filter_map(|(pointer, plugin)| {
             let (key, ipam) = member(plugin, "ipam")?;
             Some((format!("{pointer}/{key}"), text(ipam, "type")?, ipam, plugin))
         });
+        let (known, other): (Vec<_>, Vec<_>) =
+            sections.partition(|(_, name, ..)| ["whereabouts", "quorate"].contains(name));
+        let has_several = known.len() > 1;
+        let found = known.into_iter().chain(other).next();
         let Some((pointer, ipam_type, ipam, plugin)) = found else { return Ok(()) };
         (self.ipam_pointer, self.ipam_type) = (pointer, ipam_type.to_owned());
         self.link = link(plugin);
         if self.is_whereabouts() || ipam_type == "quorate" {
             self.parse_ipam(ipam).map_err(|error| error.to_string())?;
+        }
+        if has_several {
+            return Err("it has several ipam sections, and only the first is read".to_owned());
         }
         if self.is_whereabouts() && self.ranges.is_empty() && self.fixed.is_empty() {
             return Err("it has no range, which may be in whereabouts.conf on the nodes".to_owned());

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
 
 use super::scope::{Scope, SharedRange};
@@ -26,9 +27,13 @@ pub(crate) struct PodAddress<'a> {
 impl PodAddress<'_> {
     pub(crate) fn to_wire(&self, cluster: &str) -> v1::ForeignAttachment {
         let Pod { meta, uid, node, .. } = self.pod;
-        let first = |texts: &[&str]| {
-            texts.iter().copied().find(|text| !text.is_empty()).unwrap_or_default().to_owned()
+        // Anybody who can create a pod can write its status, and one invalid name would fail a whole request.
+        let is_name = |text: &&str| {
+            (1..=MAX_NAME_BYTES).contains(&text.len())
+                && text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/')
         };
+        let first =
+            |texts: &[&str]| texts.iter().copied().find(is_name).unwrap_or_default().to_owned();
         v1::ForeignAttachment {
             attachment: Some(v1::Attachment {
                 node: Some(v1::Node { cluster: cluster.to_owned(), name: node.clone() }),

@@ -24,6 +24,21 @@ pub(crate) enum Form {
     Quorate,
 }
 
+impl Form {
+    /// The change in words, for those who make it in git.
+    pub(crate) fn advice(self, part: &str) -> String {
+        match self {
+            Form::Whereabouts => format!("remove what was added to `exclude` of {part}"),
+            Form::Excluding => format!(
+                "set `type` to whereabouts, and add to `exclude` what each range has of {part}"
+            ),
+            Form::Quorate => {
+                format!("set `type` to quorate, and remove what was added to `exclude` of {part}")
+            }
+        }
+    }
+}
+
 /// Quorate's part of a range.
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Division {
@@ -104,8 +119,8 @@ pub(crate) fn rewritten<'a>(
         .then(|| if has_lines { format!("{config:#}") } else { config.to_string() }))
 }
 
-/// Refuses a definition that Quorate's plugin would refuse: it is stricter than whereabouts.
-pub(crate) fn check_for_plugin(definition: &Definition) -> Result<(), HandoverError> {
+/// Parses a definition as Quorate's plugin does, which is stricter than whereabouts.
+pub(crate) fn as_plugin_reads(definition: &Definition) -> Result<Addressing, HandoverError> {
     let mut config: Value = serde_json::from_str(&definition.config).unwrap_or_default();
     let mut ipam = object(&mut config, &definition.ipam_pointer).cloned().unwrap_or_default();
     // The files are on the nodes, not here.
@@ -121,7 +136,6 @@ pub(crate) fn check_for_plugin(definition: &Definition) -> Result<(), HandoverEr
         json!({"cniVersion": version, "name": definition.network, "ipam": ipam}).to_string();
     Network::parse(Verb::Add, stdin.as_bytes())
         .and_then(|mut network| Addressing::parse(&mut network, &Args::default()))
-        .map(drop)
         .map_err(|error| unfit(definition, &error.to_string()))
 }
 

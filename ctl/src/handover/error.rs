@@ -23,6 +23,35 @@ pub(crate) enum HandoverError {
     )]
     NoPods,
     #[error(
+        "no IPPool was read, so addresses would be missed. Add the output of `kubectl get \
+         ippools.whereabouts.cni.cncf.io -A -o json` with -f"
+    )]
+    NoPools,
+    #[error(
+        "no agent has reported, so the name of the cluster is unknown: start the agents, or give --cluster"
+    )]
+    NoAgents,
+    #[error(
+        "the cluster is recovering, and may not know every address: see `quoratectl recovery status`"
+    )]
+    Recovering,
+    #[error(
+        "{0} is switched already, but Quorate does not know that {1} is in use: run `quoratectl import {0}` now"
+    )]
+    NotImported(String, String),
+    #[error(
+        "{0} is switched already, but whereabouts does not know that {1} is in use: apply the output of \
+         `quoratectl export-whereabouts {0}` now"
+    )]
+    NotExported(String, String),
+    #[error(
+        "the range is {0} now, but its handover is for {1}. Undo that change. Or, while no definition of it uses \
+         Quorate, start again after `quoratectl takeover --abandon {1} --space {2}`"
+    )]
+    Resized(IpNet, IpNet, String),
+    #[error("all IPPools are in other namespaces than {0}: correct --whereabouts-namespace")]
+    WrongNamespace(String),
+    #[error(
         "give the name that the agents use for this Kubernetes cluster with --cluster. Known names: {0}"
     )]
     WhichCluster(String),

@@ -44,7 +44,7 @@ impl Holding {
     }
 
     /// Whether its pod shows the address, and is not about to end.
-    fn stays(&self, scope: &Scope<'_>) -> bool {
+    pub(crate) fn stays(&self, scope: &Scope<'_>) -> bool {
         let pod = scope.inventory.pods.get(&self.pod);
         pod.is_some_and(|pod| may_run(pod) && !pod.terminating && pod.has(self.address))
     }
@@ -82,6 +82,9 @@ impl<'a> Export<'a> {
             scope.inventory.pools.iter().map(|pool| pool.meta.namespace.as_str()).collect();
         let only = found.first().copied().filter(|_| found.len() == 1);
         let namespace = namespace.or(only).ok_or(HandoverError::WhichNamespace)?;
+        if !found.is_empty() && !found.contains(namespace) {
+            return Err(HandoverError::WrongNamespace(namespace.to_owned()));
+        }
         let reservations =
             scope.inventory.reservations.iter().filter(|one| one.meta.namespace == namespace);
         Ok(Export {
@@ -139,7 +142,7 @@ impl<'a> Export<'a> {
             } else if holding.imported || entry.is_none_or(|entry| entry.pod != holding.pod) {
                 continue;
             }
-            if definition.overlapping && (!contested || holding.stays(scope)) {
+            if definition.overlapping {
                 self.reserve(definition, holding);
             }
         }
@@ -195,6 +198,7 @@ impl<'a> Export<'a> {
 fn is_needed(scope: &Scope<'_>, holding: &Holding, entry: Option<&Entry>, contested: bool) -> bool {
     let is_other_pod = entry.is_none_or(|entry| entry.pod != holding.pod);
     match entry {
+        None if !holding.imported => true,
         // whereabouts may have given an imported address after its pools were read.
         _ if contested => !holding.imported && is_other_pod && holding.stays(scope),
         Some(_) if holding.imported => is_other_pod && holding.stays(scope),

@@ -30,7 +30,7 @@ impl SharedRange {
     }
 }
 
-fn overlap(one: IpNet, other: IpNet) -> bool {
+pub(crate) fn overlap(one: IpNet, other: IpNet) -> bool {
     one.contains(&other) || other.contains(&one)
 }
 
@@ -98,7 +98,22 @@ impl<'a> Scope<'a> {
         self.definitions.iter().map(|definition| definition.meta.to_string()).collect()
     }
 
-    pub(crate) fn check_unsliced(&self) -> Result<(), HandoverError> {
+    /// Refuses definitions of which only some ranges are known.
+    pub(crate) fn check_readable(&self) -> Result<(), HandoverError> {
+        self.definitions
+            .iter()
+            .find_map(|one| Some(unfit(one, one.problem.as_ref()?)))
+            .map_or(Ok(()), Err)
+    }
+
+    /// The addresses that the definitions of one of the two plugins give.
+    pub(crate) fn given_by(&self, range: &SharedRange, whereabouts: bool) -> Spans {
+        let users = self.users(range).filter(|(user, _)| user.is_whereabouts() == whereabouts);
+        Spans::new(users.flat_map(|(_, defined)| defined.spans()))
+    }
+
+    pub(crate) fn check_movable(&self) -> Result<(), HandoverError> {
+        self.check_readable()?;
         let why =
             "with node_slice_size, whereabouts ignores `exclude` and has a pool for each node";
         self.definitions.iter().find(|one| one.sliced).map_or(Ok(()), |one| Err(unfit(one, why)))
@@ -140,11 +155,7 @@ impl<'a> Scope<'a> {
 
     /// Warnings about definitions that may belong to the scope.
     pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
-        let unknown = self
-            .inventory
-            .definitions
-            .iter()
-            .filter(|one| one.is_whereabouts() && one.ranges.is_empty());
+        let unknown = self.inventory.definitions.iter();
         unknown.filter_map(|one| {
             let (name, problem) = (&one.meta, one.problem.as_ref()?);
             Some(format!(

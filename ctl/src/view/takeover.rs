@@ -60,7 +60,7 @@ impl View for ImportSummary {
         )];
         for (title, remarks) in [
             (
-                "Conflicts. No new pod gets these addresses while one of their owners runs:",
+                "Conflicts. Where two running pods have one address, restart one of the pods:",
                 &self.conflicts,
             ),
             (

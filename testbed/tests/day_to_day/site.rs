@@ -53,6 +53,10 @@ pub(crate) struct Site {
 impl Site {
     pub(crate) async fn with(objects: &[Value]) -> Site {
         let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await.unwrap();
+        Site::on(cluster, objects).await
+    }
+
+    pub(crate) async fn on(cluster: Cluster, objects: &[Value]) -> Site {
         let script = fs::canonicalize("tests/day_to_day/kubectl.sh").unwrap();
         std::os::unix::fs::symlink(script, cluster.folder().join("kubectl")).unwrap();
         let site = Site { node: cluster.node("n").unwrap(), cluster };

@@ -3,6 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
+use quorate_testbed::cluster::{Cluster, Config};
 use serde_json::{Value, json};
 
 use crate::site::{RANGE, Site, definition, pod, pool};
@@ -135,7 +136,7 @@ async fn a_definition_that_is_added_or_changed_back_repeats_the_steps() {
     let site = Site::with(&[blue("whereabouts")]).await;
     by_hand(&site, "", "Step 1");
     by_hand(&site, "", "Step 4");
-    interrupt(&site, "--wait 1h", "Step 5");
+    interrupt(&site, "takeover shop/blue --yes --wait 1h", "Step 5");
     site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
     site.expect(TAKEOVER, 1, "the wait starts again");
     assert_eq!(site.start("a"), Some(128));
@@ -146,9 +147,9 @@ async fn a_definition_that_is_added_or_changed_back_repeats_the_steps() {
     assert_eq!(site.ipam("copy"), json!({"type": "quorate", "range": RANGE}));
 }
 
-/// Kills a takeover when it has printed a text.
-fn interrupt(site: &Site, flags: &str, text: &str) {
-    let mut command = site.command(&format!("takeover shop/blue --yes --patch {flags}"));
+/// Kills a command when it has printed a text.
+fn interrupt(site: &Site, line: &str, text: &str) {
+    let mut command = site.command(line);
     let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
     let seen = BufReader::new(child.stderr.take().unwrap())
         .lines()
@@ -162,7 +163,7 @@ fn interrupt(site: &Site, flags: &str, text: &str) {
 async fn nothing_opens_until_the_agents_have_checked() {
     let site = Site::with(&[blue("whereabouts")]).await;
     site.agent_has_checked(1).await;
-    interrupt(&site, "--wait 0s", "check their containers: n");
+    interrupt(&site, &format!("{TAKEOVER} --patch"), "check their containers: n");
     assert_eq!(site.start("a"), None);
     site.expect(&format!("{TAKEOVER} --skip-node n"), 1, "Step 4");
     site.expect(&format!("takeover --abandon {RANGE} --yes"), 0, "");
@@ -179,6 +180,7 @@ async fn what_cannot_move_is_refused_before_any_change() {
         (json!({"range": RANGE, "enable_overlapping_ranges": false}), "", "shares the IPPool"),
         (json!({"range": RANGE, "range_start": "10.9.0.1"}), "", "lenient"),
         (json!({"range": "10.5.0.7-10.5.0.7/24"}), "", "no free address"),
+        (json!({"range": RANGE, "ipRanges": [{"range": "x"}]}), "", "cannot move"),
         (json!({}), "", "no range"),
         (json!({"range": RANGE}), "--part 10.6.0.0/25", "not inside"),
         (json!({"range": RANGE}), "--cluster typo", "Known names"),
@@ -195,4 +197,61 @@ async fn what_cannot_move_is_refused_before_any_change() {
         1,
         "another cluster or network",
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_the_type_alone_is_not_a_move() {
+    let odd = pod("old", "10.5.0.1").to_string().replace("net1", &"x".repeat(400));
+    let site = Site::with(&[blue("quorate"), odd.parse().unwrap()]).await;
+    site.expect(TAKEOVER, 1, "quoratectl import shop/blue");
+    site.expect("import shop/blue --yes -f objects.json", 1, "no IPPool");
+    site.agent_has_checked(1).await;
+    interrupt(&site, "import shop/blue --yes", "check their containers: n");
+    assert_eq!(site.start("early"), None);
+    site.put(definition("blue", json!({"type": "quorate", "range": "10.5.0.0/23"})));
+    site.expect(TAKEOVER, 1, "--abandon 10.5.0.0/24");
+    site.put(blue("quorate"));
+    site.expect("import shop/blue --yes --skip-node n", 0, "");
+    assert_eq!(site.start("new"), Some(2));
+    site.put(blue("whereabouts"));
+    site.expect(&format!("{TAKEOVER} --back"), 1, "quoratectl export-whereabouts shop/blue");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_way_back_leaves_no_user_of_the_range_out() {
+    let site = Site::with(&[blue("quorate"), pool(&[])]).await;
+    let back = &format!("{TAKEOVER} --back --patch");
+    site.start("starting").unwrap();
+    site.put(pod("starting", ""));
+    site.expect(&format!("{back} --whereabouts-namespace typo"), 1, "other namespaces");
+    for (mut ipam, why) in [
+        (json!({"subnet": RANGE}), "Write `range`"),
+        (json!({"pools": [RANGE]}), "Write `range`"),
+        (json!({"range": RANGE, "space": "default"}), "Write `network_name`"),
+        (json!({"range": RANGE, "gateway": "10.5.0.9"}), "Add 10.5.0.9/32"),
+    ] {
+        ipam["type"] = "quorate".into();
+        site.put(definition("other", ipam));
+        site.expect(back, 1, why);
+    }
+    let plugin = json!({"ipam": {"type": "whereabouts", "range": RANGE}});
+    let mut twice = definition("other", json!({}));
+    twice["spec"]["config"] = json!({"plugins": [plugin, plugin]}).to_string().into();
+    site.put(twice);
+    site.expect(back, 1, "several ipam sections");
+    site.put(definition("other", json!({"range": RANGE})));
+    site.expect(back, 0, "Step 6");
+    assert_eq!(site.spec("10.5.0.0-24")["allocations"]["1"]["podref"], "shop/starting");
+    assert_eq!(site.spec("10.5.0.1")["podref"], "shop/starting");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_moves_during_a_recovery() {
+    let cluster = Cluster::start(Config { replicas: 1, initialize: false, ..Config::default() });
+    let cluster = cluster.await.unwrap();
+    cluster.ctl(&["cluster", "init"]).unwrap();
+    let site = Site::on(cluster, &[blue("whereabouts")]).await;
+    for line in ["takeover shop/blue --dry-run", "import --dry-run", "export-whereabouts"] {
+        site.expect(line, 1, "is recovering");
+    }
 }

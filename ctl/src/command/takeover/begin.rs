@@ -2,11 +2,12 @@
 
 use super::Takeover;
 use super::progress::{MovingRange, Stage};
-use crate::command::{export, handovers, import};
+use crate::command::{export, handovers, import, print_note};
 use crate::error::Result;
+use crate::foreign::Phase;
 use crate::handover::claims::Claims;
 use crate::handover::edit::{self, Division, Form};
-use crate::handover::export::{Export, Holding};
+use crate::handover::export::Export;
 use crate::handover::scope::Scope;
 use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, part};
@@ -28,10 +29,11 @@ impl Takeover<'_> {
             if ranges.iter().any(MovingRange::is_stored) {
                 ranges.iter_mut().for_each(|moving| moving.progress.stage = Stage::Open);
                 self.ranges = ranges;
+                return Ok(());
             }
-            return Ok(());
+            return self.check_copied(&scope).await;
         }
-        scope.check_unsliced()?;
+        scope.check_movable()?;
         if let Some(net) = arguments
             .part
             .iter()
@@ -59,6 +61,35 @@ impl Takeover<'_> {
         self.go_to(Stage::Exclude).await
     }
 
+    /// Refuses to call a move done if somebody has only changed `type`.
+    async fn check_copied(&self, scope: &Scope<'_>) -> Result<()> {
+        let (claims, network) = (Claims::of(scope), self.network.to_owned());
+        for range in &scope.ranges {
+            let holdings = handovers::holdings(self.session, range, &self.cluster).await?;
+            let recorded = scope.recorded(range);
+            if self.arguments.back {
+                let mut own = holdings.iter().filter(|one| !one.imported && one.stays(scope));
+                if let Some(one) = own.find(|one| !recorded.contains(one.address)) {
+                    return Err(HandoverError::NotExported(network, one.address.to_string()).into());
+                }
+                continue;
+            }
+            let known = Spans::of_addresses(holdings.iter().map(|one| one.address));
+            let missing = claims.owned.iter().find(|one| {
+                let has_it = one.pod.has(one.address) || matches!(one.pod.phase, Phase::Running);
+                let may_have_ended = one.pod.terminating && !recorded.contains(one.address);
+                range.has(one.space, one.address)
+                    && has_it
+                    && !may_have_ended
+                    && !known.contains(one.address)
+            });
+            if let Some(one) = missing {
+                return Err(HandoverError::NotImported(network, one.address.to_string()).into());
+            }
+        }
+        Ok(())
+    }
+
     /// Sets Quorate's part of a range. Definitions may exclude it already, so it never changes afterwards.
     async fn divide(&self, scope: &Scope<'_>, moving: &mut MovingRange) -> Result<()> {
         let range = &moving.range.clone();
@@ -84,14 +115,8 @@ impl Takeover<'_> {
         moving.progress.division = Division::new(part, scope.users(range));
         // Definitions that use Quorate already go on, where whereabouts cannot meet them.
         if !moving.is_stored() {
-            let given_by = |whereabouts: bool| {
-                let users =
-                    scope.users(range).filter(|(user, _)| user.is_whereabouts() == whereabouts);
-                Spans::new(users.flat_map(|(_, defined)| defined.spans()))
-            };
-            moving.set_open(
-                &moving.part().within(&given_by(false)).without(&given_by(true)).without(&recorded),
-            );
+            let own = scope.given_by(range, false).without(&scope.given_by(range, true));
+            moving.set_open(&moving.part().within(&own).without(&recorded));
         }
         Ok(())
     }
@@ -101,7 +126,7 @@ impl Takeover<'_> {
         for definition in &scope.definitions {
             edit::rewritten(definition, Form::Excluding, |defined| self.division(defined))?;
             if !self.arguments.back {
-                edit::check_for_plugin(definition)?;
+                edit::as_plugin_reads(definition)?;
             }
         }
         if !self.arguments.back {
@@ -109,18 +134,12 @@ impl Takeover<'_> {
             handovers::show(self.session, &plan);
             return Ok(());
         }
-        Export::new(scope, self.arguments.whereabouts_namespace.as_deref())?;
-        let is_other = |one: &&Holding| {
-            let is_known =
-                scope.definitions.iter().any(|user| user.network == one.attachment.network);
-            !one.imported && (one.pod.is_empty() || !is_known)
-        };
+        let namespace =
+            Export::new(scope, self.arguments.whereabouts_namespace.as_deref())?.namespace;
+        self.check_way_back(scope).await?;
+        scope.doubts().for_each(|doubt| print_note(&doubt));
+        print_note(&format!("The addresses go to the IPPools in namespace {namespace}."));
         for range in &scope.ranges {
-            if let Some(other) =
-                handovers::holdings(self.session, range, &self.cluster).await?.iter().find(is_other)
-            {
-                return Err(HandoverError::OtherUser(other.address.to_string()).into());
-            }
             export::warn_of_reservations(self.session, range).await?;
         }
         Ok(())

@@ -140,11 +140,17 @@ impl Takeover<'_> {
                 (_, false) => Form::Quorate,
             };
             if form == Form::Quorate {
-                edit::check_for_plugin(definition)?;
+                edit::as_plugin_reads(definition)?;
             }
             if let Some(config) =
                 edit::rewritten(definition, form, |defined| self.division(defined))?
             {
+                if !self.arguments.patch {
+                    let part = some_of(
+                        self.ranges.iter().flat_map(|moving| &moving.progress.division.part),
+                    );
+                    print_note(&format!("In {}, {}", definition.meta, form.advice(&part)));
+                }
                 let Meta { namespace, name, resource_version } = &definition.meta;
                 let patch = json!({"metadata": {"resourceVersion": resource_version}, "spec": {"config": config}});
                 let words = edit::patch("network-attachment-definitions", namespace, name, &patch);

@@ -1,0 +1,76 @@
+//! Refuses to give a range back if whereabouts would not protect all its users.
+
+use ipnet::IpNet;
+use quorate_proto::space::DEFAULT_SPACE;
+use quorate_proto::v1::{self, pool_choice::Choice};
+
+use super::Takeover;
+use crate::command::{handovers, spaces};
+use crate::error::Result;
+use crate::foreign::{DefinedRange, Definition};
+use crate::handover::export::Holding;
+use crate::handover::scope::{Scope, overlap, unfit};
+use crate::handover::spans::Spans;
+use crate::handover::{HandoverError, edit};
+
+impl Takeover<'_> {
+    pub(super) async fn check_way_back(&self, scope: &Scope<'_>) -> Result<()> {
+        let is_other = |one: &&Holding| {
+            let is_known =
+                scope.definitions.iter().any(|user| user.network == one.attachment.network);
+            !one.imported && (one.pod.is_empty() || !is_known)
+        };
+        for range in &scope.ranges {
+            let holdings = handovers::holdings(self.session, range, &self.cluster).await?;
+            if let Some(other) = holdings.iter().find(is_other) {
+                return Err(HandoverError::OtherUser(other.address.to_string()).into());
+            }
+        }
+        let pools = spaces::pools(self.session, "", self.session.budget()).await?;
+        let pools: Vec<_> = pools.into_iter().filter_map(|pool| pool.spec).collect();
+        for definition in
+            scope.inventory.definitions.iter().filter(|one| one.ipam_type == "quorate")
+        {
+            if let Some(why) = obstacle(scope, &pools, definition) {
+                return Err(unfit(definition, &why).into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What whereabouts would do differently with a definition, if that gives addresses of the scope.
+fn obstacle(scope: &Scope<'_>, pools: &[v1::PoolSpec], definition: &Definition) -> Option<String> {
+    let addressing = edit::as_plugin_reads(definition).ok()?;
+    let shares = |slot: &v1::Slot| {
+        let space = [&slot.space, &addressing.space].into_iter().find(|name| !name.is_empty());
+        let space = space.map_or(DEFAULT_SPACE, String::as_str);
+        let mut nets = slot.choices.iter().filter_map(|one| {
+            let cidr = match one.choice.as_ref()? {
+                Choice::Range(range) => &range.cidr,
+                Choice::Pool(name) => {
+                    &pools.iter().find(|pool| pool.space == space && pool.name == *name)?.cidr
+                }
+            };
+            cidr.parse::<IpNet>().ok()
+        });
+        nets.any(|net| {
+            scope.ranges.iter().any(|range| range.space == space && overlap(range.net, net))
+        })
+    };
+    if !addressing.slots.iter().any(shares) {
+        return None;
+    }
+    if addressing.slots.len() != definition.ranges.len() {
+        return Some(
+            "whereabouts does not read `pools`, `subnet` or `ranges`. Write `range` or `ipRanges`"
+                .to_owned(),
+        );
+    }
+    if addressing.space != definition.network_name {
+        return Some("whereabouts does not read `space`. Write `network_name`".to_owned());
+    }
+    let given = |one: &DefinedRange| one.gateway.filter(|ip| Spans::new(one.spans()).contains(*ip));
+    let gateway = IpNet::from(definition.ranges.iter().find_map(given)?);
+    Some(format!("whereabouts would give its gateway to a pod. Add {gateway} to `exclude`"))
+}
