@@ -5,8 +5,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup run test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy
-.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes
+.PHONY: help setup run console test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -25,6 +25,11 @@ setup: ## Install missing packages and tools (Debian; needs root)
 
 run: setup ## Demonstrate a local cluster: pods, a killed leader, clean-up (KEEP=1 leaves it running)
 	@scripts/run.sh
+
+console: ## Show the console of a local cluster with 5,000 pods (ARGS="--no-browser --port 7680")
+	@scripts/setup.sh console
+	@$(ENV) cargo build --locked $(BINARIES) -p quorate-testbed
+	@$(BUILT)/debug/quorate-demo $(ARGS)
 
 build: setup ## Build the binaries into target/debug
 	@$(ENV) cargo build --locked $(BINARIES)
@@ -121,6 +126,12 @@ deployment: ## Measure how 500 and 1000 pods are created and deleted, next to pu
 	@scripts/setup.sh jepsen
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-jepsen
 	@$(ENV) $(BUILT)/release/quorate-jepsen deployment $(SEEDED) $(ARGS)
+
+# `--workspace` gives dependencies the features that they have in `make test`, so that they are not compiled again.
+takeover: setup ## Rehearse the move of 10,000 addresses from whereabouts and back, while pods come and go (SEED=)
+	@$(ENV) cargo build --workspace --locked --test takeover \
+	  --bin quorate-server --bin quorate --bin quorate-agent --bin quoratectl
+	@$(ENV) cargo test --quiet --workspace --locked --test takeover -- --ignored --nocapture
 
 # The profile `sim` is optimised for thousands of runs, but keeps assertions.
 SIMULATION := cargo build --locked --profile sim -p quorate-sim
