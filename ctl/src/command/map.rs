@@ -22,6 +22,7 @@ pub(super) async fn run(session: &Session, arguments: MapArgs) -> Result<()> {
         cidr: cidr.map(|cidr| cidr.to_string()).unwrap_or_default(),
         blocks,
         consistency: session.consistency,
+        ..Default::default()
     };
     let map = session.client.map_pool(request, session.budget()).await;
     let map = map.map_err(Error::call(format!("pool {name} was not drawn")))?;

@@ -57,10 +57,10 @@ fn scripted(call: Call) -> Result<Answer, Status> {
                     free,
                     ..Default::default()
                 };
-                v1::Block { cidr: format!("10.20.{at}.0/24"), usage: Some(usage) }
+                v1::Block { cidr: format!("10.20.{at}.0/24"), usage: Some(usage), sample: None }
             };
             let blocks = (0..request.blocks.into()).map(block).collect();
-            answer(v1::MapPoolResponse { header: None, cidr: request.cidr, blocks })
+            answer(v1::MapPoolResponse { cidr: request.cidr, blocks, ..Default::default() })
         }
         Call::GetPoolTrend(_) => {
             let hour = |at| v1::PoolHour {

@@ -117,7 +117,7 @@ impl<RT: Runtime> Admin for Edge<RT> {
     }
 
     async fn map_pool(&self, r: Request<v1::MapPoolRequest>) -> Answer<v1::MapPoolResponse> {
-        read!(self, r, view_map, map_pool)
+        read!(self, r, view_map.await, map_pool)
     }
 
     async fn get_pool_trend(

@@ -68,6 +68,15 @@ impl<RT: Runtime> Edge<RT> {
         Ok(v1::GetPoolTrendResponse { header, hours: hours.await? })
     }
 
+    pub(super) fn refuse_lost_time(&self, wall_ms: u64) -> Result<(), Status> {
+        if self.replica.machine.has_lost_changes_at(wall_ms) {
+            let message = "the changes of that time are unknown: the cluster has lost them, and was recovered or restored \
+                           from an older backup";
+            return Err(status::refused(Code::OutOfRange, Reason::LogTrimmed, &message));
+        }
+        Ok(())
+    }
+
     /// Runs a short read that blocks. It must not do so on the threads that handle votes.
     pub(super) async fn read_disk<T: Send + 'static>(
         &self,

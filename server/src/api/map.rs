@@ -1,49 +1,126 @@
-//! The `Admin` call that counts the states of a pool's addresses in blocks.
+//! The `Admin` call that counts the states of a pool's addresses in blocks, now or at a past time.
 
+use ipnet::IpNet;
 use quorate_proto::v1;
+use quorate_state::types::PoolKey;
+use quorate_state::{PoolUsage, State};
 use tonic::Status;
 
 use super::queries::no_pool;
 use super::route::Edge;
-use super::status;
+use super::{events, status};
 use crate::codec::usage::usage;
-use crate::codec::{Malformed, command, parse};
+use crate::codec::{Malformed, command, parse, view};
 use crate::runtime::Runtime;
+use crate::storage::state::changes::BlockOwners;
 
 const DEFAULT_BLOCKS: u32 = 256;
 const MAX_BLOCKS: u32 = 4096;
 
+/// A request that was checked.
+struct MapQuery {
+    pool: PoolKey,
+    part: Option<IpNet>,
+    blocks: u32,
+    at_ms: Option<u64>,
+    samples: bool,
+}
+
 impl<RT: Runtime> Edge<RT> {
-    pub(super) fn view_map(
+    pub(super) async fn view_map(
         &self,
         request: &v1::MapPoolRequest,
     ) -> Result<v1::MapPoolResponse, Status> {
-        let malformed = |error| status::malformed(&error);
-        let key = command::pool_key(&request.space, &request.name).map_err(malformed)?;
-        let part = (!request.cidr.is_empty()).then(|| parse::network("cidr", &request.cidr));
-        let part = part.transpose().map_err(malformed)?;
-        let most = if request.blocks == 0 { DEFAULT_BLOCKS } else { request.blocks };
-        if most > MAX_BLOCKS {
-            let problem = format!("must be at most {MAX_BLOCKS}");
-            return Err(malformed(Malformed::new("blocks", &most.to_string(), problem)));
-        }
-        let (header, found) = self.read(|state| {
-            let whole = state.pool(&key)?.spec.cidr;
-            Some((whole, state.map(&key, part.unwrap_or(whole), most)))
+        let query = MapQuery::parse(request).map_err(|error| status::malformed(&error))?;
+        self.refuse_lost_time(request.at_wall_ms)?;
+        let at_ms = query.at_ms;
+        let read = self.read_disk(move |machine| {
+            let (search, mut map) = machine.changes_with(|state| query.read(state));
+            if let (Ok((_, _, owners)), Some(at_ms)) = (&mut map, at_ms) {
+                search.rewind(&query.pool.space, at_ms, owners)?;
+            }
+            Ok((search.cluster, map, machine.changes_start()))
         });
-        let (whole, blocks) = found.ok_or_else(|| no_pool(key))?;
-        let blocks = blocks.ok_or_else(|| {
-            let problem = format!("must be a part of the pool's network, {whole}");
-            malformed(Malformed::new("cidr", &request.cidr, problem))
-        })?;
-        let blocks = blocks.into_iter().map(|(cidr, counted)| v1::Block {
-            cidr: cidr.to_string(),
-            usage: usage(Some(counted)),
+        let (cluster, map, start) = read.await?;
+        let (cidr, counts, owners) = map?;
+        if at_ms.is_some_and(|at_ms| !start.reaches(at_ms)) {
+            return Err(events::trimmed(start));
+        }
+        let blocks = counts.into_iter().zip(owners).map(|(now, owners)| v1::Block {
+            cidr: owners.cidr.to_string(),
+            usage: usage(Some(if at_ms.is_some() { past(now, &owners) } else { now })),
+            sample: owners.sample.filter(|_| request.samples),
         });
         Ok(v1::MapPoolResponse {
-            header,
-            cidr: part.unwrap_or(whole).to_string(),
+            header: Some(self.header_of(&cluster, cluster.revision)),
+            cidr: cidr.to_string(),
             blocks: blocks.collect(),
+            log_begins_wall_ms: start.wall_ms,
         })
+    }
+}
+
+impl MapQuery {
+    fn parse(request: &v1::MapPoolRequest) -> Result<MapQuery, Malformed> {
+        let blocks = if request.blocks == 0 { DEFAULT_BLOCKS } else { request.blocks };
+        if blocks > MAX_BLOCKS {
+            return Err(Malformed::new(
+                "blocks",
+                &blocks.to_string(),
+                format!("must be at most {MAX_BLOCKS}"),
+            ));
+        }
+        Ok(MapQuery {
+            pool: command::pool_key(&request.space, &request.name)?,
+            part: (!request.cidr.is_empty())
+                .then(|| parse::network("cidr", &request.cidr))
+                .transpose()?,
+            blocks,
+            at_ms: (request.at_wall_ms != 0).then_some(request.at_wall_ms),
+            samples: request.samples,
+        })
+    }
+
+    /// The part of the network, and its blocks as they are now.
+    fn read(&self, state: &State) -> Result<(IpNet, Vec<PoolUsage>, Vec<BlockOwners>), Status> {
+        let whole = state.pool(&self.pool).ok_or_else(|| no_pool(self.pool.clone()))?.spec.cidr;
+        let (part, space) = (self.part.unwrap_or(whole), &self.pool.space);
+        let blocks = state.map(&self.pool, part, self.blocks).ok_or_else(|| {
+            let problem = format!("must be a part of the pool's network, {whole}");
+            status::malformed(&Malformed::new("cidr", &part.to_string(), problem))
+        })?;
+        let blocks = blocks.into_iter().map(|(cidr, now)| {
+            let count = now.used + now.outside + state.further_owners(space, cidr);
+            let sample = self
+                .samples
+                .then(|| state.early_owner(space, cidr, self.at_ms.unwrap_or(u64::MAX)));
+            let sample = sample.flatten().map(|(address, owner)| v1::Event {
+                address: address.to_string(),
+                attachment: Some(view::attachment(&owner.attachment)),
+                pod: Some(view::pod(&owner.pod)),
+                wall_ms: owner.made_wall_ms,
+                ..v1::Event::default()
+            });
+            (now, BlockOwners { cidr, count: count.cast_signed(), sample })
+        });
+        let (counts, owners) = blocks.unzip();
+        Ok((part, counts, owners))
+    }
+}
+
+/// The usage of a block with its past owners. The log has neither rests nor earlier settings.
+fn past(now: PoolUsage, owners: &BlockOwners) -> PoolUsage {
+    let size = 1_u64.checked_shl((owners.cidr.max_prefix_len() - owners.cidr.prefix_len()).into());
+    let all = u64::try_from(owners.count).unwrap_or(0).min(size.unwrap_or(u64::MAX));
+    let used = all.min(now.capacity.try_into().unwrap_or(u64::MAX));
+    let unused = now.capacity - u128::from(used);
+    let reserved = now.reserved.min(unused);
+    PoolUsage {
+        capacity: now.capacity,
+        used,
+        resting: 0,
+        reserved,
+        free: unused - reserved,
+        outside: all - used,
     }
 }

@@ -1,8 +1,7 @@
 //! The past of one address: its latest events, and who had it at a given time.
 
-use quorate_proto::reason::Reason;
 use quorate_proto::v1::{self, EventKind, PastOwner};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::route::Edge;
 use super::{events, status};
@@ -20,11 +19,7 @@ impl<RT: Runtime> Edge<RT> {
         &self,
         request: &v1::GetAddressRequest,
     ) -> Result<v1::GetAddressResponse, Status> {
-        if self.replica.machine.has_lost_changes_at(request.at_wall_ms) {
-            let message = "the changes of that time are unknown: the cluster has lost them, and was recovered or restored \
-                           from an older backup";
-            return Err(status::refused(Code::OutOfRange, Reason::LogTrimmed, &message));
-        }
+        self.refuse_lost_time(request.at_wall_ms)?;
         let mut response = self.view_address(request)?;
         let filter = filter(request)?;
         let mut rewind =
@@ -112,8 +107,7 @@ impl Rewind {
 
     fn finish(self, start: Start) -> Result<v1::PastOwners, Status> {
         let Rewind { at_ms, owners, has_arrived } = self;
-        let log_tells =
-            has_arrived || start.dropped.is_none() || (1..=at_ms).contains(&start.dropped_wall_ms);
+        let log_tells = has_arrived || start.reaches(at_ms);
         let state_tells = !owners.is_empty()
             && owners.iter().all(|owner| (1..=at_ms).contains(&owner.from_wall_ms));
         if log_tells || state_tells {

@@ -118,7 +118,7 @@ pub(crate) struct Side {
     /// Of several owners of an address, this has the first by attachment.
     pub(crate) owners: Owners,
     /// All owners of the addresses that have several.
-    shared: BTreeMap<u128, BTreeSet<ByAttachment>>,
+    pub(crate) shared: BTreeMap<u128, BTreeSet<ByAttachment>>,
     pub(crate) cooling: BTreeMap<u128, Arc<Cooling>>,
     /// Cooling addresses, by the attachment that released them, and by its pod uid or identity
     /// and its interface name.

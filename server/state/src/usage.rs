@@ -1,15 +1,20 @@
 //! How full a pool is, and what it does not hand out. For people only: no decision depends on it.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 
 use crate::intervals::Intervals;
 use crate::number::{Span, number};
+use crate::record::Allocation;
 use crate::space::{Side, Space};
 use crate::state::State;
 use crate::types::PoolKey;
 use crate::write::PoolEntry;
+
+/// Most addresses of a block among which an owner of a past time is searched.
+const SAMPLED: usize = 32;
 
 /// The addresses of a pool, or of a part of its network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -102,6 +107,30 @@ impl State {
             Some((block, of_block(side, &usable, block)))
         };
         (0..1 << bits).map(block).collect()
+    }
+
+    /// One of the first addresses of a block whose owner has had it since `wall_ms` or longer.
+    pub fn early_owner(
+        &self,
+        space: &str,
+        block: IpNet,
+        wall_ms: u64,
+    ) -> Option<(IpAddr, Arc<Allocation>)> {
+        let Span { family, first, last } = Span::of_net(block);
+        let side = self.side(space, family)?;
+        side.owners.range(first..=last).take(SAMPLED).find_map(|(number, _)| {
+            let owner =
+                side.all_owners(number).find(|owner| owner.made_wall_ms() <= Some(wall_ms))?;
+            Some((family.address(number), owner.unpack()))
+        })
+    }
+
+    /// How many more owners than addresses in use a block has.
+    pub fn further_owners(&self, space: &str, block: IpNet) -> u64 {
+        let Span { family, first, last } = Span::of_net(block);
+        let shared =
+            self.side(space, family).into_iter().flat_map(|side| side.shared.range(first..=last));
+        shared.map(|(_, owners)| owners.len() as u64 - 1).sum()
     }
 
     /// The addresses that a pool may hand out, in order.

@@ -4,6 +4,7 @@ use quorate_proto::storage::v1::ChunkSummary;
 use quorate_proto::v1;
 use quorate_state::types::{ClusterTime, Revision};
 
+use super::moves::Move;
 use crate::codec::{parse, view};
 use crate::storage::{Line, Options};
 
@@ -100,6 +101,9 @@ impl Chunk {
             .chain(node_of(event).map(|node| Term::Node(&node.name)))
             .chain(event.pools.iter().map(|pool| Term::Pool(pool)));
         summary.terms.extend(terms.map(Term::hash));
+        if let Some(one) = Move::of(event) {
+            one.append_to(&mut summary.moves);
+        }
     }
 
     /// Prepares it for [`Chunk::may_have`].
@@ -109,6 +113,7 @@ impl Chunk {
         terms.dedup();
         // A copy, because an allocator need not give back the rest of a block.
         *terms = terms.to_vec();
+        self.summary.moves = self.summary.moves.to_vec();
         self
     }
 

@@ -6,7 +6,8 @@
 //! - `chunk`: summaries; `filter`: what a search asks for.
 //! - `log`: appends and drops events; `unsaved`: writes that to the database.
 //! - `lines`: how events are stored at cluster version 1.
-//! - `search`: reads events.
+//! - `search`: reads events; `gaps`: times whose events were lost.
+//! - `rewind`: the map of a past time, from the `moves` in the summaries.
 //! - `hours`: hourly counts of each pool.
 
 use prost::Message;
@@ -20,12 +21,15 @@ mod gaps;
 mod hours;
 mod lines;
 mod log;
+mod moves;
+mod rewind;
 mod search;
 mod unsaved;
 
 pub use filter::Filter;
 pub(super) use hours::Hours;
 pub(super) use log::ChangeLog;
+pub use rewind::BlockOwners;
 pub use search::{Page, Search, Start};
 pub(super) use unsaved::Unsaved;
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_proto::storage::v1::ChunkEvents;
 use quorate_proto::v1;
+use quorate_state::State;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 
@@ -34,6 +35,13 @@ pub struct Start {
     pub dropped_wall_ms: u64,
 }
 
+impl Start {
+    /// Whether all events after that time are kept.
+    pub fn reaches(&self, wall_ms: u64) -> bool {
+        self.dropped.is_none() || (1..=wall_ms).contains(&self.dropped_wall_ms)
+    }
+}
+
 /// A part of the events that match a filter.
 #[derive(Debug)]
 pub struct Page {
@@ -59,16 +67,22 @@ pub struct Search<'a> {
 impl StateMachine {
     /// The log of changes as it is now.
     pub fn changes(&self) -> Search<'_> {
+        self.changes_with(|_state| ()).0
+    }
+
+    /// The same, with something of the state at that revision.
+    pub fn changes_with<T>(&self, read: impl FnOnce(&State) -> T) -> (Search<'_>, T) {
         let memory = self.shared.memory.read();
         let (open, recent) = memory.changes.recent();
-        Search {
+        let search = Search {
             cluster: memory.state.cluster().clone(),
             machine: self,
             database: self.shared.database.read().clone(),
             closed: Arc::clone(&memory.changes.closed),
             open,
             recent,
-        }
+        };
+        (search, read(&memory.state))
     }
 
     /// Whether the events of that time were lost, as those after a backup that was restored.
@@ -84,6 +98,10 @@ impl StateMachine {
 }
 
 impl Search<'_> {
+    pub(super) fn chunks(&self) -> impl Iterator<Item = &Chunk> {
+        self.closed.iter().chain(&self.open).map(Arc::as_ref)
+    }
+
     /// At most `size` events before a position, or the latest ones; newest first. Blocks.
     pub fn before(
         &self,
@@ -142,7 +160,11 @@ impl Search<'_> {
     }
 
     /// The events of a chunk, oldest first; none if it was dropped meanwhile.
-    fn events(&self, chunk: &Chunk, filter: &Filter) -> Result<Vec<v1::Event>, LoadError> {
+    pub(super) fn events(
+        &self,
+        chunk: &Chunk,
+        filter: &Filter,
+    ) -> Result<Vec<v1::Event>, LoadError> {
         let db = &*self.database.db;
         if let Some(encoded) = self.recent.get(&chunk.first) {
             return Ok(decode::<ChunkEvents>(encoded)?.events);
