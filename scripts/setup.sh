@@ -2,7 +2,8 @@
 # Installs the packages that Quorate needs for building and testing, on Debian 12 or later.
 #
 #   scripts/setup.sh           for `make run`, `make bench` and `make burst`
-#   scripts/setup.sh test      also Prometheus and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh test      also Prometheus, Chromium and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
 #   scripts/setup.sh package   also the tools for `make package` and its test
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
@@ -95,10 +96,11 @@ missing_packers() {
   have systemd-nspawn || echo systemd-container
 }
 
-# Prints missing packages for the tests of alerts and dashboard.
+# Prints missing packages for the tests of alerts, dashboard and console.
 missing_monitors() {
   have prometheus || echo prometheus
   have promtool || echo promtool
+  have chromedriver || echo chromium-driver
 }
 
 # Prints missing packages for the tests with network, disk and clock faults.
@@ -111,8 +113,10 @@ missing_faults() {
   have nft || echo nftables
   have iptables || echo iptables
   have ethtool || echo ethtool
-  any_file '/usr/lib/*/faketime/libfaketimeMT.so.1' || echo libfaketime
+  missing_clocks
 }
+
+missing_clocks() { any_file '/usr/lib/*/faketime/libfaketimeMT.so.1' || echo libfaketime; }
 
 # GNU time measures the peak memory of a child process.
 missing_meters() { [ -x /usr/bin/time ] || echo time; }
@@ -170,6 +174,7 @@ packages="$(
     e2e) missing_runtimes; missing_packers ;;
     package) missing_packers ;;
     jepsen) missing_faults ;;
+    console) missing_clocks ;;
     bench) missing_meters ;;
   esac
 )"

@@ -47,7 +47,7 @@ enum Load {
     ///
     /// Exits with 1 unless a replica uses at most 500 MB, serves within 5 s after its start, and ADDs take at
     /// most twice as long during a snapshot as at rest (99th percentile). `quoratectl` must answer within 100 ms,
-    /// and export all addresses in 64 MB.
+    /// and export all addresses in 64 MB; the console must serve each screen within 300 ms.
     Million {
         /// The number of allocations.
         #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1_000..=10_000_000))]

@@ -4,6 +4,7 @@
 //! The snapshot is needed because a follower loses its disk. [`commands`] measures `quoratectl`.
 
 mod commands;
+mod screens;
 
 use std::io::Write;
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use quorate_testbed::wait::until;
 use serde::Serialize;
 
 use self::commands::Commands;
+use self::screens::Screens;
 
 const POOL: &str = "storage";
 const RANGE: &str = "10.0.0.0/8";
@@ -65,6 +67,8 @@ pub(crate) struct Report {
     pub(crate) slower: f64,
     /// The commands of an operator.
     pub(crate) commands: Commands,
+    /// The screens of the console.
+    pub(crate) screens: Screens,
 }
 
 /// Starts and fills a cluster, and measures it.
@@ -82,6 +86,7 @@ pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
     cluster.agreement().await?;
     let memory_mb = (0..cluster.size()).map(|i| memory(&cluster, i)).collect::<Result<_>>()?;
     let commands = Commands::measure(&cluster, allocations)?;
+    let screens = Screens::measure(&cluster, filled, Duration::from_secs_f64(filled_s)).await?;
 
     let at_rest = measure_adds(&cluster, async || {
         tokio::time::sleep(rest).await;
@@ -120,6 +125,7 @@ pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
         rejoin_s: rejoin.as_secs_f64(),
         slower: during_snapshot.p99_ms / at_rest.p99_ms,
         commands,
+        screens,
     })
 }
 
@@ -245,6 +251,7 @@ impl Report {
             && self.ordered_restart_ms <= ms(MOST_RESTART)
             && self.slower <= MOST_SLOWER
             && self.commands.clean()
+            && self.screens.clean()
     }
 
     /// A table for people.
@@ -269,7 +276,7 @@ impl Report {
             ),
             ("a lost disk is replaced in", format!("{:.1} s", self.rejoin_s)),
         ];
-        let rows = rows.into_iter().chain(self.commands.rows());
+        let rows = rows.into_iter().chain(self.commands.rows()).chain(self.screens.rows());
         rows.map(|(what, value)| format!("{what:<28} {value}\n")).collect()
     }
 }

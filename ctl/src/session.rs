@@ -111,6 +111,11 @@ impl Session {
         shown
     }
 
+    /// Whether reads do without a leader.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.consistency == i32::from(Consistency::Stale)
+    }
+
     /// Time limit of a call.
     pub(crate) fn budget(&self) -> Duration {
         self.budget

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use anyhow::{Context, Result, ensure};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -14,17 +14,31 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// # Errors
 /// There is no answer within two seconds, or it is not HTTP.
 pub async fn get(address: &str, path: &str) -> Result<(u16, String)> {
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    exchange(address, &request, PATIENCE).await.map(|(code, _head, body)| (code, body))
+}
+
+/// Sends a request as it is written, and returns the status code, the head in lower case, and the body.
+///
+/// # Errors
+/// There is no answer in time, or it is not HTTP.
+pub async fn exchange(
+    address: &str,
+    request: &str,
+    patience: Duration,
+) -> Result<(u16, String, String)> {
     let exchange = async {
-        let mut stream = TcpStream::connect(address).await?;
-        let request =
-            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+        let mut stream = BufReader::new(TcpStream::connect(address).await?);
         stream.write_all(request.as_bytes()).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        anyhow::Ok(answer)
+        let (mut head, mut body) = (String::new(), String::new());
+        while !head.ends_with("\r\n\r\n") {
+            ensure!(stream.read_line(&mut head).await? > 0, "the headers do not end");
+        }
+        head.make_ascii_lowercase();
+        let length =
+            head.lines().find_map(|line| line.strip_prefix("content-length:")?.trim().parse().ok());
+        stream.take(length.unwrap_or(u64::MAX)).read_to_string(&mut body).await?;
+        Ok((head.split(' ').nth(1).context("no status code")?.parse()?, head, body))
     };
-    let answer = timeout(PATIENCE, exchange).await.context("no answer in two seconds")??;
-    let (head, body) = answer.split_once("\r\n\r\n").context("the headers do not end")?;
-    let code = head.split(' ').nth(1).context("no status code")?.parse()?;
-    Ok((code, body.to_owned()))
+    timeout(patience, exchange).await.with_context(|| format!("no answer in {patience:?}"))?
 }

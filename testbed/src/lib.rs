@@ -7,14 +7,18 @@
 //! - [`worker`]: a node with an agent, and containers; [`cri`]: a container runtime for the agent to ask.
 //! - [`requests`]: the requests of a plugin, for tests that call the service directly.
 //! - [`allocated`]: the addresses that are allocated.
+//! - [`console`]: a running console; [`demo`]: a cluster to show in it, whose past is played with a [`clock`].
 //! - [`http`]: what a probe or a scraper asks.
 //! - [`process`], [`ports`], [`binaries`], [`wait`]: what these are made of.
 //! - [`latency`], [`program`]: percentiles, output and signals, for the programs that use this crate.
 
 pub mod allocated;
 pub mod binaries;
+pub mod clock;
 pub mod cluster;
+pub mod console;
 pub mod cri;
+pub mod demo;
 pub mod http;
 pub mod latency;
 pub mod plugin;

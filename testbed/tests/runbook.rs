@@ -49,6 +49,7 @@ pages! {
     certificates
     changes
     connect
+    console
     day_to_day
     declare
     diagnose

@@ -32,7 +32,7 @@ pub(crate) struct ChangeFilter {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Kind {
+pub(crate) enum Kind {
     /// A pod got an address
     Allocated,
     /// A pod lost an address, in whatever way
@@ -44,7 +44,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn events(self) -> &'static [EventKind] {
+    pub(crate) fn events(self) -> &'static [EventKind] {
         use EventKind::{Aborted, Allocated, Collected, Lost, Released, Retired, TakenOver};
         match self {
             Kind::Allocated => &[Allocated],

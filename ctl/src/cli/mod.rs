@@ -7,6 +7,7 @@ mod certs;
 pub(crate) mod changes;
 mod cluster;
 pub(crate) mod complete;
+pub(crate) mod console;
 pub(crate) mod diagnose;
 #[cfg(feature = "kubernetes")]
 mod hook;
@@ -206,6 +207,7 @@ impl Command {
             | Command::Cluster(ClusterCommand::Status | ClusterCommand::Version)
             | Command::Recovery(RecoveryCommand::Status)
             | Command::Explain(_)
+            | Command::Console(_)
             | Command::Doctor(_)
             | Command::SupportBundle(_)
             | Command::Certs(_)
@@ -237,6 +239,7 @@ pub(crate) enum Format {
 /// In the order in which an operator needs them: look first, set up last.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    Console(console::ConsoleArgs),
     Doctor(diagnose::DoctorArgs),
     Explain(diagnose::ExplainArgs),
     /// Initialize the cluster and show the status of its replicas

@@ -2,7 +2,7 @@
 //! those of the alerts, without the time that an alert waits.
 
 mod nodes;
-mod pools;
+pub(super) mod pools;
 mod replicas;
 pub(super) mod survey;
 

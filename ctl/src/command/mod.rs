@@ -7,6 +7,7 @@ mod bundle;
 mod certs;
 mod cluster;
 mod complete;
+mod console;
 mod doctor;
 mod explain;
 mod export;
@@ -77,6 +78,7 @@ async fn with_cluster(session: &Session, kubectl: &Kubectl, command: Command) ->
         Command::Backup(arguments) => backup::run(session, arguments).await,
         Command::Recovery(command) => recovery::run(session, command).await,
         Command::Apply(arguments) => apply::run(session, arguments).await,
+        Command::Console(arguments) => console::run(session, arguments).await,
         Command::Doctor(arguments) => doctor::run(session, arguments).await,
         Command::Explain(arguments) => explain::run(session, arguments).await,
         Command::Leaks(arguments) => leaks::run(session, arguments).await,

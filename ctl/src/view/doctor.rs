@@ -24,28 +24,28 @@ pub(crate) enum Severity {
 }
 
 impl Severity {
-    fn word(self) -> String {
+    pub(crate) fn word(self) -> String {
         format!("{self:?}").to_lowercase()
     }
 }
 
 /// One problem, with everything that has it.
 #[derive(Debug, Serialize)]
-struct Finding {
-    severity: Severity,
+pub(crate) struct Finding {
+    pub(crate) severity: Severity,
     /// Without names, so that an anonymized bundle can keep it.
-    problem: &'static str,
-    subjects: Vec<String>,
-    page: &'static str,
+    pub(crate) problem: &'static str,
+    pub(crate) subjects: Vec<String>,
+    pub(crate) page: &'static str,
 }
 
 /// The findings about one part of the system.
 #[derive(Debug, Serialize)]
 pub(crate) struct Check {
-    check: &'static str,
-    status: Severity,
+    pub(crate) check: &'static str,
+    pub(crate) status: Severity,
     /// What was looked at. Without names, too.
-    summary: String,
+    pub(crate) summary: String,
     findings: Vec<Finding>,
 }
 
@@ -83,12 +83,20 @@ impl Check {
 pub(crate) struct Diagnosis {
     /// There are no warnings and no critical findings.
     pub(crate) healthy: bool,
-    checks: Vec<Check>,
+    pub(crate) checks: Vec<Check>,
 }
 
 impl Diagnosis {
     pub(crate) fn new(checks: Vec<Check>) -> Diagnosis {
         Diagnosis { healthy: checks.iter().all(|check| check.status < Severity::Warning), checks }
+    }
+
+    /// All findings, the most urgent first.
+    pub(crate) fn findings(&self) -> Vec<&Finding> {
+        let mut findings: Vec<&Finding> =
+            self.checks.iter().flat_map(|check| &check.findings).collect();
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        findings
     }
 }
 
@@ -118,12 +126,9 @@ impl View for Diagnosis {
             };
             [check.check.into(), coloured(check.status.word()), check.summary.as_str().into()]
         };
-        let mut findings: Vec<&Finding> =
-            self.checks.iter().flat_map(|check| &check.findings).collect();
-        findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let mut paragraphs =
             vec![grid(style, ["CHECK", "STATUS", "SUMMARY"], self.checks.iter().map(row), "")];
-        paragraphs.extend(findings.iter().map(|finding| finding.paragraph(style)));
+        paragraphs.extend(self.findings().iter().map(|finding| finding.paragraph(style)));
         if self.healthy {
             let is_all_ok = self.checks.iter().all(|check| check.status == Severity::Ok);
             paragraphs

@@ -6,11 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result};
+use quorate_testbed::clock::Clock;
 use quorate_testbed::process::in_netns;
 use rustix::fd::AsFd;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
-
-use super::clock::Clock;
 
 /// A host.
 #[derive(Clone, Debug)]

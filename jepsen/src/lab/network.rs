@@ -5,9 +5,9 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use quorate_testbed::clock::Clock;
 use quorate_testbed::process::in_netns;
 
-use super::clock::Clock;
 use super::host::Host;
 use super::tool;
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_proto::v1;
 
 use super::survey::{MAX_REFUSALS, RECENT_MS, Survey};
+use crate::command::map::full_at;
 use crate::text::roughly;
 use crate::view::doctor::Check;
 use crate::view::doctor::Severity::{Note, Warning};
@@ -12,12 +13,12 @@ use crate::view::doctor::Severity::{Note, Warning};
 const NEARLY_FULL: f64 = 0.9;
 const DAY_MS: u64 = 86_400_000;
 
-pub(super) fn name(pool: &v1::PoolStatus) -> String {
+pub(crate) fn name(pool: &v1::PoolStatus) -> String {
     pool.spec.as_ref().map(|spec| format!("{}:{}", spec.space, spec.name)).unwrap_or_default()
 }
 
 /// The share of a pool that is used or reserved; 0 if it is disabled. Resting addresses are given out if need be.
-pub(super) fn share_taken(pool: &v1::PoolStatus) -> f64 {
+pub(crate) fn share_taken(pool: &v1::PoolStatus) -> f64 {
     let number = |text: &str| text.parse::<f64>().unwrap_or(0.0);
     let (taken, capacity) = match &pool.usage {
         _ if pool.spec.as_ref().is_some_and(v1::PoolSpec::disabled) => return 0.0,
@@ -36,8 +37,8 @@ pub(super) fn room(survey: &Survey) -> Check {
     let full =
         full.map(|pool| format!("{}: {} used or reserved", name(pool), percent(share_taken(pool))));
     let filling = |within: std::ops::Range<u64>| {
-        survey.full_at_ms.iter().filter_map(move |(name, at_ms)| {
-            let left = at_ms.saturating_sub(survey.now_ms);
+        survey.trends.iter().filter_map(move |(name, hours)| {
+            let left = full_at(hours, survey.now_ms)?.saturating_sub(survey.now_ms);
             within.contains(&left).then(|| format!("{name}: in about {}", roughly(left)))
         })
     };

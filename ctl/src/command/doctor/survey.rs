@@ -1,5 +1,7 @@
 //! Reads what `doctor` judges. A part that cannot be read does not stop the others.
 
+use std::collections::BTreeMap;
+
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Endpoint, Reason};
 use quorate_proto::v1::{self, Consistency};
@@ -8,7 +10,7 @@ use tonic::Code;
 use super::pools::{name, share_taken};
 use crate::command::address::finder::Finder;
 use crate::command::replicas::{Answer, ask_responsive};
-use crate::command::{handovers, leaks, map, pages, spaces};
+use crate::command::{handovers, leaks, pages, spaces};
 use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::time;
@@ -37,8 +39,8 @@ pub(crate) struct Survey {
     pub(crate) agents: Option<Vec<v1::AgentInfo>>,
     pub(crate) pools: Option<Vec<v1::PoolStatus>>,
     pub(crate) handovers: Vec<v1::Handover>,
-    /// Pools that are filling up, with the time at which they will be full.
-    pub(crate) full_at_ms: Vec<(String, u64)>,
+    /// The hourly counts of the fullest pools.
+    pub(crate) trends: BTreeMap<String, Vec<v1::PoolHour>>,
     pub(crate) refusals: Option<Vec<v1::Event>>,
     /// The errors of the reads that failed.
     pub(crate) failures: Vec<String>,
@@ -72,7 +74,7 @@ impl Survey {
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
         survey.handovers = survey.keep(handovers::list(session).await).unwrap_or_default();
         let trends = survey.trends(session).await;
-        survey.full_at_ms = survey.keep(trends).unwrap_or_default();
+        survey.trends = survey.keep(trends).unwrap_or_default();
         let filter =
             v1::EventFilter { kinds: vec![v1::EventKind::Refused.into()], ..Default::default() };
         let log =
@@ -111,7 +113,7 @@ impl Survey {
         self.replicas.iter().filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
-    async fn trends(&self, session: &Session) -> Result<Vec<(String, u64)>> {
+    async fn trends(&self, session: &Session) -> Result<BTreeMap<String, Vec<v1::PoolHour>>> {
         let mut pools: Vec<_> =
             self.pools.iter().flatten().filter(|pool| share_taken(pool) > 0.0).collect();
         pools.sort_by(|one, other| share_taken(other).total_cmp(&share_taken(one)));
@@ -124,7 +126,7 @@ impl Survey {
                 consistency: session.consistency,
             };
             match session.client.get_pool_trend(request, session.budget()).await {
-                Ok(trend) => Ok(map::full_at(&trend.hours, self.now_ms).map(|at| (name(pool), at))),
+                Ok(trend) => Ok(Some((name(pool), trend.hours))),
                 // It was deleted meanwhile.
                 Err(error) if error.reason == Some(Reason::PoolNotFound) => Ok(None),
                 Err(error) => Err(Error::call("the trend of a pool was not read")(error)),
@@ -146,7 +148,7 @@ pub(crate) async fn newest_events(
         filter: Some(filter),
         since_wall_ms,
         consistency: session.consistency,
-        page_size: pages::PAGE_SIZE,
+        page_size: most.try_into().unwrap_or(u32::MAX).min(pages::PAGE_SIZE),
         ..Default::default()
     };
     let mut events = Vec::new();

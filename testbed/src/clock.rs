@@ -7,7 +7,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use quorate_testbed::cluster::certificates::replace;
+
+use crate::cluster::certificates::replace;
 
 /// The path of the library on Debian, below the folder of an architecture's libraries. This variant is for programs
 /// with threads.

@@ -1,0 +1,120 @@
+//! The screen of an address: who has it, and who had it.
+
+use maud::{Markup, html};
+use quorate_proto::v1::{self, AddressState, Withheld};
+
+use super::link::{self, Query};
+use super::page::Page;
+use super::parts::{self, Text, ago, command};
+use super::timeline::{self, Holding};
+use crate::error::{Error, Result};
+use crate::session::Session;
+use crate::text::roughly;
+use crate::time;
+
+pub(super) async fn read(
+    session: &Session,
+    space: &str,
+    address: &str,
+    at_wall_ms: u64,
+) -> Result<v1::GetAddressResponse> {
+    let request = v1::GetAddressRequest {
+        space: space.into(),
+        address: address.into(),
+        consistency: session.consistency,
+        at_wall_ms,
+    };
+    session
+        .client
+        .get_address(request, session.budget())
+        .await
+        .map_err(Error::call("the address was not read"))
+}
+
+pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
+    let (space, address, at_ms) =
+        (query.space(), query.get("address"), query.moment()?.unwrap_or(0));
+    let found = read(session, space, address, at_ms).await?;
+    let owners = || found.allocation.iter().chain(&found.shared_with);
+    let present = owners().map(|owner| Holding::present(space, address, owner)).collect();
+    let body = html! {
+        h1 { small { "Address" } span.mono { (Text(address)) } " " span.tag.accent[found.allocation.is_some()] { (state(&found)) } (parts::space(space)) }
+        div.columns {
+            div {
+                @if let Some(past) = &found.past {
+                    section.card {
+                        h2 { "At " (time::local(at_ms)) }
+                        @for owner in &past.owners { p { (parts::pod(&owner.pod, &owner.attachment)) " on " (parts::node_of(&owner.attachment)) } }
+                        @if past.owners.is_empty() { p { "No pod had it." } }
+                    }
+                }
+                section.card { h2 { "Now" } dl.facts { @for one in owners() { (owner(one)) } (facts(space, &found)) } }
+                (timeline::draw(present, &found.history, |one| html! {
+                    (parts::pod(&one.pod, &one.attachment)) small { (parts::node_of(&one.attachment)) }
+                }))
+            }
+            aside { (commands(space, address, &found)) }
+        }
+    };
+    Ok(Page::new(address, body).every(5))
+}
+
+pub(super) fn state(found: &v1::GetAddressResponse) -> &'static str {
+    match (found.state(), found.withheld()) {
+        (AddressState::Allocated, _) => "in use",
+        (AddressState::Cooling, _) => "resting",
+        (AddressState::Reserved, _) => "reserved",
+        (AddressState::Gateway, _) => "gateway",
+        (_, Withheld::NoPool) => "in no pool",
+        (_, Withheld::Excluded) => "excluded",
+        (_, Withheld::OutsideRange) => "outside the pool's range",
+        (_, Withheld::NetworkAddress) => "network address",
+        (_, Withheld::BroadcastAddress) => "broadcast address",
+        (_, Withheld::Handover) => "left to the other plugin",
+        (_, Withheld::Unspecified) => "free",
+    }
+}
+
+fn owner(owner: &v1::Allocation) -> Markup {
+    let attachment = owner.attachment.clone().unwrap_or_default();
+    html! {
+        dt { "Pod" } dd { b { (parts::pod(&owner.pod, &owner.attachment)) } }
+        dt { "Node" } dd { (parts::node_of(&owner.attachment)) }
+        dt { "Since" } dd { (time::local(owner.made_wall_ms)) ", " (ago(owner.made_wall_ms)) }
+        dt { "Interface" } dd { (Text(&attachment.ifname)) " of network " (Text(&attachment.network)) }
+        dt { "Container" } dd.mono { (Text(&attachment.container_id)) }
+    }
+}
+
+fn facts(space: &str, found: &v1::GetAddressResponse) -> Markup {
+    html! {
+        @if !found.identity.is_empty() { dt { "Stays with" } dd { (Text(&found.identity)) } }
+        @if let Some(rest) = &found.rest { dt { "Free in" } dd { (roughly(rest.left_ms)) } }
+        @if let Some(kept) = &found.reservation {
+            dt { "Reserved for" } dd { @if kept.identity.is_empty() { "no pod" } @else { (Text(&kept.identity)) } }
+            @if !kept.note.is_empty() { dt { "Note" } dd { (Text(&kept.note)) } }
+        }
+        dt { "Pool" }
+        dd {
+            @for pool in &found.pools { a href=(link::pool(space, pool)) { (Text(pool)) } " " }
+            @if found.pools.is_empty() { "none" }
+        }
+    }
+}
+
+fn commands(space: &str, address: &str, found: &v1::GetAddressResponse) -> Markup {
+    let space = &parts::in_space(space);
+    html! {
+        section.card {
+            h2 { "Commands" }
+            (command("Its whole history", &["history", "--address", address, space, "--limit", "0"]))
+            @if let Some(v1::Reservation { first, last, .. }) = &found.reservation {
+                @let range = if last.is_empty() || last == first { first.clone() } else { format!("{first}-{last}") };
+                (command("End its reservation", &["reservation", "delete", &range, space]))
+            } @else {
+                (command("Keep it from new pods", &["reservation", "create", address, space]))
+            }
+            @if found.allocation.is_some() { (command("Release it, if its container is gone", &["address", "release", address, space])) }
+        }
+    }
+}

@@ -1,0 +1,88 @@
+// What pages cannot do without a script: stay current, copy, and follow keys and the slider.
+"use strict";
+
+const one = (selector) => document.querySelector(selector);
+const stops = () => [...document.querySelectorAll("main :is(a, button, input)")];
+let latest = 0;
+let isPressed = false;
+
+// Replaces the content by that of a new page, and keeps focus and scrolling.
+async function load(url, isWanted = () => true) {
+  const turn = ++latest;
+  const text = await fetch(url).then((response) => response.text()).catch(() => "");
+  const main = new DOMParser().parseFromString(text, "text/html").querySelector("main");
+  one("#offline").hidden = Boolean(main);
+  if (!main || turn !== latest || !isWanted()) return;
+  const focused = stops().find((stop) => stop === document.activeElement);
+  const name = (stop) => stop.id || stop.getAttribute("href") || stop.ariaLabel;
+  const [scrolled, page] = [one(".scroll")?.scrollTop, scrollY];
+  one("main").replaceWith(main);
+  one(".scroll")?.scrollTo(0, scrolled);
+  scrollTo(0, page);
+  if (focused) stops().find((stop) => name(stop) === name(focused))?.focus({ preventScroll: true });
+}
+
+// Nothing moves away from somebody who types, selects, or is about to click.
+const isIdle = () =>
+  !document.hidden && !isPressed && one("#pause")?.ariaPressed !== "true" && getSelection().isCollapsed &&
+  !one("#moment:focus, .live td a:is(:hover, :focus)");
+
+function refreshLater() {
+  setTimeout(async () => {
+    if (one("main").dataset.refresh && isIdle()) await load(location.href, isIdle);
+    refreshLater();
+  }, 1000 * (one("main").dataset.refresh ?? 1));
+}
+refreshLater();
+
+for (const kind of ["pointerdown", "pointerup", "pointercancel", "contextmenu"]) {
+  addEventListener(kind, () => (isPressed = kind === "pointerdown"));
+}
+
+addEventListener("click", async ({ target }) => {
+  if (target.id === "pause") {
+    target.ariaPressed = String(target.ariaPressed !== "true");
+    target.textContent = target.ariaPressed === "true" ? "Paused" : "Pause";
+  } else if (target.matches(".copy")) {
+    await navigator.clipboard.writeText(target.previousElementSibling.textContent);
+    target.textContent = "Copied";
+    setTimeout(() => (target.textContent = "Copy"), 1500);
+  }
+});
+
+addEventListener("input", ({ target }) => {
+  // Swedish dates look like those of the pages.
+  if (target.id === "slider") one("#moment").value = new Date(Number(target.value)).toLocaleString("sv");
+});
+
+addEventListener("change", ({ target }) => {
+  if (target.id !== "slider") return;
+  const url = target.value === target.max ? one("#now").href : `?${new URLSearchParams(new FormData(target.form))}`;
+  history.replaceState(null, "", url);
+  load(url);
+});
+
+for (const kind of ["pointerover", "focusin"]) {
+  addEventListener(kind, ({ target }) => {
+    if (target.matches?.("#map a")) one("#pointed").textContent = target.title;
+  });
+}
+
+addEventListener("keydown", (event) => {
+  const { key, target } = event;
+  if (key === "Escape") target.blur();
+  if (event.ctrlKey || event.metaKey || event.altKey || target.matches("input:not(#slider)")) return;
+  const columns = Number(one("#map")?.dataset.columns);
+  const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns }[key];
+  const shortcut = key === "-" ? one(".zoom a:last-of-type") : one(`[aria-keyshortcuts="${CSS.escape(key)}"]`);
+  if (step && target.matches("#map a")) {
+    const cells = [...document.querySelectorAll("#map a")];
+    cells[cells.indexOf(target) + step]?.focus();
+  } else if (shortcut) {
+    shortcut.focus();
+    shortcut.id === "search" ? shortcut.select() : shortcut.click();
+  } else {
+    return;
+  }
+  event.preventDefault();
+});

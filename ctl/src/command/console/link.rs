@@ -1,0 +1,78 @@
+//! The parameters of screens, and the links to them. All links are relative, and so keep the secret part of the path.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::space::DEFAULT_SPACE;
+use quorate_proto::v1;
+
+use crate::error::{Error, Result};
+use crate::time;
+
+/// The parameters of a request.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Query(BTreeMap<String, String>);
+
+impl Query {
+    pub(super) fn parse(text: &str) -> Query {
+        Query(form_urlencoded::parse(text.as_bytes()).into_owned().collect())
+    }
+
+    /// Empty if it is missing.
+    pub(super) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    pub(super) fn space(&self) -> &str {
+        Some(self.get("space")).filter(|space| !space.is_empty()).unwrap_or(DEFAULT_SPACE)
+    }
+
+    /// The time to show: milliseconds from the slider, or a time that was typed. `None` for now.
+    pub(super) fn moment(&self) -> Result<Option<u64>> {
+        let text = self.get("at");
+        if text.trim().is_empty() {
+            return Ok(None);
+        }
+        let ms = text.parse().or_else(|_| time::parse(text)).map_err(Error::command)?;
+        Ok(Some(ms).filter(|ms| (1..time::now_ms()).contains(ms)))
+    }
+
+    /// A link to the same screen with one parameter changed.
+    pub(super) fn with(&self, name: &str, value: &str) -> String {
+        let others = self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        to("", others.filter(|(other, _)| *other != name).chain([(name, value)]))
+    }
+}
+
+/// A link to a screen. Empty parameters are left out.
+pub(super) fn to<'a>(
+    screen: &str,
+    parameters: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> String {
+    let given = parameters.into_iter().filter(|(_, value)| !value.is_empty());
+    format!(
+        "{screen}?{}",
+        form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
+    )
+}
+
+pub(super) fn pool(space: &str, name: &str) -> String {
+    to("pool", [("space", space), ("name", name)])
+}
+
+pub(super) fn address(space: &str, address: &str) -> String {
+    to("address", [("space", space), ("address", address)])
+}
+
+/// Without a name, the screen shows the whole namespace.
+pub(super) fn pod(namespace: &str, name: &str) -> String {
+    to("pod", [("namespace", namespace), ("name", name)])
+}
+
+pub(super) fn node(node: &v1::Node) -> String {
+    to("node", [("cluster", node.cluster.as_str()), ("name", &node.name)])
+}
+
+/// A page for operators, such as `docs/operate/pools.md#reservations` or `pools.md`.
+pub(super) fn manual(page: &str) -> String {
+    format!("manual?page={}", page.trim_start_matches("docs/operate/"))
+}

@@ -1,0 +1,128 @@
+//! Small pieces of several screens.
+
+use maud::{Markup, Render, html};
+use quorate_proto::space::DEFAULT_SPACE;
+use quorate_proto::v1;
+
+use super::link;
+use crate::foreign::quote;
+use crate::text::{escape, roughly};
+use crate::time;
+
+/// A text of other people. Beyond what HTML needs, characters that are invisible or reverse a line are made visible.
+pub(super) struct Text<'a>(pub(super) &'a str);
+
+impl Render for Text<'_> {
+    fn render_to(&self, page: &mut String) {
+        escape(self.0).render_to(page);
+    }
+}
+
+/// A number with separators, or as `1.8e19` if it is too long to read.
+pub(super) fn count(number: impl Into<u128>) -> String {
+    match number.into() {
+        small @ ..1_000 => small.to_string(),
+        medium @ 1_000..1_000_000_000_000 => {
+            format!("{},{:03}", count(medium / 1_000), medium % 1_000)
+        }
+        large => format!("{:.1e}", large as f64),
+    }
+}
+
+/// A call of `quoratectl`, ready to copy. Empty arguments are left out.
+pub(super) fn command(purpose: &str, arguments: &[&str]) -> Markup {
+    let words = arguments.iter().filter(|word| !word.is_empty());
+    html! {
+        div.command {
+            span { (purpose) }
+            code { "quoratectl" @for word in words { " " span { (quote(&escape(word))) } } }
+            button.copy type="button" aria-label={ "Copy: " (purpose) } { "Copy" }
+        }
+    }
+}
+
+/// The option that chooses a space; empty for the default one.
+pub(super) fn in_space(space: &str) -> String {
+    if space == DEFAULT_SPACE { String::new() } else { format!("--space={space}") }
+}
+
+/// The space, unless it is the default one.
+pub(super) fn space(space: &str) -> Markup {
+    html! { @if space != DEFAULT_SPACE { " " span.tag { "space " (Text(space)) } } }
+}
+
+pub(super) fn address(space: &str, address: &str) -> Markup {
+    html! { a.mono href=(link::address(space, address)) { (Text(address)) } }
+}
+
+/// `NAMESPACE/NAME`, if the runtime has named the pod.
+pub(super) fn pod_name(pod: Option<&v1::Pod>) -> Option<String> {
+    pod.filter(|pod| !pod.name.is_empty()).map(|pod| format!("{}/{}", pod.namespace, pod.name))
+}
+
+/// The pod, or else the container.
+pub(super) fn pod(pod: &Option<v1::Pod>, attachment: &Option<v1::Attachment>) -> Markup {
+    html! {
+        @if let Some((pod, name)) = pod.as_ref().zip(pod_name(pod.as_ref())) {
+            a href=(link::pod(&pod.namespace, &pod.name)) { (Text(&name)) }
+        } @else if let Some(attachment) = attachment {
+            span.mono { (Text(&attachment.container_id.chars().take(12).collect::<String>())) }
+        }
+    }
+}
+
+pub(super) fn node(node: Option<&v1::Node>) -> Markup {
+    html! { @if let Some(node) = node { a href=(link::node(node)) title=(Text(&node.cluster)) { (Text(&node.name)) } } }
+}
+
+pub(super) fn node_of(attachment: &Option<v1::Attachment>) -> Markup {
+    node(attachment.as_ref().and_then(|attachment| attachment.node.as_ref()))
+}
+
+/// Such as "3m ago".
+pub(super) fn ago(wall_ms: u64) -> Markup {
+    html! {
+        @if wall_ms == 0 { "unknown" } @else {
+            time title=(time::local(wall_ms)) { (roughly(time::now_ms().saturating_sub(wall_ms))) " ago" }
+        }
+    }
+}
+
+/// A table, or a sentence if it has no rows. On a phone, each row becomes a few lines.
+pub(super) fn table<const N: usize>(
+    titles: [&str; N],
+    rows: impl IntoIterator<Item = [Markup; N]>,
+    empty: &str,
+) -> Markup {
+    let mut rows = rows.into_iter().peekable();
+    html! {
+        @if rows.peek().is_none() { p.muted { (empty) } } @else {
+            table.list {
+                thead { tr { @for title in titles { th { (title) } } } }
+                tbody { @for row in rows { tr { @for (cell, title) in row.iter().zip(titles) { td data-title=(title) { (cell) } } } } }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_stays_one_word_of_a_command() {
+        let shown = command("", &["explain", "", "a/$(b)';\n<i>"]).into_string();
+        assert!(
+            shown.contains(r"explain</span> <span>'a/$(b)'\'';\n&lt;i&gt;'</span></code>"),
+            "{shown}"
+        );
+    }
+
+    #[test]
+    fn large_numbers_can_be_read() {
+        assert_eq!(
+            [999, 1_000, 16_007_214, u64::MAX].map(count),
+            ["999", "1,000", "16,007,214", "1.8e19"]
+        );
+    }
+}

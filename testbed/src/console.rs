@@ -1,0 +1,55 @@
+//! A running `quoratectl console`.
+
+use anyhow::{Context, Result};
+
+use crate::cluster::{Cluster, PATIENCE};
+use crate::http;
+use crate::process::Process;
+use crate::wait::until;
+
+/// The console of a cluster without TLS. Dropping it ends it.
+pub struct Console {
+    /// `HOST:PORT`.
+    pub address: String,
+    /// The path of its first screen.
+    pub root: String,
+    _process: Process,
+}
+
+impl Console {
+    /// Starts it with these arguments.
+    ///
+    /// # Errors
+    /// It prints no address.
+    pub async fn start(cluster: &Cluster, arguments: &[&str]) -> Result<Console> {
+        let mut command = std::process::Command::new(cluster.binaries().ctl());
+        command.args(cluster.endpoints().iter().map(|endpoint| format!("--endpoints={endpoint}")));
+        command.args(["--insecure", "console"]).args(arguments);
+        let process = Process::start(command, &cluster.folder().join("console.log"))?;
+        let (address, root) = until("the address of the console", PATIENCE, async || {
+            let printed = process.tail(5);
+            let url =
+                printed.lines().find_map(|line| line.strip_prefix("http://")?.split_once('/'));
+            url.map(|(address, root)| (address.to_owned(), format!("/{root}"))).context(printed)
+        })
+        .await?;
+        Ok(Console { address, root, _process: process })
+    }
+
+    /// The URL of a screen, such as `nodes`.
+    pub fn url(&self, screen: &str) -> String {
+        format!("http://{}{}{screen}", self.address, self.root)
+    }
+
+    /// Status code and HTML of a screen.
+    ///
+    /// # Errors
+    /// There is no answer.
+    pub async fn get(&self, screen: &str) -> Result<(u16, String)> {
+        let request =
+            format!("GET {}{screen} HTTP/1.1\r\nHost: {}\r\n\r\n", self.root, self.address);
+        http::exchange(&self.address, &request, PATIENCE)
+            .await
+            .map(|(code, _head, body)| (code, body))
+    }
+}
