@@ -23,7 +23,8 @@ impl Console {
     /// It prints no address.
     pub async fn start(cluster: &Cluster, arguments: &[&str]) -> Result<Console> {
         let mut command = std::process::Command::new(cluster.binaries().ctl());
-        command.args(cluster.endpoints().iter().map(|endpoint| format!("--endpoints={endpoint}")));
+        let endpoints: Vec<String> = cluster.endpoints().iter().map(ToString::to_string).collect();
+        command.env("QUORATE_ENDPOINTS", endpoints.join(","));
         command.args(["--insecure", "console"]).args(arguments);
         let process = Process::start(command, &cluster.folder().join("console.log"))?;
         let (address, root) = until("the address of the console", PATIENCE, async || {

@@ -51,6 +51,10 @@ async fn health(browser: &Browser) -> Result<()> {
     browser.shows("main", "3 waiting, for up to 25m").await?;
     browser.shows(".scroll", "network namespace").await?;
     browser.photograph("nodes").await?;
+    browser.click(".scroll a").await?;
+    browser.shows("main", "has found no running pod").await?;
+    browser.keys("body", "n").await?;
+    browser.shows("h1", "Nodes").await?;
     browser.click("a[href$=worker-07]").await?;
     browser.shows("aside", "spool waits").await?;
     browser.photograph("node").await
@@ -77,7 +81,7 @@ async fn maps(browser: &Browser) -> Result<()> {
     browser.click(".copy").await?;
     assert_eq!(
         browser.evaluate("navigator.clipboard.readText()").await?,
-        "quoratectl history --address 172.21.0.33 --limit 0"
+        "quoratectl --insecure history --address 172.21.0.33 --limit 0"
     );
     browser.photograph("address").await?;
     browser.click(".timeline a[href^=pod]").await?;
@@ -103,10 +107,11 @@ async fn zoom(browser: &Browser) -> Result<()> {
         }
         browser.shows(".zoom b", closest).await?;
     }
-    browser.keys("body", "-").await?;
-    browser.shows(".zoom b", "/114").await?;
+    browser.keys("body", "g-").await?;
+    browser.shows("#pointed", "fd00:20::/124").await?;
     for (text, found) in [
         ("wroker-07", "worker-07"),
+        ("172.16.0.0/12", "172.20.0.0/20"),
         ("checkou", "shop/checkout-"),
         ("192,O.2.3", "192.0.2.3"),
         ("129.0.2.4", "192.0.2.4"),
@@ -157,6 +162,8 @@ async fn other_sites_names_and_users_are_refused() -> Result<()> {
         ("GET /\r\nHost: HERE", 403),
         ("POST ROOT\r\nHost: HERE", 405),
         ("GET ROOTmanual?page=../../Cargo.toml\r\nHost: HERE", 404),
+        ("GET ROOTaddress?address=::1&at=1403\r\nHost: HERE", 400),
+        ("GET ROOTaddress?address=::1&at=2999-01-01\r\nHost: HERE", 400),
         ("GET ROOTpool?name=none\r\nHost: HERE", 404),
         ("GET ROOTaddress?address=%ff%00\r\nHost: HERE", 400),
     ] {

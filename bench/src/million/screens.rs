@@ -43,6 +43,7 @@ impl Screens {
             ("console: node", "node?cluster=local&name=worker-0007".to_owned(), "web-"),
             ("console: nodes", "nodes".to_owned(), "worker-"),
             ("console: live", "live".to_owned(), "web-"),
+            ("console: part of a name", "search?q=web-0".to_owned(), "/web-0"),
             ("console: search", "search?q=10,0.0.7".to_owned(), "in use by"),
         ] {
             let mut runs = Vec::new();

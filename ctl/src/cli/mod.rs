@@ -154,6 +154,31 @@ impl Cli {
         Output { format: self.output, headers: !self.no_headers }
     }
 
+    /// The options with which another command in the same environment reaches the same cluster.
+    pub(crate) fn connection(&self) -> Vec<String> {
+        let path = |file: &Option<PathBuf>| file.as_ref().map(|file| file.display().to_string());
+        let endpoints =
+            self.endpoints.iter().map(ToString::to_string).reduce(|all, next| all + "," + &next);
+        let options = [
+            ("endpoints", endpoints),
+            ("kubeconfig", path(&self.kubeconfig)),
+            ("kube-context", self.kube_context.clone()),
+            ("kube-namespace", self.kube_namespace.clone()),
+            ("tls-ca", path(&self.tls_ca)),
+            ("tls-cert", path(&self.tls_cert)),
+            ("tls-key", path(&self.tls_key)),
+        ];
+        let command = Cli::command();
+        let given = options.into_iter().filter_map(|(name, value)| {
+            let option = command.get_arguments().find(|option| option.get_long() == Some(name))?;
+            let inherited = option.get_env().and_then(|variable| std::env::var(variable).ok());
+            value
+                .filter(|value| Some(value) != inherited.as_ref())
+                .map(|value| format!("--{name}={value}"))
+        });
+        given.chain(self.insecure.then(|| "--insecure".to_owned())).collect()
+    }
+
     /// Refuses common options that the command cannot honour, before it changes anything.
     pub(crate) fn check(&self) -> Result<()> {
         if matches!(self.output, Format::Csv | Format::Name) && !self.command.is_list() {

@@ -36,6 +36,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::print_note;
+use crate::cli::Cli;
 use crate::cli::console::ConsoleArgs;
 use crate::error::{Error, Result};
 use crate::output;
@@ -53,7 +54,9 @@ const MAX_REQUEST: usize = 64 << 10;
 #[error("cannot listen for the browser: {0}. Choose another --port, or leave it out")]
 struct CannotListen(io::Error);
 
-pub(super) async fn run(session: &Session, arguments: ConsoleArgs) -> Result<()> {
+pub(super) async fn run(cli: &Cli, arguments: &ConsoleArgs) -> Result<()> {
+    let session = &Session::open(cli).await?;
+    parts::CONNECTION.get_or_init(|| cli.connection());
     let failed = |error| Error::command(CannotListen(error));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, arguments.port.unwrap_or(0)));
     let listener = listener.await.map_err(failed)?;

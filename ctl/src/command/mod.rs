@@ -49,6 +49,7 @@ pub(crate) async fn run(cli: Cli) -> Result<()> {
     cli.check()?;
     match &cli.command {
         Command::Completion { shell } => complete::script(*shell),
+        Command::Console(arguments) => Box::pin(console::run(&cli, arguments)).await,
         Command::Names(arguments) => complete::names(arguments).await,
         Command::Version => {
             output::write(cli.output(), &Version { version: env!("CARGO_PKG_VERSION") })
@@ -78,7 +79,6 @@ async fn with_cluster(session: &Session, kubectl: &Kubectl, command: Command) ->
         Command::Backup(arguments) => backup::run(session, arguments).await,
         Command::Recovery(command) => recovery::run(session, command).await,
         Command::Apply(arguments) => apply::run(session, arguments).await,
-        Command::Console(arguments) => console::run(session, arguments).await,
         Command::Doctor(arguments) => doctor::run(session, arguments).await,
         Command::Explain(arguments) => explain::run(session, arguments).await,
         Command::Leaks(arguments) => leaks::run(session, arguments).await,
@@ -92,6 +92,7 @@ async fn with_cluster(session: &Session, kubectl: &Kubectl, command: Command) ->
         Command::AuditWhereabouts(_)
         | Command::AuditHostLocal(_)
         | Command::Certs(_)
+        | Command::Console(_)
         | Command::Names(_)
         | Command::Completion { .. }
         | Command::Version => Ok(()),

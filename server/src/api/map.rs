@@ -112,7 +112,8 @@ impl MapQuery {
 fn past(now: PoolUsage, owners: &BlockOwners) -> PoolUsage {
     let size = 1_u64.checked_shl((owners.cidr.max_prefix_len() - owners.cidr.prefix_len()).into());
     let all = u64::try_from(owners.count).unwrap_or(0).min(size.unwrap_or(u64::MAX));
-    let used = all.min(now.capacity.try_into().unwrap_or(u64::MAX));
+    // Only the sum is known. Of a block with both kinds, as many count as outside as there are now.
+    let used = all.saturating_sub(now.outside).min(now.capacity.try_into().unwrap_or(u64::MAX));
     let unused = now.capacity - u128::from(used);
     let reserved = now.reserved.min(unused);
     PoolUsage {

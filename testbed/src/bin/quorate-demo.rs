@@ -24,7 +24,7 @@ async fn run() -> Result<ExitCode> {
     let endpoints: Vec<String> = demo.cluster.endpoints().iter().map(ToString::to_string).collect();
     writeln!(
         stderr(),
-        "For its commands: alias quoratectl='{} --insecure --endpoints {}'",
+        "For its commands: alias quoratectl='{} --endpoints {}'",
         demo.cluster.binaries().ctl().display(),
         endpoints.join(",")
     )?;

@@ -7,10 +7,12 @@ use super::link::{self, Query};
 use super::page::Page;
 use super::parts::{self, Text, ago, command};
 use super::timeline::{self, Holding};
+use crate::command::leaks;
 use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::text::roughly;
 use crate::time;
+use crate::view::leaks::{because, findings_of};
 
 pub(super) async fn read(
     session: &Session,
@@ -37,10 +39,12 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
     let found = read(session, space, address, at_ms).await?;
     let owners = || found.allocation.iter().chain(&found.shared_with);
     let present = owners().map(|owner| Holding::present(space, address, owner)).collect();
+    let kept = why_kept(session, &found).await;
     let body = html! {
         h1 { small { "Address" } span.mono { (Text(address)) } " " span.tag.accent[found.allocation.is_some()] { (state(&found)) } (parts::space(space)) }
         div.columns {
             div {
+                @if let Some(why) = kept { p.banner { "Its agent has found no running pod for it: " (why) "." } }
                 @if let Some(past) = &found.past {
                     section.card {
                         h2 { "At " (time::local(at_ms)) }
@@ -59,12 +63,22 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
     Ok(Page::new(address, body).every(5))
 }
 
+/// What the agent says, if it has doubts about the owner.
+async fn why_kept(session: &Session, found: &v1::GetAddressResponse) -> Option<&'static str> {
+    let owner = found.allocation.as_ref().filter(|_| !session.is_stale())?.attachment.as_ref()?;
+    let agents = leaks::agents(session, owner.node.as_ref()).await.ok()?;
+    let mut findings = findings_of(agents.first()?)?.0.attachments.iter();
+    findings.find(|one| one.attachment.as_ref() == Some(owner)).map(|one| because(&one.reason))
+}
+
 pub(super) fn state(found: &v1::GetAddressResponse) -> &'static str {
     match (found.state(), found.withheld()) {
         (AddressState::Allocated, _) => "in use",
         (AddressState::Cooling, _) => "resting",
         (AddressState::Reserved, _) => "reserved",
         (AddressState::Gateway, _) => "gateway",
+        // Release 0.1.0 gives no reasons.
+        _ if found.pools.is_empty() => "in no pool",
         (_, Withheld::NoPool) => "in no pool",
         (_, Withheld::Excluded) => "excluded",
         (_, Withheld::OutsideRange) => "outside the pool's range",
@@ -110,8 +124,8 @@ fn commands(space: &str, address: &str, found: &v1::GetAddressResponse) -> Marku
             (command("Its whole history", &["history", "--address", address, space, "--limit", "0"]))
             @if let Some(v1::Reservation { first, last, .. }) = &found.reservation {
                 @let range = if last.is_empty() || last == first { first.clone() } else { format!("{first}-{last}") };
-                (command("End its reservation", &["reservation", "delete", &range, space]))
-            } @else {
+                (command("End the whole reservation", &["reservation", "delete", &range, space]))
+            } @else if found.withheld() == Withheld::Unspecified {
                 (command("Keep it from new pods", &["reservation", "create", address, space]))
             }
             @if found.allocation.is_some() { (command("Release it, if its container is gone", &["address", "release", address, space])) }

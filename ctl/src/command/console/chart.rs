@@ -104,21 +104,22 @@ pub(super) fn trend(hours: &[PoolHour]) -> Markup {
         .iter()
         .map(|hour| format!("H{:.2}V{:.2}", x(hour.wall_ms), y(hour.allocated)))
         .collect();
-    let line = format!("M0 {:.2}{steps}H100", y(shown.first().unwrap_or(last).allocated));
+    let at_first = shown.first().unwrap_or(last).allocated;
+    let line = format!("M0 {:.2}{steps}H100", y(at_first));
     let span = roughly(now_ms - start_ms);
     html! {
         svg.trend viewBox="0 0 100 100" preserveAspectRatio="none" role="img" {
-            title { "Addresses in use in the last " (span) "; at most " (count(most)) }
+            title { "Addresses in use in the last " (span) @if has_ceiling { ". The dotted line is the capacity" } }
             path.area d={ (line) "V100H0Z" } {}
             path.line d=(line) {}
             @if has_ceiling { path.ceiling d=(format!("M0 {:.2}H100", y(last.capacity))) {} }
         }
         p.forecast {
-            span.muted { "Last " (span) }
+            span.muted { (count(at_first)) " → " (count(last.allocated)) " in " (span) }
             @match full_at(hours, now_ms) {
                 Some(at) if at <= now_ms => b.critical { "Full now" },
                 Some(at) => b.warning[at - now_ms < SHOWN_MS] {
-                    "Full on " (time::local(at).split(' ').next().unwrap_or_default()) ", in " (roughly(at - now_ms))
+                    "Full on " (time::local(at).split(' ').next().unwrap_or_default())
                 },
                 None if now_ms - start_ms < 24 * HOUR_MS => span.muted { "A forecast needs one day" },
                 None => span.muted { "Not full soon" },

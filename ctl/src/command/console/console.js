@@ -14,7 +14,7 @@ async function load(url, isWanted = () => true) {
   one("#offline").hidden = Boolean(main);
   if (!main || turn !== latest || !isWanted()) return;
   const focused = stops().find((stop) => stop === document.activeElement);
-  const name = (stop) => stop.id || stop.getAttribute("href") || stop.ariaLabel;
+  const name = (stop) => stop.id || stop.closest("#map a")?.title.split(": ")[0] || stop.getAttribute("href") || stop.ariaLabel;
   const [scrolled, page] = [one(".scroll")?.scrollTop, scrollY];
   one("main").replaceWith(main);
   one(".scroll")?.scrollTo(0, scrolled);
@@ -68,8 +68,14 @@ for (const kind of ["pointerover", "focusin"]) {
   });
 }
 
+// Whoever zooms with a key stays in the map, at its first cell that is in use.
+const focusMap = () => (one("#map a:not(.free, .withheld)") ?? one("#map a"))?.focus();
+if (sessionStorage.zoomed) focusMap();
+delete sessionStorage.zoomed;
+
 addEventListener("keydown", (event) => {
   const { key, target } = event;
+  if (["Enter", "-"].includes(key) && target.matches("#map a")) sessionStorage.zoomed = "yes";
   if (key === "Escape") target.blur();
   if (event.ctrlKey || event.metaKey || event.altKey || target.matches("input:not(#slider)")) return;
   const columns = Number(one("#map")?.dataset.columns);
@@ -78,6 +84,8 @@ addEventListener("keydown", (event) => {
   if (step && target.matches("#map a")) {
     const cells = [...document.querySelectorAll("#map a")];
     cells[cells.indexOf(target) + step]?.focus();
+  } else if (key === "g") {
+    focusMap();
   } else if (shortcut) {
     shortcut.focus();
     shortcut.id === "search" ? shortcut.select() : shortcut.click();

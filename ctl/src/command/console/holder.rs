@@ -18,7 +18,7 @@ const MOST: usize = 250;
 
 pub(super) async fn pod(session: &Session, query: &Query) -> Result<Page> {
     let (namespace, name) = (query.get("namespace"), query.get("name"));
-    if name.is_empty() && namespace.is_empty() {
+    if namespace.is_empty() {
         return Ok(Page::not_found());
     }
     let request = v1::ListAddressesRequest {
@@ -28,8 +28,10 @@ pub(super) async fn pod(session: &Session, query: &Query) -> Result<Page> {
     };
     let held = addresses(session, request, MOST).await?;
     if name.is_empty() {
-        let commands =
-            command("List all its addresses", &["address", "list", "--namespace", namespace]);
+        let commands = command(
+            "List all its addresses",
+            &["address", "list", &format!("--namespace={namespace}")],
+        );
         return Ok(page("Namespace", namespace, &in_use(&held), &html! {}, &commands));
     }
     let full = &format!("{namespace}/{name}");
@@ -51,9 +53,10 @@ pub(super) async fn pod(session: &Session, query: &Query) -> Result<Page> {
             (parts::address(&one.space, &one.address)) small { (parts::node_of(&one.attachment)) }
         }))
     };
+    let option = &format!("--pod={full}");
     let commands = html! {
-        (command("Why does it get no address?", &["explain", full]))
-        (command("Its whole history", &["history", "--pod", full, "--limit", "0"]))
+        (command("What it holds, and what it was refused", &["explain", option]))
+        (command("Its whole history", &["history", option, "--limit", "0"]))
     };
     let aside = html! { section.card { h2 { "Namespace" } a href=(link::pod(namespace, "")) { (Text(namespace)) } } };
     Ok(page("Pod", full, &main, &aside, &commands))
@@ -93,7 +96,7 @@ pub(super) async fn node(session: &Session, query: &Query) -> Result<Page> {
     let commands = html! {
         (command("List all its addresses", &["address", "list", "--node", full]))
         (command("Its whole history", &["history", "--node", full, "--limit", "0"]))
-        (command("Release everything, if it is dead", &["node", "retire", full]))
+        @if agents.iter().all(nodes::is_silent) { (command("Release everything, if it is dead", &["node", "retire", full])) }
     };
     Ok(page(
         "Node",

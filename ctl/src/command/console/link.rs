@@ -32,8 +32,12 @@ impl Query {
         if text.trim().is_empty() {
             return Ok(None);
         }
-        let ms = text.parse().or_else(|_| time::parse(text)).map_err(Error::command)?;
-        Ok(Some(ms).filter(|ms| (1..time::now_ms()).contains(ms)))
+        let of_slider = text.parse().ok().filter(|_| text.len() >= 12);
+        let ms = of_slider.map_or_else(|| time::parse(text), Ok).map_err(Error::command)?;
+        if ms > time::now_ms() {
+            return Err(Error::Usage("that time is in the future: add its date"));
+        }
+        Ok(Some(ms))
     }
 
     /// A link to the same screen with one parameter changed.
@@ -74,5 +78,5 @@ pub(super) fn node(node: &v1::Node) -> String {
 
 /// A page for operators, such as `docs/operate/pools.md#reservations` or `pools.md`.
 pub(super) fn manual(page: &str) -> String {
-    format!("manual?page={}", page.trim_start_matches("docs/operate/"))
+    format!("manual?page={}", page.rsplit('/').next().unwrap_or_default())
 }

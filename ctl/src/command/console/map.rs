@@ -153,10 +153,11 @@ pub(super) fn draw(
                 "Each cell is " (count(1_u128 << bits)) " addresses"
                 @if palette.colour != "state" { ", in the colour of one of them" } ": click to zoom. "
                 @if let Some(first) = first_used.filter(|_| bits > ZOOM) {
-                    a href=(query.with("cidr", &around(first.into(), u8::MAX).to_string())) { "Go to the first in use" } "."
+                    a href=(query.with("cidr", &around(first.into(), u8::MAX).to_string())) { b { "Go to the first in use" } } "."
                 }
             }
-            @if at_ms.is_some() { " Reservations and settings are those of today; rests are not recorded." }
+            @if at_ms.is_some_and(|ms| ms < map.log_begins_wall_ms) { " That is before the first change that is recorded." }
+            @if at_ms.is_some() { " Reservations and settings are those of today; an address that rested looks free." }
         }
         div #map data-columns=(columns) {
             @for (i, block) in blocks.iter().enumerate() {

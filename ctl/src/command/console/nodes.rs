@@ -16,6 +16,13 @@ use crate::view::leaks::{OUTDATED_MS, because, findings_of};
 const MOST: usize = 200;
 
 pub(super) async fn page(session: &Session) -> Result<Page> {
+    if session.is_stale() {
+        return Ok(Page::new(
+            "Nodes",
+            html! { h1 { "Nodes" } p { "Only a leader has the reports of the agents." } },
+        )
+        .every(5));
+    }
     let mut agents = leaks::agents(session, None).await?;
     agents.sort_by_key(|agent| trouble(agent).is_none());
     let troubled = agents.iter().filter_map(trouble).count();
@@ -36,11 +43,16 @@ pub(super) async fn page(session: &Session) -> Result<Page> {
         (kept(&agents))
         section.card {
             h2 { "Agents" }
+            p.muted { "A spool has the releases of a node that the cluster has not confirmed yet." }
             (table(["Node", "State", "Reported", "Spool", "Version"], rows, "No node has called yet."))
             @if agents.len() > MOST { p.muted { "These are the first " (MOST) ". The search finds the others." } }
         }
     };
     Ok(Page::new("Nodes", body).every(5))
+}
+
+pub(super) fn is_silent(agent: &AgentInfo) -> bool {
+    agent.status.is_none() || agent.age_ms >= OUTDATED_MS
 }
 
 /// What is wrong with a node, if anything.
@@ -66,7 +78,7 @@ fn state(agent: &AgentInfo) -> Markup {
     html! {
         @match trouble(agent) {
             Some(trouble) => span.tag.warning { (trouble) },
-            None if agent.status.is_none() || agent.age_ms >= OUTDATED_MS => span.tag { "silent, holds nothing" },
+            None if is_silent(agent) => span.tag { "silent, holds nothing" },
             None => span.tag.ok { "ok" },
         }
     }

@@ -37,7 +37,8 @@ fn verdict(survey: &Survey, diagnosis: &Diagnosis) -> Markup {
     let findings = diagnosis.findings();
     let urgent = findings.iter().filter(|finding| finding.severity >= Severity::Warning).count();
     let worst =
-        findings.first().filter(|_| urgent > 0).map_or(Severity::Ok, |finding| finding.severity);
+        diagnosis.checks.iter().map(|check| check.status).max().unwrap_or(Severity::Unknown);
+    let is_complete = diagnosis.checks.iter().all(|check| check.status != Severity::Unknown);
     let allocations = survey
         .statuses()
         .max_by_key(|status| status.applied_index)
@@ -46,7 +47,13 @@ fn verdict(survey: &Survey, diagnosis: &Diagnosis) -> Markup {
         div.heading {
             h1 {
                 i class={ "dot " (worst.word()) } {}
-                @match urgent { 0 => "All is well", 1 => "One thing needs you", _ => { (urgent) " things need you" } }
+                @match urgent {
+                    0 if !is_complete => "Nothing found, but not everything could be checked",
+                    0 if worst == Severity::Note => "Nothing is urgent",
+                    0 => "All is well",
+                    1 => "One thing needs you",
+                    _ => { (urgent) " things need you" }
+                }
             }
             dl.figures {
                 @if let Some(allocations) = allocations { div { dt { "Allocations" } dd { (count(allocations)) } } }
@@ -65,7 +72,7 @@ fn findings(diagnosis: &Diagnosis) -> Markup {
             ul.checks {
                 @for check in &diagnosis.checks {
                     li class={ "tag " (check.status.word()) } title=(check.summary) {
-                        @match check.status { Severity::Ok | Severity::Note => "✓ ", Severity::Unknown => "? ", _ => "! " }
+                        @match check.status { Severity::Ok => "✓ ", Severity::Note => "• ", Severity::Unknown => "? ", _ => "! " }
                         (check.check)
                     }
                 }
@@ -78,7 +85,7 @@ fn findings(diagnosis: &Diagnosis) -> Markup {
 fn finding(finding: &Finding) -> Markup {
     html! {
         div class={ "finding " (finding.severity.word()) } {
-            b { (sentence(finding.problem)) }
+            b { @if finding.severity == Severity::Note { "Note: " } (sentence(finding.problem)) }
             ul {
                 @for subject in finding.subjects.iter().take(MAX_SUBJECTS) { li { (sentence(subject)) } }
                 @if finding.subjects.len() > MAX_SUBJECTS { li { "and " (finding.subjects.len() - MAX_SUBJECTS) " more" } }

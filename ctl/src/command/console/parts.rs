@@ -1,5 +1,7 @@
 //! Small pieces of several screens.
 
+use std::sync::OnceLock;
+
 use maud::{Markup, Render, html};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
@@ -8,6 +10,9 @@ use super::link;
 use crate::foreign::quote;
 use crate::text::{escape, roughly};
 use crate::time;
+
+/// Options that every command gets, so that it does not go to another cluster than the one that is shown.
+pub(super) static CONNECTION: OnceLock<Vec<String>> = OnceLock::new();
 
 /// A text of other people. Beyond what HTML needs, characters that are invisible or reverse a line are made visible.
 pub(super) struct Text<'a>(pub(super) &'a str);
@@ -31,13 +36,23 @@ pub(super) fn count(number: impl Into<u128>) -> String {
 
 /// A call of `quoratectl`, ready to copy. Empty arguments are left out.
 pub(super) fn command(purpose: &str, arguments: &[&str]) -> Markup {
-    let words = arguments.iter().filter(|word| !word.is_empty());
+    let connection = CONNECTION.get().into_iter().flatten().map(String::as_str);
+    let words = connection.chain(arguments.iter().copied()).filter(|word| !word.is_empty());
     html! {
         div.command {
             span { (purpose) }
-            code { "quoratectl" @for word in words { " " span { (quote(&escape(word))) } } }
+            code { "quoratectl" @for word in words { " " span { (shell_word(word)) } } }
             button.copy type="button" aria-label={ "Copy: " (purpose) } { "Copy" }
         }
+    }
+}
+
+/// Invisible characters are written as bytes, which bash and zsh read back.
+fn shell_word(word: &str) -> String {
+    if escape(word) == word {
+        quote(word)
+    } else {
+        format!("$'{}'", word.as_bytes().escape_ascii())
     }
 }
 
@@ -57,7 +72,8 @@ pub(super) fn address(space: &str, address: &str) -> Markup {
 
 /// `NAMESPACE/NAME`, if the runtime has named the pod.
 pub(super) fn pod_name(pod: Option<&v1::Pod>) -> Option<String> {
-    pod.filter(|pod| !pod.name.is_empty()).map(|pod| format!("{}/{}", pod.namespace, pod.name))
+    pod.filter(|pod| !pod.name.is_empty() && !pod.namespace.is_empty())
+        .map(|pod| format!("{}/{}", pod.namespace, pod.name))
 }
 
 /// The pod, or else the container.
@@ -111,11 +127,12 @@ mod tests {
 
     #[test]
     fn a_name_stays_one_word_of_a_command() {
-        let shown = command("", &["explain", "", "a/$(b)';\n<i>"]).into_string();
-        assert!(
-            shown.contains(r"explain</span> <span>'a/$(b)'\'';\n&lt;i&gt;'</span></code>"),
-            "{shown}"
-        );
+        for name in ["a/$(b)';<i>", "z\u{200b}'\\\n$(b)"] {
+            let line = format!("printf %s {}", shell_word(name));
+            assert_eq!(escape(&line), line);
+            let read = std::process::Command::new("bash").args(["-c", &line]).output().unwrap();
+            assert_eq!(read.stdout, name.as_bytes());
+        }
     }
 
     #[test]

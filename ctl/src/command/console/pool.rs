@@ -20,7 +20,8 @@ const STEPS: u64 = 200;
 pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
     let (client, budget, consistency) = (&session.client, session.budget(), session.consistency);
     let (space, name) = (query.space(), query.get("name"));
-    let at_ms = query.moment()?;
+    let moment = query.moment();
+    let at_ms = moment.as_ref().ok().copied().flatten();
     let drawn = v1::MapPoolRequest {
         space: space.into(),
         name: name.into(),
@@ -59,6 +60,7 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
         }
         div.columns {
             section.card {
+                @if let Err(error) = moment { p.banner { "This is the pool now, not at " (Text(query.get("at"))) ": " (error) } }
                 @match drawn {
                     Ok(drawn) => (map::draw(query, network, &drawn, at_ms, &slider(query, drawn.log_begins_wall_ms, at_ms))),
                     Err(error) => {
@@ -74,7 +76,7 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
                     @if let Ok(trend) = trend { (chart::trend(&trend.hours)) }
                 }
                 (settings(&pool, &spec))
-                (commands(&spec, network))
+                (commands(&spec, network, shares))
             }
         }
     };
@@ -97,7 +99,7 @@ fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Markup {
                 }
                 form {
                     (kept)
-                    input #moment name="at" aria-label="Show the pool at this time" placeholder="Go back to 14:03, 2h, …"
+                    input #moment name="at" aria-label="Show the pool at this time" placeholder="Go back: 2h, 3d, a date"
                         value=[at_ms.map(time::local)];
                 }
             }
@@ -127,17 +129,17 @@ fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Markup {
     }
 }
 
-fn commands(spec: &v1::PoolSpec, network: IpNet) -> Markup {
+fn commands(spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Markup {
     let (name, space) = (spec.name.as_str(), &parts::in_space(&spec.space));
     html! {
         section.card {
             h2 { "Commands" }
             (command("Export its addresses", &["address", "list", "--pool", name, space, "-o", "csv"]))
-            @if let Some(wider) = network.supernet().filter(|_| spec.name != spec.cidr) {
+            @if let Some(wider) = network.supernet().filter(|_| spec.name != spec.cidr && shares.free < shares.capacity / 2) {
                 (command("Double it, if those addresses are yours", &["pool", "update", name, space, "--cidr", &wider.to_string()]))
             }
             @if spec.disabled() { (command("Use it again", &["pool", "enable", name, space])) }
-            (command("Stop using it", &["pool", "drain", name, space]))
+            (command(if spec.disabled() { "List the pods to restart" } else { "Stop using it" }, &["pool", "drain", name, space]))
         }
     }
 }

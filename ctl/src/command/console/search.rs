@@ -20,7 +20,7 @@ const MOST: usize = 40;
 /// Most addresses that are looked up because they may have been meant.
 const MAX_GUESSES: usize = 12;
 /// Number of addresses in use, and of changes, among whose pods a part of a name is searched.
-const SKIMMED: usize = 3_000;
+const SKIMMED: (usize, usize) = (5_000, 1_000);
 /// A namespace and a pod name together are shorter.
 const LONGEST: usize = 400;
 
@@ -72,10 +72,12 @@ pub(super) async fn find(session: &Session, text: &str) -> Result<Found> {
     let body = html! {
         h1 { small { "Search" } (Text(text)) }
         section.card {
-            @if exact == 0 && typos::exact(text).is_some() { p { "No pool has this address." } }
+            @if let Some(address) = typos::exact(text).filter(|_| exact == 0 && network(text).is_none()) {
+                p { "No pool has this address now. " a href=(link::address("", &address.to_string())) { "Its history" } }
+            }
             @if exact == 0 && !all.is_empty() { h2 { "Did you mean" } }
             (table(["Name", "Kind", "More"], rows, "Nothing was found."))
-            p.muted { "NAMESPACE/NAME finds every pod that the cluster remembers. A part of a name is searched among a few thousand pods only." }
+            p.muted { "NAMESPACE/NAME finds every pod. A part of a name is searched among the first " (SKIMMED.0) " addresses, and NAMESPACE/PART among those of the namespace." }
         }
     };
     Ok(Found::Several(Page { searched: text.to_owned(), ..Page::new("Search", body) }))
@@ -101,8 +103,11 @@ fn networks(pools: &[v1::PoolSpec], text: &str) -> Vec<Match> {
     else {
         return Vec::new();
     };
-    let found = pools_around(pools, network).map(|pool| {
-        let name = network.to_string();
+    let inside = pools.iter().filter(|pool| {
+        pool.cidr.parse().is_ok_and(|own: IpNet| own != network && network.contains(&own))
+    });
+    let around = pools_around(pools, network).map(|pool| (pool, network.to_string()));
+    let found = around.chain(inside.map(|pool| (pool, pool.cidr.clone()))).map(|(pool, name)| {
         let link = link::to(
             "pool",
             [("space", pool.space.as_str()), ("name", &pool.name), ("cidr", &name)],
@@ -186,7 +191,7 @@ fn fit(full: &str, text: &str) -> Option<Fit> {
     };
     if names.contains(&text) {
         Some(Fit::Exact)
-    } else if full.contains(text) {
+    } else if text.split('/').all(|part| full.contains(part)) {
         Some(Fit::Part)
     } else {
         names.iter().any(is_similar).then_some(Fit::Similar)
@@ -222,8 +227,8 @@ async fn holders(
         [of_pod, of_node].into_iter().flatten().flat_map(|log| log.events).collect();
     if held.is_empty() && events.is_empty() {
         let (first, latest) = tokio::try_join!(
-            addresses(session, pods(group, ""), SKIMMED),
-            newest_events(session, v1::EventFilter::default(), 0, SKIMMED)
+            addresses(session, pods(group, ""), SKIMMED.0),
+            newest_events(session, v1::EventFilter::default(), 0, SKIMMED.1)
         )?;
         (held, events) = (first, latest.events);
     }
