@@ -28,7 +28,7 @@ run: setup ## Demonstrate a local cluster: pods, a killed leader, clean-up (KEEP
 
 console: ## Show the console of a local cluster with 5,000 pods (ARGS="--no-browser --port 7680")
 	@scripts/setup.sh console
-	@$(ENV) cargo build --locked $(BINARIES) -p quorate-testbed
+	@$(ENV) cargo build --workspace --locked --test console --bin quorate-demo --bin quorate-server --bin quorate --bin quoratectl
 	@$(BUILT)/debug/quorate-demo $(ARGS)
 
 build: setup ## Build the binaries into target/debug
