@@ -188,6 +188,8 @@ fn about(node: &str) -> Vec<(&'static str, Vec<u8>)> {
     let list = v1::ListAttachmentsRequest { node: who.clone(), ..Default::default() };
     let get = v1::GetAttachmentRequest { attachment: Some(web.clone()), ..Default::default() };
     let status = v1::PublishStatusRequest { node: who.clone(), status: None };
+    let confirm =
+        v1::ConfirmImportsRequest { node: who.clone(), stamp: at(), ..Default::default() };
     let report = v1::ReportRequest {
         node: who,
         machine_id: "m".into(),
@@ -200,6 +202,7 @@ fn about(node: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("ListAttachments", list.encode_to_vec()),
         ("Report", report.encode_to_vec()),
         ("PublishStatus", status.encode_to_vec()),
+        ("ConfirmImports", confirm.encode_to_vec()),
         ("Abort", abort.encode_to_vec()),
         ("Collect", collect.encode_to_vec()),
         ("Release", release(&web).encode_to_vec()),
