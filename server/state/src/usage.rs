@@ -93,7 +93,7 @@ impl State {
     }
 
     /// The usage of a part of a pool's network, in at most `most` blocks of equal size. `None` if
-    /// there is no such pool or part.
+    /// the pool or the part does not exist.
     pub fn map(&self, key: &PoolKey, part: IpNet, most: u32) -> Option<Vec<(IpNet, PoolUsage)>> {
         let entry = self.pools.get(key).filter(|entry| entry.pool.spec.cidr.contains(&part))?;
         let Span { family, first, .. } = Span::of_net(part);

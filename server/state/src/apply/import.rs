@@ -157,7 +157,7 @@ impl Apply<'_> {
         Ok(Done::Imported(results))
     }
 
-    /// Stores an allocation with further addresses, whoever else has them.
+    /// Stores an allocation with further addresses, even if they have other owners.
     pub(super) fn store_foreign(
         &mut self,
         mut new: Allocation,
