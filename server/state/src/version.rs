@@ -9,7 +9,7 @@ use crate::state::State;
 /// The highest cluster version that this build supports. Raise it in a release that changes a
 /// decision of `apply` or adds a field to a command. Such a change must not be used before all
 /// members run that release.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 
 /// A decision that later cluster versions make differently from version 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
