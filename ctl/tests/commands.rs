@@ -143,6 +143,7 @@ fn allocation(name: &str, container_id: &str) -> v1::Allocation {
         revision: Some(v1::Revision { index: 52, position: 3 }),
         made_wall_ms: 1_772_323_200_123,
         addresses: vec![address("10.20.0.11/16", "prod"), address("fd00:20::7/64", "storage")],
+        kept: Vec::new(),
     }
 }
 

@@ -26,10 +26,11 @@ pub struct Identity<'a> {
 pub enum Origin {
     /// The configuration says `"identity": ""`.
     Disabled,
-    /// A launcher pod whose name may have been cut, so that two virtual machines could look like
-    /// one.
+    /// A launcher pod without a configured identity whose name may have been cut, so that two
+    /// virtual machines could look like one.
     CutName,
-    /// A launcher pod: its name without the random end.
+    /// A launcher pod: its name without the random end. If that may have been cut, a configured
+    /// identity that begins with [`LAUNCHER_PREFIX`] stands for it.
     VirtualMachine,
     /// The configuration names the identity.
     Configured,
@@ -50,7 +51,11 @@ impl<'a> Identity<'a> {
             (1..RANDOM_END).contains(&end.len()) && end.bytes().all(|byte| byte.is_ascii_digit());
         let (name, origin) = match configured {
             Some("") => (pod, Origin::Disabled),
-            _ if pod.starts_with(LAUNCHER_PREFIX) && pod.len() >= CUT_AT => (pod, Origin::CutName),
+            None if is_cut(pod) => (pod, Origin::CutName),
+            Some(name) if is_cut(pod) => match name.starts_with(LAUNCHER_PREFIX) {
+                true => (name, Origin::VirtualMachine),
+                false => (name, Origin::Configured),
+            },
             _ if stem.starts_with(LAUNCHER_PREFIX) && is_random => (stem, Origin::VirtualMachine),
             Some(name) => (name, Origin::Configured),
             None if is_number => (pod, Origin::Numbered),
@@ -63,6 +68,11 @@ impl<'a> Identity<'a> {
     pub fn returns(&self) -> bool {
         matches!(self.origin, Origin::VirtualMachine | Origin::Configured | Origin::Numbered)
     }
+}
+
+/// Whether this is the name of a launcher pod that Kubernetes may have cut.
+pub fn is_cut(pod: &str) -> bool {
+    pod.starts_with(LAUNCHER_PREFIX) && pod.len() >= CUT_AT
 }
 
 /// Whether a pod could have this name, if it is not too long: parts of `a-z`, `0-9` and `-` with dots
@@ -110,6 +120,10 @@ mod tests {
         for (length, origin) in [(42, VirtualMachine), (43, CutName)] {
             let pod = format!("virt-launcher-{}-x7k2p", "a".repeat(length));
             assert_eq!(Identity::of(&pod, None).origin, origin);
+        }
+        let cut = format!("virt-launcher-{}x7k2p", "a".repeat(44));
+        for (name, origin) in [("virt-launcher-erp", VirtualMachine), ("erp", Configured)] {
+            assert_eq!(Identity::of(&cut, Some(name)), Identity { name, origin });
         }
     }
 }

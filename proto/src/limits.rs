@@ -13,14 +13,17 @@ pub const MAX_TEXT_BYTES: usize = 4096;
 /// Most slots in a request, choices in a slot, requested addresses, and previous addresses of a
 /// release.
 pub const MAX_SLOTS: usize = 16;
-/// Most exclusions of a range, and most exclusions, routes or DNS entries of a pool.
+/// Most exclusions of a range, routers of a request, and exclusions, routes or DNS entries of a pool.
 pub const MAX_LIST: usize = 256;
 /// Most attachments that one `CollectRequest` releases.
 pub const MAX_VICTIMS: usize = 1_000;
 /// Most claims in one `ReportRequest`.
 pub const MAX_CLAIMS: usize = 1_000;
-/// Most attachments in one `ImportRequest` or `ConfirmImportsRequest`.
+/// Most attachments in one `ImportRequest` or `ConfirmImportsRequest`, and most foreign addresses in
+/// one `ListAttachmentsRequest`.
 pub const MAX_IMPORTS: usize = 1_000;
+/// Most addresses that one interface of a launcher pod keeps for its guest.
+pub const MAX_KEPT: usize = 64;
 /// Most handovers of a cluster.
 pub const MAX_HANDOVERS: usize = 256;
 /// Most networks in the part of a handover.

@@ -80,7 +80,8 @@ reasons! {
     NodeRetired = "NODE_RETIRED", Refused;
     /// The cluster is recovering: it assigns no new address until every node has reported.
     Recovering = "RECOVERING", Refused;
-    /// The recovery cannot end, since nodes have not reported; metadata `count`, `nodes`.
+    /// A recovery cannot end, or a handover cannot go on, since nodes have not reported; metadata
+    /// `count`, `nodes`.
     NodesSilent = "NODES_SILENT", Refused;
     /// A replica does not support the cluster's version, or the requested one; metadata `name`.
     VersionUnsupported = "VERSION_UNSUPPORTED", Refused;

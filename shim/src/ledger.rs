@@ -4,6 +4,7 @@
 //! The agent reports from it, and a cluster recovers from these reports. The container runtime could not tell,
 //! because it does not know the addresses of secondary interfaces.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -54,6 +55,12 @@ pub struct Record {
     /// Whether another plugin gave the addresses. The agent writes these records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
+    /// The addresses that a launcher pod keeps for its guest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<Kept>,
+    /// The gateways and next hops of the container.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub routers: BTreeSet<String>,
 }
 
 impl Record {
@@ -62,7 +69,14 @@ impl Record {
         let imported = allocation.origin() != v1::Origin::Unspecified;
         let pod = allocation.pod.unwrap_or_default();
         let netns = allocation.netns.unwrap_or_default();
+        let routers = allocation
+            .addresses
+            .iter()
+            .flat_map(|held| held.routes.iter().map(|route| &route.gw).chain([&held.gateway]));
+        let kept = |v1::KeptAddress { cidr, space, spare }| Kept { cidr, space, spare };
         Record {
+            routers: routers.filter(|router| !router.is_empty()).cloned().collect(),
+            kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),
             stamp,
@@ -81,10 +95,37 @@ impl Record {
         }
     }
 
+    /// Adds routers that the cluster's answer does not show.
+    pub fn with_routers(mut self, routers: &[String]) -> Record {
+        self.routers.extend(routers.iter().cloned());
+        self
+    }
+
+    /// The pod.
+    pub fn pod(&self) -> v1::Pod {
+        v1::Pod {
+            namespace: self.pod_namespace.clone(),
+            name: self.pod_name.clone(),
+            uid: self.pod_uid.clone(),
+            identity: self.identity.clone(),
+        }
+    }
+
     /// The network namespace as the plugin saw it.
     pub fn network_namespace(&self) -> v1::Netns {
         v1::Netns { path: self.netns.clone(), device: self.netns_device, inode: self.netns_inode }
     }
+}
+
+/// An address that an earlier launcher pod of a virtual machine had. See `quorate.v1.KeptAddress`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Kept {
+    /// The address with the prefix length of its pool.
+    pub cidr: String,
+    /// Address space.
+    pub space: String,
+    /// Whether it was given for a migration.
+    pub spare: bool,
 }
 
 /// One address.
@@ -291,6 +332,8 @@ mod tests {
             incarnation: "i".into(),
             is_of_ledger: true,
             imported: false,
+            kept: Vec::new(),
+            routers: Default::default(),
         }
     }
 

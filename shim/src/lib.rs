@@ -33,6 +33,7 @@ pub mod deliver;
 pub mod durable;
 pub mod epoch;
 pub mod failure;
+pub mod imported;
 pub mod kernel;
 pub mod ledger;
 pub mod lock;

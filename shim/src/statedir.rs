@@ -9,6 +9,7 @@
 //! | `spool/` | durably | one file for each release or abort that is not delivered yet: [`crate::spool`] |
 //! | `spool/.lock` | once | locked (flock) by the run that delivers |
 //! | `spool/*.bad` | renamed | entries that can never be delivered, for an operator to look at |
+//! | `imported/` | by the agent | one file for each running pod with addresses of another plugin: [`crate::imported`] |
 //! | `breaker` | atomically | since when the cluster is unreachable: [`crate::breaker`] |
 //! | `leader` | atomically | the last known leader, written by `quorate-client` |
 //! | `other-clusters/*/` | | the same files for other clusters, and their `servers`: [`crate::clusters`] |
@@ -72,6 +73,11 @@ impl StateDir {
     /// The folder of [`crate::ledger`].
     pub fn ledger(&self) -> PathBuf {
         self.0.join("ledger")
+    }
+
+    /// The folder of [`crate::imported`].
+    pub fn imported(&self) -> PathBuf {
+        self.0.join("imported")
     }
 
     /// The folder of [`crate::spool`].

@@ -15,7 +15,7 @@ fn handover(cidr: &str, part: &[&str], progress: &str) -> v1::SetHandoverRequest
     let part = part.iter().map(ToString::to_string).collect();
     let handover =
         v1::Handover { cidr: cidr.into(), part, progress: progress.into(), ..Default::default() };
-    v1::SetHandoverRequest { handover: Some(handover), end: false }
+    v1::SetHandoverRequest { handover: Some(handover), end: false, ..Default::default() }
 }
 
 fn foreign(i: u32, address: &str) -> v1::ForeignAttachment {
@@ -25,6 +25,7 @@ fn foreign(i: u32, address: &str) -> v1::ForeignAttachment {
         addresses: vec![address.to_owned()],
         spaces: vec![String::new()],
         netns: None,
+        routers: Vec::new(),
     }
 }
 

@@ -67,7 +67,8 @@ async fn set(
     handover: &v1::Handover,
     end: bool,
 ) -> Result<Option<v1::Handover>> {
-    let request = v1::SetHandoverRequest { handover: Some(handover.clone()), end };
+    let request =
+        v1::SetHandoverRequest { handover: Some(handover.clone()), end, checked_by: None };
     let answer = session.client.set_handover(request, session.budget()).await;
     Ok(answer
         .map_err(Error::call(format!("the handover of {} was not changed", handover.cidr)))?

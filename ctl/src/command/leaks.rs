@@ -34,6 +34,7 @@ pub(super) async fn agents(
             page_token,
             node: node.cloned(),
             findings: true,
+            duplicates: false,
         };
         let page = session.client.list_agents(request, left).await;
         let page = page.map_err(Error::call("agents were not listed"))?;

@@ -50,6 +50,7 @@ impl PodAddress<'_> {
             addresses: vec![format!("{}/{}", self.address, self.prefix)],
             spaces: vec![self.space.to_owned()],
             netns: None,
+            routers: Vec::new(),
         }
     }
 }

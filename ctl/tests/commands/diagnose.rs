@@ -58,10 +58,17 @@ fn agents() -> Vec<v1::AgentInfo> {
         status: None,
         age_ms: HOUR_MS,
         has_addresses: i > 0,
+        ..Default::default()
     });
     let node = allocation("", "").attachment.unwrap().node;
     silent
-        .chain([v1::AgentInfo { node, status: Some(sick), age_ms: 20_000, has_addresses: true }])
+        .chain([v1::AgentInfo {
+            node,
+            status: Some(sick),
+            age_ms: 20_000,
+            has_addresses: true,
+            ..Default::default()
+        }])
         .collect()
 }
 

@@ -81,7 +81,7 @@ async fn cached_results(stage: &mut Stage) -> Result<()> {
     let set = Deployed::create(stage, at).await?;
     let container = set.start(stage, 0).await?;
     let handover = Some(v1::Handover { cidr: cidr.to_owned(), ..v1::Handover::default() });
-    let request = v1::SetHandoverRequest { handover, end: false };
+    let request = v1::SetHandoverRequest { handover, end: false, ..Default::default() };
     stage.cluster.client().set_handover(request, SOON).await?;
     while !ids.is_empty() {
         stage.until_held(ids.len(), SOON).await?;

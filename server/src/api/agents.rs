@@ -1,4 +1,5 @@
-//! The last status of each node's agent. Only the leader has them, in memory, and no decision depends on them.
+//! The last status of each node's agent. Only the leader has them, in memory, and no decision depends on them. What a
+//! handover waits for goes into the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -7,11 +8,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::limits::MAX_NODES;
+use quorate_proto::storage::v1::AgentChecked;
+use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
 use quorate_state::State;
-use quorate_state::types::NodeKey;
+use quorate_state::types::{NodeKey, Revision};
 use tonic::Status;
 
+use super::duplicates::{self, Sightings};
+use super::route::Call;
 use super::{Edge, pages, status};
 use crate::codec::{parse, view};
 use crate::raft::upkeep::leadership::Tenure;
@@ -33,6 +38,7 @@ struct Received {
     status: v1::AgentStatus,
     /// Apart from the status, since most readers do not need them.
     findings: Option<v1::Findings>,
+    sightings: Sightings,
     at: Tenure,
 }
 
@@ -52,10 +58,11 @@ impl Agents {
     /// Keeps a status. If there are too many, the oldest makes room.
     fn keep(&self, node: NodeKey, mut status: v1::AgentStatus, at: Tenure) {
         let share = (SHARED_FINDINGS / self.0.lock().len().max(1)).min(MAX_FINDINGS);
+        let sightings = Sightings::take(&node, &mut status, share);
         let findings = status.findings.take().map(|findings| bounded_findings(findings, share));
         let status = bounded(status);
         let mut all = self.0.lock();
-        all.insert(node, Arc::new(Received { status, findings, at }));
+        all.insert(node, Arc::new(Received { status, findings, sightings, at }));
         if all.len() > MAX_NODES
             && let Some((oldest, _)) =
                 all.iter().min_by_key(|(_, one)| (one.at.term, one.at.elapsed))
@@ -92,6 +99,7 @@ fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
     v1::AgentStatus {
         version: word(&status.version),
         plugin_version: word(&status.plugin_version),
+        checked_incarnation: word(&status.checked_incarnation),
         kept: kept
             .into_iter()
             .map(|(reason, count)| v1::KeptAttachments { reason, count })
@@ -130,27 +138,55 @@ fn completed(state: &State, findings: &v1::Findings) -> v1::Findings {
             state.allocation(&parse::attachment("attachment", &one.attachment).ok()?)?;
         Some(v1::Finding {
             pod: Some(view::pod(&allocation.pod)),
-            addresses: allocation
-                .addresses
-                .iter()
-                .map(|one| one.address.addr().to_string())
-                .collect(),
+            addresses: allocation.own().map(|one| one.address.addr().to_string()).collect(),
             made_wall_ms: allocation.made_wall_ms,
             ..one.clone()
         })
     });
-    v1::Findings { attachments: attachments.collect(), ..*findings }
+    v1::Findings { attachments: attachments.collect(), ..findings.clone() }
+}
+
+/// The revision that an agent has checked, unless it is one of a state that was lost since.
+fn valid_check(state: &State, status: &v1::AgentStatus) -> Option<Revision> {
+    let cluster = state.cluster();
+    let is_ours = match status.checked_incarnation.as_str() {
+        "" => !status.incarnation_mismatch,
+        named => named == cluster.incarnation,
+    };
+    parse::revision(&status.handovers_checked)
+        .filter(|checked| is_ours && *checked <= cluster.revision)
 }
 
 impl<RT: Runtime> Edge<RT> {
-    pub(super) fn keep_status(
+    pub(super) async fn keep_status(
         &self,
         request: v1::PublishStatusRequest,
+        call: Call<RT>,
     ) -> Result<v1::PublishStatusResponse, Status> {
         let node = parse::node("node", &request.node).map_err(|e| status::malformed(&e))?;
-        self.agents.keep(node, request.status.unwrap_or_default(), self.replica.tenure());
-        let (header, ()) = self.read(|_state| ());
-        Ok(v1::PublishStatusResponse { header })
+        let mut sent = request.status.unwrap_or_default();
+        let (header, news) = self.read(|state| {
+            let checked = valid_check(state, &sent);
+            sent.handovers_checked = checked.map(view::revision);
+            Some(checked.unwrap_or_default()).filter(|checked| state.lacks_check(&node, *checked))
+        });
+        let written = match news.map(view::revision) {
+            None => Ok(()),
+            revision => {
+                let checked = AgentChecked { node: request.node, revision };
+                self.write(Command::AgentChecked(checked), call).await.map(drop)
+            }
+        };
+        // Afterwards, so that a node which an operator sees here is also in the state.
+        self.agents.keep(node, sent, self.replica.tenure());
+        written.map(|()| v1::PublishStatusResponse { header })
+    }
+
+    /// The first addresses that several running pods have, and the number of all.
+    pub fn duplicates(&self) -> (Vec<v1::Duplicate>, u64) {
+        let statuses = self.agents.after(None, MAX_NODES, self.replica.tenure());
+        let sightings = statuses.iter().map(|(node, (one, _))| (node, &one.sightings)).collect();
+        self.replica.machine.read(|state| duplicates::find(state, &sightings))
     }
 
     /// One page of the nodes that have a status or should have one. The state knows the latter, so a new leader misses
@@ -181,10 +217,11 @@ impl<RT: Runtime> Edge<RT> {
         let (header, (page, next_page_token)) = self.read(|state| {
             let expected = state.active_nodes(after.as_ref()).take(most).filter(is_wanted);
             let nodes: BTreeSet<NodeKey> = expected.chain(statuses.keys().cloned()).collect();
-            let nodes = nodes.into_iter().map(|node| (state.holds_any(&node), node));
-            pages::cut(nodes, size, |(_, node)| pages::join(&[&node.cluster, &node.name]))
+            let nodes =
+                nodes.into_iter().map(|node| (state.holds_any(&node), state.checked(&node), node));
+            pages::cut(nodes, size, |(.., node)| pages::join(&[&node.cluster, &node.name]))
         });
-        let agents = page.into_iter().map(|(has_addresses, node)| {
+        let agents = page.into_iter().map(|(has_addresses, checked, node)| {
             let (received, age) = statuses.remove(&node).unzip();
             let status = received.map(|one| {
                 let findings = one.findings.as_ref().filter(|_| request.findings);
@@ -193,9 +230,19 @@ impl<RT: Runtime> Edge<RT> {
                 v1::AgentStatus { findings, ..one.status.clone() }
             });
             let age_ms = age.unwrap_or(now.elapsed).as_millis().try_into().unwrap_or(u64::MAX);
-            v1::AgentInfo { node: Some(view::node(&node)), status, age_ms, has_addresses }
+            let handovers_checked = checked.map(view::revision);
+            v1::AgentInfo {
+                node: Some(view::node(&node)),
+                status,
+                age_ms,
+                has_addresses,
+                handovers_checked,
+            }
         });
-        Ok(v1::ListAgentsResponse { header, agents: agents.collect(), next_page_token })
+        let agents = agents.collect();
+        let (duplicates, duplicate_count) =
+            if request.duplicates { self.duplicates() } else { Default::default() };
+        Ok(v1::ListAgentsResponse { header, agents, next_page_token, duplicates, duplicate_count })
     }
 }
 

@@ -29,8 +29,9 @@ impl<RT: Runtime> Edge<RT> {
     ) -> Result<v1::ListHandoversResponse, Status> {
         let now = self.replica.cluster_time();
         let (header, all) = self.read(|state| state.handovers().cloned().collect::<Vec<_>>());
-        let handovers = all.iter().map(|one| handover::message(one, now)).collect();
-        Ok(v1::ListHandoversResponse { header, handovers })
+        let all = all.iter().map(|one| handover::message(one, now));
+        let (returned, handovers) = all.partition(|one| one.returned);
+        Ok(v1::ListHandoversResponse { header, handovers, returned })
     }
 
     /// A dry run is a read, and works at every cluster version.

@@ -7,7 +7,7 @@ use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_proto::v1::{self, ipam_server::Ipam};
 use quorate_state::command::NodeReport;
 use quorate_state::types::{AttachmentKey, NodeKey};
-use quorate_state::{Done, Refusal};
+use quorate_state::{Done, Refusal, Rule};
 use tonic::{Code, Request, Response, Status};
 
 use super::access::FORWARDED_BY;
@@ -100,7 +100,7 @@ impl<RT: Runtime> Ipam for Edge<RT> {
         &self,
         request: Request<v1::PublishStatusRequest>,
     ) -> Answer<v1::PublishStatusResponse> {
-        let local = |message, _call| async { self.keep_status(message) };
+        let local = |message, call| self.keep_status(message, call);
         self.lead(request, local, to_leader!(publish_status)).await
     }
 }
@@ -185,9 +185,11 @@ impl<RT: Runtime> Edge<RT> {
                     network: network.to_owned(),
                 }
             });
+        let foreign =
+            handover::foreign_addresses(&request.foreign).map_err(|e| status::malformed(&e))?;
         self.linearize(call).await?;
         let size = pages::size(request.page_size);
-        let (header, ((page, next_page_token), handovers)) = self.read(|state| {
+        let (header, ((page, next_page_token), handovers, service)) = self.read(|state| {
             let found = state.allocations_of_node(&node, after.as_ref()).filter(|allocation| {
                 request.network.is_empty() || allocation.attachment.network == request.network
             });
@@ -195,10 +197,12 @@ impl<RT: Runtime> Edge<RT> {
                 let key = &allocation.attachment;
                 pages::join(&[&key.container_id, &key.ifname, &key.network])
             });
-            (page, state.handovers().map(|one| handover::brief(one)).collect())
+            let open = state.handovers().filter(|one| !one.spec.returned);
+            let service = foreign.iter().map(|one| handover::service(state.service(one)));
+            (page, open.map(|one| handover::brief(one)).collect(), service.collect())
         });
         let allocations = page.iter().map(|allocation| view::allocation(allocation)).collect();
-        Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token, handovers })
+        Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token, handovers, service })
     }
 
     async fn do_get_attachment(
@@ -253,7 +257,9 @@ impl<RT: Runtime> Edge<RT> {
         });
         // If the incarnation has changed meanwhile, the node must report again.
         waits |= header.as_ref().is_some_and(|header| header.incarnation != known.incarnation);
-        Ok(v1::ReportResponse { header, differences, waits })
+        let wants_foreign =
+            known.recovering.is_some() && known.version >= Rule::WatchesForeign.since();
+        Ok(v1::ReportResponse { header, differences, waits, wants_foreign })
     }
 
     /// Starts a recovery if the state has lost an allocation that this cluster had committed.

@@ -17,6 +17,7 @@ pub mod agents;
 pub(crate) mod audit;
 pub mod contacts;
 mod declare;
+mod duplicates;
 mod events;
 mod explain;
 pub mod failures;

@@ -149,7 +149,9 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::StaleEpoch { .. } => (Code::FailedPrecondition, Reason::StaleEpoch),
         Refusal::Retired { .. } => (Code::FailedPrecondition, Reason::NodeRetired),
         Refusal::Recovering => (Code::FailedPrecondition, Reason::Recovering),
-        Refusal::NodesSilent { .. } => (Code::FailedPrecondition, Reason::NodesSilent),
+        Refusal::NodesSilent { .. } | Refusal::NodesUnchecked { .. } => {
+            (Code::FailedPrecondition, Reason::NodesSilent)
+        }
         Refusal::GatewayInUse { .. } => (Code::FailedPrecondition, Reason::GatewayInUse),
         Refusal::ReservationExists { .. } => (Code::AlreadyExists, Reason::ReservationExists),
         Refusal::ReservationNotFound { .. } => (Code::NotFound, Reason::ReservationNotFound),
@@ -196,7 +198,7 @@ fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         Refusal::Retired { node, machine_id } => {
             vec![("node", node.to_string()), ("machine_id", machine_id.clone())]
         }
-        Refusal::NodesSilent { count, names } => {
+        Refusal::NodesSilent { count, names } | Refusal::NodesUnchecked { count, names } => {
             vec![("count", count.to_string()), ("nodes", names.clone())]
         }
         Refusal::NodesUnlisted { names, .. } => {

@@ -14,6 +14,8 @@ pub use quorate_state::VERSION;
 const FIRST: u32 = 1;
 /// The cluster version with the whole log of changes, and declared pools.
 pub const SECOND: u32 = 2;
+/// The cluster version in which agents watch for addresses of other plugins.
+pub const THIRD: u32 = 3;
 
 /// A parsed batch.
 #[derive(Debug)]
@@ -65,10 +67,38 @@ pub fn encode(clock: ClusterTime, wall_ms: u64, commands: Vec<storage::Command>)
 /// Removes the fields of a node's request that this cluster version does not have. Plugins may be newer than the cluster,
 /// and their pods must start all the same.
 pub fn drop_newer_fields(command: &mut storage::command::Command, version: u32) {
-    use storage::command::Command;
-    if version > FIRST {
-        return;
+    if version < THIRD {
+        drop_fields_of_third(command);
     }
+    if version < SECOND {
+        drop_fields_of_second(command);
+    }
+}
+
+fn drop_fields_of_third(command: &mut storage::command::Command) {
+    use storage::command::Command;
+    match command {
+        Command::Allocate(request) => request.routers.clear(),
+        Command::Report(request) => {
+            (request.foreign, request.opened) = (Vec::new(), None);
+            for claim in &mut request.claims {
+                (claim.kept, claim.routers) = (Vec::new(), Vec::new());
+            }
+        }
+        Command::SetHandover(request) => request.checked_by = None,
+        Command::Import(request) => {
+            request.attachments.iter_mut().for_each(|one| one.routers.clear())
+        }
+        Command::ConfirmImports(request) => {
+            let all = request.confirmations.iter_mut().filter_map(|one| one.attachment.as_mut());
+            all.for_each(|one| one.routers.clear());
+        }
+        _ => {}
+    }
+}
+
+fn drop_fields_of_second(command: &mut storage::command::Command) {
+    use storage::command::Command;
     match command {
         Command::Allocate(request) => {
             request.replaces = None;
@@ -91,6 +121,10 @@ pub fn version_of(command: &storage::Command) -> u32 {
         // A replica that does not support the new version has to stop at this entry.
         Some(Command::RaiseVersion(version)) => *version,
         Some(Command::Birth(birth)) => birth.version.max(FIRST),
+        Some(Command::AgentChecked(_)) => THIRD,
+        Some(Command::SetHandover(request)) if request.handover.iter().any(|one| one.returned) => {
+            THIRD
+        }
         Some(
             Command::ApplyPools(_)
             | Command::ReleaseAddress(_)
@@ -163,6 +197,51 @@ mod tests {
             let mut command = report(Some("mail"));
             drop_newer_fields(&mut command, version);
             assert_eq!(command, report(kept));
+        }
+    }
+
+    #[test]
+    fn what_the_third_version_adds_is_dropped_or_refused_below_it() {
+        use quorate_proto::v1;
+        use storage::command::Command::{AgentChecked, Allocate, Report, SetHandover};
+        let routers = vec!["10.0.0.1".to_owned()];
+        let claim = v1::Claim {
+            kept: vec![Default::default()],
+            routers: routers.clone(),
+            ..Default::default()
+        };
+        let report =
+            |claim: v1::Claim| v1::ReportRequest { claims: vec![claim], ..Default::default() };
+        let full = v1::ReportRequest {
+            foreign: vec![claim.clone()],
+            opened: Some(Default::default()),
+            ..report(claim)
+        };
+        let checked =
+            v1::SetHandoverRequest { checked_by: Some(Default::default()), ..Default::default() };
+        for (new, old) in [
+            (
+                Allocate(v1::AllocateRequest { routers, ..Default::default() }),
+                Allocate(Default::default()),
+            ),
+            (Report(full), Report(report(Default::default()))),
+            (SetHandover(checked), SetHandover(Default::default())),
+        ] {
+            for (version, expected) in [(SECOND, &old), (THIRD, &new)] {
+                let mut command = new.clone();
+                drop_newer_fields(&mut command, version);
+                assert_eq!(&command, expected);
+            }
+        }
+        let handover = Some(v1::Handover { returned: true, ..Default::default() });
+        for one in [
+            AgentChecked(Default::default()),
+            SetHandover(v1::SetHandoverRequest { handover, ..Default::default() }),
+        ] {
+            assert_eq!(
+                version_of(&storage::Command { command: Some(one), ..Default::default() }),
+                THIRD
+            );
         }
     }
 

@@ -1,14 +1,16 @@
 //! Converts requests to commands of the state machine.
 
 use std::fmt::Display;
+use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_proto::limits::{MAX_CLAIMS, MAX_LIST, MAX_NODES, MAX_SLOTS, MAX_VICTIMS};
+use quorate_proto::limits::{MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SLOTS, MAX_VICTIMS};
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::command::{
     Allocate, Claim, Claimed, Collect, Command, InlineRange, NodeReport, PoolChoice, PoolSpec,
     Release, ReservationSpec, Slot,
 };
+use quorate_state::record::Kept;
 use quorate_state::types::{
     AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
 };
@@ -39,6 +41,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::SetHandover(request) => handover::set(request)?,
         Message::Import(request) => Command::Import(handover::import(request)?),
         Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
+        Message::AgentChecked(checked) => handover::agent_checked(checked)?,
         Message::Note(_) => Command::Note,
         Message::DeletePool(key) => Command::DeletePool(pool_key(&key.space, &key.name)?),
         Message::CreateReservation(reservation) => {
@@ -118,7 +121,13 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         machine_id: optional_name("machine_id", &request.machine_id)?,
         replaces: request.replaces.as_ref().map(|id| optional_name("replaces", id)).transpose()?,
         live_migration: request.live_migration,
+        routers: routers("routers", &request.routers)?,
     })
+}
+
+/// Gateways and next hops.
+pub(super) fn routers(field: impl Display, texts: &[String]) -> Result<Vec<IpAddr>, Malformed> {
+    parse::each(field, texts, MAX_LIST, |field, text| parse::address(field, text))
 }
 
 /// The slots of a request, which can be empty.
@@ -357,13 +366,14 @@ pub fn reservation_spec(reservation: &v1::Reservation) -> Result<ReservationSpec
 /// A report of the addresses that a node holds. All claims must be for attachments of that node.
 pub fn report(request: &v1::ReportRequest) -> Result<NodeReport, Malformed> {
     let node = parse::node("node", &request.node)?;
-    bounded("claims", &request.claims, MAX_CLAIMS)?;
-    let claim = |(i, claim)| claim_of(&node, format_args!("claims[{i}]"), claim);
-    let claims = request.claims.iter().enumerate().map(claim).collect::<Result<_, _>>()?;
+    let claims =
+        |field, all| parse::each(field, all, MAX_CLAIMS, |field, one| claim_of(&node, field, one));
     Ok(NodeReport {
+        claims: claims("claims", &request.claims)?,
+        foreign: claims("foreign", &request.foreign)?,
+        opened: parse::revision(&request.opened),
         node,
         machine_id: optional_name("machine_id", &request.machine_id)?,
-        claims,
         last: !request.more,
         waits: request.waits,
         unclear: request.unclear,
@@ -424,6 +434,19 @@ fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Cl
         gone: claim.gone,
         imported: claim.imported,
         addresses,
+        kept: parse::each(format_args!("{field}.kept"), &claim.kept, MAX_KEPT, |field, one| {
+            let why = if one.spare { Kept::Spare } else { Kept::Guest };
+            Ok((placed(field, &one.space, &one.cidr)?, why))
+        })?,
+        routers: routers(format_args!("{field}.routers"), &claim.routers)?,
+    })
+}
+
+/// An address with its prefix length, from a message with the fields `space` and `cidr`.
+pub fn placed(field: &dyn Display, space: &str, cidr: &str) -> Result<Claimed, Malformed> {
+    Ok(Claimed {
+        space: parse::space(format_args!("{field}.space"), space)?,
+        address: parse::assigned_address(format_args!("{field}.cidr"), cidr)?,
     })
 }
 

@@ -3,15 +3,18 @@
 use std::fmt::Display;
 
 use prost::Message as _;
-use quorate_proto::limits::{MAX_IMPORTS, MAX_PARTS, MAX_PROGRESS_BYTES, MAX_SLOTS};
+use quorate_proto::limits::{MAX_IMPORTS, MAX_NODES, MAX_PARTS, MAX_PROGRESS_BYTES, MAX_SLOTS};
+use quorate_proto::storage::v1::AgentChecked;
 use quorate_proto::v1::{self, ImportOutcome};
-use quorate_state::command::{Command, Confirm, Confirmation, Foreign, HandoverSpec};
+use quorate_state::command::{
+    CheckedBy, Claimed, Command, Confirm, Confirmation, Foreign, HandoverSpec,
+};
 use quorate_state::record::Handover;
 use quorate_state::types::{ClusterTime, NodeKey};
-use quorate_state::{ImportConflict, ImportResult};
+use quorate_state::{ImportConflict, ImportResult, Service};
 
 use super::command::{self, own_attachment};
-use super::parse::{self, Malformed, bounded, required};
+use super::parse::{self, Malformed, each, required};
 use super::view;
 
 /// Most bytes of other owners in the response to an import. Further conflicts have only a reason.
@@ -21,7 +24,40 @@ const MAX_OWNER_BYTES: usize = 2 << 20;
 pub fn set(request: &v1::SetHandoverRequest) -> Result<Command, Malformed> {
     let message = required("handover", &request.handover)?;
     let if_revision = parse::revision(&message.revision);
-    Ok(Command::SetHandover { spec: spec(message)?, if_revision, end: request.end })
+    let checked_by = request.checked_by.as_ref().map(checked_by).transpose()?;
+    Ok(Command::SetHandover { spec: spec(message)?, if_revision, end: request.end, checked_by })
+}
+
+fn checked_by(message: &v1::CheckedBy) -> Result<CheckedBy, Malformed> {
+    let skipped = each("checked_by.skipped", &message.skipped, MAX_NODES, |field, name| {
+        parse::name(field, name)
+    })?;
+    Ok(CheckedBy {
+        cluster: parse::name("checked_by.cluster", &message.cluster)?,
+        since: *required("checked_by.since", &parse::revision(&message.since))?,
+        skipped: skipped.into_iter().collect(),
+    })
+}
+
+/// The command that records the check of an agent.
+pub fn agent_checked(message: &AgentChecked) -> Result<Command, Malformed> {
+    let revision = parse::revision(&message.revision).unwrap_or_default();
+    Ok(Command::AgentChecked { node: parse::node("node", &message.node)?, revision })
+}
+
+/// The addresses about which a node asks.
+pub fn foreign_addresses(all: &[v1::ForeignAddress]) -> Result<Vec<Claimed>, Malformed> {
+    each("foreign", all, MAX_IMPORTS, |field, one| command::placed(field, &one.space, &one.cidr))
+}
+
+/// The answer for one of them.
+pub fn service(service: Service) -> i32 {
+    match service {
+        Service::Unserved => v1::Service::Unspecified,
+        Service::Served => v1::Service::Served,
+        Service::Returned => v1::Service::Returned,
+    }
+    .into()
 }
 
 /// The definition of a handover.
@@ -44,6 +80,7 @@ pub fn spec(message: &v1::Handover) -> Result<HandoverSpec, Malformed> {
         part,
         importing: message.importing,
         progress: message.progress.clone(),
+        returned: message.returned,
     })
 }
 
@@ -98,18 +135,8 @@ fn foreign(field: &dyn Display, message: &v1::ForeignAttachment) -> Result<Forei
         pod: command::pod(message.pod.as_ref())?,
         netns: command::netns(message.netns.as_ref())?,
         addresses,
+        routers: command::routers(format_args!("{field}.routers"), &message.routers)?,
     })
-}
-
-/// Parses a list of at most `most` items.
-fn each<T, U>(
-    field: impl Display,
-    items: &[T],
-    most: usize,
-    parse: impl Fn(&dyn Display, &T) -> Result<U, Malformed>,
-) -> Result<Vec<U>, Malformed> {
-    bounded(&field, items, most)?;
-    items.iter().enumerate().map(|(i, item)| parse(&format_args!("{field}[{i}]"), item)).collect()
 }
 
 /// What nodes need to know about a handover.
@@ -128,6 +155,7 @@ pub fn message(handover: &Handover, now: ClusterTime) -> v1::Handover {
         part: handover.spec.part.iter().map(ToString::to_string).collect(),
         importing: handover.spec.importing,
         progress: handover.spec.progress.clone(),
+        returned: handover.spec.returned,
         age_ms: now.0.saturating_sub(handover.changed.0) / 1_000_000,
         ..brief(handover)
     }

@@ -180,6 +180,17 @@ pub fn revision(value: &Option<v1::Revision>) -> Option<Revision> {
     value.as_ref().map(|r| Revision { index: r.index, position: r.position })
 }
 
+/// Parses a list of at most `most` items.
+pub fn each<T, U>(
+    field: impl Display,
+    items: &[T],
+    most: usize,
+    parse: impl Fn(&dyn Display, &T) -> Result<U, Malformed>,
+) -> Result<Vec<U>, Malformed> {
+    bounded(&field, items, most)?;
+    items.iter().enumerate().map(|(i, item)| parse(&format_args!("{field}[{i}]"), item)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use quorate_proto::space::own_space;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
-use quorate_state::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Reservation};
+use quorate_state::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation};
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
 
@@ -32,6 +32,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             revision: Some(view::revision(cluster.revision)),
             version: cluster.version,
             recovering: cluster.recovering.map(view::revision),
+            widened: cluster.widened.map(view::revision),
         }
         .encode_to_vec(),
         Record::Pool(pool) => storage::PoolRecord {
@@ -41,6 +42,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             inline: pool.inline,
             changed_wall_ms: pool.changed_wall_ms,
             changed_by: pool.changed_by.clone(),
+            foreign_wall_ms: pool.foreign_wall_ms,
         }
         .encode_to_vec(),
         Record::Cursor(address) => {
@@ -66,6 +68,8 @@ pub fn encode(record: &Record) -> Vec<u8> {
             dead_machines: node.dead_machines.clone(),
             reported: Some(view::revision(node.reported)),
             waits: node.waits,
+            checked: node.checked.map(view::revision),
+            opened: node.opened.map(view::revision),
         }
         .encode_to_vec(),
         Record::Cooling(cooling) => storage::CoolingRecord {
@@ -75,6 +79,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             until_ns: cooling.until.0,
             attachment: Some(view::attachment(&cooling.attachment)),
             pod_uid: cooling.pod_uid.clone(),
+            rank: cooling.rank as u32,
         }
         .encode_to_vec(),
         Record::Handover(record) => storage::HandoverRecord {
@@ -106,7 +111,8 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 clock: ClusterTime(record.clock_ns),
                 revision: revision(&record.revision),
                 version: record.version,
-                recovering: record.recovering.as_ref().map(|since| revision(&Some(*since))),
+                recovering: parse::revision(&record.recovering),
+                widened: parse::revision(&record.widened),
             })
         }
         Key::Pool(_) => {
@@ -118,6 +124,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 inline: record.inline,
                 changed_wall_ms: record.changed_wall_ms,
                 changed_by: record.changed_by,
+                foreign_wall_ms: record.foreign_wall_ms,
             }))
         }
         Key::Cursor(_) => {
@@ -143,17 +150,11 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 dead_machines: record.dead_machines,
                 reported: revision(&record.reported),
                 waits: record.waits,
+                checked: parse::revision(&record.checked),
+                opened: parse::revision(&record.opened),
             })
         }
-        Key::Cooling(_) => {
-            let record = storage::CoolingRecord::decode(bytes)?;
-            Record::Cooling(Arc::new(Cooling {
-                released: ClusterTime(record.released_ns),
-                until: ClusterTime(record.until_ns),
-                attachment: parse::attachment("attachment", &record.attachment)?,
-                pod_uid: record.pod_uid,
-            }))
-        }
+        Key::Cooling(_) => Record::Cooling(Arc::new(decode_cooling(bytes)?)),
         Key::Handover(_) => Record::Handover(Arc::new(decode_handover(bytes)?)),
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
@@ -163,6 +164,19 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 revision: revision(&message.revision),
             }))
         }
+    })
+}
+
+fn decode_cooling(bytes: &[u8]) -> Result<Cooling, RecordError> {
+    let record = storage::CoolingRecord::decode(bytes)?;
+    let rank = Rank::ALL.into_iter().find(|rank| *rank as u32 == record.rank);
+    Ok(Cooling {
+        released: ClusterTime(record.released_ns),
+        until: ClusterTime(record.until_ns),
+        attachment: parse::attachment("attachment", &record.attachment)?,
+        pod_uid: record.pod_uid,
+        rank: rank
+            .ok_or_else(|| Malformed::new("rank", &record.rank.to_string(), "is not a rank"))?,
     })
 }
 

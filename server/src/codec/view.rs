@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::outcome::{Event, EventKind};
-use quorate_state::record::{Allocation, Assigned, Cooling, Origin, Pool, Reservation};
+use quorate_state::record::{Allocation, Assigned, Cooling, Kept, Origin, Pool, Reservation};
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
 };
-use quorate_state::{Difference, Full, NodeSummary, ReportStatus, State};
+use quorate_state::{AddressUser, Difference, Full, NodeSummary, ReportStatus, State};
 
 fn text(address: Option<IpAddr>) -> String {
     address.map(|a| a.to_string()).unwrap_or_default()
@@ -77,9 +77,26 @@ fn assigned(assigned: &Assigned) -> v1::Address {
         gateway: text(assigned.gateway),
         space: assigned.pool.space.clone(),
         pool: assigned.pool.name.clone(),
-        routes: assigned.routes.iter().map(route).collect(),
+        routes: assigned.routes.iter().filter(|one| !one.dst.is_empty()).map(route).collect(),
         dns: dns(&assigned.dns),
     }
+}
+
+fn kept(held: &Assigned) -> v1::KeptAddress {
+    let (cidr, space) = (held.address.to_string(), held.pool.space.clone());
+    v1::KeptAddress { cidr, space, spare: held.kept == Some(Kept::Spare) }
+}
+
+/// An address that several pods have.
+pub fn duplicate(place: &AddressKey, users: &[AddressUser]) -> v1::Duplicate {
+    let user = |user: &AddressUser| v1::AddressUser {
+        space: place.space.clone(),
+        address: place.address.to_string(),
+        attachment: Some(attachment(&user.attachment)),
+        pod: Some(pod(&user.pod)),
+        imported: user.origin != Origin::Given,
+    };
+    v1::Duplicate { users: users.iter().map(user).collect() }
 }
 
 /// An allocation.
@@ -94,7 +111,8 @@ pub fn allocation(allocation: &Allocation) -> v1::Allocation {
         latest: Some(stamp(allocation.latest)),
         revision: Some(revision(allocation.revision)),
         made_wall_ms: allocation.made_wall_ms,
-        addresses: allocation.addresses.iter().map(assigned).collect(),
+        addresses: allocation.own().map(assigned).collect(),
+        kept: allocation.kept().map(kept).collect(),
         origin: match allocation.origin {
             Origin::Given => v1::Origin::Unspecified,
             Origin::Imported => v1::Origin::Imported,
@@ -152,6 +170,7 @@ pub fn pool(state: &State, pool: &Pool) -> v1::PoolStatus {
         usage: super::usage::usage(state.usage(&pool.spec.key)),
         changed_wall_ms: pool.changed_wall_ms,
         changed_by: pool.changed_by.clone(),
+        foreign_wall_ms: pool.foreign_wall_ms,
     }
 }
 

@@ -4,11 +4,14 @@ use std::fmt;
 
 use prometheus_client::encoding::DescriptorEncoder;
 use quorate_proto::limits::MAX_NODES;
-use quorate_proto::v1::{AgentInfo, AgentStatus, ListAgentsRequest};
+use quorate_proto::v1::{AddressUser, AgentInfo, AgentStatus, ListAgentsRequest};
 
 use super::gauges;
 use crate::api::Edge;
 use crate::raft::phase::Phase;
+
+/// Most duplicates that have a series of their own.
+const MAX_NAMED: usize = 20;
 
 /// Name, help text and value of a gauge.
 type Row<From, Value> = (&'static str, &'static str, fn(&From) -> Value);
@@ -52,6 +55,7 @@ const OF_STATUS: [Row<AgentStatus, Option<u64>>; 12] = [
 
 pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let nodes = if edge.replica.phase() == Phase::Leader { list(edge) } else { Vec::new() };
+    encode_duplicates(edge, encoder)?;
     for (name, help, value) in OF_NODE {
         gauges(encoder, name, help, nodes.iter().map(|node| (labels(node, &[]), value(node))))?;
     }
@@ -69,6 +73,41 @@ pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
         status.kept.iter().map(|kept| (labels(node, &[("reason", &kept.reason)]), kept.count))
     });
     gauges(encoder, "node_kept", "Attachments that the last reconciliation kept", kept)
+}
+
+/// Only the leader has the statuses that tell which owners still run.
+fn encode_duplicates(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let found = (edge.replica.phase() == Phase::Leader).then(|| edge.duplicates());
+    let count = found.iter().map(|(_, count)| (Vec::<(&str, String)>::new(), *count));
+    gauges(encoder, "duplicate_addresses", "Addresses that several running pods have", count)?;
+    let named =
+        found.iter().flat_map(|(listed, _)| listed.iter().take(MAX_NAMED)).filter_map(|one| {
+            let (first, pods) = (one.users.first()?, Vec::from_iter(one.users.iter().map(user)));
+            let labels = vec![
+                ("space", first.space.clone()),
+                ("address", first.address.clone()),
+                ("pods", pods.join(", ")),
+            ];
+            Some((labels, one.users.len() as u64))
+        });
+    gauges(
+        encoder,
+        "duplicate_address_pods",
+        "Running pods that have one address, for the first 20 addresses",
+        named,
+    )
+}
+
+/// `NAMESPACE/POD on NODE`, or the container if there is no pod.
+fn user(user: &AddressUser) -> String {
+    let (pod, attachment) =
+        (user.pod.clone().unwrap_or_default(), user.attachment.clone().unwrap_or_default());
+    let who = if pod.name.is_empty() {
+        attachment.container_id
+    } else {
+        format!("{}/{}", pod.namespace, pod.name)
+    };
+    format!("{who} on {}", attachment.node.unwrap_or_default().name)
 }
 
 /// Reads in pages, so that allocations go on in between.

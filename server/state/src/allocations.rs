@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::identity::VmInterface;
+use crate::identity::Vm;
 use crate::packed::{self, Fields, Packed, PoolAddress};
 use crate::record::Allocation;
 use crate::space::remove_from;
@@ -23,7 +23,7 @@ pub(crate) struct Allocations {
     /// (docs/develop/semantics.md#one-pod-interface-one-address).
     by_pod: BTreeSet<ByPod>,
     /// Allocations of launcher pods, in the order of their last changes.
-    by_vm: BTreeMap<VmInterface, BTreeSet<Launcher>>,
+    by_vm: BTreeMap<Vm, BTreeSet<Launcher>>,
     /// Number of addresses in use that each pool has given. A shared one counts for each pod.
     given: BTreeMap<PoolKey, u64>,
 }
@@ -109,8 +109,13 @@ impl Allocations {
         self.by_pod.get(wanted).map(|entry| entry.packed.unpack())
     }
 
-    /// The allocations of a virtual machine's interface. The one that changed last comes first.
-    pub(crate) fn of_vm(&self, vm: &VmInterface) -> impl Iterator<Item = &Packed> + use<'_> {
+    /// The virtual machines that have launcher pods.
+    pub(crate) fn vms(&self) -> impl Iterator<Item = &Vm> {
+        self.by_vm.keys()
+    }
+
+    /// The allocations of a virtual machine. The one that changed last comes first.
+    pub(crate) fn of_vm(&self, vm: &Vm) -> impl Iterator<Item = &Packed> + use<'_> {
         self.by_vm.get(vm).into_iter().flatten().rev().map(|(_, entry)| &entry.0)
     }
 
@@ -140,7 +145,7 @@ impl Allocations {
 
     /// Updates the counters of pools after addresses were released and assigned.
     pub(crate) fn count(&mut self, lost: &[PoolAddress], got: &[PoolAddress]) {
-        for (pool, _) in lost {
+        for PoolAddress { pool, .. } in lost {
             if let Some(count) = self.given.get_mut(pool) {
                 *count -= 1;
                 if *count == 0 {
@@ -148,7 +153,7 @@ impl Allocations {
                 }
             }
         }
-        for (pool, _) in got {
+        for PoolAddress { pool, .. } in got {
             match self.given.get_mut(pool) {
                 Some(count) => *count += 1,
                 None => drop(self.given.insert(pool.clone(), 1)),
@@ -160,9 +165,9 @@ impl Allocations {
 /// The allocation of a launcher pod, with the revision of its last change.
 type Launcher = (Revision, ByAttachment);
 
-fn launcher(packed: &Packed) -> Option<(VmInterface, Launcher)> {
+fn launcher(packed: &Packed) -> Option<(Vm, Launcher)> {
     let Allocation { attachment, pod, revision, .. } = packed.unpack_launcher()?;
-    Some((VmInterface::of(&attachment, &pod)?, (revision, ByAttachment(packed.clone()))))
+    Some((Vm::of(&attachment, &pod)?, (revision, ByAttachment(packed.clone()))))
 }
 
 /// An allocation, ordered by its attachment.

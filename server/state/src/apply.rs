@@ -12,6 +12,7 @@ mod cooling;
 mod declare;
 pub mod explain;
 mod fences;
+mod guest;
 mod handover;
 mod import;
 mod node;
@@ -34,6 +35,7 @@ use crate::planted::{self, Bug};
 use crate::record::{Allocation, Key, Record};
 use crate::state::{At, State};
 use crate::types::{ClusterTime, PoolKey};
+use crate::version::Rule;
 use crate::write::Write;
 
 pub use availability::Full;
@@ -101,9 +103,10 @@ impl Apply<'_> {
             Command::ReleaseAddress { place, attachment, if_revision } => {
                 self.release_address(place, attachment, *if_revision)
             }
-            Command::SetHandover { spec, if_revision, end } => {
-                self.set_handover(spec, *if_revision, *end)
+            Command::SetHandover { spec, if_revision, end, checked_by } => {
+                self.set_handover(spec, *if_revision, *end, checked_by.as_ref())
             }
+            Command::AgentChecked { node, revision } => Ok(self.agent_checked(node, *revision)),
             Command::Import(all) => self.import(all),
             Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
             Command::Note => Ok(Done::Noted),
@@ -122,15 +125,25 @@ impl Apply<'_> {
             }
             Command::ExcuseNode(node) => self.excuse_node(node),
             Command::FinishRecovery { nodes } => self.finish_recovery(nodes),
-            Command::RaiseVersion(version) => {
-                let cluster = &mut self.state.cluster;
-                cluster.version = cluster.version.max(*version);
-                Ok(Done::Version(cluster.version))
-            }
+            Command::RaiseVersion(version) => Ok(self.raise_version(*version)),
             Command::Initialize { cluster_id, incarnation, version, recovering } => {
                 self.birth(cluster_id, incarnation, *version, *recovering)
             }
         }
+    }
+
+    /// Also brings the records up to the rules that begin with the new version.
+    fn raise_version(&mut self, version: u32) -> Done {
+        let before = self.state.cluster.version;
+        self.state.cluster.version = before.max(version);
+        let begins = |rule: Rule| before < rule.since() && rule.since() <= version;
+        if begins(Rule::KeepsGuestAddresses) {
+            self.keep_resting_addresses();
+        }
+        if begins(Rule::RanksResting) {
+            self.rank_resting_addresses();
+        }
+        Done::Version(self.state.cluster.version)
     }
 
     fn birth(

@@ -3,7 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::number::{Family, Span};
+use crate::record::Rank;
 use crate::types::ClusterTime;
+
+/// Rank, time of release and number of a cooling address.
+pub(crate) type Resting = (Rank, ClusterTime, u128);
 
 /// The pools that share one network, with the counters of that network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,8 +16,8 @@ pub(crate) struct Cidr {
     pools: BTreeSet<(u64, String)>,
     /// Number of addresses in use.
     pub(crate) allocated: u64,
-    /// Cooling addresses, the first released first.
-    pub(crate) cooling: BTreeSet<(ClusterTime, u128)>,
+    /// Cooling addresses, in the order in which a full pool gives them away.
+    pub(crate) cooling: BTreeSet<Resting>,
 }
 
 impl Cidr {
@@ -53,7 +57,7 @@ impl Cidrs {
         &mut self,
         net: (u8, u128),
         pool: (u64, String),
-        count: impl FnOnce() -> (u64, BTreeSet<(ClusterTime, u128)>),
+        count: impl FnOnce() -> (u64, BTreeSet<Resting>),
     ) {
         let cidr = self.nets.entry(net).or_insert_with(|| {
             *self.lengths.entry(net.0).or_default() += 1;

@@ -3,11 +3,13 @@
 //! The server has validated a command before it proposes it: strings are within their limits, CIDRs
 //! have no host bits. Whether the command fits the current state is decided by `apply`.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use crate::record::Kept;
 use crate::types::{
     AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route, Stamp,
 };
@@ -55,6 +57,15 @@ pub enum Command {
         if_revision: Option<Revision>,
         /// Delete it, which opens its whole range.
         end: bool,
+        /// If given, refuse the command until these nodes have checked their containers.
+        checked_by: Option<CheckedBy>,
+    },
+    /// A node has an agent, which has checked its containers for the handovers up to a revision.
+    AgentChecked {
+        /// The node.
+        node: NodeKey,
+        /// The revision; the lowest one if it has checked none.
+        revision: Revision,
     },
     /// Record addresses that another plugin has given.
     Import(Vec<Foreign>),
@@ -149,6 +160,8 @@ pub struct Allocate {
     pub replaces: Option<String>,
     /// A launcher pod gets the addresses of another launcher pod of its virtual machine.
     pub live_migration: bool,
+    /// Routers that the plugin's configuration names outside its ranges.
+    pub routers: Vec<IpAddr>,
 }
 
 impl Allocate {
@@ -261,6 +274,10 @@ pub struct NodeReport {
     pub unclear: bool,
     /// The incarnation that received the first part; empty in the first part.
     pub begun: String,
+    /// Running containers with addresses of another plugin that the ledger lacks.
+    pub foreign: Vec<Claim>,
+    /// If any part has `foreign`: the revision at which the report began.
+    pub opened: Option<Revision>,
 }
 
 /// An attachment that a node reports, with its addresses.
@@ -282,6 +299,10 @@ pub struct Claim {
     pub imported: bool,
     /// Its addresses.
     pub addresses: Vec<Claimed>,
+    /// The addresses that it keeps for a guest.
+    pub kept: Vec<(Claimed, Kept)>,
+    /// Its gateways and next hops.
+    pub routers: Vec<IpAddr>,
 }
 
 /// An address that a node reports.
@@ -306,6 +327,19 @@ pub struct HandoverSpec {
     pub importing: bool,
     /// Notes of the tool that leads the handover.
     pub progress: String,
+    /// The range was given back to the other plugin, and is no longer served.
+    pub returned: bool,
+}
+
+/// The nodes of a Kubernetes cluster, which must have checked their containers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CheckedBy {
+    /// Name of the Kubernetes cluster.
+    pub cluster: String,
+    /// The lowest revision of a check that counts.
+    pub since: Revision,
+    /// Names of nodes that need not have checked.
+    pub skipped: BTreeSet<String>,
 }
 
 impl HandoverSpec {
@@ -326,6 +360,8 @@ pub struct Foreign {
     pub netns: Netns,
     /// Its addresses.
     pub addresses: Vec<Claimed>,
+    /// Its gateways and next hops.
+    pub routers: Vec<IpAddr>,
 }
 
 /// What a node knows about its containers that have addresses from another plugin.

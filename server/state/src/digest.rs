@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
 use crate::plan::Plan;
-use crate::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Reservation};
+use crate::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation};
 use crate::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, NodeKey, Order, PoolKey, Revision, Route, Stamp,
 };
@@ -54,12 +54,17 @@ pub(crate) fn of_allocation(allocation: &Packed) -> u128 {
 
 /// Fingerprint of the cluster record.
 pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
-    let Cluster { cluster_id, incarnation, clock, revision, version, recovering } = cluster;
+    let Cluster { cluster_id, incarnation, clock, revision, version, recovering, widened } =
+        cluster;
     let mut bytes = Bytes(Vec::with_capacity(128));
     bytes.tag(0).text(cluster_id).text(incarnation).time(*clock).revision(*revision);
     bytes.number(u64::from(*version)).option(*recovering, |bytes, since| {
         bytes.revision(since);
     });
+    // Fields of later cluster versions add no bytes until they are set, here and below.
+    if let Some(widened) = widened {
+        bytes.revision(*widened);
+    }
     xxh3_128(&bytes.0)
 }
 
@@ -68,7 +73,8 @@ pub(crate) fn of_plan(plan: &Plan) -> u64 {
     let mut bytes = Bytes(Vec::new());
     bytes.list(&plan.pools, |bytes, change| {
         bytes.option(change.before(), |bytes, old| {
-            bytes.pool(old);
+            // What agents find does not change the plan.
+            bytes.pool(&Pool { foreign_wall_ms: 0, ..Pool::clone(old) });
         });
         bytes.option(change.after(), |bytes, spec| {
             bytes.pool_spec(spec).flag(spec.disabled);
@@ -208,11 +214,16 @@ impl Bytes {
     }
 
     fn pool(&mut self, pool: &Pool) -> &mut Bytes {
-        let Pool { spec, created, updated, inline, changed_wall_ms, changed_by } = pool;
+        let Pool { spec, created, updated, inline, changed_wall_ms, changed_by, foreign_wall_ms } =
+            pool;
         self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
         // A pool of cluster version 1 has none of these, and keeps its bytes.
-        if spec.disabled || *changed_wall_ms != 0 || !changed_by.is_empty() {
+        if spec.disabled || *changed_wall_ms != 0 || !changed_by.is_empty() || *foreign_wall_ms != 0
+        {
             self.flag(spec.disabled).number(*changed_wall_ms).text(changed_by);
+        }
+        if *foreign_wall_ms != 0 {
+            self.number(*foreign_wall_ms);
         }
         self
     }
@@ -248,11 +259,12 @@ impl Bytes {
 
     fn handover(&mut self, handover: &Handover) -> &mut Bytes {
         let Handover { spec, revision, changed } = handover;
-        let HandoverSpec { space, cidr, part, importing, progress } = spec;
+        let HandoverSpec { space, cidr, part, importing, progress, returned } = spec;
         self.text(space).net(*cidr).list(part, |bytes, net| {
             bytes.net(*net);
         });
-        self.flag(*importing).text(progress).revision(*revision).time(*changed)
+        self.flag(*importing).text(progress).revision(*revision).time(*changed);
+        if *returned { self.flag(true) } else { self }
     }
 
     fn fence(&mut self, fence: &Fence) -> &mut Bytes {
@@ -260,15 +272,34 @@ impl Bytes {
     }
 
     fn node(&mut self, node: &Node) -> &mut Bytes {
-        let Node { epoch, boot_id, boot_epoch, floor, retired, dead_machines, reported, waits } =
-            node;
+        let Node {
+            epoch,
+            boot_id,
+            boot_epoch,
+            floor,
+            retired,
+            dead_machines,
+            reported,
+            waits,
+            checked,
+            opened,
+        } = node;
         self.number(*epoch).stamp(*floor).text(boot_id).number(*boot_epoch).number(*retired);
-        self.texts(dead_machines).revision(*reported).flag(*waits)
+        self.texts(dead_machines).revision(*reported).flag(*waits);
+        if checked.is_some() || opened.is_some() {
+            for revision in [checked, opened] {
+                self.option(*revision, |bytes, revision| {
+                    bytes.revision(revision);
+                });
+            }
+        }
+        self
     }
 
     fn cooling(&mut self, cooling: &Cooling) -> &mut Bytes {
-        let Cooling { released, until, attachment, pod_uid } = cooling;
-        self.time(*released).time(*until).attachment(attachment).text(pod_uid)
+        let Cooling { released, until, attachment, pod_uid, rank } = cooling;
+        self.time(*released).time(*until).attachment(attachment).text(pod_uid);
+        if *rank == Rank::Unproven { self } else { self.tag(*rank as u8) }
     }
 
     fn reservation(&mut self, reservation: &Reservation) -> &mut Bytes {
@@ -304,6 +335,7 @@ mod tests {
             dead_machines: vec!["m".into()],
             reported: Revision { index: 5, position: 6 },
             waits: true,
+            ..Node::default()
         };
         bytes.tag(5).node_key(&node).node(&seen);
         let expected = [

@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::command::Claimed;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
+use crate::planted::{self, Bug};
 use crate::record::Handover;
 use crate::state::State;
+use crate::types::{NodeKey, Revision};
 use crate::usage::without;
+use crate::version::Rule;
 use crate::write::exclusions;
 
 /// The handovers of one family in a space, by their first numbers. They do not overlap.
@@ -26,7 +30,8 @@ impl Entry {
     fn new(handover: Arc<Handover>) -> Entry {
         let (spec, mut closed) = (&handover.spec, Intervals::default());
         let net = Span::of_net(spec.cidr);
-        let open = exclusions(net.family, if spec.importing { &[] } else { &spec.part });
+        let part = if spec.importing || spec.returned { &[] } else { &spec.part[..] };
+        let open = exclusions(net.family, part);
         for span in without(net, open.iter()) {
             closed.insert(span.first, span.last);
         }
@@ -65,6 +70,17 @@ impl Handovers {
     }
 }
 
+/// Whether the cluster wants to know who has an address from another plugin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Service {
+    /// No: it could not give the address.
+    Unserved,
+    /// Yes.
+    Served,
+    /// No longer: the range was given back.
+    Returned,
+}
+
 impl State {
     /// All handovers, by space and address.
     pub fn handovers(&self) -> impl Iterator<Item = &Arc<Handover>> {
@@ -75,6 +91,41 @@ impl State {
     pub(crate) fn handover_in(&self, space: &str, net: ipnet::IpNet) -> Option<&Arc<Handover>> {
         let Span { family, first, last } = Span::of_net(net);
         Some(&self.side(space, family)?.handovers.overlapping(first, last).next()?.handover)
+    }
+
+    /// Whether the range of an address was given back to another plugin.
+    pub(crate) fn is_returned(&self, space: &str, address: IpAddr) -> bool {
+        self.handover_in(space, address.into()).is_some_and(|handover| handover.spec.returned)
+    }
+
+    /// Whether the cluster wants to know who has an address from another plugin.
+    pub fn service(&self, claimed: &Claimed) -> Service {
+        let (space, address) = (&claimed.space, claimed.address.addr());
+        let is_watching =
+            self.follows(Rule::WatchesForeign) && !planted::is(Bug::WatchesHandoversOnly);
+        let is_served = match self.handover_in(space, address.into()) {
+            Some(handover) if handover.spec.returned => return Service::Returned,
+            Some(_) => true,
+            None => is_watching && !self.pools_of_address(space, address).is_empty(),
+        };
+        if is_served && self.can_be_owned(claimed) { Service::Served } else { Service::Unserved }
+    }
+
+    /// Set if a node has an agent: the revision up to which that has checked the handovers.
+    pub fn checked(&self, node: &NodeKey) -> Option<Revision> {
+        self.nodes.get(node)?.checked
+    }
+
+    /// Whether [`Command::AgentChecked`](crate::Command::AgentChecked) would tell the state anything
+    /// that a handover can wait for. Most statuses of agents do not.
+    pub fn lacks_check(&self, node: &NodeKey, revision: Revision) -> bool {
+        if !self.follows(Rule::WatchesForeign) {
+            return false;
+        }
+        let Some(known) = self.checked(node) else {
+            return !planted::is(Bug::ForgetsSilentNodes) || revision != Revision::default();
+        };
+        self.handovers().any(|one| known < one.revision && one.revision <= revision)
     }
 
     /// Whether a handover keeps an address from every ADD.

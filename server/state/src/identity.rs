@@ -1,12 +1,13 @@
 //! What the identity of a pod means for its addresses (docs/develop/semantics.md#identities).
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use quorate_proto::identity::{Identity, Origin};
+use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin, is_cut};
 
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
-use crate::record::{Allocation, Cooling};
+use crate::record::{Allocation, Cooling, Rank};
 use crate::state::State;
 use crate::types::{AttachmentKey, Pod};
 use crate::version::Rule;
@@ -20,41 +21,79 @@ fn returning(pod: &Pod) -> Option<Identity<'_>> {
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 
-/// An interface of a virtual machine. Apart from imported ones, only allocations of the same one
-/// may have an address in common.
+/// A virtual machine. Apart from imported ones, only its allocations may have an address in common.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct VmInterface {
+pub(crate) struct Vm {
     cluster: String,
     namespace: String,
     name: String,
-    network: String,
-    ifname: String,
 }
 
-impl VmInterface {
+impl Vm {
     /// `None` unless the pod is a launcher pod.
-    pub(crate) fn of(attachment: &AttachmentKey, pod: &Pod) -> Option<VmInterface> {
+    pub(crate) fn of(attachment: &AttachmentKey, pod: &Pod) -> Option<Vm> {
         let identity = returning(pod).filter(|found| found.origin == Origin::VirtualMachine)?;
-        Some(VmInterface {
+        Some(Vm {
             cluster: attachment.node.cluster.clone(),
             namespace: pod.namespace.clone(),
             name: identity.name.to_owned(),
-            network: attachment.network.clone(),
-            ifname: attachment.ifname.clone(),
         })
     }
 
     /// The same for a packed allocation. Those of other pods are not unpacked.
-    pub(crate) fn of_packed(packed: &Packed) -> Option<VmInterface> {
+    pub(crate) fn of_packed(packed: &Packed) -> Option<Vm> {
         let launcher = packed.unpack_launcher()?;
-        VmInterface::of(&launcher.attachment, &launcher.pod)
+        Vm::of(&launcher.attachment, &launcher.pod)
+    }
+
+    /// `CLUSTER/NAMESPACE/NAME`, for which its addresses wait.
+    pub(crate) fn identity(&self) -> String {
+        format!("{}/{}/{}", self.cluster, self.namespace, self.name)
     }
 }
 
+/// Whether two attachments have the same network and interface name.
+pub(crate) fn is_same_interface(one: &AttachmentKey, other: &AttachmentKey) -> bool {
+    (&one.network, &one.ifname) == (&other.network, &other.ifname)
+}
+
+/// The rank of an address that waits for `CLUSTER/NAMESPACE/NAME`, if nothing else is known.
+pub(crate) fn rank_by_name(identity: &str) -> Rank {
+    let name = identity.rsplit('/').next().unwrap_or_default();
+    let is_numbered = Identity::of(name, None).origin == Origin::Numbered;
+    if is_numbered && !name.starts_with(LAUNCHER_PREFIX) { Rank::Unproven } else { Rank::Named }
+}
+
 impl State {
+    /// The identity of a pod, if it is expected to return and the cluster's version knows its kind.
+    fn identity<'a>(&self, pod: &'a Pod) -> Option<Identity<'a>> {
+        let rule = if is_cut(&pod.name) { Rule::NamesLongVms } else { Rule::Identities };
+        returning(pod).filter(|_| self.follows(rule))
+    }
+
+    /// The virtual machine of a launcher pod.
+    pub(crate) fn vm(&self, attachment: &AttachmentKey, pod: &Pod) -> Option<Vm> {
+        self.identity(pod).and_then(|_| Vm::of(attachment, pod))
+    }
+
+    /// Whether the addresses of a pod wait for it only because its name ends in a number.
+    pub(crate) fn is_numbered(&self, pod: &Pod) -> bool {
+        self.identity(pod).is_some_and(|identity| identity.origin == Origin::Numbered)
+    }
+
+    /// The rank of an allocation's own addresses once they are released.
+    pub(crate) fn rank(&self, owner: &Allocation) -> Rank {
+        let identity = self.identity(&owner.pod).filter(|_| self.follows(Rule::RanksResting));
+        match identity.map(|identity| identity.origin) {
+            Some(Origin::Numbered) if owner.has_returned => Rank::Returned,
+            Some(Origin::Numbered) | None => Rank::Unproven,
+            Some(_) => Rank::Named,
+        }
+    }
+
     /// `CLUSTER/NAMESPACE/NAME` for which the addresses of this pod wait once they are released.
     pub fn returning_identity(&self, attachment: &AttachmentKey, pod: &Pod) -> Option<String> {
-        let identity = returning(pod).filter(|_| self.follows(Rule::Identities))?;
+        let identity = self.identity(pod)?;
         Some(format!("{}/{}/{}", attachment.node.cluster, pod.namespace, identity.name))
     }
 
@@ -77,7 +116,7 @@ impl State {
     /// without its cluster.
     pub(crate) fn reservation_names(&self, attachment: &AttachmentKey, pod: &Pod) -> Vec<String> {
         let is_upgraded = self.follows(Rule::Identities);
-        let identity = returning(pod).filter(|_| is_upgraded).map(|identity| identity.name);
+        let identity = self.identity(pod).map(|identity| identity.name);
         let identity = identity.filter(|name| *name != pod.name);
         let own = (!pod.namespace.is_empty() && !pod.name.is_empty()).then_some(pod.name.as_str());
         let mut names = Vec::new();
@@ -96,9 +135,20 @@ impl State {
         &self,
         attachment: &AttachmentKey,
         pod: &Pod,
-    ) -> impl Iterator<Item = &Packed> + use<'_> {
-        let vm = VmInterface::of(attachment, pod).filter(|_| self.follows(Rule::Identities));
-        vm.into_iter().flat_map(|vm| self.allocations.of_vm(&vm))
+    ) -> impl Iterator<Item = Arc<Allocation>> {
+        let all = self.all_launchers(attachment, pod);
+        all.filter(move |launcher| is_same_interface(&launcher.attachment, attachment))
+    }
+
+    /// The same for all networks and interfaces.
+    pub(crate) fn all_launchers(
+        &self,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> impl Iterator<Item = Arc<Allocation>> + use<'_> {
+        let all = self.vm(attachment, pod).into_iter().flat_map(|vm| self.allocations.of_vm(&vm));
+        // An index knows no cluster version, and may hold pods that are not launcher pods yet.
+        all.map(Packed::unpack).filter(|launcher| self.identity(&launcher.pod).is_some())
     }
 
     /// An address of this allocation that must not pass to the pod: other launcher pods have it too,
@@ -117,14 +167,18 @@ impl State {
         (!self.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
     }
 
-    /// Whether this pod and the owner of an allocation are launcher pods of one virtual machine.
+    /// Whether this pod and the owner of an allocation are launcher pods of one virtual machine. Below
+    /// cluster version 3, network and interface must be the same too.
     pub(crate) fn is_same_vm(
         &self,
         attachment: &AttachmentKey,
         pod: &Pod,
         other: &Allocation,
     ) -> bool {
-        let vm = VmInterface::of(attachment, pod).filter(|_| self.follows(Rule::Identities));
-        vm.is_some() && vm == VmInterface::of(&other.attachment, &other.pod)
+        let vm = self.vm(attachment, pod);
+        vm.is_some()
+            && vm == self.vm(&other.attachment, &other.pod)
+            && (self.follows(Rule::KeepsGuestAddresses)
+                || is_same_interface(attachment, &other.attachment))
     }
 }

@@ -15,13 +15,14 @@
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
 //!   `allocations`, `fences`.
-//! - `read`, `usage`, `load`, `digest`, [`invariants`].
+//! - `read`, `usage`, `duplicates`, `load`, `digest`, [`invariants`].
 
 mod allocations;
 mod apply;
 mod cidrs;
 pub mod command;
 mod digest;
+mod duplicates;
 mod fences;
 mod handover;
 mod identity;
@@ -51,6 +52,8 @@ pub use apply::{
     MAX_FENCES_OF_NODE, MAX_RESTING, Shortage, WAIT_MS, explain,
 };
 pub use command::Command;
+pub use duplicates::AddressUser;
+pub use handover::Service;
 pub use invariants::Broken;
 pub use load::Loading;
 pub use outcome::{Changes, Done, Outcome, Refusal};

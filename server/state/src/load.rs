@@ -6,12 +6,12 @@ use std::thread;
 
 use crate::allocations::Allocations;
 use crate::digest;
-use crate::identity::VmInterface;
+use crate::identity::Vm;
 use crate::number::{Family, number};
 use crate::packed::{self, Packed};
 use crate::range::{Bounds, usable_span};
 use crate::record::{Key, Pool, Record, Reservation};
-use crate::space::Space;
+use crate::space::{Space, count_in};
 use crate::state::{Corrupt, State};
 use crate::types::{AddressKey, PoolKey};
 use crate::write::Write;
@@ -116,7 +116,7 @@ impl State {
             return Ok(());
         };
         let holds =
-            |one: &&Packed| one.pool_addresses().iter().flatten().any(|(pool, _)| pool == missing);
+            |one: &&Packed| one.pool_addresses().iter().flatten().any(|held| held.pool == *missing);
         let holder = self.allocations.iter().find(holds);
         let key = holder.map_or_else(|| Key::Pool(missing.clone()), key_of);
         Err(Corrupt::Dangling(Box::new(key)))
@@ -134,8 +134,24 @@ pub struct Loading {
     sum: u128,
     allocations: Vec<Packed>,
     /// Addresses by the packed bytes of the pool that gave them.
-    addresses: BTreeMap<Box<[u8]>, Vec<(IpAddr, Packed)>>,
+    addresses: BTreeMap<Box<[u8]>, Given>,
     others: Vec<(Key, Record)>,
+}
+
+/// Addresses with their owners, and how often they use each router.
+#[derive(Debug, Default)]
+struct Given {
+    owners: Vec<(IpAddr, Packed)>,
+    routers: BTreeMap<IpAddr, u32>,
+}
+
+impl Given {
+    fn append(&mut self, mut other: Given) {
+        self.owners.append(&mut other.owners);
+        for (router, uses) in other.routers {
+            *self.routers.entry(router).or_default() += uses;
+        }
+    }
 }
 
 impl Loading {
@@ -164,11 +180,14 @@ impl Loading {
     /// [`Corrupt`] if it contradicts itself.
     pub fn allocation(&mut self, allocation: Packed) -> Result<(), Corrupt> {
         let addresses = &mut self.addresses;
-        let read = allocation.each_address(|pool, address| {
-            let owned = (address, allocation.clone());
-            match addresses.get_mut(pool) {
-                Some(owners) => owners.push(owned),
-                None => drop(addresses.insert(pool.into(), vec![owned])),
+        let read = allocation.each_address(|one| {
+            let add = |given: &mut Given| {
+                given.owners.push((one.address, allocation.clone()));
+                one.routers().for_each(|router| count_in(&mut given.routers, router));
+            };
+            match addresses.get_mut(one.pool) {
+                Some(given) => add(given),
+                None => add(addresses.entry(one.pool.into()).or_default()),
             }
         });
         if read.is_none() {
@@ -185,15 +204,15 @@ impl Loading {
     /// [`Corrupt`] if the records are not a valid state.
     pub fn finish(self) -> Result<State, Corrupt> {
         let Loading { sum, allocations, addresses, others } = self;
-        let mut by_pool: BTreeMap<PoolKey, Vec<(IpAddr, Packed)>> = BTreeMap::new();
-        for (pool, mut owners) in addresses {
+        let mut by_pool: BTreeMap<PoolKey, Given> = BTreeMap::new();
+        for (pool, given) in addresses {
             match packed::pool(&pool) {
-                Some(pool) => by_pool.entry(pool).or_default().append(&mut owners),
-                None => return Err(Corrupt::Contradiction(Box::new(key_of(&owners[0].1)))),
+                Some(pool) => by_pool.entry(pool).or_default().append(given),
+                None => return Err(Corrupt::Contradiction(Box::new(key_of(&given.owners[0].1)))),
             }
         }
-        let count = |owners: &Vec<_>| u64::try_from(owners.len()).unwrap_or(u64::MAX);
-        let given = by_pool.iter().map(|(pool, owners)| (pool.clone(), count(owners))).collect();
+        let count = |given: &Given| u64::try_from(given.owners.len()).unwrap_or(u64::MAX);
+        let given = by_pool.iter().map(|(pool, given)| (pool.clone(), count(given))).collect();
         // In parallel, since a replica's start waits for both.
         let (allocations, spaces) = thread::scope(|scope| {
             let allocations = scope.spawn(|| Allocations::new(allocations, given));
@@ -214,15 +233,13 @@ impl Loading {
 }
 
 /// Spaces with only these addresses and their owners.
-fn spaces(
-    by_pool: BTreeMap<PoolKey, Vec<(IpAddr, Packed)>>,
-) -> Result<BTreeMap<String, Space>, Corrupt> {
-    let mut by_space: BTreeMap<String, Vec<(IpAddr, Packed)>> = BTreeMap::new();
-    for (pool, mut addresses) in by_pool {
-        by_space.entry(pool.space).or_default().append(&mut addresses);
+fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, Corrupt> {
+    let mut by_space: BTreeMap<String, Given> = BTreeMap::new();
+    for (pool, given) in by_pool {
+        by_space.entry(pool.space).or_default().append(given);
     }
     let mut spaces = BTreeMap::new();
-    for (name, mut addresses) in by_space {
+    for (name, Given { owners: mut addresses, routers }) in by_space {
         addresses.sort_unstable_by_key(|(address, _)| *address);
         let mut same_address = addresses.chunk_by(|one, next| one.0 == next.0);
         if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !may_share(owners)) {
@@ -235,6 +252,9 @@ fn spaces(
             let owners = owners.into_iter().map(|(address, owner)| (number(address), owner));
             space.side_mut(family).load_owners(owners.collect());
         }
+        for (router, uses) in routers {
+            space.side_mut(Family::of(router)).routers.insert(number(router), uses);
+        }
         spaces.insert(name, space);
     }
     Ok(spaces)
@@ -244,7 +264,7 @@ fn spaces(
 /// to launcher pods of one virtual machine.
 fn may_share(owners: &[(IpAddr, Packed)]) -> bool {
     let given = owners.iter().filter(|(_, owner)| !owner.is_foreign());
-    let vms: Vec<_> = given.map(|(_, owner)| VmInterface::of_packed(owner)).collect();
+    let vms: Vec<_> = given.map(|(_, owner)| Vm::of_packed(owner)).collect();
     let attachments: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.key()).collect();
     vms.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1])
         && attachments.len() == owners.len()
@@ -301,6 +321,7 @@ mod tests {
                 spec: HandoverSpec { space: "other".into(), ..HandoverSpec::default() },
                 if_revision: None,
                 end: false,
+                checked_by: None,
             },
         ];
         let stamp = Stamp { epoch: 1, boot_ns: 5 };

@@ -277,6 +277,18 @@ pub enum Refusal {
         /// The first of them, separated by commas.
         names: String,
     },
+    /// Agents have not checked their containers for a handover.
+    #[error(
+        "{} not checked for addresses of the other plugin ({names}): wait for their agents. Skip a node only if it \
+         runs no pod of the network",
+        counted(.count, "node has", "nodes have")
+    )]
+    NodesUnchecked {
+        /// Number of these nodes.
+        count: usize,
+        /// The first of them, separated by commas.
+        names: String,
+    },
     /// The list of all nodes is incomplete.
     #[error(
         "the --nodes list is missing {} ({names}): list every node of every cluster; addresses used on an unlisted \

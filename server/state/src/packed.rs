@@ -19,7 +19,7 @@ use triomphe::ThinArc;
 use self::coding::{ID_DIGITS, Reader, Writer, half, is_id, write_hex};
 pub(crate) use self::names::{Pattern, Tag};
 use crate::record::{Allocation, Assigned, Origin};
-use crate::types::{AttachmentKey, Netns, NodeKey, Pod, PoolKey, Revision};
+use crate::types::{AttachmentKey, Netns, NodeKey, Pod, PoolKey, Revision, Route};
 
 /// A packed allocation. Clones share the bytes. The indexes hold three clones of each, so this type
 /// is a single pointer.
@@ -27,7 +27,30 @@ use crate::types::{AttachmentKey, Netns, NodeKey, Pod, PoolKey, Revision};
 pub struct Packed(ThinArc<(), u8>);
 
 /// An address, with the pool that gave it.
-pub(crate) type PoolAddress = (PoolKey, IpAddr);
+pub(crate) struct PoolAddress {
+    pub(crate) pool: PoolKey,
+    pub(crate) address: IpAddr,
+    /// Its gateway and next hops.
+    pub(crate) routers: Vec<IpAddr>,
+}
+
+/// An address whose pool is still packed; [`pool`] unpacks it. Equal pools have equal bytes, so that
+/// a caller can unpack each pool once; a million times takes seconds.
+pub(crate) struct PackedAddress<'a> {
+    pub(crate) pool: &'a [u8],
+    pub(crate) address: IpAddr,
+    gateway: Option<IpAddr>,
+    routes: Vec<Route>,
+}
+
+impl PackedAddress<'_> {
+    /// Its gateway and the next hops of its family.
+    pub(crate) fn routers(&self) -> impl Iterator<Item = IpAddr> {
+        let hops = self.routes.iter().filter_map(|route| route.gw.parse().ok());
+        let all = self.gateway.into_iter().chain(hops);
+        all.filter(|router| router.is_ipv4() == self.address.is_ipv4())
+    }
+}
 
 impl Packed {
     /// Packs an allocation. Equal allocations have equal bytes.
@@ -44,6 +67,7 @@ impl Packed {
             made_wall_ms,
             addresses,
             origin,
+            has_returned,
         } = allocation;
         let key = key(attachment);
         let mut out = Writer(Vec::with_capacity(key.len() + 256));
@@ -52,7 +76,7 @@ impl Packed {
         // The uid comes first, since pod interfaces are compared by it.
         out.text(&pod.uid);
         out.list(addresses, |out, assigned| {
-            let Assigned { address, gateway, pool, routes, dns } = assigned;
+            let Assigned { address, gateway, pool, routes, dns, kept: _ } = assigned;
             out.address(address.addr()).byte(address.prefix_len());
             out.option(*gateway, |out, gateway| {
                 out.address(gateway);
@@ -68,7 +92,7 @@ impl Packed {
         });
         out.number(revision.index).number(u64::from(revision.position)).number(*made_wall_ms);
         // Last and without a flag, so that other allocations have the bytes of format version 1.
-        out.origin(*origin);
+        out.origin(*origin).marks(*has_returned, addresses);
         if let Some(identity) = &pod.identity {
             out.text(identity);
         }
@@ -121,42 +145,41 @@ impl Packed {
     /// The addresses, each with its pool. `None` if the bytes are invalid.
     pub(crate) fn pool_addresses(&self) -> Option<Vec<PoolAddress>> {
         let mut pool_addresses = Vec::new();
-        self.each_address(|bytes, address| {
-            pool_addresses.push(pool(bytes).map(|pool| (pool, address)))
+        self.each_address(|one| {
+            let (address, routers) = (one.address, one.routers().collect());
+            pool_addresses.push(pool(one.pool).map(|pool| PoolAddress { pool, address, routers }));
         })?;
         pool_addresses.into_iter().collect()
     }
 
-    /// Calls `each` with every address and the packed bytes of its pool, which [`pool`] unpacks.
-    /// `None` if the bytes are invalid. Equal pools have equal bytes, so that a caller can unpack
-    /// each pool once; a million times takes seconds.
-    pub(crate) fn each_address<'a>(&'a self, each: impl FnMut(&'a [u8], IpAddr)) -> Option<()> {
+    /// Calls `each` with every address. `None` if the bytes are invalid.
+    pub(crate) fn each_address<'a>(&'a self, each: impl FnMut(PackedAddress<'a>)) -> Option<()> {
         self.read_addresses(each).map(drop)
     }
 
     /// Unpacks the allocation only if its pod's name begins like that of a launcher pod. `None` also
     /// if the bytes are invalid.
     pub(crate) fn unpack_launcher(&self) -> Option<Allocation> {
-        let mut bytes = self.read_addresses(|_pool, _address| {})?;
+        let mut bytes = self.read_addresses(|_address| {})?;
         bytes.skip_text()?;
         bytes.plain_beginning()?.starts_with(LAUNCHER_PREFIX.as_bytes()).then(|| self.read())?
     }
 
     /// As [`Packed::each_address`]. Returns the bytes after the addresses.
-    fn read_addresses<'a>(&'a self, mut each: impl FnMut(&'a [u8], IpAddr)) -> Option<Reader<'a>> {
+    fn read_addresses<'a>(&'a self, mut each: impl FnMut(PackedAddress<'a>)) -> Option<Reader<'a>> {
         let mut bytes = Reader(self.as_bytes());
         let length = bytes.count()?;
         bytes.take(length)?;
         bytes.skip_text()?;
         for _ in 0..bytes.count()? {
-            let (address, _) = bytes.network()?;
+            let (address, gateway) = bytes.network()?;
             let before = bytes.0;
             bytes.skip_text()?;
             bytes.skip_text()?;
             let pool = &before[..before.len() - bytes.0.len()];
-            bytes.routes()?;
+            let routes = bytes.routes()?;
             bytes.dns()?;
-            each(pool, address.addr());
+            each(PackedAddress { pool, address: address.addr(), gateway, routes });
         }
         Some(bytes)
     }
@@ -192,7 +215,7 @@ impl Packed {
         let mut bytes = Reader(self.as_bytes());
         let length = bytes.count()?;
         let attachment = attachment(bytes.take(length)?)?;
-        let (uid, addresses) = (bytes.text()?, bytes.addresses()?);
+        let (uid, mut addresses) = (bytes.text()?, bytes.addresses()?);
         let (namespace, name) = (bytes.text()?, bytes.text()?);
         let netns = Netns { path: bytes.text()?, device: bytes.number()?, inode: bytes.number()? };
         let (boot_id, machine_id) = (bytes.text()?, bytes.text()?);
@@ -202,6 +225,7 @@ impl Packed {
             Revision { index: bytes.number()?, position: u32::try_from(bytes.number()?).ok()? };
         let made_wall_ms = bytes.number()?;
         let origin = bytes.origin();
+        let has_returned = bytes.marks(&mut addresses)?;
         let identity = if bytes.0.is_empty() { None } else { Some(bytes.text()?) };
         let pod = Pod { namespace, name, uid, identity };
         Some(Allocation {
@@ -216,6 +240,7 @@ impl Packed {
             made_wall_ms,
             addresses,
             origin,
+            has_returned,
         })
     }
 }

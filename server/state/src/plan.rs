@@ -215,7 +215,7 @@ impl State {
 
     /// Why a pool is not pruned.
     fn keeps_pool(&self, spec: &PoolSpec) -> Option<&'static str> {
-        if self.allocations.given(&spec.key) > 0 {
+        if self.in_use(&spec.key) > 0 {
             return Some("it has addresses in use");
         }
         let net = Span::of_net(spec.cidr);

@@ -37,11 +37,19 @@ pub enum Bug {
     NeverShares,
     /// The end of one launcher pod releases the address of all.
     ReleasesShared,
+    /// No launcher pod keeps the address of an earlier one, or shares it under another name.
+    DropsGuestAddress,
+    /// The state does not know a node until its agent has checked a handover.
+    ForgetsSilentNodes,
+    /// Addresses of another plugin are recorded only inside a handover.
+    WatchesHandoversOnly,
+    /// An imported address that the cluster has lost starts no recovery.
+    LostImportsStartNothing,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Bug; 15] = [
+    pub const ALL: [Bug; 19] = [
         Bug::AddressOnTimeout,
         Bug::AcknowledgesBeforeCommit,
         Bug::ForgetsFence,
@@ -57,6 +65,10 @@ impl Bug {
         Bug::MovesByName,
         Bug::NeverShares,
         Bug::ReleasesShared,
+        Bug::DropsGuestAddress,
+        Bug::ForgetsSilentNodes,
+        Bug::WatchesHandoversOnly,
+        Bug::LostImportsStartNothing,
     ];
 
     /// Name of the bug, for people and tests.
@@ -77,6 +89,10 @@ impl Bug {
             Bug::MovesByName => "moves-by-name",
             Bug::NeverShares => "never-shares",
             Bug::ReleasesShared => "releases-shared",
+            Bug::DropsGuestAddress => "drops-guest-address",
+            Bug::ForgetsSilentNodes => "forgets-silent-nodes",
+            Bug::WatchesHandoversOnly => "watches-handovers-only",
+            Bug::LostImportsStartNothing => "lost-imports-start-nothing",
         }
     }
 

@@ -221,7 +221,17 @@ impl State {
     /// Whether an address is a gateway or next hop that must not be handed out.
     pub(crate) fn keeps_out(&self, side: &Side, number: u128) -> bool {
         let is_next_hop = || side.next_hops.contains_key(&number);
-        side.gateways.contains_key(&number) || self.follows(Rule::KeepsNextHops) && is_next_hop()
+        let is_in_use = || side.routers.contains_key(&number) && !side.may_be_router_pod(number);
+        side.gateways.contains_key(&number)
+            || self.follows(Rule::KeepsNextHops) && is_next_hop()
+            || self.follows(Rule::KeepsRouters) && is_in_use()
+    }
+
+    /// The gateways and next hops in a span that must not be handed out. The span must not be empty.
+    pub(crate) fn routers_in(&self, side: &Side, span: Span) -> BTreeSet<u128> {
+        let all = [&side.gateways, &side.next_hops, &side.routers].into_iter();
+        let inside = all.flat_map(|routers| routers.range(span.first..=span.last));
+        inside.map(|(number, _)| *number).filter(|number| self.keeps_out(side, *number)).collect()
     }
 
     /// Number of addresses in a range that may be handed out: without exclusions, gateways and next
@@ -231,15 +241,7 @@ impl State {
             return 0;
         }
         let excluded = exclude.covered(span.first, span.last);
-        let routers = side.into_iter().flat_map(|side| {
-            let inside = |routers: &BTreeMap<u128, u32>| {
-                let inside = routers.range(span.first..=span.last);
-                inside.map(|(number, _)| *number).collect::<Vec<_>>()
-            };
-            let both: BTreeSet<u128> =
-                [inside(&side.gateways), inside(&side.next_hops)].concat().into_iter().collect();
-            both.into_iter().filter(|number| self.keeps_out(side, *number))
-        });
+        let routers = side.into_iter().flat_map(|side| self.routers_in(side, span));
         let routers = routers.filter(|router| exclude.last_of(*router).is_none());
         let routers = routers.fold(0u128, |sum, _| sum + 1);
         let left = span.size().saturating_sub(excluded).saturating_sub(routers);
@@ -295,10 +297,11 @@ impl State {
         }))
     }
 
-    /// The keys of [`State::nodes`], without retired nodes. Does not visit every allocation.
+    /// The keys of [`State::nodes`], without retired nodes whose agent has not called since. Does not
+    /// visit every allocation.
     pub fn active_nodes(&self, after: Option<&NodeKey>) -> impl Iterator<Item = NodeKey> {
         let all = std::iter::successors(self.next_node(after), |last| self.next_node(Some(last)));
-        all.filter(|key| !self.is_retired(key))
+        all.filter(|key| !self.is_retired(key) || self.checked(key).is_some())
     }
 
     /// The next node that has called or has addresses.
@@ -343,16 +346,18 @@ impl State {
     }
 
     /// Claimed addresses that are not assigned to their claimant or its virtual machine, in the order
-    /// of the claims.
+    /// of the claims. Imported ones in a range that was given back are left out.
     pub fn differences<'a>(&self, claims: impl IntoIterator<Item = &'a Claim>) -> Vec<Difference> {
         let differs = |claim: &'a Claim| {
             claim.addresses.iter().filter_map(move |Claimed { space, address }| {
                 let address = address.addr();
                 let owners = || self.owners_of(space, address).map(Packed::unpack);
-                let agrees = owners().any(|owner| {
-                    owner.attachment == claim.attachment
-                        || self.is_same_vm(&claim.attachment, &claim.pod, &owner)
-                });
+                let is_left = claim.imported && self.is_returned(space, address);
+                let agrees = is_left
+                    || owners().any(|owner| {
+                        owner.attachment == claim.attachment
+                            || self.is_same_vm(&claim.attachment, &claim.pod, &owner)
+                    });
                 (!agrees).then(|| Difference {
                     attachment: claim.attachment.clone(),
                     place: AddressKey { space: space.clone(), address },

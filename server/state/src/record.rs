@@ -78,6 +78,9 @@ pub struct Cluster {
     /// When the recovery began, if the cluster is recovering (docs/develop/semantics.md#recovery).
     /// Nodes may have addresses that it does not know, so it assigns no new ones.
     pub recovering: Option<Revision>,
+    /// When a pool or handover was last added or widened during a recovery. A report that began
+    /// earlier may lack foreign addresses in it.
+    pub widened: Option<Revision>,
 }
 
 /// A pool.
@@ -95,6 +98,9 @@ pub struct Pool {
     pub changed_wall_ms: u64,
     /// The operator who made that change; empty if unknown.
     pub changed_by: String,
+    /// Wall clock at which an agent last found that another plugin had given one of its addresses
+    /// outside a handover; 0 if none has since the last handover. For people only.
+    pub foreign_wall_ms: u64,
 }
 
 impl Pool {
@@ -108,6 +114,7 @@ impl Pool {
             inline: false,
             changed_wall_ms: 0,
             changed_by: String::new(),
+            foreign_wall_ms: 0,
         }
     }
 }
@@ -133,16 +140,28 @@ pub struct Allocation {
     pub revision: Revision,
     /// Wall clock at the time of creation, in milliseconds since 1970: for people only.
     pub made_wall_ms: u64,
-    /// One address for each slot.
+    /// All addresses that it owns: one for each slot, and those that it keeps for a guest.
     pub addresses: Vec<Assigned>,
     /// Where they come from.
     pub origin: Origin,
+    /// Its pod has a numbered name, and got an address back that waited for that name.
+    pub has_returned: bool,
 }
 
 impl Allocation {
     /// Whether another plugin gave the addresses.
     pub fn is_foreign(&self) -> bool {
         self.origin != Origin::Given
+    }
+
+    /// The addresses on its interface, one for each slot.
+    pub fn own(&self) -> impl Iterator<Item = &Assigned> {
+        self.addresses.iter().filter(|held| held.kept.is_none())
+    }
+
+    /// The addresses that it keeps for the guest of its virtual machine.
+    pub fn kept(&self) -> impl Iterator<Item = &Assigned> {
+        self.addresses.iter().filter(|held| held.kept.is_some())
     }
 }
 
@@ -167,10 +186,30 @@ pub struct Assigned {
     pub gateway: Option<IpAddr>,
     /// The pool that gave the address.
     pub pool: PoolKey,
-    /// Routes of the pool; none for an inline range.
+    /// Routes of the pool; none for an inline range. One without a destination stands for a router
+    /// that only the plugin's configuration names.
     pub routes: Vec<Route>,
     /// Resolver settings of the pool; none for an inline range.
     pub dns: Dns,
+    /// Set if the address is not on the interface, but an earlier launcher pod had it.
+    pub kept: Option<Kept>,
+}
+
+impl Assigned {
+    /// Whether it is this address.
+    pub fn is(&self, space: &str, address: IpAddr) -> bool {
+        self.pool.space == space && self.address.addr() == address
+    }
+}
+
+/// Why a launcher pod keeps an address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kept {
+    /// The guest started with it.
+    Guest,
+    /// It was given for a migration. The guest uses it only if it has asked for an address since,
+    /// so the target of a later migration gets it again.
+    Spare,
 }
 
 /// A fence refuses every ADD of its attachment whose stamp is not newer than `stamp`.
@@ -215,6 +254,11 @@ pub struct Node {
     pub reported: Revision,
     /// The node reported an address that may belong to another node, which has not reported yet.
     pub waits: bool,
+    /// Set if the node has an agent: the revision up to which that has checked its containers for
+    /// the handovers.
+    pub checked: Option<Revision>,
+    /// Set if the last report had foreign addresses: the revision at which it began.
+    pub opened: Option<Revision>,
 }
 
 /// A released address that is cooling down.
@@ -229,6 +273,25 @@ pub struct Cooling {
     /// Uid of the attachment's pod, which may be empty; or the identity for which the address
     /// [waits](crate::State::waits_for).
     pub pod_uid: String,
+    /// How much depends on it.
+    pub rank: Rank,
+}
+
+/// A full pool gives away the resting addresses of a lower rank first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    /// It waits for no pod, or for a numbered name that has never returned, as that of a batch job.
+    #[default]
+    Unproven = 0,
+    /// It waits for a numbered name that has returned before.
+    Returned = 1,
+    /// It waits for a virtual machine or a configured identity.
+    Named = 2,
+}
+
+impl Rank {
+    /// All ranks, the lowest first.
+    pub const ALL: [Rank; 3] = [Rank::Unproven, Rank::Returned, Rank::Named];
 }
 
 /// A reservation.

@@ -4,17 +4,20 @@
 //! assigned until every node has reported those it has.
 
 use crate::command::{Claim, Claimed};
+use crate::packed::Packed;
+use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Node};
 use crate::state::State;
 use crate::types::{NodeKey, Revision, Stamp};
+use crate::version::Rule;
 
 /// Whether a recovery still needs a node's report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReportStatus {
     /// The node has reported all its addresses, or an operator has decided in its place.
     Done,
-    /// The node has reported, but one of its addresses may belong to another node, which has to
-    /// report first.
+    /// The node has to report again: one of its addresses may belong to another node, which has to
+    /// report first, or its foreign addresses may be in a pool that is newer than its report.
     Waiting,
     /// The node has not reported.
     Missing,
@@ -36,12 +39,21 @@ impl State {
         let since = self.cluster.recovering?;
         let Some(node) = self.nodes.get(key) else { return Some(ReportStatus::Missing) };
         Some(if node.reported > since {
-            if node.waits { ReportStatus::Waiting } else { ReportStatus::Done }
+            if node.waits || self.has_widened_since(node.opened) {
+                ReportStatus::Waiting
+            } else {
+                ReportStatus::Done
+            }
         } else if self.is_retired(key) {
             ReportStatus::NotNeeded
         } else {
             ReportStatus::Missing
         })
+    }
+
+    /// Whether the cluster may serve more addresses than when a report of foreign addresses began.
+    pub(crate) fn has_widened_since(&self, opened: Option<Revision>) -> bool {
+        opened.is_some() && opened < self.cluster.widened
     }
 
     /// Whether a node was retired, has no addresses, and has not called since.
@@ -59,8 +71,7 @@ impl State {
     /// end sets a fence or raises the node's floor.)
     ///
     /// Only claims of the last seen boot, or of a boot that the cluster does not know, can prove
-    /// it: times of different boots cannot be compared. Always false during a recovery, and for
-    /// imported addresses: a confirmation replaces their allocation without a fence.
+    /// it: times of different boots cannot be compared. Always false during a recovery.
     pub fn has_forgotten(&self, claim: &Claim) -> bool {
         let Claim { attachment, stamp, boot_id, addresses, gone, .. } = claim;
         let has_not_ended = match self.nodes.get(&attachment.node) {
@@ -77,10 +88,29 @@ impl State {
             }
         };
         let own = self.allocations.get(attachment);
-        let holds =
-            |one| own.iter().any(|own| own.addresses.iter().any(|it| is_same_address(it, one)));
+        let holds = |one| {
+            own.iter().any(|own| own.addresses.iter().any(|it| is_same_address(it, one)))
+                || (claim.imported && self.may_lack_imported(claim, one))
+        };
         let is_unknown = !addresses.iter().all(holds);
-        self.cluster.recovering.is_none() && !gone && !claim.imported && has_not_ended && is_unknown
+        self.cluster.recovering.is_none() && !gone && has_not_ended && is_unknown
+    }
+
+    /// Whether an attachment can be without an imported address of its ledger record, although
+    /// nothing was lost and there is no fence.
+    fn may_lack_imported(&self, claim: &Claim, claimed: &Claimed) -> bool {
+        let (space, address) = (&claimed.space, claimed.address.addr());
+        // Below version 3, a confirmation gave an allocation another name without a fence.
+        let is_renamed = || {
+            let mut owners = self.owners_of(space, address).map(Packed::unpack);
+            owners.any(|owner| owner.is_foreign() && owner.attachment.node == claim.attachment.node)
+        };
+        let own = self.allocations.get(&claim.attachment);
+        !self.follows(Rule::WatchesForeign)
+            || planted::is(Bug::LostImportsStartNothing)
+            || self.is_returned(space, address)
+            || own.is_some_and(|own| own.latest > claim.stamp)
+            || is_renamed()
     }
 
     /// Whether an allocation is known to be current. During a recovery it is only after its node
@@ -92,7 +122,7 @@ impl State {
 
 /// Whether an assigned address is the claimed one.
 pub(crate) fn is_same_address(held: &Assigned, claimed: &Claimed) -> bool {
-    held.pool.space == claimed.space && held.address.addr() == claimed.address.addr()
+    held.is(&claimed.space, claimed.address.addr())
 }
 
 /// Whether the node has not called since it was retired.

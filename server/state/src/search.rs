@@ -268,7 +268,7 @@ impl<'a> Search<'a> {
 /// Whether an allocation has an address from the pool with this packed key.
 fn has_from(owner: &Packed, address: IpAddr, pool: &[u8]) -> bool {
     let mut has = false;
-    owner.each_address(|giver, given| has |= (giver, given) == (pool, address));
+    owner.each_address(|one| has |= (one.pool, one.address) == (pool, address));
     has
 }
 

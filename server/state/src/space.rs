@@ -129,6 +129,11 @@ pub(crate) struct Side {
     /// Next hops of the pools' routes, with the number of pools that have them. Whether they may be
     /// handed out depends on the cluster's version; see [`State::keeps_out`](crate::State).
     pub(crate) next_hops: BTreeMap<u128, u32>,
+    /// Gateways and next hops of allocations, with the number of their uses.
+    pub(crate) routers: BTreeMap<u128, u32>,
+    /// First and last number of the networks whose routers are pods, with the number of pools that
+    /// say so.
+    routed_by_pods: BTreeMap<(u128, u128), u32>,
     /// Reservations by their first number. They do not overlap.
     pub(crate) reservations: BTreeMap<u128, Arc<Reservation>>,
     pub(crate) cidrs: Cidrs,
@@ -147,6 +152,8 @@ impl Side {
             by_pod: BTreeMap::new(),
             gateways: BTreeMap::new(),
             next_hops: BTreeMap::new(),
+            routers: BTreeMap::new(),
+            routed_by_pods: BTreeMap::new(),
             reservations: BTreeMap::new(),
             cidrs: Cidrs::default(),
             handovers: Handovers::default(),
@@ -155,6 +162,7 @@ impl Side {
 
     fn is_empty(&self) -> bool {
         self.taken.is_empty()
+            && self.routers.is_empty()
             && self.reservations.is_empty()
             && self.cidrs.is_empty()
             && self.handovers.is_empty()
@@ -164,6 +172,13 @@ impl Side {
     pub(crate) fn reservation_over(&self, wanted: u128) -> Option<&Arc<Reservation>> {
         let (_, reservation) = self.reservations.range(..=wanted).next_back()?;
         (wanted <= number(reservation.spec.last)).then_some(reservation)
+    }
+
+    /// Whether an operator has said that a pod may be the router with this number: by a reservation
+    /// for that pod, or by a pool.
+    pub(crate) fn may_be_router_pod(&self, number: u128) -> bool {
+        self.reservation_over(number).is_some_and(|kept| kept.spec.identity.is_some())
+            || self.routed_by_pods.keys().any(|(first, last)| (first..=last).contains(&&number))
     }
 
     /// The first reservation that overlaps a range.
@@ -185,6 +200,13 @@ impl Side {
     /// Cooling addresses of an interface of this pod uid or identity, the last one released first.
     pub(crate) fn resting_for(&self, pod: &str, ifname: &str) -> impl Iterator<Item = NewestFirst> {
         self.by_pod.get(&(pod.to_owned(), ifname.to_owned())).into_iter().flatten().copied()
+    }
+
+    /// Cooling addresses of all interfaces of an identity.
+    pub(crate) fn all_resting_for(&self, identity: &str) -> impl Iterator<Item = u128> {
+        let from = self.by_pod.range((identity.to_owned(), String::new())..);
+        let interfaces = from.take_while(move |((pod, _), _)| pod == identity);
+        interfaces.flat_map(|(_, resting)| resting).map(|(_, number)| *number)
     }
 
     /// All owners of an address, in the order of their attachments.
@@ -264,7 +286,7 @@ impl Side {
         if let Some(old) = self.cooling.remove(&number) {
             self.taken.remove(number);
             self.cidrs.change_over(self.family, number, |cidr| {
-                cidr.cooling.remove(&(old.released, number));
+                cidr.cooling.remove(&(old.rank, old.released, number));
             });
             remove_from(&mut self.by_attachment, &old.attachment, &number);
             if let Some(pod) = pod_interface(&old) {
@@ -275,7 +297,7 @@ impl Side {
             self.cooling.insert(number, Arc::clone(new));
             self.taken.insert(number, number);
             self.cidrs.change_over(self.family, number, |cidr| {
-                cidr.cooling.insert((new.released, number));
+                cidr.cooling.insert((new.rank, new.released, number));
             });
             self.by_attachment.entry(new.attachment.clone()).or_default().insert(number);
             if let Some(pod) = pod_interface(new) {
@@ -290,12 +312,17 @@ impl Side {
         let mut cidrs = std::mem::take(&mut self.cidrs);
         cidrs.add_pool(net, (pool.spec.cool_down_ms, pool.spec.key.name.clone()), || {
             let cooling = self.cooling.range(span.first..=span.last);
-            let cooling = cooling.map(|(number, cooling)| (cooling.released, *number)).collect();
+            let cooling = cooling
+                .map(|(number, cooling)| (cooling.rank, cooling.released, *number))
+                .collect();
             (self.owned_in(span.first, span.last), cooling)
         });
         self.cidrs = cidrs;
         if let Some(gateway) = kept_out(pool) {
             count_in(&mut self.gateways, number(gateway));
+        }
+        if pool.spec.allocate_gateway {
+            count_in(&mut self.routed_by_pods, (span.first, span.last));
         }
     }
 
@@ -310,6 +337,10 @@ impl Side {
         }
         if let Some(gateway) = kept_out(old) {
             count_out(&mut self.gateways, number(gateway));
+        }
+        if old.spec.allocate_gateway {
+            let span = Span::of_net(old.spec.cidr);
+            count_out(&mut self.routed_by_pods, (span.first, span.last));
         }
     }
 }
@@ -326,15 +357,15 @@ pub(crate) fn next_hops(pool: &Pool) -> BTreeSet<IpAddr> {
     routes.filter_map(|route| route.gw.parse().ok()).collect()
 }
 
-fn count_in(counts: &mut BTreeMap<u128, u32>, number: u128) {
-    *counts.entry(number).or_default() += 1;
+pub(crate) fn count_in<K: Ord>(counts: &mut BTreeMap<K, u32>, key: K) {
+    *counts.entry(key).or_default() += 1;
 }
 
-fn count_out(counts: &mut BTreeMap<u128, u32>, number: u128) {
-    if let Some(count) = counts.get_mut(&number) {
+pub(crate) fn count_out<K: Ord>(counts: &mut BTreeMap<K, u32>, key: K) {
+    if let Some(count) = counts.get_mut(&key) {
         *count -= 1;
         if *count == 0 {
-            counts.remove(&number);
+            counts.remove(&key);
         }
     }
 }

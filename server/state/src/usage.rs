@@ -139,12 +139,8 @@ impl State {
             return Vec::new();
         }
         let mut blocked = exclude.clone();
-        for routers in [&side.gateways, &side.next_hops] {
-            for (&router, _) in routers.range(span.first..=span.last) {
-                if self.keeps_out(side, router) {
-                    blocked.insert(router, router);
-                }
-            }
+        for router in self.routers_in(side, span) {
+            blocked.insert(router, router);
         }
         without(span, blocked.iter())
     }

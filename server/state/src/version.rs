@@ -32,6 +32,24 @@ pub enum Rule {
     WidensPools,
     /// A pool keeps the time of its last change, and who made it.
     RecordsPoolChanges,
+    /// The cluster records the addresses of another plugin wherever it could give them itself, and
+    /// not only in a handover. A confirmation fences what it replaces, so that a lost imported
+    /// address can be told from one that has ended.
+    WatchesForeign,
+    /// The launcher pods of a virtual machine count as one whatever their interfaces are called,
+    /// and own the addresses of the earlier ones. Example: after a migration from a pod with
+    /// 10.0.0.7 to one with 10.0.0.8, the guest still uses 10.0.0.7, and no other pod gets it.
+    KeepsGuestAddresses,
+    /// A launcher pod whose name was cut can have a configured identity.
+    NamesLongVms,
+    /// A full pool gives away resting addresses by their [`Rank`](crate::record::Rank).
+    RanksResting,
+    /// No pod gets a gateway or next hop of a living allocation.
+    KeepsRouters,
+    /// A pool is in use while any address that it hands out is, whichever pool gave that.
+    CountsCoveredAddresses,
+    /// An allocation without a machine id belongs to the machine that has its boot id.
+    KnowsMachineByBoot,
 }
 
 impl Rule {
@@ -44,6 +62,13 @@ impl Rule {
             | Rule::Identities
             | Rule::WidensPools
             | Rule::RecordsPoolChanges => 2,
+            Rule::WatchesForeign
+            | Rule::KeepsGuestAddresses
+            | Rule::NamesLongVms
+            | Rule::RanksResting
+            | Rule::KeepsRouters
+            | Rule::CountsCoveredAddresses
+            | Rule::KnowsMachineByBoot => 3,
         }
     }
 }

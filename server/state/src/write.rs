@@ -12,7 +12,7 @@ use crate::number::{Family, Span, number};
 use crate::packed::{Packed, PoolAddress};
 use crate::range::{Bounds, usable_span};
 use crate::record::{Cooling, Fence, Handover, Key, Node, Pool, Record, Reservation};
-use crate::space::{Side, Space};
+use crate::space::{Side, Space, count_in, count_out};
 use crate::state::State;
 use crate::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
 
@@ -172,20 +172,21 @@ impl State {
             |packed: Option<&Packed>| packed.and_then(Packed::pool_addresses).unwrap_or_default();
         let (before, after) = (pool_addresses(old.as_ref()), pool_addresses(new.as_ref()));
         self.allocations.count(&before, &after);
-        for (pool, address) in &before {
-            let stays = |(now, same): &PoolAddress| now.space == pool.space && same == address;
-            if let Some(owner) = old.as_ref().filter(|_| !after.iter().any(stays)) {
-                let number = number(*address);
-                self.change_side(&pool.space, Family::of(*address), |side| {
-                    side.remove_owner(number, owner)
-                });
-            }
+        for PoolAddress { pool, address, routers } in &before {
+            let stays = |now: &PoolAddress| now.pool.space == pool.space && now.address == *address;
+            let leaves = old.as_ref().filter(|_| !after.iter().any(stays));
+            self.change_side(&pool.space, Family::of(*address), |side| {
+                routers.iter().for_each(|router| count_out(&mut side.routers, number(*router)));
+                if let Some(owner) = leaves {
+                    side.remove_owner(number(*address), owner);
+                }
+            });
         }
         if let Some(owner) = &new {
-            for (pool, address) in &after {
-                let number = number(*address);
+            for PoolAddress { pool, address, routers } in &after {
                 self.change_side(&pool.space, Family::of(*address), |side| {
-                    side.set_owner(number, owner)
+                    side.set_owner(number(*address), owner);
+                    routers.iter().for_each(|router| count_in(&mut side.routers, number(*router)));
                 });
             }
         }

@@ -28,6 +28,8 @@ pub struct Agent {
     pub reached: Notify,
     /// The cluster is reachable again or has another incarnation: compare the ledger with it now.
     pub compare: Notify,
+    /// A pass has found something that the leader waits for: send the status now.
+    pub news: Notify,
     /// See `--deliver-interval`.
     pub deliver_interval: Duration,
     /// See `--delivery-patience`.
@@ -36,7 +38,8 @@ pub struct Agent {
     held: Mutex<Option<usize>>,
     /// Findings of the last pass, and when it ended.
     findings: Mutex<Option<(v1::Findings, Instant)>>,
-    handovers_checked: Mutex<Option<v1::Revision>>,
+    unrecorded: Mutex<Vec<v1::AddressUser>>,
+    handovers_checked: Mutex<(Option<v1::Revision>, String)>,
     node_file: PathBuf,
     node_file_writer: Mutex<NodeFileWriter>,
 }
@@ -51,10 +54,12 @@ impl Agent {
             spooled: Notify::new(),
             reached: Notify::new(),
             compare: Notify::new(),
+            news: Notify::new(),
             deliver_interval: settings.deliver_interval,
             delivery_patience: settings.delivery_patience,
             held: Mutex::default(),
             findings: Mutex::default(),
+            unrecorded: Mutex::default(),
             handovers_checked: Mutex::default(),
             node_file: settings.paths.node_file.clone(),
             node_file_writer: Mutex::new(NodeFileWriter::new(
@@ -77,8 +82,11 @@ impl Agent {
 
     /// Records the findings of a pass.
     pub fn set_findings(&self, findings: v1::Findings) {
-        *self.findings.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some((findings, Instant::now()));
+        let mut last = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.as_ref().is_none_or(|(old, _)| old.stopped != findings.stopped) {
+            self.news.notify_one();
+        }
+        *last = Some((findings, Instant::now()));
     }
 
     /// Findings of the last pass. `None` before the first one.
@@ -88,14 +96,32 @@ impl Agent {
         Some(v1::Findings { age_s: at.elapsed().as_secs(), ..findings })
     }
 
-    /// Records the revision at which a pass has checked the handovers.
-    pub fn set_handovers_checked(&self, revision: Option<v1::Revision>) {
-        *self.handovers_checked.lock().unwrap_or_else(PoisonError::into_inner) = revision;
+    /// Records the containers that the last report found with addresses that they do not own.
+    pub fn set_unrecorded(&self, users: Vec<v1::AddressUser>) {
+        let mut last = self.unrecorded.lock().unwrap_or_else(PoisonError::into_inner);
+        if *last != users {
+            self.news.notify_one();
+        }
+        *last = users;
     }
 
-    /// The revision at which the last pass has checked the handovers, if it could.
-    pub fn handovers_checked(&self) -> Option<v1::Revision> {
-        *self.handovers_checked.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The containers that the last report found with addresses that they do not own.
+    pub fn unrecorded(&self) -> Vec<v1::AddressUser> {
+        self.unrecorded.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Records the revision of an incarnation at which a pass has checked the handovers.
+    pub fn set_handovers_checked(&self, revision: Option<v1::Revision>, incarnation: &str) {
+        *self.handovers_checked.lock().unwrap_or_else(PoisonError::into_inner) =
+            (revision, incarnation.to_owned());
+        if revision.is_some() {
+            self.news.notify_one();
+        }
+    }
+
+    /// The revision at which the last pass has checked the handovers, if it could, and its incarnation.
+    pub fn handovers_checked(&self) -> (Option<v1::Revision>, String) {
+        self.handovers_checked.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Path of the node file.

@@ -362,8 +362,7 @@ impl Metrics {
             earlier_name_attachments: value(&self.earlier_name_attachments),
             certificate_expires_s: value(&self.certificate_expires),
             last_contact_s: value(&self.last_contact_age),
-            findings: None,
-            handovers_checked: None,
+            ..v1::AgentStatus::default()
         }
     }
 

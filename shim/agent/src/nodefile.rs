@@ -274,8 +274,8 @@ impl NodeFileWriter {
         Ok((NodeFile { machine_id, tls, ..node }, expires))
     }
 
-    /// The machine id, or an empty text. Without one, this machine cannot be distinguished from
-    /// others, so an address is only released by its DEL. Warns about that once.
+    /// The machine id, or an empty text. Without one, this machine cannot tell its earlier boots
+    /// from other machines. Warns about that once.
     fn machine_id(&mut self) -> String {
         let path = &self.identity.machine_id_file;
         let read = bounded::read(path, MAX_NAME_BYTES);
@@ -288,8 +288,8 @@ impl NodeFileWriter {
             tracing::warn!(
                 %path,
                 error,
-                "no machine id, so an address whose DEL is lost will not be released. In a container, mount the host's \
-                 file, or set --machine-id-file"
+                "no machine id, so an address whose DEL is lost in a reboot will not be released. In a container, \
+                 mount the host's file, or set --machine-id-file"
             );
         }
         self.machine_id_is_missing = id.is_empty();

@@ -1,5 +1,5 @@
-//! Sends the agent's status to the leader, at the start and then every minute. The agent itself
-//! listens on loopback only, so this is how monitoring sees it.
+//! Sends the agent's status to the leader, at the start, every minute, and when a pass has news. The
+//! agent itself listens on loopback only, so this is how monitoring sees it.
 
 use std::error::Error;
 use std::time::Duration;
@@ -33,7 +33,10 @@ pub async fn run(agent: &Agent, every: Duration, mut stop: watch::Receiver<bool>
             };
             // Nodes that started together must not keep calling together.
             let pause = pause.mul_f64(rand::rng().random_range(0.9..=1.0));
-            sleep(pause).await;
+            tokio::select! {
+                () = sleep(pause) => {}
+                () = agent.news.notified() => {}
+            }
         }
     };
     tokio::select! {
@@ -46,11 +49,14 @@ pub async fn run(agent: &Agent, every: Duration, mut stop: watch::Receiver<bool>
 async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
     let session = Session::open(NodeFile::read(agent.node_file())?, CallContext::begin(BUDGET))?;
     agent.metrics.refresh(&agent.health, agent.node_file());
+    let (handovers_checked, checked_incarnation) = agent.handovers_checked();
     let request = v1::PublishStatusRequest {
         node: Some(session.node.identity()),
         status: Some(v1::AgentStatus {
             findings: agent.findings(),
-            handovers_checked: agent.handovers_checked(),
+            handovers_checked,
+            checked_incarnation,
+            unrecorded: agent.unrecorded(),
             ..agent.metrics.status(&agent.dir)
         }),
     };

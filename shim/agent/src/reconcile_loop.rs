@@ -14,7 +14,7 @@ use crate::agent::Agent;
 use crate::error::Error;
 use crate::health::Part;
 use crate::incarnation;
-use crate::reconcile::{self, Keep, Outcome, Reconciler, Sockets};
+use crate::reconcile::{self, Deletions, Keep, Outcome, Reconciler, Sockets};
 use crate::report::{self, Difference, LedgerReport};
 use crate::settings::Runtime;
 
@@ -37,7 +37,8 @@ pub fn pass_settings(runtime: &Runtime) -> reconcile::PassSettings {
     }
 }
 
-/// Runs passes until the agent stops. With `releases` false it only reports the ledger.
+/// Runs passes until the agent stops. With `releases` false it only reports the ledger and the
+/// addresses of other plugins.
 pub async fn run(
     agent: Arc<Agent>,
     reconciler: &mut Reconciler,
@@ -45,19 +46,39 @@ pub async fn run(
     every: Duration,
     mut stop: watch::Receiver<bool>,
 ) {
+    let deletions = reconciler.deletions();
+    tokio::select! {
+        () = Box::pin(passes(&agent, reconciler, releases, every)) => {}
+        () = release_deleted(&agent, deletions), if releases => {}
+        // A pass can be interrupted anywhere: the next one finds what is left.
+        _ = stop.changed() => {}
+    }
+}
+
+async fn passes(agent: &Agent, reconciler: &mut Reconciler, releases: bool, every: Duration) {
     let mut logged = Vec::new();
     loop {
-        tokio::select! {
-            () = once(&agent, reconciler, releases, &mut logged) => {}
-            // A pass can be interrupted anywhere: the next one finds what is left.
-            _ = stop.changed() => return,
-        }
+        once(agent, reconciler, releases, &mut logged).await;
         // Vary the pause, so that nodes which started together do not keep asking at the same time.
         let pause = every.mul_f64(rand::rng().random_range(0.9..=1.1));
         tokio::select! {
             () = sleep(pause) => {}
             () = agent.compare.notified() => {}
-            _ = stop.changed() => return,
+        }
+    }
+}
+
+/// Runs beside the passes, which take seconds: the next pod of a name does not wait that long.
+async fn release_deleted(agent: &Agent, mut deletions: Deletions) {
+    loop {
+        deletions.due().await;
+        let released = match session(agent) {
+            Ok(mut session) => deletions.release(&mut session).await.map_err(Error::from),
+            Err(error) => Err(error),
+        };
+        // The next pass reports what lasts.
+        if let Err(error) = released {
+            tracing::debug!(%error, "cannot release imported addresses after their DEL");
         }
     }
 }
@@ -78,6 +99,7 @@ async fn once(
     // older allocation of the same address may be all that keeps it from being assigned again.
     match compare(reconciler, &mut session).await {
         Ok(report) => {
+            agent.set_unrecorded(report.unrecorded());
             report.log(logged);
             incarnation::on_report(agent, &session.node, &report);
             *logged = report.differences;
@@ -90,20 +112,27 @@ async fn once(
             }
         }
     }
-    if !releases {
-        return;
-    }
     // Open a new session, since the report may have pinned a new incarnation.
     let Some(mut session) = open(agent) else { return };
-    let pass = reconciler.pass(&mut session, false).await;
-    agent.metrics.count_pass(pass.as_ref());
+    let pass = if releases {
+        let pass = reconciler.pass(&mut session, false).await;
+        agent.metrics.count_pass(pass.as_ref());
+        pass
+    } else {
+        reconciler.watch(&mut session).await
+    };
+    let checked = pass.as_ref().ok().and_then(|outcome| outcome.handovers_checked);
+    agent.set_handovers_checked(checked, &session.node.incarnation);
     match pass {
-        Ok(outcome) => {
+        Ok(outcome) if releases => {
             agent.set_held(outcome.attachments.len().saturating_sub(outcome.released));
             agent.health.note(Part::Reconciliation, status(&outcome));
-            agent.set_handovers_checked(outcome.handovers_checked);
             let runtime_missing = outcome.runtime_problem.is_some();
             agent.set_findings(quorate_proto::v1::Findings { runtime_missing, ..outcome.findings });
+        }
+        Ok(outcome) => {
+            let text = "releasing is switched off".to_owned();
+            agent.health.note(Part::Reconciliation, outcome.import_problem.map_or(Ok(text), Err));
         }
         Err(reconcile::Error::Call(error)) if incarnation::is_wrong(&error) => {
             incarnation::on_mismatch(agent, &session.node, &error);
@@ -129,7 +158,7 @@ async fn compare(
     session: &mut Session,
 ) -> Result<LedgerReport, Error> {
     let visibility = reconciler.visibility(session).await?;
-    Ok(report::report(session, &visibility).await?)
+    Ok(report::report(session, reconciler, &visibility).await?)
 }
 
 /// True unless the cluster has received the report and refused it. A refusal, for example because

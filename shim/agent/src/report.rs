@@ -10,15 +10,16 @@ use std::io;
 use std::time::Duration;
 
 use quorate_client::CallError;
-use quorate_proto::limits::MAX_CLAIMS;
+use quorate_proto::limits::{MAX_CLAIMS, MAX_LIST};
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
-use quorate_shim::ledger::Record;
+use quorate_shim::ledger::{Kept, Record};
 use quorate_shim::session::Session;
 use serde::Serialize;
 
+use crate::reconcile::findings::MAX_FINDINGS;
 use crate::reconcile::rules::{self, Candidate};
-use crate::reconcile::{Visibility, records};
+use crate::reconcile::{Reconciler, Visibility, records};
 
 /// Why the comparison failed.
 #[derive(Debug, thiserror::Error)]
@@ -50,7 +51,7 @@ pub struct LedgerReport {
 }
 
 /// An address whose holder in the ledger is not its holder in the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Difference {
     /// Holder according to the ledger.
@@ -67,6 +68,9 @@ pub struct Difference {
     /// True if the container may be running. False if its network namespace is certainly gone, or a
     /// newer sandbox of the same pod on this node has taken over the address.
     pub alive: bool,
+    /// The pod according to the ledger.
+    #[serde(skip)]
+    pub pod: v1::Pod,
 }
 
 impl LedgerReport {
@@ -77,6 +81,18 @@ impl LedgerReport {
             && self.damaged.is_empty()
             && self.foreign == 0
             && !self.differences.iter().any(Difference::is_unprotected)
+    }
+
+    /// The containers that may be running with an address that they do not own.
+    pub fn unrecorded(&self) -> Vec<v1::AddressUser> {
+        let user = |one: &Difference| v1::AddressUser {
+            space: one.space.clone(),
+            address: one.address.clone(),
+            attachment: Some(one.attachment.to_wire()),
+            pod: Some(one.pod.clone()),
+            imported: false,
+        };
+        self.differences.iter().filter(|one| one.alive).take(MAX_FINDINGS).map(user).collect()
     }
 
     /// Logs the differences. Those of containers that may be running are logged each time, others
@@ -93,15 +109,19 @@ impl LedgerReport {
 const CONFIRM_AFTER: Duration = Duration::from_secs(6);
 
 /// Reports the ledger of the session's node. `visibility` decides which missing namespaces count as
-/// gone.
+/// gone. For a recovery, `reconciler` adds the containers that have addresses from whereabouts.
 ///
 /// If a container that may be running differs, compares again after some seconds: a DEL that is
 /// still running looks the same for a moment.
 ///
 /// # Errors
 /// If the ledger cannot be read, or the cluster refuses or does not answer.
-pub async fn report(session: &mut Session, visibility: &Visibility) -> Result<LedgerReport, Error> {
-    report_twice(session, visibility, CONFIRM_AFTER).await
+pub async fn report(
+    session: &mut Session,
+    reconciler: &mut Reconciler,
+    visibility: &Visibility,
+) -> Result<LedgerReport, Error> {
+    report_twice(session, reconciler, visibility, CONFIRM_AFTER).await
 }
 
 /// Like [`report`], with this pause between the comparisons.
@@ -110,17 +130,19 @@ pub async fn report(session: &mut Session, visibility: &Visibility) -> Result<Le
 /// As [`report`].
 pub async fn report_twice(
     session: &mut Session,
+    reconciler: &mut Reconciler,
     visibility: &Visibility,
     apart: Duration,
 ) -> Result<LedgerReport, Error> {
-    let mut report = once(session, visibility).await?;
-    // A recovery began meanwhile, perhaps because of this report, and waits for a whole one.
-    if report.incarnation.is_empty() {
-        report = once(session, visibility).await?;
+    let (mut report, waits) = once(session, reconciler, visibility).await?;
+    // A recovery began meanwhile, perhaps because of this report, and waits for a whole one. Or the
+    // report has brought a pool back, in which the cluster now wants the foreign addresses too.
+    if report.incarnation.is_empty() || waits {
+        (report, _) = once(session, reconciler, visibility).await?;
     }
     if report.differences.iter().any(|difference| difference.alive) {
         tokio::time::sleep(apart).await;
-        let before = std::mem::replace(&mut report, once(session, visibility).await?);
+        let before = std::mem::replace(&mut report, once(session, reconciler, visibility).await?.0);
         let all = report.differences.len();
         report.differences.retain(|now| {
             !now.alive || before.differences.iter().any(|then| then.is_same_claim(now))
@@ -133,7 +155,12 @@ pub async fn report_twice(
     Ok(report)
 }
 
-async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerReport, Error> {
+/// Also returns whether a recovery waits for another report of foreign addresses.
+async fn once(
+    session: &mut Session,
+    reconciler: &mut Reconciler,
+    visibility: &Visibility,
+) -> Result<(LedgerReport, bool), Error> {
     let (node, boot_id) = (session.node.identity(), session.boot_id.clone());
     // Learn the incarnation before reading the ledger. Otherwise a delayed call could bring a new
     // incarnation a ledger that lacks the last addresses of the old one.
@@ -144,7 +171,13 @@ async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerRe
         more: true,
         ..v1::ReportRequest::default()
     };
-    let begun = send(session, &opening).await?.header.unwrap_or_default().incarnation;
+    let answer = send(session, &opening).await?;
+    let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
+    let (found, has_all) = if answer.wants_foreign {
+        reconciler.foreign_claims(session).await
+    } else {
+        (Vec::new(), true)
+    };
     let ledger = records::read(&session.dir).map_err(Error::Ledger)?;
     let (records, foreign): (Vec<Record>, Vec<Record>) =
         ledger.records.into_iter().partition(|record| record.attachment.is_of(&node));
@@ -164,16 +197,18 @@ async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerRe
     };
     let mut changed = false;
     // Report an empty ledger too: a recovery waits for the last part.
-    let parts = records.len().div_ceil(MAX_CLAIMS).max(1);
+    let parts = records.len().max(found.len()).div_ceil(MAX_CLAIMS).max(1);
     // Some addresses cannot be reported. During a recovery the cluster then waits for an operator
     // before it assigns new addresses.
-    let unclear = !report.damaged.is_empty() || report.foreign > 0;
+    let unclear = !report.damaged.is_empty() || report.foreign > 0 || !has_all;
     let mut waits = false;
-    for (part, page) in (1..).zip(pages(&records)) {
+    for part in 0..parts {
         let claim = |record| claim(record, !may_be_alive(record, &boot_id, visibility));
         let request = v1::ReportRequest {
-            claims: page.iter().map(claim).collect(),
-            more: part < parts,
+            claims: page(&records, part).iter().map(claim).collect(),
+            foreign: page(&found, part).to_vec(),
+            opened: revision.filter(|_| !found.is_empty()),
+            more: part + 1 < parts,
             waits,
             incarnation: begun.clone(),
             unclear,
@@ -183,13 +218,13 @@ async fn once(session: &mut Session, visibility: &Visibility) -> Result<LedgerRe
         waits |= answer.waits;
         changed |= answer.header.unwrap_or_default().incarnation != begun;
         for difference in answer.differences {
-            report.differences.push(Difference::of(difference, &alive));
+            report.differences.push(Difference::of(difference, &alive, &by_name));
         }
     }
     if !changed {
         report.incarnation = begun;
     }
-    Ok(report)
+    Ok((report, waits && !found.is_empty()))
 }
 
 /// True if `new` is from a newer sandbox of the same pod interface, which takes over the addresses
@@ -204,9 +239,8 @@ fn is_newer(new: &Record, old: &Record) -> bool {
         && new.stamp.boot_ns > old.stamp.boot_ns
 }
 
-fn pages(records: &[Record]) -> impl Iterator<Item = &[Record]> {
-    let empty = records.is_empty().then_some(&[][..]);
-    empty.into_iter().chain(records.chunks(MAX_CLAIMS))
+fn page<T>(all: &[T], part: usize) -> &[T] {
+    all.chunks(MAX_CLAIMS).nth(part).unwrap_or_default()
 }
 
 async fn send(
@@ -228,15 +262,17 @@ fn claim(record: &Record, gone: bool) -> v1::Claim {
         stamp: Some(record.stamp.to_wire()),
         netns: Some(record.network_namespace()),
         boot_id: record.boot_id.clone(),
-        pod: Some(v1::Pod {
-            namespace: record.pod_namespace.clone(),
-            name: record.pod_name.clone(),
-            uid: record.pod_uid.clone(),
-            identity: record.identity.clone(),
-        }),
+        pod: Some(record.pod()),
         gone,
         incarnation: record.incarnation.clone(),
         imported: record.imported,
+        kept: record
+            .kept
+            .iter()
+            .cloned()
+            .map(|Kept { cidr, space, spare }| v1::KeptAddress { cidr, space, spare })
+            .collect(),
+        routers: record.routers.iter().take(MAX_LIST).cloned().collect(),
     }
 }
 
@@ -248,11 +284,16 @@ impl Difference {
     fn of(
         difference: v1::Difference,
         alive: &impl Fn(&Attachment, Option<&Attachment>) -> bool,
+        records: &BTreeMap<String, &Record>,
     ) -> Difference {
         let attachment = Attachment::from(difference.attachment.unwrap_or_default());
         let holder = difference.holder.map(Attachment::from);
         Difference {
             alive: alive(&attachment, holder.as_ref()),
+            pod: records
+                .get(&attachment.file_name())
+                .map(|record| record.pod())
+                .unwrap_or_default(),
             attachment,
             address: difference.address,
             space: difference.space,
@@ -273,7 +314,7 @@ impl Difference {
     }
 
     fn log(&self) {
-        let Difference { attachment, address, space, holder, alive, kept_back } = self;
+        let Difference { attachment, address, space, holder, alive, kept_back, pod: _ } = self;
         match (alive, holder) {
             (true, Some(holder)) => tracing::error!(
                 address,

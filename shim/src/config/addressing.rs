@@ -17,9 +17,10 @@
 //! | `identity`, `args.cni.identity`, `liveMigration` | Quorate | which pods get the same addresses |
 //! | `lenient`, `wholePrefix`, `allowOffSubnetGateway`, `strict` | Quorate | which bounds and unknown keys are accepted |
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_proto::limits::{MAX_NAME_BYTES, MAX_SLOTS};
+use quorate_proto::limits::{MAX_LIST, MAX_NAME_BYTES, MAX_SLOTS};
 use quorate_proto::v1;
 
 use super::error::Error;
@@ -45,8 +46,8 @@ pub struct Addressing {
     pub slots: Vec<v1::Slot>,
     /// Certain addresses that the pod should get.
     pub requested: Vec<IpAddr>,
-    /// `identity`, if it is set.
-    pub identity: Option<String>,
+    /// `identity`.
+    pub identity: identity::Configured,
     /// `liveMigration`.
     pub live_migration: bool,
     /// `addresses`.
@@ -76,17 +77,20 @@ impl Addressing {
 
     /// The request of an ADD, without what the node adds to it.
     pub fn request(&self, args: Args) -> v1::AllocateRequest {
+        let hops = self.routes.iter().filter_map(|route| route.gw);
+        let routers: BTreeSet<IpAddr> = hops.chain(self.gateway).collect();
         v1::AllocateRequest {
             space: self.space.clone(),
             slots: self.slots.clone(),
             requested: self.requested.iter().map(ToString::to_string).collect(),
             pod: Some(v1::Pod {
+                identity: self.identity.of(&args.pod_name),
                 namespace: args.pod_namespace,
                 name: args.pod_name,
                 uid: args.pod_uid,
-                identity: self.identity.clone(),
             }),
             live_migration: self.live_migration,
+            routers: routers.iter().take(MAX_LIST).map(ToString::to_string).collect(),
             ..v1::AllocateRequest::default()
         }
     }
@@ -147,10 +151,7 @@ impl Addressing {
             slots: slots.slots.iter().map(|slot| slot.to_wire(rules)).collect(),
         };
         if addressing.live_migration {
-            slots.remarks.extend(identity::migration_warning(
-                &args.pod_name,
-                addressing.identity.as_deref(),
-            ));
+            slots.remarks.extend(identity::migration_warning(&args.pod_name, &addressing.identity));
         }
         ignored_keys::misplaced(top, &mut slots.remarks);
         unknown(ipam, strict, &mut slots);

@@ -23,7 +23,7 @@ pub mod error;
 pub mod fields;
 pub mod flatfile;
 pub mod hostlocal;
-mod identity;
+pub mod identity;
 pub mod ignored_keys;
 mod network;
 pub mod pool_conflicts;

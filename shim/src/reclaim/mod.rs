@@ -9,7 +9,7 @@
 //! - From this boot: it is old enough, missing in two listings of the runtime, and its network namespace is gone from
 //!   a folder where this process sees others.
 //! - From an earlier boot of this machine: its namespace does not exist, and the node already had its present name.
-//! - From another machine: never.
+//! - From another machine, or from an earlier boot without a machine id: never.
 //! - Imported from another plugin: the same, once the agent has confirmed it. If its namespace was never seen, the
 //!   listings decide.
 //!
@@ -42,7 +42,7 @@ pub struct ThisNode {
     pub node: v1::Node,
     /// Earlier names of this machine. Addresses under these names belong to it too.
     pub earlier: Vec<v1::Node>,
-    /// Machine id; empty if there is none. Nothing is released then, because any machine could have created it.
+    /// Machine id; empty if there is none. Then only the boot id shows what this machine has created.
     pub machine_id: String,
     /// Kernel boot id.
     pub boot_id: String,
@@ -187,7 +187,10 @@ fn boot_of(candidate: &Candidate, here: &ThisNode) -> Boot {
 }
 
 fn is_of_this_machine(candidate: &Candidate, here: &ThisNode) -> bool {
-    !here.machine_id.is_empty() && candidate.machine_id == here.machine_id
+    match candidate.machine_id.as_str() {
+        "" => boot_of(candidate, here) == Boot::Current,
+        id => id == here.machine_id,
+    }
 }
 
 /// Whether it was created on this machine since its last boot.

@@ -120,8 +120,9 @@ impl Keep {
         match self {
             Keep::OtherNode => "belongs to another node",
             Keep::OtherMachine => {
-                "created on another machine with this node's name. If that machine and its containers are \
-                 gone, run `quoratectl node accept` with the id of this one"
+                "created on another machine with this node's name, or before a reboot without a machine id. If its \
+                 container is gone, run `quoratectl address release`. For all of them, run `quoratectl node \
+                 accept` with the id of this machine, if it has one"
             }
             Keep::OtherName => {
                 "created before the last reboot under a different node name. If that name does not belong to a \

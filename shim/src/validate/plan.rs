@@ -27,8 +27,8 @@ pub struct Plan {
     pub result: AddResult,
     /// Addresses that the configuration requests.
     pub requested: Vec<IpAddr>,
-    /// `identity`, if it is set.
-    pub identity: Option<String>,
+    /// `identity`.
+    pub identity: crate::config::identity::Configured,
     /// `liveMigration`.
     pub live_migration: bool,
     /// Time limit of an ADD, if configured.
@@ -159,7 +159,7 @@ impl Plan {
             "routes": self.routes(),
             "dns": dns(&self.result.dns),
             "requested": self.requested.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "identity": self.identity,
+            "identity": self.identity.of(""),
             "liveMigration": self.live_migration,
             "addTimeoutMs": u64::try_from(add).unwrap_or(u64::MAX),
             "delTimeoutMs": u64::try_from(del).unwrap_or(u64::MAX),

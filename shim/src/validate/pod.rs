@@ -49,14 +49,17 @@ pub struct PodIdentity {
 impl PodIdentity {
     /// Applies the rules of the cluster.
     pub fn of(pod: &PodName, plan: &Plan) -> PodIdentity {
-        let identity = Identity::of(&pod.name, plan.identity.as_deref());
+        let configured = plan.identity.of(&pod.name);
+        let identity = Identity::of(&pod.name, configured.as_deref());
         PodIdentity {
             pod: format!("{}/{}", pod.namespace, pod.name),
             identity: format!("{}/{}", pod.namespace, identity.name),
             returns: identity.returns(),
             why: match identity.origin {
                 Origin::Disabled => "the configuration sets an empty identity",
-                Origin::CutName => "the name of its virtual machine has more than 42 characters",
+                Origin::CutName => {
+                    "the name of its virtual machine has more than 42 characters, and no identity is set"
+                }
                 Origin::VirtualMachine => "it runs a virtual machine",
                 Origin::Configured => "the configuration sets its identity",
                 Origin::Numbered => "its name ends in a number",

@@ -108,12 +108,13 @@ fn describe(plan: &Plan, text: &mut String) {
 }
 
 fn identities(plan: &Plan, pod: Option<&PodIdentity>, text: &mut String) {
-    match plan.identity.as_deref() {
+    let identity = plan.identity.of("");
+    match identity.as_deref() {
         None => {}
         Some("") => row(text, "identity", "none: no address waits for a pod to return"),
         Some(name) => row(text, "identity", &format!("{name}, in the namespace of each pod")),
     }
-    if plan.live_migration && plan.identity.as_deref() != Some("") {
+    if plan.live_migration && identity.as_deref() != Some("") {
         row(text, "migration", "the launcher pods of a virtual machine share its addresses");
     }
     let Some(PodIdentity { pod, identity, returns, why, shares }) = pod else { return };

@@ -26,7 +26,7 @@ use crate::ledger::{self, End, Record};
 use crate::machine::Changed;
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{clusters, epoch, failure, kernel, log, machine, owner, planted, rewind};
+use crate::{clusters, epoch, failure, imported, kernel, log, machine, owner, planted, rewind};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
@@ -123,6 +123,9 @@ impl Call {
         deliver::for_attachment(session, &self.attachment, DELIVERY).await;
         let request = request(session, &self.attachment, &self.addressing, args, netns);
         let beginning = self.begin(session);
+        if let Some(pod) = &request.pod {
+            imported::wait_for_predecessor(&session.dir, pod, self.deadline).await;
+        }
         let mut answer = self.allocate(session, &request).await;
         // If the ADD failed, dropping the begun file removes it.
         let begun = beginning.map_or(Ok(None), |thread| {
@@ -318,7 +321,7 @@ impl Call {
             machine_id: request.machine_id.clone(),
             ..allocation.clone()
         };
-        let record = Record::of(as_requested, stamp, incarnation);
+        let record = Record::of(as_requested, stamp, incarnation).with_routers(&request.routers);
         let (dir, begun) = if is_of_node {
             (session.dir.of_node(), begun.map(|_elsewhere| None))
         } else {

@@ -123,6 +123,7 @@ impl Description {
 
     fn handover(self, handover: &v1::Handover, end: bool) -> Self {
         let range = self.word(&handover.cidr).space(&handover.space).flag("end", end);
+        let range = range.flag("returned", handover.returned);
         range.flag("importing", handover.importing).list("part", &handover.part)
     }
 

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
+use quorate_proto::limits::MAX_LIST;
 
 use crate::apply::choice::{Choice, inline_gateways, resolve};
 use crate::apply::pick::{Pick, pick};
@@ -15,8 +16,9 @@ use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Origin};
-use crate::state::State;
-use crate::types::Order;
+use crate::state::{AddressStatus, State};
+use crate::types::{Order, Route};
+use crate::version::Rule;
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -42,7 +44,7 @@ impl Apply<'_> {
         if let Some(own) = own.as_deref().filter(|own| !own.is_foreign()) {
             // The attachment reported more addresses; whether it keeps them depends on another
             // node's report.
-            let is_part = own.addresses.len() < request.slots.len();
+            let is_part = own.own().count() < request.slots.len();
             if is_part && self.state.cluster.recovering.is_some() {
                 return Err(Refusal::Recovering);
             }
@@ -74,13 +76,15 @@ impl Apply<'_> {
     /// sandbox has the same pod interface, that sandbox ends here: this attachment already has
     /// addresses of its own.
     fn repeat(&mut self, request: &Allocate, own: &Allocation, older: Option<&Allocation>) -> Done {
-        let mut allocation = own.clone();
+        if let Some(older) = older.filter(|_| request.stamp > own.latest) {
+            self.end(older, EventKind::TakenOver);
+            self.fence(&older.attachment, request.stamp);
+        }
+        // It may have got the addresses of that sandbox.
+        let stored = self.state.allocations.get(&own.attachment);
+        let mut allocation = stored.map_or_else(|| own.clone(), Arc::unwrap_or_clone);
         allocation.revision = self.at.revision;
         if request.stamp > own.latest {
-            if let Some(older) = older {
-                self.end(older, EventKind::TakenOver);
-                self.fence(&older.attachment, request.stamp);
-            }
             allocation.latest = request.stamp;
             allocation.pod = request.pod.clone();
             allocation.netns = request.netns.clone();
@@ -98,27 +102,31 @@ impl Apply<'_> {
         let slots = resolve(self.state, request)?;
         let Allocate { attachment, pod, .. } = request;
         let moved = older.and_then(|older| movable(self.state, request, &slots, older));
+        let mut passed = None;
         if let Some(older) = older {
             match moved {
-                Some(_) => self.disown(older, EventKind::TakenOver),
-                None => {
-                    self.end(older, EventKind::TakenOver);
-                }
+                Some(_) => passed = Some(self.disown(older, EventKind::TakenOver)),
+                None => drop(self.end(older, EventKind::TakenOver)),
             }
             self.fence(&older.attachment, request.stamp);
         }
         if planted::is(Bug::MovesByName) {
             self.end_namesakes(attachment, pod, false);
         }
-        let addresses = match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
-            Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
-            None if self.state.cluster.recovering.is_some() => return Err(Refusal::Recovering),
-            None => {
-                overlap_mode::check(self.state, &request.space, &slots)?;
-                self.hand_out(request, &pick(self.state, request, &slots, self.now())?)
-            }
-        };
-        let allocation = Arc::new(Allocation {
+        let mut has_returned = passed.as_ref().is_some_and(|older| older.has_returned);
+        let mut addresses: Vec<_> =
+            match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
+                Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
+                None if self.state.cluster.recovering.is_some() => return Err(Refusal::Recovering),
+                None => {
+                    overlap_mode::check(self.state, &request.space, &slots)?;
+                    let picks = pick(self.state, request, &slots, self.now())?;
+                    has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
+                    self.hand_out(request, &picks)
+                }
+            };
+        add_routers(&mut addresses, &request.routers);
+        let mut allocation = Allocation {
             attachment: request.attachment.clone(),
             pod: request.pod.clone(),
             netns: request.netns.clone(),
@@ -130,11 +138,17 @@ impl Apply<'_> {
             made_wall_ms: self.at.wall_ms,
             addresses,
             origin: Origin::Given,
-        });
+            has_returned,
+        };
+        self.inherit(&mut allocation, &slots);
+        let allocation = Arc::new(allocation);
         self.store(&allocation);
         for assigned in &allocation.addresses {
             let address = assigned.address.addr();
             self.event(EventKind::Allocated, &assigned.pool, address, &allocation);
+        }
+        if let Some(older) = passed {
+            self.rest_unowned(&older, None);
         }
         Ok(Done::Allocated { allocation, fresh: true })
     }
@@ -174,8 +188,34 @@ impl Apply<'_> {
             pool: choice.pool.clone(),
             routes,
             dns,
+            kept: None,
         }
     }
+}
+
+/// Records each router with the address in whose subnet it is, unless that names it already.
+pub(super) fn add_routers(addresses: &mut [Assigned], routers: &[IpAddr]) {
+    for router in routers {
+        let is_near = |held: &&mut Assigned| held.kept.is_none() && held.address.contains(router);
+        let Some(held) = addresses.iter_mut().find(is_near) else { continue };
+        let is_known = held.gateway == Some(*router)
+            || held.routes.iter().any(|route| route.gw.parse() == Ok(*router));
+        if !is_known && held.routes.len() < 2 * MAX_LIST {
+            held.routes.push(Route { gw: router.to_string(), ..Route::default() });
+        }
+    }
+}
+
+/// Whether a numbered pod gets an address that waits for its name.
+fn returns_to(state: &State, request: &Allocate, pick: &Pick<'_>) -> bool {
+    let Allocate { attachment, pod, .. } = request;
+    if !state.follows(Rule::RanksResting) || !state.is_numbered(pod) {
+        return false;
+    }
+    let AddressStatus::Cooling(rest) = state.address(&pick.choice.pool.space, pick.address) else {
+        return false;
+    };
+    state.waits_for(&rest) == state.returning_identity(attachment, pod).as_deref()
 }
 
 /// The addresses of another launcher pod of the same virtual machine, if the request allows them.
@@ -187,10 +227,14 @@ pub(super) fn of_other_launcher<'a>(
     if !request.live_migration || planted::is(Bug::NeverShares) {
         return None;
     }
-    let launchers = state.launchers(&request.attachment, &request.pod).map(Packed::unpack);
-    launchers
-        .filter(|launcher| state.is_confirmed(launcher))
-        .find_map(|launcher| movable(state, request, slots, &launcher))
+    let Allocate { attachment, pod, .. } = request;
+    let shared = |launcher: &Allocation| {
+        state.is_confirmed(launcher).then(|| movable(state, request, slots, launcher))?
+    };
+    if !state.follows(Rule::KeepsGuestAddresses) || planted::is(Bug::DropsGuestAddress) {
+        return state.launchers(attachment, pod).find_map(|launcher| shared(&launcher));
+    }
+    state.launchers_around(attachment, pod).counterparts(attachment).into_iter().find_map(shared)
 }
 
 /// Refuses an ADD that must not end the other sandbox of its pod interface.
@@ -223,10 +267,10 @@ fn movable<'a>(
         let allowed = assigned.pool.space == choice.pool.space && !gateways.contains(&address);
         allowed.then_some(Pick { choice, address })
     };
-    if slots.len() != old.addresses.len() {
+    if slots.len() != old.own().count() {
         return None;
     }
-    let picks: Vec<_> = slots.iter().zip(&old.addresses).map(accept).collect::<Option<_>>()?;
+    let picks: Vec<_> = slots.iter().zip(old.own()).map(accept).collect::<Option<_>>()?;
     let among = |wanted: &IpAddr| picks.iter().any(|pick| pick.address == *wanted);
     (request.requested.iter().all(among) && may_pass(state, request, old)).then_some(picks)
 }
@@ -240,7 +284,7 @@ fn may_pass(state: &State, request: &Allocate, old: &Allocation) -> bool {
     // A recovery accepts imported addresses without waiting for other nodes, which may claim them.
     let is_disputable = old.is_foreign() && state.cluster.recovering.is_some();
     !is_disputable
-        && old.addresses.iter().all(|held| {
+        && old.own().all(|held| {
             let (space, address) = (&held.pool.space, held.address.addr());
             !state.is_closed(space, address)
                 && state.owners_of(space, address).map(Packed::unpack).all(is_related)

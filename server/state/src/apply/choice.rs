@@ -101,6 +101,11 @@ impl State {
         of(false).or_else(|| of(true))
     }
 
+    /// Whether an address can have an owner. The gateway of a pool cannot.
+    pub(crate) fn can_be_owned(&self, claimed: &Claimed) -> bool {
+        self.network_of(claimed).is_some()
+    }
+
     /// The existing pool that a choice refers to.
     pub fn pool_of_choice(&self, space: &str, choice: &PoolChoice) -> Option<PoolKey> {
         let pool = resolve_one(self, space, choice).ok()?.pool;

@@ -2,18 +2,22 @@
 //! (docs/develop/semantics.md#imports).
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use quorate_proto::limits::MAX_SLOTS;
 
 use crate::apply::Apply;
 use crate::apply::choice::Choice;
+use crate::apply::guest::has_room;
 use crate::apply::import::{MAX_OWNERS, unconfirmed};
 use crate::command::{Claim, Claimed, Confirm, Confirmation, Foreign};
+use crate::handover::Service;
 use crate::outcome::{Done, EventKind, Outcome};
 use crate::record::{Allocation, Assigned, Origin};
 use crate::recovery::is_same_address;
 use crate::types::Stamp;
+use crate::version::Rule;
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -47,21 +51,56 @@ impl Apply<'_> {
             return None;
         }
         // An agent that was down may confirm after the handover has ended.
-        let counts = |one: &&Claimed| {
-            state.is_handed_over(one)
-                || !replaced.is_empty()
+        let counts = |one: &&Claimed| match state.service(one) {
+            Service::Served => true,
+            Service::Returned => false,
+            Service::Unserved => {
+                !replaced.is_empty()
                     && !state.pools_of_address(&one.space, one.address.addr()).is_empty()
+            }
         };
         let addresses: Vec<_> = foreign.addresses.iter().filter(counts).collect();
-        self.replace(confirmed(foreign, stamp, &by.boot_id, &by.machine_id), &addresses, &replaced)
+        let new = confirmed(foreign, stamp, &by.boot_id, &by.machine_id);
+        if replaced.is_empty() {
+            return self.find(new, &addresses, &foreign.routers);
+        }
+        self.replace(new, &addresses, &replaced, &foreign.routers)
     }
 
     /// Restores a confirmed allocation from a node's ledger.
     pub(super) fn claim_foreign(&mut self, claim: &Claim, stamp: Stamp, machine_id: &str) {
-        let Claim { attachment, pod, netns, addresses, .. } = claim.clone();
-        let foreign = Foreign { attachment, pod, netns, addresses };
-        let addresses: Vec<_> = foreign.addresses.iter().collect();
-        self.replace(confirmed(&foreign, stamp, &claim.boot_id, machine_id), &addresses, &[]);
+        let is_wanted = |one: &&Claimed| self.state.service(one) != Service::Returned;
+        let addresses: Vec<_> = claim.addresses.iter().filter(is_wanted).collect();
+        self.replace(claimed(claim, stamp, machine_id), &addresses, &[], &claim.routers);
+    }
+
+    /// Records the served addresses of a container that a report has found outside the ledger.
+    pub(super) fn claim_found(&mut self, claim: &Claim, machine_id: &str) {
+        let (attachment, boot_id) = (&claim.attachment, &claim.boot_id);
+        let Ok(stamp) = self.place_stamp(&attachment.node, claim.stamp, boot_id, true) else {
+            return;
+        };
+        let is_served = |one: &&Claimed| self.state.service(one) == Service::Served;
+        let addresses: Vec<_> = claim.addresses.iter().filter(is_served).collect();
+        let is_given = self.state.allocations.get(attachment).is_some_and(|own| !own.is_foreign());
+        if !addresses.is_empty() && !is_given {
+            self.find(claimed(claim, stamp, machine_id), &addresses, &claim.routers);
+        }
+    }
+
+    /// Records a container that no import has named.
+    fn find(
+        &mut self,
+        new: Allocation,
+        addresses: &[&Claimed],
+        routers: &[IpAddr],
+    ) -> Option<Allocation> {
+        if self.state.follows(Rule::WatchesForeign)
+            && self.state.allocations.get(&new.attachment).is_none()
+        {
+            addresses.iter().for_each(|one| self.note_foreign_find(&one.space, one.address.addr()));
+        }
+        self.replace(new, addresses, &[], routers)
     }
 
     /// Gives addresses to an attachment, and ends the allocations that stood for it. Unless its own
@@ -71,34 +110,62 @@ impl Apply<'_> {
         mut new: Allocation,
         addresses: &[&Claimed],
         replaced: &[Arc<Allocation>],
+        routers: &[IpAddr],
     ) -> Option<Allocation> {
-        let stays = |held: &Assigned| addresses.iter().any(|one| is_same_address(held, one));
+        let is_named = |held: &Assigned| addresses.iter().any(|one| is_same_address(held, one));
         if let Some(own) = self.state.allocations.get(&new.attachment) {
             let keeps_all = !replaced.contains(&own);
+            // The node does not name what a launcher pod keeps for its guest.
+            let stays = |held: &&Assigned| {
+                keeps_all || is_named(held) || (held.kept.is_some() && !addresses.is_empty())
+            };
+            new.addresses.extend(own.addresses.iter().filter(stays).cloned());
             new.addresses
-                .extend(own.addresses.iter().filter(|held| keeps_all || stays(held)).cloned());
+                .iter_mut()
+                .filter(|held| is_named(held))
+                .for_each(|held| held.kept = None);
         }
         let added = self.lacking(&new, addresses);
         let is_crowded = |(one, _): &(&Claimed, Choice)| {
             let mut owners = self.state.owners_of(&one.space, one.address.addr());
             replaced.is_empty() && owners.nth(MAX_OWNERS - 1).is_some()
         };
-        let size = new.addresses.len() + added.len();
+        let size = new.own().count() + added.len();
         if size > MAX_SLOTS || added.iter().any(is_crowded) {
             return None;
         }
+        let mut passed = Vec::new();
         for old in replaced {
             let is_own = old.attachment == new.attachment;
             if !is_own || size == 0 {
                 self.write(Write::Allocation(old.attachment.clone(), None));
+                self.fence_foreign(&old.attachment, new.latest);
             }
-            for held in old.addresses.iter().filter(|held| !(is_own && stays(held))) {
-                let kind = if stays(held) { EventKind::TakenOver } else { EventKind::Collected };
+            for held in &old.addresses {
+                if is_own
+                    && size > 0
+                    && new.addresses.iter().any(|one| one.is(&held.pool.space, held.address.addr()))
+                {
+                    continue;
+                }
+                let passes = size > 0 && held.kept.is_some() && !is_named(held);
+                passed.extend(passes.then(|| held.clone()));
+                let kind = if is_named(held) || passes {
+                    EventKind::TakenOver
+                } else {
+                    EventKind::Collected
+                };
                 self.event(kind, &held.pool, held.address.addr(), old);
             }
         }
-        let written = (size > 0).then(|| self.store_foreign(new, &added));
-        replaced.iter().for_each(|old| self.rest_unowned(old));
+        for held in passed {
+            if has_room(&new, &held) {
+                self.event(EventKind::Allocated, &held.pool, held.address.addr(), &new);
+                new.addresses.push(held);
+            }
+        }
+        let written = (size > 0).then(|| self.store_foreign(new, &added, routers));
+        replaced.iter().for_each(|old| self.rest_unowned(old, None));
         written
     }
 
@@ -121,6 +188,13 @@ impl Apply<'_> {
         }
         lacking
     }
+}
+
+/// The confirmed allocation of a claim, without addresses.
+fn claimed(claim: &Claim, stamp: Stamp, machine_id: &str) -> Allocation {
+    let Claim { attachment, pod, netns, .. } = claim.clone();
+    let foreign = Foreign { attachment, pod, netns, ..Foreign::default() };
+    confirmed(&foreign, stamp, &claim.boot_id, machine_id)
 }
 
 /// A confirmed allocation without addresses.

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use crate::apply::Apply;
 use crate::command::PoolSpec;
+use crate::identity::rank_by_name;
 use crate::number::{Family, Span, number};
 use crate::outcome::EventKind;
 use crate::planted::{self, Bug};
-use crate::record::{Allocation, Cooling};
+use crate::record::{Allocation, Assigned, Cooling, Rank};
 use crate::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
 use crate::version::Rule;
 use crate::write::Write;
@@ -37,9 +38,12 @@ impl Apply<'_> {
         }
     }
 
-    /// Lets an address rest that was just released.
-    pub(super) fn cool_down(&mut self, space: &str, address: IpAddr, owner: &Allocation) {
+    /// Lets an address rest that was just released. One that was only kept waits for no pod: a
+    /// virtual machine starts again with the address of its last launcher pod.
+    pub(super) fn cool_down(&mut self, held: &Assigned, owner: &Allocation) {
+        let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
+        let identity = identity.filter(|_| held.kept.is_none());
         let rest_ms = self.rest_ms(space, address, identity.is_some());
         if self.now().plus_ms(rest_ms) <= self.now() {
             return;
@@ -51,6 +55,7 @@ impl Apply<'_> {
             released,
             until: released.plus_ms(rest_ms),
             attachment: owner.attachment.clone(),
+            rank: if identity.is_some() { self.state.rank(owner) } else { Rank::Unproven },
             pod_uid: identity.unwrap_or_else(|| self.state.usable_uid(&owner.pod).to_owned()),
         };
         let key = AddressKey { space: space.to_owned(), address };
@@ -76,8 +81,8 @@ impl Apply<'_> {
         Some(ClusterTime(last.released.0.saturating_add(u64::from(last.attachment != *by))))
     }
 
-    /// The address that has rested longest in a network around this one, if more than
-    /// [`MAX_RESTING`] rest there and its cool-down is over.
+    /// If more than [`MAX_RESTING`] addresses rest in a network around this one: the oldest of the
+    /// lowest rank whose cool-down is over.
     fn beyond_the_limit(&self, space: &str, address: IpAddr) -> Option<IpAddr> {
         let family = Family::of(address);
         let side =
@@ -87,10 +92,33 @@ impl Apply<'_> {
         };
         let networks = side.cidrs.over(family, number(address));
         networks
-            .filter_map(|cidr| cidr.cooling.first().filter(|_| cidr.cooling.len() > MAX_RESTING))
-            .map(|(released, oldest)| (*released, family.address(*oldest)))
+            .filter(|cidr| cidr.cooling.len() > MAX_RESTING)
+            .flat_map(|cidr| {
+                Rank::ALL.map(|rank| cidr.cooling.range((rank, ClusterTime(0), 0)..).next())
+            })
+            .flatten()
+            .map(|(_, released, oldest)| (*released, family.address(*oldest)))
             .find(is_cool)
             .map(|(_, oldest)| oldest)
+    }
+
+    /// Ranks the addresses that began to wait below cluster version 3.
+    pub(super) fn rank_resting_addresses(&mut self) {
+        let mut ranked = Vec::new();
+        for (space, family, side) in self.state.sides() {
+            for (number, old) in &side.cooling {
+                let rank = self.state.waits_for(old).map_or(old.rank, rank_by_name);
+                if rank != old.rank {
+                    let key =
+                        AddressKey { space: space.to_owned(), address: family.address(*number) };
+                    ranked.push(Write::Cooling(
+                        key,
+                        Some(Arc::new(Cooling { rank, ..Cooling::clone(old) })),
+                    ));
+                }
+            }
+        }
+        ranked.into_iter().for_each(|write| self.write(write));
     }
 
     /// Recomputes the cool-downs in a network after one of its pools has changed.

@@ -1,11 +1,13 @@
 //! Records addresses that another plugin has given (docs/develop/semantics.md#imports).
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use quorate_proto::limits::MAX_SLOTS;
 
 use crate::apply::Apply;
+use crate::apply::allocate::add_routers;
 use crate::apply::choice::Choice;
 use crate::apply::pick::Pick;
 use crate::command::{Claimed, Foreign};
@@ -13,7 +15,8 @@ use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::record::{Allocation, Origin};
 use crate::state::State;
-use crate::types::{AttachmentKey, Pod};
+use crate::types::{AttachmentKey, Pod, Stamp};
+use crate::version::Rule;
 
 /// An address with this many owners gets no further one from an import.
 pub(super) const MAX_OWNERS: usize = 64;
@@ -55,7 +58,7 @@ impl State {
         let mut results = Vec::new();
         for foreign in all {
             let own = self.allocations.get(&foreign.attachment);
-            let size = own.as_ref().map_or(0, |own| own.addresses.len());
+            let size = own.as_ref().map_or(0, |own| own.own().count());
             let size = sizes.entry(&foreign.attachment).or_insert(size);
             // Without the uid, since the stored allocation may not get it.
             let pod = Pod { uid: String::new(), ..foreign.pod.clone() };
@@ -96,9 +99,10 @@ impl State {
         owners.iter().find(is_rival).cloned().map(ImportConflict::Shared)
     }
 
-    /// Whether an address is inside a handover.
+    /// Whether an address is inside a handover that is not returned.
     pub(super) fn is_handed_over(&self, claimed: &Claimed) -> bool {
-        self.handover_in(&claimed.space, claimed.address.addr().into()).is_some()
+        let handover = self.handover_in(&claimed.space, claimed.address.addr().into());
+        handover.is_some_and(|handover| !handover.spec.returned)
     }
 }
 
@@ -151,8 +155,10 @@ impl Apply<'_> {
             if let Some(own) = self.state.allocations.get(&foreign.attachment) {
                 allocation.addresses.clone_from(&own.addresses);
                 allocation.pod.clone_from(&own.pod);
+                // It loses its stamp, which a later end would need for the fence.
+                self.fence_foreign(&own.attachment, own.latest);
             }
-            self.store_foreign(allocation, &added);
+            self.store_foreign(allocation, &added, &foreign.routers);
         }
         Ok(Done::Imported(results))
     }
@@ -162,6 +168,7 @@ impl Apply<'_> {
         &mut self,
         mut new: Allocation,
         added: &[(&Claimed, Choice)],
+        routers: &[IpAddr],
     ) -> Allocation {
         // A pod interface has one allocation, and only the node can tell which sandbox is gone.
         let sandbox = self.state.allocations.of_pod(&new.attachment, &new.pod.uid);
@@ -174,10 +181,19 @@ impl Apply<'_> {
             new.addresses.push(self.assign(&Pick { choice, address }));
             self.event(EventKind::Allocated, &choice.pool, address, &new);
         }
+        add_routers(&mut new.addresses, routers);
         let own = self.state.allocations.get(&new.attachment);
         new.made_wall_ms = own.map_or(self.at.wall_ms, |own| own.made_wall_ms);
         new.revision = self.at.revision;
         self.store(&new);
         new
+    }
+
+    /// Shows that the ledger records of an imported attachment up to a stamp are out of date, and
+    /// were not lost by the cluster.
+    pub(super) fn fence_foreign(&mut self, attachment: &AttachmentKey, stamp: Stamp) {
+        if self.state.follows(Rule::WatchesForeign) && stamp != Stamp::default() {
+            self.fence(attachment, stamp);
+        }
     }
 }

@@ -42,7 +42,11 @@ impl Apply<'_> {
         let over = self.state.cluster.recovering.is_some() && machine_id.is_none();
         let reported = if over { self.at.revision } else { known.reported };
         let waits = known.waits && !over;
-        let ended = Node { epoch, floor, retired: epoch, dead_machines, reported, waits, ..known };
+        let mut ended =
+            Node { epoch, floor, retired: epoch, dead_machines, reported, waits, ..known };
+        if machine_id.is_none() {
+            (ended.checked, ended.opened) = (None, None);
+        }
         self.write(Write::Node(node.clone(), Some(ended)));
         for allocation in &dead {
             self.end(allocation, EventKind::Retired);

@@ -5,11 +5,13 @@ use std::net::IpAddr;
 
 use crate::apply::choice::{Choice, inline_gateways};
 use crate::apply::cooling::FORCED_REUSE_AFTER_MS;
+use crate::apply::guest::Launchers;
 use crate::apply::shortage::describe_ranges;
+use crate::cidrs::Resting;
 use crate::command::Allocate;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
-use crate::record::Reservation;
+use crate::record::{Kept, Reservation};
 use crate::space::Side;
 use crate::state::{PoolCounters, State};
 use crate::types::{ClusterTime, Order, PoolKey};
@@ -59,6 +61,8 @@ pub(super) struct Search<'s, 'a> {
     /// Addresses that are reserved for one of these names are available.
     names: Vec<String>,
     gateways: BTreeSet<IpAddr>,
+    /// The other launcher pods of the pod's virtual machine.
+    launchers: Launchers,
     /// Addresses picked so far, in whatever space: an interface cannot use the same address twice.
     picked: BTreeSet<IpAddr>,
     /// Cursors of sequential pools after the picks so far.
@@ -87,6 +91,7 @@ impl<'s, 'a> Search<'s, 'a> {
             due: due(state, now),
             names: state.reservation_names(&request.attachment, &request.pod),
             gateways: inline_gateways(slots),
+            launchers: state.launchers_around(&request.attachment, &request.pod),
             picked: BTreeSet::new(),
             cursors: BTreeMap::new(),
         }
@@ -128,23 +133,32 @@ impl<'s, 'a> Search<'s, 'a> {
             return Err(self.exhausted(slot, std::slice::from_ref(choice)));
         }
         let side = self.side(choice);
-        let kept_out = side.is_some_and(|side| self.state.keeps_out(side, number(address)));
-        if kept_out || self.gateways.contains(&address) {
+        if self.is_router(side, address) {
             return Err(Refusal::AddressIsGateway(address));
         }
-        match self.holder(side, address) {
+        match self.holder(choice, address) {
             Some(holder) => Err(Refusal::AddressTaken { address, holder }),
             None => Ok((slot, choice)),
         }
     }
 
+    /// Whether an address is a gateway or next hop of this request, of a pool or of an allocation.
+    fn is_router(&self, side: Option<&Side>, address: IpAddr) -> bool {
+        let may_be_pod = || side.is_some_and(|side| side.may_be_router_pod(number(address)));
+        self.gateways.contains(&address)
+            || side.is_some_and(|side| self.state.keeps_out(side, number(address)))
+            || (self.request.routers.contains(&address) && !may_be_pod())
+    }
+
     /// The owner, handover or reservation that keeps an address from this request.
-    fn holder(&self, side: Option<&Side>, address: IpAddr) -> Option<String> {
+    fn holder(&self, choice: &Choice, address: IpAddr) -> Option<String> {
         if self.picked.contains(&address) {
             return Some(self.request.attachment.to_string());
         }
-        let side = side?;
-        if let Some(owner) = side.owners.get(number(address)) {
+        let side = self.side(choice)?;
+        if let Some(owner) = side.owners.get(number(address))
+            && !self.state.is_only_kept(self.request, &choice.pool.space, address)
+        {
             return Some(owner.unpack().attachment.to_string());
         }
         if let Some(handover) = side.handovers.closing(number(address), number(address)) {
@@ -171,10 +185,12 @@ impl<'s, 'a> Search<'s, 'a> {
         let (choice, number) = waiting
             .filter(is_reserved)
             .or_else(|| self.reserved(choices))
+            .or_else(|| self.kept(choices, Kept::Spare))
             .or(waiting)
             .or_else(|| self.released_by_requester(choices))
             .or_else(|| self.next_in_order(choices))
-            .or_else(|| self.longest_released(choices))?;
+            .or_else(|| self.longest_released(choices))
+            .or_else(|| self.kept(choices, Kept::Guest))?;
         Some(self.take(choice, choice.span.family.address(number)))
     }
 
@@ -224,6 +240,21 @@ impl<'s, 'a> Search<'s, 'a> {
         newest
             .min_by_key(|(_, (released, _))| *released)
             .map(|(choice, (_, number))| (choice, number))
+    }
+
+    /// The lowest address that the pod's virtual machine keeps for this reason, and has on no
+    /// interface. With spare ones, a machine needs three addresses however often it migrates.
+    fn kept(&self, choices: &'a [Choice], why: Kept) -> Option<(&'a Choice, u128)> {
+        choices.iter().find_map(|choice| {
+            let space = &choice.pool.space;
+            let fits = |address: &IpAddr| {
+                choice.span.contains(*address)
+                    && self.allows(choice, number(*address))
+                    && self.state.is_only_kept(self.request, space, *address)
+            };
+            let kept = self.launchers.keeping(why).filter(|held| held.pool.space == *space);
+            Some((choice, number(kept.map(|held| held.address.addr()).filter(fits).min()?)))
+        })
     }
 
     /// An address that this attachment or pod interface released itself and that is still cooling
@@ -276,30 +307,28 @@ impl<'s, 'a> Search<'s, 'a> {
         resting.take(looked_at).any(|(number, _)| self.allows(choice, *number))
     }
 
-    /// The cooling address that was released longest ago, if its shortest cool-down is over.
+    /// The cooling address of the lowest rank that was released longest ago, if its shortest
+    /// cool-down is over. To wait some seconds for it is better than to take one of a higher rank.
     fn longest_released(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
-        let (_, number, choice) = choices
+        let ((_, released, number), choice) = choices
             .iter()
-            .filter_map(|choice| {
-                let (released, number) = self.longest_released_of(choice)?;
-                Some((released, number, choice))
-            })
-            .min_by_key(|(released, number, choice)| (*released, choice.span.family, *number))?;
-        Some((choice, number))
+            .filter_map(|choice| Some((self.longest_released_of(choice)?, choice)))
+            .min_by_key(|((rank, released, number), choice)| {
+                (*rank, *released, choice.span.family, *number)
+            })?;
+        (released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.now).then_some((choice, number))
     }
 
-    fn longest_released_of(&self, choice: &Choice) -> Option<(ClusterTime, u128)> {
+    fn longest_released_of(&self, choice: &Choice) -> Option<Resting> {
         let side = self.side(choice).filter(|_| !choice.disabled)?;
-        let rested = |released: &ClusterTime| released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.now;
+        let is_allowed = |(_, _, number): &Resting| self.allows(choice, *number);
         let net = Span::of_net(choice.cidr);
         if let Some(cidr) = side.cidrs.get(choice.cidr.prefix_len(), net) {
-            let mut oldest = cidr.cooling.iter().take_while(|(released, _)| rested(released));
-            return oldest.find(|(_, number)| self.allows(choice, *number)).copied();
+            return cidr.cooling.iter().copied().find(is_allowed);
         }
         // No pool with this network exists yet, so there is no index.
         let resting = side.cooling.range(choice.span.first..=choice.span.last);
-        let resting = resting.map(|(number, cooling)| (cooling.released, *number));
-        resting.filter(|(time, n)| rested(time) && self.allows(choice, *n)).min()
+        resting.map(|(number, rest)| (rest.rank, rest.released, *number)).filter(is_allowed).min()
     }
 
     /// Whether a choice may hand out a number. Ignores its present owner and its cool-down.
@@ -319,15 +348,13 @@ impl<'s, 'a> Search<'s, 'a> {
             return Some(last);
         }
         let address = choice.span.family.address(number);
-        if self.gateways.contains(&address) || self.picked.contains(&address) {
+        let side = self.side(choice);
+        if self.picked.contains(&address) || self.is_router(side, address) {
             return Some(number);
         }
-        let side = self.side(choice)?;
+        let side = side?;
         if let Some(last) = side.handovers.closed_up_to(number) {
             return Some(last);
-        }
-        if self.state.keeps_out(side, number) {
-            return Some(number);
         }
         let reservation = side.reservation_over(number)?;
         (!self.is_ours(reservation)).then(|| crate::number::number(reservation.spec.last))

@@ -58,7 +58,7 @@ impl Apply<'_> {
         let Some(old) = self.state.pool(key).cloned() else {
             return Err(Refusal::PoolNotFound(key.clone()));
         };
-        let allocated = self.state.allocations.given(key);
+        let allocated = self.state.in_use(key);
         if allocated > 0 {
             return Err(Refusal::PoolInUse { pool: key.clone(), allocated });
         }
@@ -109,9 +109,13 @@ impl Apply<'_> {
         if spec.order != Order::Sequential && self.state.cursors.contains_key(&key) {
             self.write(Write::Cursor(key.clone(), None));
         }
-        let (created, inline) =
-            self.state.pool(&key).map_or((updated, inline), |old| (old.created, old.inline));
-        let mut pool = Pool { created, updated, inline, ..Pool::of(spec) };
+        let old = self.state.pool(&key).cloned();
+        if old.as_ref().is_none_or(|old| old.spec.cidr != spec.cidr) {
+            self.note_widened();
+        }
+        let (created, inline, foreign_wall_ms) =
+            old.map_or((updated, inline, 0), |old| (old.created, old.inline, old.foreign_wall_ms));
+        let mut pool = Pool { created, updated, inline, foreign_wall_ms, ..Pool::of(spec) };
         if self.state.follows(Rule::RecordsPoolChanges) {
             (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
         }
@@ -122,6 +126,15 @@ impl Apply<'_> {
 }
 
 impl State {
+    /// Number of addresses in use that keep a pool from being deleted: those that it gave, or those
+    /// that it hands out if these are more. After a recovery, another pool may stand as their giver.
+    pub(crate) fn in_use(&self, key: &PoolKey) -> u64 {
+        let entry = self.pools.get(key).filter(|_| self.follows(Rule::CountsCoveredAddresses));
+        let covered =
+            entry.map_or(0, |entry| self.taken_in(&key.space, entry.span, &entry.exclude).0);
+        covered.max(self.allocations.given(key))
+    }
+
     /// A definition, with `disabled` of the stored pool if it `keeps_disabled`.
     pub(crate) fn completed(&self, spec: &PoolSpec, keeps_disabled: bool) -> PoolSpec {
         let stored = self.pool(&spec.key).filter(|_| keeps_disabled);

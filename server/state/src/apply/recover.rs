@@ -11,7 +11,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_proto::limits::MAX_KEPT;
+
 use crate::apply::Apply;
+use crate::apply::allocate::add_routers;
+use crate::apply::guest::kept;
 use crate::apply::pick::Pick;
 use crate::command::{Claim, Claimed, NodeReport, ReservationSpec};
 use crate::number::{Family, number};
@@ -46,7 +50,7 @@ enum ClaimResult {
 }
 
 /// Names of the first nodes.
-fn names(nodes: &[&NodeKey]) -> String {
+pub(super) fn names(nodes: &[&NodeKey]) -> String {
     let mut names: Vec<String> = nodes.iter().take(NAMED).map(ToString::to_string).collect();
     if nodes.len() > NAMED {
         names.push("...".to_owned());
@@ -68,6 +72,9 @@ impl Apply<'_> {
         for claim in report.claims.iter().filter(|claim| !claim.gone) {
             waits |= self.claim(report, claim);
         }
+        for found in &report.foreign {
+            self.claim_found(found, &report.machine_id);
+        }
         // The node repeats the results of its earlier parts here, so that a delayed duplicate of
         // one does no harm.
         if report.last {
@@ -76,16 +83,19 @@ impl Apply<'_> {
             let is_settled = self.state.report_status(&report.node) == Some(ReportStatus::Done);
             let known = self.state.nodes.get(&report.node).cloned().unwrap_or_default();
             let waits = waits || report.waits || report.unclear && !is_settled;
-            let reported = self.at.revision;
-            self.write(Write::Node(report.node.clone(), Some(Node { reported, waits, ..known })));
+            let (reported, opened) = (self.at.revision, report.opened);
+            self.write(Write::Node(
+                report.node.clone(),
+                Some(Node { reported, waits, opened, ..known }),
+            ));
         }
-        Ok(Done::Reported { waits })
+        Ok(Done::Reported { waits: waits || self.state.has_widened_since(report.opened) })
     }
 
     pub(super) fn excuse_node(&mut self, node: &NodeKey) -> Outcome {
         if self.state.cluster.recovering.is_some() {
             let known = self.state.nodes.get(node).cloned().unwrap_or_default();
-            let excused = Node { reported: self.at.revision, waits: false, ..known };
+            let excused = Node { reported: self.at.revision, waits: false, opened: None, ..known };
             self.write(Write::Node(node.clone(), Some(excused)));
             // The node may still use its stored addresses. Confirm them: another claim to one of
             // them is then a conflict.
@@ -156,7 +166,7 @@ impl Apply<'_> {
         }
         if self.state.allocations.get(attachment).map_or(claim.imported, |own| own.is_foreign()) {
             self.claim_foreign(claim, stamp, &report.machine_id);
-            return false;
+            return self.claim_kept(claim);
         }
         let sandbox = self.state.allocations.of_pod(attachment, &claim.pod.uid);
         if let Some(mut other) = sandbox.as_deref().filter(|other| other.is_foreign()).cloned() {
@@ -183,7 +193,37 @@ impl Apply<'_> {
                 self.fence_add(&other.attachment, stamp);
             }
         }
-        self.grant(report, claim, stamp)
+        self.grant(report, claim, stamp) | self.claim_kept(claim)
+    }
+
+    /// Adds the addresses that a launcher pod keeps for its guest. Returns whether another node has
+    /// to report first.
+    fn claim_kept(&mut self, claim: &Claim) -> bool {
+        let mut waits = false;
+        let lacks = |own: &Arc<Allocation>, claimed: &Claimed| {
+            own.kept().count() < MAX_KEPT
+                && !own.addresses.iter().any(|held| is_same_address(held, claimed))
+        };
+        for (claimed, why) in &claim.kept {
+            let own = self.state.allocations.get(&claim.attachment);
+            if !own.is_some_and(|own| {
+                lacks(&own, claimed) && self.state.is_same_vm(&claim.attachment, &claim.pod, &own)
+            }) {
+                continue;
+            }
+            match self.claim_address(claimed, claim) {
+                ClaimResult::Granted(granted) => {
+                    let Some(own) = self.state.allocations.get(&claim.attachment) else { continue };
+                    let mut own = Arc::unwrap_or_clone(own);
+                    self.event(EventKind::Allocated, &granted.pool, claimed.address.addr(), &own);
+                    own.addresses.push(kept(granted.address, granted.pool, *why));
+                    self.store(&own);
+                }
+                ClaimResult::Waiting => waits = true,
+                ClaimResult::Conflict => {}
+            }
+        }
+        waits
     }
 
     /// The second half of [`Apply::claim`], once no other sandbox has the pod interface.
@@ -198,7 +238,7 @@ impl Apply<'_> {
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
                 || self.claim_address(claimed, claim),
-                |held| ClaimResult::Granted(Box::new(held.clone())),
+                |held| ClaimResult::Granted(Box::new(Assigned { kept: None, ..held.clone() })),
             ) {
                 ClaimResult::Granted(assigned) => addresses.push(*assigned),
                 ClaimResult::Waiting => waits = true,
@@ -206,6 +246,18 @@ impl Apply<'_> {
             }
         }
         if !addresses.is_empty() {
+            add_routers(&mut addresses, &claim.routers);
+            let is_new = |one: &Assigned| {
+                !held.iter().any(|old| old.is(&one.pool.space, one.address.addr()))
+            };
+            let added: Vec<Assigned> =
+                addresses.iter().filter(|one| is_new(one)).cloned().collect();
+            // A ledger lacks what a launcher pod has come to keep since its ADD.
+            let stored = self.state.allocations.get(&claim.attachment);
+            let is_unclaimed =
+                |one: &&Assigned| !claim.addresses.iter().any(|it| is_same_address(one, it));
+            addresses
+                .extend(stored.iter().flat_map(|own| own.kept()).filter(is_unclaimed).cloned());
             let allocation = Allocation {
                 attachment: claim.attachment.clone(),
                 pod: claim.pod.clone(),
@@ -218,9 +270,10 @@ impl Apply<'_> {
                 made_wall_ms: own.as_ref().map_or(self.at.wall_ms, |own| own.made_wall_ms),
                 addresses,
                 origin: Origin::Given,
+                has_returned: own.as_ref().is_some_and(|own| own.has_returned),
             };
             self.store(&allocation);
-            for new in allocation.addresses.iter().filter(|assigned| !held.contains(assigned)) {
+            for new in &added {
                 let address = new.address.addr();
                 self.event(EventKind::Allocated, &new.pool, address, &allocation);
             }
@@ -235,7 +288,7 @@ impl Apply<'_> {
         let claimed =
             |held: &Assigned| claim.addresses.iter().any(|one| is_same_address(held, one));
         let may_keep = self.state.kept_by_vm(&own, &claim.attachment, &claim.pod).is_none();
-        if may_keep && own.addresses.iter().all(claimed) {
+        if may_keep && own.own().all(claimed) {
             return Some(own);
         }
         self.end(&own, EventKind::Collected);
@@ -261,7 +314,8 @@ impl Apply<'_> {
             return ClaimResult::Waiting;
         }
         for rival in rivals {
-            self.end(&rival, EventKind::Collected);
+            let rival = self.disown(&rival, EventKind::Collected);
+            self.rest_unowned(&rival, Some(claimed));
         }
         let Some(choice) = self.state.network_of(claimed) else {
             self.block_address(space, address, claimant);

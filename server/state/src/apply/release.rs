@@ -5,11 +5,13 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::apply::Apply;
-use crate::command::{Collect, Release};
+use crate::command::{Claimed, Collect, Release};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Fence};
+use crate::recovery::is_same_address;
 use crate::types::{AddressKey, AttachmentKey, Pod, Revision, Stamp};
+use crate::version::Rule;
 use crate::write::Write;
 
 impl Apply<'_> {
@@ -27,7 +29,7 @@ impl Apply<'_> {
             // name.
             None => {
                 let held = |found: &Arc<Allocation>| {
-                    found.addresses.iter().any(|held| previous.contains(&held.address.addr()))
+                    found.own().any(|held| previous.contains(&held.address.addr()))
                 };
                 allocations.of_interface(attachment).into_iter().filter(held).collect()
             }
@@ -77,8 +79,7 @@ impl Apply<'_> {
         attachment: &AttachmentKey,
         revision: Revision,
     ) -> Outcome {
-        let is_it =
-            |one: &Assigned| one.pool.space == place.space && one.address.addr() == place.address;
+        let is_it = |one: &Assigned| one.is(&place.space, place.address);
         let found = self.state.allocations.get(attachment);
         let found =
             found.filter(|found| found.revision == revision && found.addresses.iter().any(is_it));
@@ -99,9 +100,15 @@ impl Apply<'_> {
         revision: Revision,
     ) -> Option<Arc<Allocation>> {
         let allocation = self.state.allocations.get(attachment)?;
-        // Two empty machine ids do not prove that it is the same machine.
-        let same_machine =
-            !collect.machine_id.is_empty() && allocation.machine_id == collect.machine_id;
+        // Two empty machine ids do not prove that it is the same machine, but a boot id does.
+        let same_machine = match allocation.machine_id.as_str() {
+            "" => {
+                self.state.follows(Rule::KnowsMachineByBoot)
+                    && !collect.boot_id.is_empty()
+                    && allocation.boot_id == collect.boot_id
+            }
+            id => id == collect.machine_id,
+        };
         let gone = attachment.node == collect.node
             && allocation.revision == revision
             && allocation.latest <= stamp
@@ -109,22 +116,27 @@ impl Apply<'_> {
         gone.then_some(allocation)
     }
 
-    /// Ends an allocation. Its addresses start to rest, unless they have another owner.
+    /// Ends an allocation, and returns the addresses of its interface. They start to rest, unless
+    /// they have another owner or pass to another launcher pod.
     pub(super) fn end(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
-        self.disown(allocation, kind);
+        let allocation = self.disown(allocation, kind);
         if planted::is(Bug::ReleasesShared) {
             self.end_namesakes(&allocation.attachment, &allocation.pod, true);
         }
-        self.rest_unowned(allocation);
-        allocation.addresses.iter().map(|assigned| assigned.address.addr()).collect()
+        self.rest_unowned(&allocation, None);
+        allocation.own().map(|assigned| assigned.address.addr()).collect()
     }
 
-    /// Lets those addresses of a former allocation rest that have no owner now.
-    pub(super) fn rest_unowned(&mut self, allocation: &Allocation) {
-        for assigned in &allocation.addresses {
-            let (space, address) = (&assigned.pool.space, assigned.address.addr());
-            if self.state.owners_of(space, address).next().is_none() {
-                self.cool_down(space, address, allocation);
+    /// Passes on those addresses of a former allocation that have no owner now, or lets them rest.
+    /// One that is `claimed` by another pod passes to no launcher pod.
+    pub(super) fn rest_unowned(&mut self, allocation: &Allocation, claimed: Option<&Claimed>) {
+        for held in &allocation.addresses {
+            if self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some() {
+                continue;
+            }
+            let is_claimed = claimed.is_some_and(|claimed| is_same_address(held, claimed));
+            if is_claimed || !self.bequeath(allocation, held) {
+                self.cool_down(held, allocation);
             }
         }
     }
@@ -155,10 +167,16 @@ impl Apply<'_> {
     }
 
     /// Removes an allocation without a cool-down: its addresses get a new owner at once.
-    pub(super) fn disown(&mut self, allocation: &Allocation, kind: EventKind) {
+    ///
+    /// Returns it as it was stored. Since the caller read it, it may have got the addresses of a
+    /// launcher pod that has ended.
+    pub(super) fn disown(&mut self, allocation: &Allocation, kind: EventKind) -> Arc<Allocation> {
+        let stored = self.state.allocations.get(&allocation.attachment);
+        let allocation = stored.unwrap_or_else(|| Arc::new(allocation.clone()));
         self.write(Write::Allocation(allocation.attachment.clone(), None));
         for assigned in &allocation.addresses {
-            self.event(kind, &assigned.pool, assigned.address.addr(), allocation);
+            self.event(kind, &assigned.pool, assigned.address.addr(), &allocation);
         }
+        allocation
     }
 }

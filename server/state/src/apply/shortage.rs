@@ -32,6 +32,8 @@ pub enum Shortage {
         /// It keeps all of them until an import is complete.
         importing: bool,
     },
+    /// The range with this network was given back to another plugin.
+    Returned(IpNet),
     /// Reservations keep free addresses from this pod.
     Reserved {
         /// Its address space.
@@ -67,6 +69,7 @@ impl Shortage {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
             Shortage::Handover { .. } => "the range is in a handover: finish `quoratectl takeover`",
+            Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { node, .. } => {
                 let retire = format!("`quoratectl node retire {node}` if it is dead");
@@ -105,6 +108,11 @@ impl fmt::Display for Shortage {
                 f,
                 "the handover of {cidr} leaves the other addresses to another plugin: finish it with `quoratectl \
                  takeover`"
+            ),
+            Shortage::Returned(cidr) => write!(
+                f,
+                "{cidr} was given back to whereabouts: use that plugin, or move the network with `quoratectl takeover`. \
+                 If whereabouts has no pods there, run `quoratectl takeover --abandon {cidr}`"
             ),
             Shortage::Reserved { space, first, last, note } => {
                 let range =
@@ -183,7 +191,10 @@ impl State {
             self.side(&pool.space, span.family)?.handovers.closing(span.first, span.last)
         });
         if let Some(spec) = closing.map(|handover| &handover.spec) {
-            return Some(Shortage::Handover { cidr: spec.cidr, importing: spec.importing });
+            return Some(match spec.returned {
+                true => Shortage::Returned(spec.cidr),
+                false => Shortage::Handover { cidr: spec.cidr, importing: spec.importing },
+            });
         }
         if let Some(reserved) = self.reserved(&search, choices) {
             return Some(reserved);
@@ -309,6 +320,7 @@ mod tests {
             Shortage::CoolingDown,
             reserved,
             Shortage::Handover { cidr: IpNet::default(), importing: false },
+            Shortage::Returned(IpNet::default()),
             Shortage::Disabled(pool.clone()),
             Shortage::Bounds(pool),
             network,

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use crate::record::{Assigned, Origin};
+use crate::record::{Assigned, Kept, Origin};
 use crate::types::{Dns, PoolKey, Route, Stamp};
 
 /// Length of a container id that is packed as hexadecimal digits.
@@ -71,6 +71,9 @@ const LAST: u8 = 4;
 // No text begins with one of these bytes: they would be heads of a UUID with a value.
 const IMPORTED: u8 = 0x0b;
 const CONFIRMED: u8 = 0x13;
+const RETURNED: u8 = 0x1b;
+/// One byte for each address follows.
+const KEEPS: u8 = 0x23;
 
 pub(super) struct Writer(pub(super) Vec<u8>);
 
@@ -150,13 +153,28 @@ impl Writer {
         self
     }
 
-    /// Nothing but a text may follow, since the usual origin takes no byte.
+    /// Only marks and a text may follow, since the usual origin takes no byte.
     pub(super) fn origin(&mut self, origin: Origin) -> &mut Writer {
         match origin {
             Origin::Given => self,
             Origin::Imported => self.byte(IMPORTED),
             Origin::Confirmed => self.byte(CONFIRMED),
         }
+    }
+
+    /// The marks of cluster version 3. Most allocations have none.
+    pub(super) fn marks(&mut self, has_returned: bool, addresses: &[Assigned]) -> &mut Writer {
+        if has_returned {
+            self.byte(RETURNED);
+        }
+        if addresses.iter().any(|held| held.kept.is_some()) {
+            self.byte(KEEPS).0.extend(addresses.iter().map(|held| match held.kept {
+                None => 0,
+                Some(Kept::Guest) => 1,
+                Some(Kept::Spare) => 2,
+            }));
+        }
+        self
     }
 
     pub(super) fn stamp(&mut self, stamp: Stamp) -> &mut Writer {
@@ -316,6 +334,23 @@ impl<'a> Reader<'a> {
         origin
     }
 
+    /// Marks the addresses that are kept, and returns whether the pod has returned.
+    pub(super) fn marks(&mut self, addresses: &mut [Assigned]) -> Option<bool> {
+        let has_returned = self.skip(RETURNED);
+        if self.skip(KEEPS) {
+            for held in addresses {
+                held.kept =
+                    *[None, Some(Kept::Guest), Some(Kept::Spare)].get(usize::from(self.byte()?))?;
+            }
+        }
+        Some(has_returned)
+    }
+
+    /// Skips the next byte if it is this one.
+    fn skip(&mut self, byte: u8) -> bool {
+        self.0.strip_prefix(&[byte]).map(|rest| self.0 = rest).is_some()
+    }
+
     pub(super) fn stamp(&mut self) -> Option<Stamp> {
         Some(Stamp { epoch: self.number()?, boot_ns: self.number()? })
     }
@@ -343,7 +378,8 @@ impl<'a> Reader<'a> {
         self.list(|bytes| {
             let (address, gateway) = bytes.network()?;
             let pool = bytes.pool()?;
-            Some(Assigned { address, gateway, pool, routes: bytes.routes()?, dns: bytes.dns()? })
+            let (routes, dns) = (bytes.routes()?, bytes.dns()?);
+            Some(Assigned { address, gateway, pool, routes, dns, kept: None })
         })
     }
 

@@ -71,13 +71,13 @@ impl Packed {
 
     /// Namespace and name of the pod. `None` if the bytes are invalid.
     pub(crate) fn pod_name(&self) -> Option<[String; 2]> {
-        let mut bytes = self.read_addresses(|_pool, _address| {})?;
+        let mut bytes = self.read_addresses(|_address| {})?;
         Some([bytes.text()?, bytes.text()?])
     }
 
     /// When the allocation was made. `None` if the bytes are invalid.
     pub(crate) fn made_wall_ms(&self) -> Option<u64> {
-        let mut bytes = self.read_addresses(|_pool, _address| {})?;
+        let mut bytes = self.read_addresses(|_address| {})?;
         let _pod = (bytes.skip_text()?, bytes.skip_text()?);
         let _netns = (bytes.skip_text()?, bytes.number()?, bytes.number()?);
         let _boot_machine_made = (bytes.skip_text()?, bytes.skip_text()?, bytes.stamp()?);
@@ -91,7 +91,7 @@ impl Packed {
     /// The packed names of cluster, node, namespace and pod.
     fn names(&self) -> Option<[&[u8]; 4]> {
         let (cluster, rest) = self.key().split_at(field_length(self.key()));
-        let mut bytes = self.read_addresses(|_pool, _address| {})?;
+        let mut bytes = self.read_addresses(|_address| {})?;
         let mut next = || {
             let before = bytes.0;
             bytes.skip_text().map(|_| &before[..before.len() - bytes.0.len()])

@@ -3,6 +3,7 @@ use proptest::prelude::*;
 use super::*;
 use ipnet::IpNet;
 
+use crate::record::Kept;
 use crate::types::{Dns, Route, Stamp};
 
 /// Texts of every kind: short ones, digits, UUIDs inside other texts, and near misses of these.
@@ -54,7 +55,14 @@ fn any_assigned() -> impl Strategy<Value = Assigned> {
     (any_address(), 0..=32u8, gateway, pool, routes, dns).prop_map(
         |(address, length, gateway, pool, routes, dns)| {
             let address = IpNet::new(address, length).unwrap();
-            Assigned { address, gateway, pool, routes, dns }
+            Assigned {
+                address,
+                gateway,
+                pool,
+                routes,
+                dns,
+                kept: [None, Some(Kept::Guest), Some(Kept::Spare)][usize::from(length) % 3],
+            }
         },
     )
 }
@@ -83,6 +91,7 @@ fn any_allocation() -> impl Strategy<Value = Allocation> {
                 made_wall_ms: n[7],
                 origin: [Origin::Given, Origin::Imported, Origin::Confirmed][position as usize % 3],
                 addresses,
+                has_returned: n[1] % 2 == 1,
             }
         },
     )
@@ -155,7 +164,9 @@ fn of_a_real_pod() -> Allocation {
             pool: PoolKey { space: "default".into(), name: "storage".into() },
             routes: Vec::new(),
             dns: Dns::default(),
+            kept: None,
         }],
+        has_returned: false,
     }
 }
 

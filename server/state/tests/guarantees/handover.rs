@@ -51,7 +51,7 @@ fn command(state: &State, stamp: Stamp, (kind, dice, more): (u8, [u8; 4], [u8; 4
             let spec =
                 HandoverSpec { space, cidr, part, importing: kind == 0, ..Default::default() };
             let if_revision = state.handovers().next().map(|one| one.revision);
-            Command::SetHandover { spec, if_revision, end: kind > 7 }
+            Command::SetHandover { spec, if_revision, end: kind > 7, checked_by: None }
         }
         10..20 => Command::Import(vec![foreign(dice), foreign(more)]),
         20..30 => {

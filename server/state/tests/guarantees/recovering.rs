@@ -78,6 +78,7 @@ fn claim(held: &Allocation) -> Claim {
         netns: held.netns.clone(),
         gone: false,
         addresses: claimed.collect(),
+        ..Default::default()
     }
 }
 
@@ -97,6 +98,7 @@ fn report(restored: &mut Restored, node: &NodeKey, nodes: &[NodeKey], living: &[
             waits: waited,
             unclear: false,
             begun: String::new(),
+            ..Default::default()
         }));
         restored.state.check_invariants().expect("what is kept is what the records say");
         let Ok(Done::Reported { waits }) = outcome else { panic!("{outcome:?}") };

@@ -131,7 +131,10 @@ impl From<&Refusal> for Kind {
             Refusal::ReservationExists { .. } => Kind::ReservationExists,
             Refusal::ReservationNotFound { .. } => Kind::ReservationNotFound,
             Refusal::AlreadyInitialized => Kind::AlreadyInitialized,
-            Refusal::Recovering | Refusal::NodesSilent { .. } | Refusal::NodesUnlisted { .. } => {
+            Refusal::Recovering
+            | Refusal::NodesSilent { .. }
+            | Refusal::NodesUnchecked { .. }
+            | Refusal::NodesUnlisted { .. } => {
                 unreachable!("no sequence recovers")
             }
         }

@@ -222,6 +222,7 @@ impl Model {
             Command::Report(_)
             | Command::Declare(_)
             | Command::Note
+            | Command::AgentChecked { .. }
             | Command::SetHandover { .. }
             | Command::Import(_)
             | Command::ConfirmImports(_)

@@ -171,6 +171,7 @@ impl Runner {
             boot_id: boot(words, self.stamp(words)?),
             machine_id: words.text_or("machine", "m1"),
             replaces: words.text("replaces").map(str::to_owned),
+            ..Default::default()
         })))
     }
 
@@ -244,6 +245,7 @@ impl Runner {
                     gone: words.has("gone"),
                     imported: words.has("imported"),
                     addresses: addresses.split(',').map(claimed).collect::<Result<_, _>>()?,
+                    ..Default::default()
                 })
             })
             .collect();
@@ -255,6 +257,7 @@ impl Runner {
             waits: words.has("waits"),
             unclear: words.has("unclear"),
             begun: words.text_or("begun", ""),
+            ..Default::default()
         })
     }
 

@@ -27,10 +27,11 @@ impl Runner {
             part: words.text("part").map_or(Ok(Vec::new()), networks)?,
             importing: words.has("importing"),
             progress: String::new(),
+            returned: words.has("returned"),
         };
         let stored = self.state.handovers().find(|one| one.spec.cidr == spec.cidr);
         let if_revision = if_revision(words)?.or(stored.map(|one| one.revision));
-        Ok(Command::SetHandover { spec, if_revision, end: words.has("end") })
+        Ok(Command::SetHandover { spec, if_revision, end: words.has("end"), checked_by: None })
     }
 
     fn confirm(&self, words: &Words<'_>) -> Result<Command, String> {

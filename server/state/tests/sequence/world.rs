@@ -216,6 +216,7 @@ impl World {
             live_migration: ask.machine != 3,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
+            routers: Vec::new(),
         }))
     }
 

@@ -1,13 +1,16 @@
-//! What the leader learns of a pass, for `quoratectl leaks` and `quoratectl address release`.
+//! What the leader learns of a pass, for `quoratectl leaks`, `quoratectl address release` and the
+//! search for duplicates.
 
 use quorate_proto::v1;
+use quorate_shim::kernel::NetnsState;
 
 use super::Revision;
 use super::decisions::Decision;
-use super::rules::{Keep, Verdict};
+use super::rules::{Candidate, Keep, Source, Verdict};
+use super::runtimes::Listing;
 
 /// Most findings in a status. The leader may keep fewer.
-const MAX_FINDINGS: usize = 500;
+pub(crate) const MAX_FINDINGS: usize = 500;
 
 /// The allocations that are left, except those that are new or whose sandbox the runtime lists.
 pub(super) fn of(found: &[Decision]) -> v1::Findings {
@@ -37,10 +40,25 @@ pub(super) fn of(found: &[Decision]) -> v1::Findings {
     }
 }
 
+/// The allocations that are left although their containers do not run. They make no duplicates.
+/// Imported ones come first, since the other plugin gives their addresses again.
+pub(super) fn stopped(found: &[Decision], listing: &Listing) -> Vec<v1::Attachment> {
+    let has_stopped = |one: &&Candidate| {
+        // The container id of an import may be a guess.
+        one.source != Source::Imported
+            && one.netns.state != NetnsState::Alive
+            && !listing.is_ready(&one.attachment.container_id)
+    };
+    let left = found.iter().filter(|one| !one.done).map(|one| &one.candidate);
+    let mut stopped: Vec<_> = left.filter(has_stopped).collect();
+    stopped.sort_by_key(|one| one.source == Source::Quorate);
+    stopped.iter().take(MAX_FINDINGS).map(|one| one.attachment.to_wire()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::reconcile::rules::{Candidate, Release};
+    use crate::reconcile::rules::Release;
 
     fn decision(index: u64, verdict: Verdict, done: bool) -> Decision {
         let (candidate, recorded) =

@@ -8,7 +8,7 @@
 //!   namespace's path from the runtime's answer.
 //! - [`runtimes`], [`cluster`], [`records`], [`decisions`]: collect the data; [`earlier_names`]:
 //!   also for names that the node had before.
-//! - `imports`: finds the containers of addresses that another plugin gave.
+//! - `imports`: finds the containers of addresses that another plugin gave, and notices their DELs.
 //! - [`Reconciler`]: runs a pass; [`outcome`]: its result; `findings`: the part of it for the leader.
 //!
 //! Age alone never releases an address, and neither does missing information.
@@ -16,7 +16,7 @@
 pub mod cluster;
 pub mod decisions;
 pub mod earlier_names;
-mod findings;
+pub(crate) mod findings;
 pub mod guard;
 mod imports;
 pub mod outcome;
@@ -37,6 +37,7 @@ use quorate_shim::ledger::{End, Record};
 use quorate_shim::session::{EpochPolicy, Session, StampedError};
 use quorate_shim::{epoch, rewind};
 
+pub use self::imports::Deletions;
 pub use self::outcome::{Line, Outcome};
 pub use self::runtimes::Sockets;
 pub use self::visibility::Visibility;
@@ -45,6 +46,7 @@ pub use quorate_shim::reclaim::{self as rules, Keep, Release, Verdict, records};
 use self::decisions::Decision;
 use self::earlier_names::EarlierAllocations;
 use self::guard::Guard;
+use self::imports::Watched;
 use self::rules::{Candidate, Evidence, Listings, ThisNode};
 use self::runtimes::{Listing, Runtimes};
 use self::visibility::{Observations, VisibilityError};
@@ -134,6 +136,7 @@ pub struct Reconciler {
     attested: BTreeSet<String>,
     /// Imported addresses that the last pass could not confirm.
     unconfirmed: BTreeSet<String>,
+    watched: Watched,
     /// Warnings of the last pass, which are not logged again.
     logged: BTreeSet<String>,
 }
@@ -158,6 +161,7 @@ impl Reconciler {
             guard: Guard::default(),
             attested: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
+            watched: Watched::default(),
             logged: BTreeSet::new(),
         }
     }
@@ -167,6 +171,39 @@ impl Reconciler {
     /// anyway.
     pub fn attest(&mut self, gone: impl IntoIterator<Item = String>) {
         self.attested.extend(gone);
+    }
+
+    /// What releases the imported addresses of these passes when their DELs happen.
+    pub fn deletions(&self) -> Deletions {
+        Deletions::new(self.watched.clone(), self.settings.sockets.clone())
+    }
+
+    /// Only tells the cluster who has addresses from another plugin, as each pass does. The outcome
+    /// has no attachments. The session must be new.
+    ///
+    /// # Errors
+    /// As [`Reconciler::pass`].
+    pub async fn watch(&mut self, session: &mut Session) -> Result<Outcome, Error> {
+        let stamp = session.stamp(EpochPolicy::Required)?;
+        let mut ledger = records::read(&session.dir).map_err(Error::Ledger)?.records;
+        let here = ThisNode::of(session, Vec::new());
+        let mut listed = cluster::list(session, &here.node).await?;
+        let listing = self.runtimes.list().await.ok().flatten();
+        let imports = self
+            .confirm_imports(
+                session,
+                &here,
+                Some(stamp),
+                listing.as_ref(),
+                &mut listed,
+                &mut ledger,
+            )
+            .await?;
+        Ok(Outcome {
+            import_problem: imports.problem,
+            handovers_checked: imports.checked,
+            ..Outcome::default()
+        })
     }
 
     /// Runs a pass over everything that the cluster and the ledger hold for the session's node. The
@@ -236,6 +273,8 @@ impl Reconciler {
         outcome.handovers_checked = imports.checked;
         outcome.earlier_problem = earlier.problem();
         outcome.finish(&evidence.here, &found, &records, &ledger.records);
+        outcome.findings.stopped =
+            listing.map(|all| findings::stopped(&found, all)).unwrap_or_default();
         outcome.log(&mut self.logged);
         Ok(outcome)
     }

@@ -87,6 +87,11 @@ impl Listing {
     pub fn ready(&self) -> impl Iterator<Item = &str> {
         self.ready.keys().map(String::as_str)
     }
+
+    /// Whether the sandbox with this id runs.
+    pub fn is_ready(&self, id: &str) -> bool {
+        self.ready.contains_key(id)
+    }
 }
 
 /// Result of [`Runtimes::check`].

@@ -6,6 +6,7 @@ use std::fs;
 use std::time::Duration;
 
 use quorate_agent::reconcile::Visibility;
+use quorate_agent::reconcile::{Reconciler, Sockets};
 use quorate_agent::report::{LedgerReport, report_twice};
 use quorate_proto::v1;
 use quorate_shim::{kernel, ledger};
@@ -24,12 +25,18 @@ fn difference(container: &str, holder: Option<&str>) -> v1::Difference {
     }
 }
 
+fn without_runtime(node: &Node) -> Reconciler {
+    node.reconciler(Sockets::IfThere(Vec::new()))
+}
+
 /// A report from a process that sees the node's folder of namespaces.
 async fn report(node: &Node) -> LedgerReport {
     let place = kernel::netns_location(&node.netns.path("any")).unwrap();
     let visibility =
         Visibility { with_live_netns: BTreeSet::from([place]), ..Visibility::default() };
-    report_twice(&mut node.session(), &visibility, Duration::ZERO).await.unwrap()
+    report_twice(&mut node.session(), &mut without_runtime(node), &visibility, Duration::ZERO)
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
@@ -126,7 +133,10 @@ async fn gone_containers_prevent_pinning_only_if_they_may_still_be_running() {
     assert!(found.may_pin());
     // A process that sees no namespaces cannot tell that the container is gone.
     let blind = Visibility::default();
-    let found = report_twice(&mut node.session(), &blind, Duration::ZERO).await.unwrap();
+    let found =
+        report_twice(&mut node.session(), &mut without_runtime(&node), &blind, Duration::ZERO)
+            .await
+            .unwrap();
     let alive: Vec<bool> = found.differences.iter().map(|one| one.alive).collect();
     assert_eq!(alive, [true, false]);
     assert!(!found.may_pin());

@@ -88,11 +88,12 @@ const ROWS: &[(&str, Change, Verdict)] = &[
     ("another node", |s, _| s.attachment.node = "m".into(), Verdict::Keep(Keep::OtherNode)),
     ("an earlier name of this node", |s, _| s.attachment.node = "was".into(), GONE),
     ("another machine", |s, _| s.machine_id = "m2".into(), Verdict::Keep(Keep::OtherMachine)),
-    ("a machine without id", |s, _| s.machine_id.clear(), Verdict::Keep(Keep::OtherMachine)),
+    ("no machine id, but this boot", |s, _| s.machine_id.clear(), Verdict::Release(Release::Gone)),
     (
         "both machines without id",
         |s, w| {
             s.machine_id.clear();
+            s.boot_id = "earlier".into();
             w.here.machine_id.clear();
         },
         Verdict::Keep(Keep::OtherMachine),

@@ -1,14 +1,15 @@
 //! Reads the results that libcni caches for each interface from its ADD to its DEL. They are the
 //! node's only record of the addresses that another plugin has given.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ipnet::IpNet;
-use quorate_proto::limits::MAX_SLOTS;
+use quorate_proto::limits::{MAX_LIST, MAX_SLOTS};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 use quorate_shim::bounded;
@@ -19,15 +20,19 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::Address;
+use crate::reconcile::runtimes::Listing;
 
-/// Most files in a folder.
-const MAX_FILES: usize = 100_000;
+/// Most files of containers that no runtime lists. A sandbox that is starting has such files, but so
+/// do dead ones, which Multus can leave by the hundred thousand. If there are more, none is read.
+const MAX_UNLISTED: usize = 1_000;
 /// Longest file. It can contain the annotations of its pod.
 const MAX_BYTES: usize = 4 << 20;
 /// Most parsed configurations that are kept for further files.
 const MAX_CONFIGS: usize = 16;
-/// The plugins whose addresses can be imported.
-const PLUGINS: [&str; 2] = ["whereabouts", "host-local"];
+/// The plugin that can give addresses of a range at any time. host-local counts only in an import:
+/// its ranges belong to single nodes.
+const WHEREABOUTS: &str = "whereabouts";
+const HOST_LOCAL: &str = "host-local";
 
 /// An interface with addresses from another plugin. Its container may be gone.
 #[derive(Debug)]
@@ -38,6 +43,12 @@ pub(super) struct CachedResult {
     /// Path of the network namespace. Older versions of libcni leave it out.
     pub(super) netns: String,
     pub(super) addresses: Vec<Address>,
+    /// Its gateways and next hops.
+    pub(super) routers: Vec<String>,
+    /// whereabouts gave the addresses.
+    pub(super) is_watched: bool,
+    /// The file, which the interface's DEL removes.
+    pub(super) path: PathBuf,
 }
 
 /// The content of all folders.
@@ -46,7 +57,20 @@ pub(super) struct Cache {
     pub(super) results: Vec<CachedResult>,
     /// Why the result of a running sandbox may be missing, and what to do.
     pub(super) problem: Option<String>,
-    configs: BTreeMap<String, Option<Addressing>>,
+    /// At least one of the folders exists.
+    pub(super) exists: bool,
+    /// Files of containers that no runtime lists were not read.
+    pub(super) skipped: bool,
+    host_local: bool,
+    configs: BTreeMap<String, Option<Config>>,
+}
+
+/// The configuration of another plugin.
+#[derive(Debug)]
+struct Config {
+    /// What it would mean to our plugin.
+    addressing: Addressing,
+    is_whereabouts: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -64,43 +88,51 @@ struct File {
 }
 
 impl Cache {
-    /// Reads the folders that exist. `ready` are the ids of running sandboxes: damaged files of
-    /// others, as a power cut leaves them, do not matter.
-    pub(super) fn read(folders: &[PathBuf], ready: &[&str]) -> Cache {
-        let mut cache = Cache::default();
-        let mut missing = 0;
+    /// Reads the files of the listed sandboxes in the folders that exist. With `host_local`, results
+    /// of that plugin count too.
+    pub(super) fn read(folders: &[PathBuf], listing: &Listing, host_local: bool) -> Cache {
+        let mut cache = Cache { host_local, ..Cache::default() };
         for folder in folders {
-            match cache.read_folder(folder, ready) {
-                Ok(()) => {}
-                Err(error) if error.kind() == io::ErrorKind::NotFound => missing += 1,
+            match cache.read_folder(folder, listing) {
+                Ok(()) => cache.exists = true,
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => {
                     cache.problem =
                         Some(format!("cannot read {folder:?}: {error}. Check --cni-cache-dir"));
                 }
             }
         }
-        if missing == folders.len() && !ready.is_empty() {
-            cache.problem = Some(format!(
-                "there is no folder of cached CNI results at {folders:?}. Mount it, or set --cni-cache-dir"
-            ));
-        }
         cache
     }
 
-    fn read_folder(&mut self, folder: &Path, ready: &[&str]) -> io::Result<()> {
-        let paths = fs::read_dir(folder)?.take(MAX_FILES + 1).map(|entry| Ok(entry?.path()));
-        let mut paths = paths.collect::<io::Result<Vec<_>>>()?;
-        if paths.len() > MAX_FILES {
-            return Err(io::Error::other(format!("it has more than {MAX_FILES} files")));
+    fn read_folder(&mut self, folder: &Path, listing: &Listing) -> io::Result<()> {
+        // Each file with whether its sandbox runs. Damaged files of others, as a power cut leaves
+        // them, do not matter.
+        let (mut listed, mut unlisted) = (Vec::new(), Vec::new());
+        for entry in fs::read_dir(folder)? {
+            let name = entry?.file_name();
+            let text = name.to_string_lossy();
+            match container_ids(&text).find(|id| listing.all.contains_key(*id)) {
+                Some(_) => listed.push((
+                    folder.join(&name),
+                    container_ids(&text).any(|id| listing.is_ready(id)),
+                )),
+                None if unlisted.len() <= MAX_UNLISTED => {
+                    unlisted.push((folder.join(&name), false))
+                }
+                None => {}
+            }
         }
-        paths.sort_unstable();
-        for path in paths {
-            let Err(error) = self.read_file(&path) else { continue };
-            let name = path.file_name().unwrap_or_default().to_string_lossy();
-            if self.problem.is_none() && ready.iter().any(|id| name.contains(id)) {
-                self.problem = Some(format!(
-                    "cannot read the cached CNI result {path:?}: {error}. If this lasts, delete its pod"
-                ));
+        self.skipped |= unlisted.len() > MAX_UNLISTED;
+        if unlisted.len() <= MAX_UNLISTED {
+            listed.append(&mut unlisted);
+        }
+        listed.sort_unstable();
+        for (path, runs) in listed {
+            if let (Err(error), true) = (self.read_file(&path), runs) {
+                self.problem.get_or_insert_with(|| {
+                    format!("cannot read the cached CNI result {path:?}: {error}. If this lasts, delete its pod")
+                });
             }
         }
         Ok(())
@@ -124,13 +156,20 @@ impl Cache {
             if self.configs.len() == MAX_CONFIGS {
                 self.configs.clear();
             }
-            self.configs.insert(file.config.clone(), addressing(&file.config)?);
+            self.configs.insert(file.config.clone(), config(&file.config, self.host_local)?);
         }
-        let Some(Some(addressing)) = self.configs.get(&file.config) else { return Ok(()) };
+        let Some(Some(Config { addressing, is_whereabouts })) = self.configs.get(&file.config)
+        else {
+            return Ok(());
+        };
         let mut args: BTreeMap<String, String> = file.cni_args.into_iter().flatten().collect();
         let mut arg = |key: &str| args.remove(key).unwrap_or_default();
+        let name = arg("K8S_POD_NAME");
         self.results.push(CachedResult {
             addresses: addresses(&file.result, addressing)?,
+            routers: routers(&file.result),
+            is_watched: *is_whereabouts,
+            path: path.to_owned(),
             attachment: v1::Attachment {
                 node: None,
                 network: file.network_name,
@@ -139,9 +178,9 @@ impl Cache {
             },
             pod: v1::Pod {
                 namespace: arg("K8S_POD_NAMESPACE"),
-                name: arg("K8S_POD_NAME"),
                 uid: arg("K8S_POD_UID"),
-                identity: addressing.identity.clone(),
+                identity: addressing.identity.of(&name),
+                name,
             },
             netns: file.netns,
         });
@@ -149,19 +188,42 @@ impl Cache {
     }
 }
 
-/// What the configuration would mean to our plugin. `Ok(None)` unless it uses one of [`PLUGINS`].
-fn addressing(encoded: &str) -> Result<Option<Addressing>, Box<dyn Error>> {
+/// The possible container ids in a file name. That is `NETWORK-CONTAINER-INTERFACE`, and each of the
+/// three can have dashes.
+fn container_ids(name: &str) -> impl Iterator<Item = &str> {
+    let dashes = move || name.match_indices('-').map(|(at, _)| at);
+    dashes().flat_map(move |first| dashes().filter_map(move |last| name.get(first + 1..last)))
+}
+
+/// `Ok(None)` unless the configuration uses whereabouts, or host-local if that counts.
+fn config(encoded: &str, host_local: bool) -> Result<Option<Config>, Box<dyn Error>> {
     let config: Value = serde_json::from_slice(&BASE64_STANDARD.decode(encoded)?)?;
-    let is_foreign = |plugin: &&Value| {
-        let kind = Fields::of("", (*plugin).clone())
+    let with_kind = |plugin| {
+        let kind = Fields::of("", Value::clone(plugin))
             .and_then(|mut top| top.object("ipam")?.string("type"));
-        matches!(kind, Ok(Some(kind)) if PLUGINS.contains(&kind.as_str()))
+        let kind = kind
+            .ok()
+            .flatten()
+            .filter(|kind| kind == WHEREABOUTS || (host_local && kind == HOST_LOCAL))?;
+        Some((plugin, kind))
     };
     let mut plugins = config["plugins"].as_array().into_iter().flatten().chain([&config]);
-    let Some(plugin) = plugins.find(is_foreign) else { return Ok(None) };
+    let Some((plugin, kind)) = plugins.find_map(with_kind) else { return Ok(None) };
     // The other plugin has accepted it, so our objections do not matter.
     let (mut network, _errors) = Network::read(Verb::Add, plugin.to_string().as_bytes())?;
-    Ok(Some(Addressing::read(&mut network, &Args::default()).0))
+    let (addressing, _errors) = Addressing::read(&mut network, &Args::default());
+    Ok(Some(Config { addressing, is_whereabouts: kind == WHEREABOUTS }))
+}
+
+/// The gateways and next hops of a result.
+fn routers(result: &Value) -> Vec<String> {
+    let list = |value: &'_ Value| value.as_array().cloned().unwrap_or_default();
+    let before_0_3 = [result["ip4"].clone(), result["ip6"].clone()];
+    let routes = before_0_3.iter().chain([result]).flat_map(|part| list(&part["routes"]));
+    let all = routes.chain(list(&result["ips"])).chain(before_0_3.iter().cloned());
+    let router = |one: Value| one.get("gw").or(one.get("gateway"))?.as_str()?.parse().ok();
+    let routers: BTreeSet<IpAddr> = all.filter_map(router).collect();
+    routers.iter().take(MAX_LIST).map(ToString::to_string).collect()
 }
 
 /// The addresses of a result, without the static ones that all pods of the network get.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_proto::v1;
+use quorate_shim::attachment::Attachment;
 use quorate_shim::kernel::{self, NetnsState};
 
 use super::cache::CachedResult;
@@ -70,6 +71,20 @@ impl Containers {
             by_pod.entry((pod.namespace.clone(), pod.name.clone())).or_default().push(id.clone());
         }
         Containers { by_id, by_pod }
+    }
+
+    /// The results of all containers.
+    pub(super) fn results(&self) -> impl Iterator<Item = &CachedResult> {
+        self.by_id.values().flat_map(|container| &container.results)
+    }
+
+    /// The result of an interface.
+    pub(super) fn result_of(&self, attachment: &Attachment) -> Option<&CachedResult> {
+        let mut results = self.by_id.get(&attachment.container_id)?.results.iter();
+        results.find(|one| {
+            (&one.attachment.network, &one.attachment.ifname)
+                == (&attachment.network, &attachment.ifname)
+        })
     }
 
     pub(super) fn runs(&self, id: &str) -> bool {

@@ -1,12 +1,15 @@
-//! Completes the allocations that were imported from another IPAM plugin, and adds the containers
-//! that the import has missed (`docs/develop/agent.md`).
+//! Tells the cluster who has addresses from another IPAM plugin: completes the allocations that were
+//! imported, and adds the containers that it does not know (`docs/develop/agent.md`).
 //!
-//! `cache` and `containers` collect what the node knows, `plan` compares it with the cluster, and
-//! this file writes the result to the cluster and the ledger.
+//! `cache` and `containers` collect what the node knows, `served` what the cluster wants to know,
+//! `plan` compares the two, and this file writes the result to the cluster and the ledger.
+//! `deletions` notices the DELs of these containers.
 
 mod cache;
 mod containers;
+mod deletions;
 mod plan;
+mod served;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,11 +20,14 @@ use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
 use quorate_shim::ledger::{self, End, Record};
 use quorate_shim::reclaim::cluster::Listed;
-use quorate_shim::session::Session;
+use quorate_shim::session::{EpochPolicy, Session};
 
 use self::cache::Cache;
 use self::containers::Containers;
+pub use self::deletions::Deletions;
+pub(super) use self::deletions::Watched;
 use self::plan::plan;
+use self::served::Served;
 use super::rules::ThisNode;
 use super::runtimes::Listing;
 use super::{Error, Reconciler, cluster};
@@ -63,6 +69,10 @@ impl Address {
     }
 }
 
+fn is_foreign(allocation: &v1::Allocation) -> bool {
+    allocation.origin() != v1::Origin::Unspecified
+}
+
 fn attachment_of(allocation: &v1::Allocation) -> Attachment {
     allocation.attachment.clone().unwrap_or_default().into()
 }
@@ -80,21 +90,31 @@ impl Reconciler {
         ledger: &mut Vec<Record>,
     ) -> Result<Imports, Error> {
         let Some(listing) = listing else { return Ok(Imports::default()) };
-        let is_ours = |one: &v1::Allocation| one.origin() == v1::Origin::Unspecified;
-        if listed.handovers.is_empty() && listed.allocations.iter().all(is_ours) {
-            return Ok(Imports::default());
+        let has_handovers = !listed.handovers.is_empty();
+        let has_imports = has_handovers || listed.allocations.iter().any(is_foreign);
+        let mut cache = Cache::read(&self.settings.cache_dirs, listing, has_imports);
+        let mut problem = cache.problem.take();
+        if has_handovers && !cache.exists && listing.ready().next().is_some() {
+            problem = Some(format!(
+                "there is no folder of cached CNI results at {:?}. Mount it, or set --cni-cache-dir",
+                self.settings.cache_dirs
+            ));
         }
-        let cache = Cache::read(&self.settings.cache_dirs, &listing.ready().collect::<Vec<_>>());
-        let mut problem = cache.problem.filter(|_| !listed.handovers.is_empty());
-        let deadline = Instant::now() + session.left() / 4;
-        let look = self.runtimes.check(listing, &BTreeMap::new(), deadline).await;
-        let containers = Containers::look(listing, &look.checked, cache.results);
-        let mut left = plan(here, &listed.allocations, &listed.handovers, &containers);
+        let containers = match has_imports || !cache.results.is_empty() {
+            true => self.containers(listing, cache, session).await,
+            false => Containers::default(),
+        };
+        let mut served = Served::of(listed);
+        // A failure of these calls must not stop the releases of this pass.
+        if let Err(error) = served.ask(session, listed, &containers).await {
+            problem = Some(error.to_string());
+        }
+        let mut left = plan(here, &listed.allocations, &served, &containers);
         let Some(stamp) = stamp else {
+            let problem = problem.or_else(|| self.uncached(listed, &containers));
             return Ok(Imports { kept: left.kept, checked: None, problem });
         };
         if !left.confirmations.is_empty() {
-            // A refusal must not stop the releases of this pass.
             if let Err(error) = cluster::confirm(session, &left.confirmations).await {
                 problem = Some(error.to_string());
             }
@@ -108,8 +128,10 @@ impl Reconciler {
             }
         }
         if !left.confirmations.is_empty() {
-            left = plan(here, &listed.allocations, &listed.handovers, &containers);
+            left = plan(here, &listed.allocations, &served, &containers);
         }
+        self.watched.set(&session.dir, confirmed_here(session, listed), &containers);
+        problem = problem.or_else(|| self.uncached(listed, &containers));
         let unconfirmed = left.confirmations.into_iter().filter_map(|one| one.attachment);
         let unconfirmed: BTreeSet<String> = unconfirmed.flat_map(|one| one.addresses).collect();
         // For one pass this is normal: an import or a DEL came in between.
@@ -120,9 +142,92 @@ impl Reconciler {
         }
         let is_done = unconfirmed.is_empty() && problem.is_none() && listed.is_complete;
         self.unconfirmed = unconfirmed;
-        let checked = listed.header.revision.filter(|_| is_done);
+        let checked = listed.header.revision.filter(|_| is_done && has_handovers);
         Ok(Imports { kept: left.kept, checked, problem })
     }
+
+    async fn containers(
+        &mut self,
+        listing: &Listing,
+        cache: Cache,
+        session: &Session,
+    ) -> Containers {
+        let deadline = Instant::now() + session.left() / 4;
+        let look = self.runtimes.check(listing, &BTreeMap::new(), deadline).await;
+        Containers::look(listing, &look.checked, cache.results)
+    }
+
+    /// The complaint if a running container has imported addresses and no cached result. Then the
+    /// agent probably looks into the wrong folders, and misses other containers too.
+    fn uncached(&self, listed: &Listed, containers: &Containers) -> Option<String> {
+        let lacks = |one: &&v1::Allocation| {
+            let container = containers.by_id.get(&attachment_of(one).container_id);
+            container.is_some_and(|container| container.runs && container.results.is_empty())
+        };
+        let pod = listed
+            .allocations
+            .iter()
+            .filter(|one| is_foreign(one))
+            .find(lacks)?
+            .pod
+            .clone()
+            .unwrap_or_default();
+        Some(format!(
+            "pod {}/{} runs with an imported address, but has no cached CNI result in {:?}. If Multus has another \
+             cniDir, set --cni-cache-dir to its folder `results`. If the file was removed, delete the pod",
+            pod.namespace, pod.name, self.settings.cache_dirs
+        ))
+    }
+
+    /// The running containers that have addresses from whereabouts, for the report of a recovery.
+    /// The flag is false if some may be missing.
+    pub(crate) async fn foreign_claims(&mut self, session: &mut Session) -> (Vec<v1::Claim>, bool) {
+        let listing = self.runtimes.list().await.ok().flatten();
+        let is_listed = listing.is_some();
+        let listing = listing.unwrap_or_default();
+        let cache = Cache::read(&self.settings.cache_dirs, &listing, false);
+        // Without a listing, nothing proves that a cached result is that of a dead container.
+        let is_complete =
+            cache.problem.is_none() && (is_listed || (cache.results.is_empty() && !cache.skipped));
+        if cache.results.is_empty() {
+            return (Vec::new(), is_complete);
+        }
+        let Ok(stamp) = session.stamp(EpochPolicy::Required) else { return (Vec::new(), false) };
+        let containers = self.containers(&listing, cache, session).await;
+        let running = containers.by_id.values().filter(|container| container.runs);
+        let claims = running.flat_map(|container| {
+            container.results.iter().map(|result| v1::Claim {
+                attachment: Some(v1::Attachment {
+                    node: Some(session.node.identity()),
+                    ..result.attachment.clone()
+                }),
+                addresses: result.addresses.iter().map(|one| one.cidr.to_string()).collect(),
+                spaces: result.addresses.iter().map(|one| one.space.clone()).collect(),
+                stamp: Some(stamp.to_wire()),
+                netns: container.netns.clone(),
+                boot_id: session.boot_id.clone(),
+                pod: Some(v1::Pod {
+                    identity: result.pod.identity.clone(),
+                    ..container.pod.clone()
+                }),
+                imported: true,
+                routers: result.routers.clone(),
+                ..v1::Claim::default()
+            })
+        });
+        (claims.collect(), is_complete)
+    }
+}
+
+/// The allocations that this machine has confirmed.
+fn confirmed_here<'a>(
+    session: &'a Session,
+    listed: &'a Listed,
+) -> impl Iterator<Item = &'a v1::Allocation> {
+    let all = listed.allocations.iter();
+    all.filter(|one| {
+        one.origin() == v1::Origin::Confirmed && one.machine_id == session.node.machine_id
+    })
 }
 
 /// Writes the missing ledger records of confirmed allocations, so that a recovery knows them.
@@ -134,29 +239,25 @@ fn record(
     ledger: &[Record],
 ) -> io::Result<()> {
     let written: BTreeMap<_, _> = ledger.iter().map(|one| (&one.attachment, one)).collect();
-    for allocation in &listed.allocations {
+    for allocation in confirmed_here(session, listed) {
         let attachment = attachment_of(allocation);
-        if allocation.origin() != v1::Origin::Confirmed
-            || allocation.machine_id != session.node.machine_id
-            || !containers.runs(&attachment.container_id)
-        {
+        if !containers.runs(&attachment.container_id) {
             continue;
         }
         let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
         let stamp = Stamp { epoch, boot_ns };
         let record = Record::of(allocation.clone(), stamp, listed.header.incarnation.clone());
-        let is_current = |old: &&Record| {
-            (&old.addresses, old.netns_inode) == (&record.addresses, record.netns_inode)
-        };
-        if !written.get(&attachment).is_some_and(is_current) {
+        let record = record
+            .with_routers(containers.result_of(&attachment).map_or(&[], |result| &result.routers));
+        if written.get(&attachment).is_none_or(|old| **old != record) {
             ledger::write(&session.dir, &record)?;
         }
     }
     Ok(())
 }
 
-/// Removes the records of attachments that now have another name. A report would take them for
-/// duplicates.
+/// Removes the records of attachments that now have another name, or whose range was given back. A
+/// report would take them for duplicates.
 fn forget_replaced(
     session: &Session,
     stamp: Stamp,

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ipnet::IpNet;
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
 
 use super::cache::CachedResult;
 use super::containers::{Container, Containers};
+use super::served::Served;
 use super::{Address, attachment_of};
 use crate::reconcile::rules::ThisNode;
 
@@ -29,7 +29,7 @@ struct Interface<'a> {
 pub(super) fn plan(
     here: &ThisNode,
     allocations: &[v1::Allocation],
-    handovers: &[v1::Handover],
+    served: &Served,
     containers: &Containers,
 ) -> Plan {
     let named =
@@ -40,7 +40,7 @@ pub(super) fn plan(
     let mut give = |to: Attachment, addresses: Vec<Address>| {
         given.entry((to.container_id, to.ifname)).or_default().extend(addresses);
     };
-    for result in containers.by_id.values().flat_map(|container| &container.results) {
+    for result in containers.results() {
         interfaces.entry(named(result)).or_default().result = Some(result);
         give(named(result), result.addresses.clone());
     }
@@ -66,7 +66,7 @@ pub(super) fn plan(
         };
         let own = containers.by_id.get(own);
         let result = result_of(&attachment.ifname, &addresses, own, &siblings);
-        if handovers.is_empty() && allocation.origin() == v1::Origin::Confirmed {
+        if !served.has_handovers() && allocation.origin() == v1::Origin::Confirmed {
             // The other plugin no longer passes the address to new pods of this name.
             siblings.retain(|(_, container)| container.pod.uid == pod.uid);
         }
@@ -85,14 +85,10 @@ pub(super) fn plan(
     for allocation in others {
         interfaces.remove(&attachment_of(allocation));
     }
-    let ranges: Vec<(&str, IpNet)> = handovers
-        .iter()
-        .filter_map(|handover| Some((handover.space.as_str(), handover.cidr.parse().ok()?)))
-        .collect();
     let unlisted = Container::default();
     for (attachment, interface) in interfaces {
         let container = containers.by_id.get(&attachment.container_id).unwrap_or(&unlisted);
-        plan.confirmations.extend(interface.confirmation(&attachment, container, &ranges));
+        plan.confirmations.extend(interface.confirmation(here, &attachment, container, served));
     }
     plan
 }
@@ -125,18 +121,17 @@ fn result_of<'a>(
 
 impl Interface<'_> {
     /// The allocated addresses that the cached result does not contradict, and those of the result
-    /// that are in the range of a handover.
-    fn addresses(&self, container: &Container, ranges: &[(&str, IpNet)]) -> Vec<Address> {
+    /// that the cluster serves. Ranges that were given back are left out.
+    fn addresses(&self, container: &Container, served: &Served) -> Vec<Address> {
         let cached = self.result.iter().flat_map(|result| &result.addresses);
-        let cached = cached.filter(|Address { cidr, space }| {
-            ranges.iter().any(|(of, range)| of == space && range.contains(&cidr.addr()))
-        });
+        let cached = cached.filter(|address| served.has(address));
         let is_plausible = |address: &Address| {
             let mut used = container.results.iter().flat_map(|result| &result.addresses);
             used.any(|one| one.is_same_ip(address))
                 || !cached.clone().any(|one| one.is_near(address))
         };
         let allocated = self.allocations.iter().flat_map(|one| Address::all_of(one));
+        let allocated = allocated.filter(|address| !served.is_returned(address));
         let mut seen = BTreeSet::new();
         let all = allocated.filter(is_plausible).chain(cached.clone().cloned());
         all.filter(|one| seen.insert((one.space.clone(), one.cidr.addr()))).collect()
@@ -145,19 +140,24 @@ impl Interface<'_> {
     /// `None` if the cluster knows all that the node knows.
     fn confirmation(
         &self,
+        here: &ThisNode,
         attachment: &Attachment,
         container: &Container,
-        ranges: &[(&str, IpNet)],
+        served: &Served,
     ) -> Option<v1::Confirmation> {
-        let addresses = self.addresses(container, ranges);
+        let addresses = self.addresses(container, served);
         let same = self.allocations.iter().find(|one| attachment_of(one) == *attachment);
         let recorded = same.and_then(|one| one.netns.clone()).filter(|netns| netns.inode != 0);
         let is_complete = same.is_some_and(|one| {
             one.origin() == v1::Origin::Confirmed
                 && Address::all_of(one) == addresses
                 && (recorded.is_some() || container.netns.is_none())
+                // Without a machine id, only what is of this boot can be released.
+                && (!one.machine_id.is_empty() || one.boot_id == here.boot_id)
         });
-        if addresses.is_empty() || is_complete && self.allocations.len() == 1 {
+        let mut allocated = self.allocations.iter().flat_map(|one| Address::all_of(one));
+        let is_needless = addresses.is_empty() && !allocated.any(|one| served.is_returned(&one));
+        if is_needless || is_complete && self.allocations.len() == 1 {
             return None;
         }
         let imported = self.allocations.iter().find_map(|one| one.pod.as_ref());
@@ -173,6 +173,7 @@ impl Interface<'_> {
                 addresses: addresses.iter().map(|one| one.cidr.to_string()).collect(),
                 spaces: addresses.into_iter().map(|one| one.space).collect(),
                 netns: container.netns.clone().or(recorded),
+                routers: self.result.map(|result| result.routers.clone()).unwrap_or_default(),
             }),
         })
     }

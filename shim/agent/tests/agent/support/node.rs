@@ -148,6 +148,8 @@ impl Node {
             incarnation: "one".into(),
             is_of_ledger: true,
             imported: false,
+            kept: Vec::new(),
+            routers: Default::default(),
         };
         ledger::write(&self.dir(), &record).unwrap();
     }

@@ -140,7 +140,12 @@ async fn respond(
             let mut shared = shared.lock().unwrap();
             shared.reports += 1;
             let differences = shared.differences.clone();
-            return answer(v1::ReportResponse { header: Some(own), differences, waits: false });
+            return answer(v1::ReportResponse {
+                header: Some(own),
+                differences,
+                waits: false,
+                ..Default::default()
+            });
         }
         _ => return Err(Status::unimplemented("no agent calls this here")),
     }

@@ -1,10 +1,12 @@
 //! Addresses that another plugin gave.
 
+mod watch;
+
 use std::fs;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use quorate_agent::reconcile::{Outcome, Visibility};
+use quorate_agent::reconcile::Outcome;
 use quorate_agent::report::report_twice;
 use quorate_proto::v1;
 use serde_json::{Value, json};
@@ -13,8 +15,13 @@ use crate::support::{Node, Runtime, ready, reasons, stopped};
 
 /// A node during a handover of 10.0.0.0/24, on which these sandboxes run.
 fn running(ids: &[&str]) -> (Node, Runtime) {
-    let node = Node::new();
+    let (node, runtime) = without_handover(ids);
     node.cluster.hand_over("default", "10.0.0.0/24");
+    (node, runtime)
+}
+
+fn without_handover(ids: &[&str]) -> (Node, Runtime) {
+    let node = Node::new();
     fs::create_dir(node.cache()).unwrap();
     let listed: Vec<_> = ids.iter().map(|id| ready(id, &node.netns.alive(id).path)).collect();
     let runtime = Runtime::listing(node.path(), &listed);
@@ -64,6 +71,14 @@ async fn pass(node: &Node, runtime: &Runtime) -> Outcome {
     node.pass(&mut node.reconciler_of(runtime)).await
 }
 
+/// The last call of a report.
+async fn report(node: &Node, runtime: &Runtime) -> v1::ReportRequest {
+    let mut reconciler = node.reconciler_of(runtime);
+    let seen = reconciler.visibility(&mut node.session()).await.unwrap();
+    report_twice(&mut node.session(), &mut reconciler, &seen, Duration::ZERO).await.unwrap();
+    node.cluster.reports().pop().unwrap()
+}
+
 /// The attachments that are left, with their addresses.
 fn held(outcome: &Outcome) -> Vec<String> {
     let left = outcome.attachments.iter().filter(|line| !line.done);
@@ -96,12 +111,12 @@ async fn cached_results_win_over_the_import() {
                 "d:net1:lan 10.0.0.4/24 10.9.0.4/24"
             ]
         );
-        assert_eq!(
-            (outcome.handovers_checked.unwrap().index, node.cluster.confirmations()),
-            (9, 4)
-        );
+        assert_eq!((outcome.handovers_checked, node.cluster.confirmations()), (None, 4));
+        assert!(outcome.import_problem.unwrap().contains("ns/c runs with an imported address"));
         assert_eq!(node.recorded(), ["a", "b", "c", "d"]);
     }
+    cache(&node, "c", "net1", "10.0.0.3/24");
+    assert_eq!(pass(&node, &runtime).await.handovers_checked.unwrap().index, 9);
 }
 
 #[tokio::test]
@@ -156,10 +171,7 @@ async fn ended_pods_are_released_and_reported_as_gone() {
 
     let witness = ready("witness", &node.netns.path("witness"));
     runtime.set(move |_| Ok(vec![witness.clone()]));
-    let seen: Visibility =
-        node.reconciler_of(&runtime).visibility(&mut node.session()).await.unwrap();
-    report_twice(&mut node.session(), &seen, Duration::ZERO).await.unwrap();
-    let claims = node.cluster.reports().pop().unwrap().claims;
+    let claims = report(&node, &runtime).await.claims;
     assert!(matches!(&claims[..], [claim] if claim.imported && claim.gone), "{claims:?}");
     assert_eq!(reasons(&pass(&node, &runtime).await), [("dead", "gone"), ("ends", "gone")]);
     assert!(node.recorded().is_empty());

@@ -22,6 +22,9 @@ struct Shared {
     allocations: Mutex<Vec<v1::Allocation>>,
     handovers: Mutex<Vec<v1::Handover>>,
     confirmations: Mutex<usize>,
+    /// Answers for the addresses that begin with a text. The last one that fits counts.
+    service: Mutex<Vec<(String, v1::Service)>>,
+    recovering: Mutex<bool>,
     collected: Mutex<Vec<v1::CollectRequest>>,
     reports: Mutex<Vec<v1::ReportRequest>>,
     /// Differences for the next reports, one answer each. Then none.
@@ -56,6 +59,16 @@ impl Cluster {
         let handover =
             v1::Handover { space: space.into(), cidr: cidr.into(), ..Default::default() };
         self.shared.handovers.lock().unwrap().push(handover);
+    }
+
+    /// Gives this answer for foreign addresses that begin with a text.
+    pub(crate) fn serve(&self, beginning: &str, service: v1::Service) {
+        self.shared.service.lock().unwrap().push((beginning.into(), service));
+    }
+
+    /// From now on wants foreign addresses in reports.
+    pub(crate) fn recover(&self) {
+        *self.shared.recovering.lock().unwrap() = true;
     }
 
     /// Number of accepted confirmations.
@@ -125,7 +138,13 @@ impl Shared {
                     incarnation = "first";
                 }
                 let header = v1::Header { incarnation: incarnation.into(), ..Default::default() };
-                answer(v1::ReportResponse { header: Some(header), differences, waits: false })
+                let wants_foreign = *self.recovering.lock().unwrap();
+                answer(v1::ReportResponse {
+                    header: Some(header),
+                    differences,
+                    waits: false,
+                    wants_foreign,
+                })
             }
             _ => Err(Status::unimplemented("not implemented by this fake")),
         }
@@ -141,7 +160,21 @@ impl Shared {
         let revision = Some(v1::Revision { index: 9, position: 0 });
         let header = Some(v1::Header { revision, ..Default::default() });
         let handovers = self.handovers.lock().unwrap().clone();
-        answer(v1::ListAttachmentsResponse { header, allocations, next_page_token, handovers })
+        let known = self.service.lock().unwrap();
+        let service = |one: &v1::ForeignAddress| {
+            known
+                .iter()
+                .rfind(|(text, _)| one.cidr.starts_with(text))
+                .map_or(0, |(_, is)| (*is).into())
+        };
+        let service = request.foreign.iter().map(service).collect();
+        answer(v1::ListAttachmentsResponse {
+            header,
+            allocations,
+            next_page_token,
+            handovers,
+            service,
+        })
     }
 
     fn confirm(&self, request: v1::ConfirmImportsRequest) -> Result<Answer, Status> {
@@ -149,8 +182,11 @@ impl Shared {
         for one in request.confirmations.into_iter().filter(|_| !*self.refused.lock().unwrap()) {
             *self.confirmations.lock().unwrap() += 1;
             all.retain(|held| !one.replaces.contains(held));
-            let v1::ForeignAttachment { attachment, pod, addresses, spaces, netns } =
+            let v1::ForeignAttachment { attachment, pod, addresses, spaces, netns, .. } =
                 one.attachment.unwrap();
+            if addresses.is_empty() {
+                continue;
+            }
             let address = |(cidr, space)| v1::Address { cidr, space, ..Default::default() };
             all.push(v1::Allocation {
                 attachment,

@@ -70,9 +70,14 @@ impl Node {
 
     /// A new session.
     pub(crate) fn session(&self) -> Session {
+        self.session_of("machine")
+    }
+
+    /// A new session with this machine id.
+    pub(crate) fn session_of(&self, machine_id: &str) -> Session {
         let file = self.path().join("node.json");
         let node = json!({
-            "cluster": "c", "node": "n", "machineId": "machine", "insecure": true,
+            "cluster": "c", "node": "n", "machineId": machine_id, "insecure": true,
             "endpoints": [{"name": "q-1", "address": self.cluster.address}],
             "stateDir": self.path().join("state"),
         });
@@ -143,6 +148,8 @@ impl Node {
             incarnation: "one".into(),
             is_of_ledger: true,
             imported: false,
+            kept: Vec::new(),
+            routers: Default::default(),
         }
     }
 

@@ -1,0 +1,225 @@
+//! The addresses that the guest of a virtual machine may use stay owned while any of its launcher
+//! pods lives (docs/develop/semantics.md#virtual-machines).
+//!
+//! They are kept in the allocations of the later launcher pods. So they are as safe as any address
+//! in use, and the ledgers of those pods bring them back in a recovery.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use quorate_proto::limits::MAX_KEPT;
+
+use crate::apply::Apply;
+use crate::apply::choice::Choice;
+use crate::command::Allocate;
+use crate::identity::is_same_interface;
+use crate::outcome::EventKind;
+use crate::packed::Packed;
+use crate::planted::{self, Bug};
+use crate::record::{Allocation, Assigned, Kept};
+use crate::state::State;
+use crate::types::{AttachmentKey, Dns, Pod, PoolKey};
+use crate::version::Rule;
+
+/// Most allocations of one virtual machine that count: the newest ones.
+const MAX_LAUNCHERS: usize = 64;
+
+/// The allocations of a virtual machine, as one of its launcher pods sees them.
+#[derive(Default)]
+pub(super) struct Launchers {
+    /// Those of the other interfaces of its own container.
+    own: Vec<Arc<Allocation>>,
+    /// Those of other pods. The one that changed last comes first.
+    others: Vec<Arc<Allocation>>,
+}
+
+impl State {
+    /// Empty for other pods than launcher pods, and below cluster version 3.
+    pub(super) fn launchers_around(&self, attachment: &AttachmentKey, pod: &Pod) -> Launchers {
+        let mut found = Launchers::default();
+        if !self.follows(Rule::KeepsGuestAddresses) || planted::is(Bug::DropsGuestAddress) {
+            return found;
+        }
+        for launcher in self.all_launchers(attachment, pod).take(MAX_LAUNCHERS) {
+            if is_same_container(&launcher.attachment, attachment) {
+                found.own.extend(Some(launcher).filter(|own| own.attachment != *attachment));
+            } else if pod.uid.is_empty() || launcher.pod.uid != pod.uid {
+                found.others.push(launcher);
+            }
+        }
+        found
+    }
+
+    /// Whether a launcher pod may become an owner of an address: this cluster has given it to no
+    /// other pod. An imported address can have such an owner.
+    fn may_keep(&self, heir: &Allocation, held: &Assigned) -> bool {
+        let owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
+        let mut given = owners.filter(|owner| !owner.is_foreign());
+        given.all(|owner| self.is_same_vm(&heir.attachment, &heir.pod, &owner))
+    }
+
+    /// Whether only the request's virtual machine has an address, and on no interface.
+    pub(super) fn is_only_kept(&self, request: &Allocate, space: &str, address: IpAddr) -> bool {
+        let mut owners = self.owners_of(space, address).map(Packed::unpack).peekable();
+        owners.peek().is_some()
+            && owners.all(|owner| {
+                self.is_same_vm(&request.attachment, &request.pod, &owner)
+                    && owner.kept().any(|held| held.is(space, address))
+            })
+    }
+}
+
+impl Launchers {
+    /// The allocations whose addresses an interface may share, the best one first.
+    ///
+    /// KubeVirt can rename interfaces in a migration. They are added in the same order in each pod,
+    /// so the counterpart of a renamed one is the oldest whose addresses the container still lacks.
+    pub(super) fn counterparts(&self, of: &AttachmentKey) -> Vec<&Allocation> {
+        let is_open = |other: &&Allocation| {
+            !self.own.iter().any(|own| {
+                (own.attachment.ifname == other.attachment.ifname
+                    && own.attachment.ifname != of.ifname)
+                    || other.own().any(|held| has(own.own(), held))
+            })
+        };
+        let mut open: Vec<_> = self.others.iter().map(Arc::as_ref).filter(is_open).collect();
+        open.sort_by_key(|other| {
+            let theirs = &other.attachment;
+            let pod = self.others.iter().position(|one| is_same_container(&one.attachment, theirs));
+            (theirs.ifname != of.ifname, theirs.network != of.network, pod, other.made)
+        });
+        open
+    }
+
+    /// The addresses that the other pods keep for this reason.
+    pub(super) fn keeping(&self, why: Kept) -> impl Iterator<Item = &Assigned> {
+        let all = self.others.iter().flat_map(|other| &other.addresses);
+        all.filter(move |held| held.kept == Some(why))
+    }
+
+    /// What a new interface keeps: the addresses of the other pods in its networks. Of a pod with an
+    /// interface of the same name, only that one counts.
+    fn inheritance(&self, of: &AttachmentKey, slots: &[Vec<Choice>]) -> Vec<Assigned> {
+        let counts = |other: &&Arc<Allocation>| {
+            let is_namesake = |one: &Arc<Allocation>| {
+                is_same_container(&one.attachment, &other.attachment)
+                    && is_same_interface(&one.attachment, of)
+            };
+            is_namesake(other) || !self.others.iter().any(is_namesake)
+        };
+        let is_near = |held: &Assigned| {
+            slots.iter().flatten().any(|choice| {
+                choice.pool.space == held.pool.space && choice.cidr.contains(&held.address.addr())
+            })
+        };
+        let others = self.others.iter().filter(counts);
+        let mut all: Vec<_> = others
+            .flat_map(|other| other.addresses.iter().map(|held| as_kept(other, held)))
+            .collect();
+        all.retain(|held| is_near(held) && !self.own.iter().any(|own| has(own.own(), held)));
+        // If launcher pods disagree about an address, or not all fit, that of the guest counts.
+        all.sort_by_key(|held| held.kept);
+        all
+    }
+}
+
+impl Apply<'_> {
+    /// Adds the addresses of the other launcher pods to a new allocation.
+    pub(super) fn inherit(&self, new: &mut Allocation, slots: &[Vec<Choice>]) {
+        let launchers = self.state.launchers_around(&new.attachment, &new.pod);
+        for held in launchers.inheritance(&new.attachment, slots) {
+            if has_room(new, &held) && self.state.may_keep(new, &held) {
+                new.addresses.push(held);
+            }
+        }
+    }
+
+    /// Passes an address without owners from a launcher pod that has ended to another one. Returns
+    /// false if there is none.
+    pub(super) fn bequeath(&mut self, ended: &Allocation, held: &Assigned) -> bool {
+        let heirs = self.state.launchers_around(&ended.attachment, &ended.pod).others;
+        self.keep(heirs, as_kept(ended, held))
+    }
+
+    /// Gives an address to the first of these allocations that has room, if possible to one in the
+    /// same network. Its revision stays: that says what its node has confirmed.
+    fn keep(&mut self, mut heirs: Vec<Arc<Allocation>>, held: Assigned) -> bool {
+        heirs.retain(|heir| has_room(heir, &held));
+        let heir = heirs.iter().min_by_key(|heir| !heir.own().any(|own| is_near(own, &held)));
+        let Some(mut heir) = heir.map(|heir| Allocation::clone(heir)) else { return false };
+        self.event(EventKind::Allocated, &held.pool, held.address.addr(), &heir);
+        heir.addresses.push(held);
+        self.store(&heir);
+        true
+    }
+
+    /// Below cluster version 3, the address of a guest that has migrated only rests. Gives such
+    /// addresses to the launcher pods that run.
+    pub(super) fn keep_resting_addresses(&mut self) {
+        let vms: Vec<_> = self.state.allocations.vms().cloned().collect();
+        for vm in vms {
+            let identity = vm.identity();
+            let resting: Vec<(String, IpAddr)> = (self.state.sides())
+                .flat_map(|(space, family, side)| {
+                    let all = side.all_resting_for(&identity);
+                    let all = all.filter(|number| !side.gateways.contains_key(number));
+                    all.map(move |number| (space.to_owned(), family.address(number)))
+                })
+                .collect();
+            for (space, address) in resting {
+                let pools = self.state.pools_of_address(&space, address);
+                let Some(pool) = pools.first().and_then(|key| self.state.pool(key)) else {
+                    continue;
+                };
+                let Ok(net) = IpNet::new(address, pool.spec.cidr.prefix_len()) else { continue };
+                let held = kept(net, pool.spec.key.clone(), Kept::Guest);
+                let heirs =
+                    self.state.allocations.of_vm(&vm).take(MAX_LAUNCHERS).map(Packed::unpack);
+                let heirs: Vec<_> = heirs.filter(|heir| has_room(heir, &held)).collect();
+                if let Some(heir) = heirs.first() {
+                    self.end_rest(&space, address, Some((&heir.attachment, &heir.pod)));
+                    self.keep(heirs, held);
+                }
+            }
+        }
+    }
+}
+
+/// An address as a launcher pod keeps it.
+pub(super) fn kept(address: IpNet, pool: PoolKey, why: Kept) -> Assigned {
+    Assigned {
+        address,
+        gateway: None,
+        pool,
+        routes: Vec::new(),
+        dns: Dns::default(),
+        kept: Some(why),
+    }
+}
+
+/// An address of a launcher pod, as another one keeps it. The pod's own address was given for a
+/// migration if the pod keeps that of the guest beside it.
+fn as_kept(owner: &Allocation, held: &Assigned) -> Assigned {
+    let is_target = owner.kept().any(|one| one.kept == Some(Kept::Guest) && is_near(one, held));
+    let why = held.kept.unwrap_or(if is_target { Kept::Spare } else { Kept::Guest });
+    kept(held.address, held.pool.clone(), why)
+}
+
+/// Whether an allocation lacks an address, and can keep one more.
+pub(super) fn has_room(heir: &Allocation, held: &Assigned) -> bool {
+    heir.kept().count() < MAX_KEPT && !has(heir.addresses.iter(), held)
+}
+
+fn has<'a>(mut addresses: impl Iterator<Item = &'a Assigned>, wanted: &Assigned) -> bool {
+    addresses.any(|held| held.is(&wanted.pool.space, wanted.address.addr()))
+}
+
+/// Whether two addresses are in the same subnet.
+fn is_near(one: &Assigned, other: &Assigned) -> bool {
+    one.pool.space == other.pool.space && one.address.contains(&other.address.addr())
+}
+
+fn is_same_container(one: &AttachmentKey, other: &AttachmentKey) -> bool {
+    (&one.node, &one.container_id) == (&other.node, &other.container_id)
+}
