@@ -121,7 +121,7 @@ impl Keep {
             Keep::OtherNode => "belongs to another node",
             Keep::OtherMachine => {
                 "created on another machine with this node's name, or before a reboot without a machine id. If its \
-                 container is gone, run `quoratectl address release`. For all of them, run `quoratectl node \
+                 container is gone, run `quoratectl address release --force`. For all of them, run `quoratectl node \
                  accept` with the id of this machine, if it has one"
             }
             Keep::OtherName => {

@@ -12,12 +12,13 @@ use quorate_proto::limits::MAX_KEPT;
 
 use crate::apply::Apply;
 use crate::apply::choice::Choice;
-use crate::command::Allocate;
+use crate::command::{Allocate, Claim, Claimed};
 use crate::identity::is_same_interface;
 use crate::outcome::EventKind;
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Kept};
+use crate::recovery::is_same_address;
 use crate::state::State;
 use crate::types::{AttachmentKey, Dns, Pod, PoolKey};
 use crate::version::Rule;
@@ -135,11 +136,37 @@ impl Apply<'_> {
         }
     }
 
-    /// Passes an address without owners from a launcher pod that has ended to another one. Returns
-    /// false if there is none.
+    /// Passes an address of a launcher pod that has ended to another one, unless the virtual machine
+    /// still owns it. Returns whether it did.
     pub(super) fn bequeath(&mut self, ended: &Allocation, held: &Assigned) -> bool {
-        let heirs = self.state.launchers_around(&ended.attachment, &ended.pod).others;
+        let state = &*self.state;
+        let mut heirs = state.launchers_around(&ended.attachment, &ended.pod).others;
+        heirs.retain(|heir| state.may_keep(heir, held));
+        let mut owners = state.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
+        if heirs.is_empty()
+            || owners.any(|owner| state.is_same_vm(&ended.attachment, &ended.pod, &owner))
+        {
+            return false;
+        }
+        drop(owners);
         self.keep(heirs, as_kept(ended, held))
+    }
+
+    /// Takes an address from the other virtual machines that only keep it. They have it from an
+    /// allocation that was out of date: the cluster has given it to the claimant since.
+    pub(super) fn stop_keeping(&mut self, claimed: &Claimed, claim: &Claim) {
+        let is_it = |held: &Assigned| is_same_address(held, claimed);
+        let owners =
+            self.state.owners_of(&claimed.space, claimed.address.addr()).map(Packed::unpack);
+        let keepers = owners.filter(|owner| {
+            owner.kept().any(is_it) && !self.state.is_same_vm(&claim.attachment, &claim.pod, owner)
+        });
+        for mut keeper in keepers.map(Arc::unwrap_or_clone).collect::<Vec<_>>() {
+            for held in keeper.addresses.extract_if(.., |held| is_it(held)).collect::<Vec<_>>() {
+                self.event(EventKind::Collected, &held.pool, held.address.addr(), &keeper);
+            }
+            self.store(&keeper);
+        }
     }
 
     /// Gives an address to the first of these allocations that has room, if possible to one in the

@@ -235,6 +235,7 @@ impl Apply<'_> {
             if addresses.iter().any(|taken| is_same_address(taken, claimed)) {
                 continue;
             }
+            self.stop_keeping(claimed, claim);
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
                 || self.claim_address(claimed, claim),

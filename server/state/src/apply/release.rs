@@ -127,15 +127,15 @@ impl Apply<'_> {
         allocation.own().map(|assigned| assigned.address.addr()).collect()
     }
 
-    /// Passes on those addresses of a former allocation that have no owner now, or lets them rest.
-    /// One that is `claimed` by another pod passes to no launcher pod.
+    /// Lets those addresses of a former allocation rest that have no owner now, and pass to no other
+    /// launcher pod. One that is `claimed` by another pod does not pass.
     pub(super) fn rest_unowned(&mut self, allocation: &Allocation, claimed: Option<&Claimed>) {
         for held in &allocation.addresses {
-            if self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some() {
-                continue;
-            }
+            let has_owner =
+                self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some();
             let is_claimed = claimed.is_some_and(|claimed| is_same_address(held, claimed));
-            if is_claimed || !self.bequeath(allocation, held) {
+            let has_passed = !is_claimed && self.bequeath(allocation, held);
+            if !has_owner && !has_passed {
                 self.cool_down(held, allocation);
             }
         }
