@@ -99,6 +99,9 @@ class Binaries:
                 place.mkdir(parents=True, exist_ok=True)
             places[mount["name"]] = str(place)
         return {
+            # The defaults are the container runtime and the cached results of this machine.
+            "QUORATE_AGENT_RUNTIME_SOCKETS": str(home / "no-runtime.sock"),
+            "QUORATE_AGENT_CNI_CACHE_DIRS": f"{places['cni-results']},{places['multus-results']}",
             "QUORATE_AGENT_NO_RECONCILE": "true",
             "QUORATE_AGENT_PLUGIN": self.path("quorate"),
             "QUORATE_AGENT_CNI_BIN_DIR": places["cni-bin"],

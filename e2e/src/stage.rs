@@ -127,7 +127,8 @@ impl Stage {
         namespaces: Visible,
         certificate: Option<&Files>,
     ) -> Result<()> {
-        let (binary, endpoints) = (self.cluster.binaries().agent(), self.cluster.endpoints());
+        let (binary, endpoints) =
+            (self.cluster.binaries().unconfined_agent(), self.cluster.endpoints());
         let node = &mut self.nodes[at];
         let agent =
             Agent::start(&node.machine, &binary, &endpoints, certificate, namespaces).await?;

@@ -318,7 +318,7 @@ rows:
     config: {ipam: null}
     steps:
       - {run: ADD a, code: 7, msg: [ipam is missing]}
-      # Nothing names another folder, so that this one is noted in the machine's own, /var/lib/cni/quorate.
+      # It is spooled in the default state folder.
       - {run: DEL a, stdout: ""}
   - id: C15
     shows: no ranges and no pool

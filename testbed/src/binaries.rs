@@ -1,6 +1,7 @@
 //! The built binaries that tests run.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
@@ -111,8 +112,17 @@ impl Binaries {
         }
     }
 
-    /// `quorate-agent`. It may be missing, since few tests need it.
-    pub fn agent(&self) -> PathBuf {
+    /// The command of an agent whose node is `folder`: see [`crate::agent`]. The binary may be missing, since few tests
+    /// need it.
+    ///
+    /// # Errors
+    /// The folder cannot be written.
+    pub fn agent(&self, folder: &Path) -> Result<Command> {
+        crate::agent::command(&self.unconfined_agent(), folder)
+    }
+
+    /// The path of `quorate-agent`, only for machines that have their own `/run`, `/etc`, `/opt` and `/var/lib`.
+    pub fn unconfined_agent(&self) -> PathBuf {
         self.folder.join("quorate-agent")
     }
 

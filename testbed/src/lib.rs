@@ -4,6 +4,7 @@
 //! In reading order:
 //! - [`cluster`]: three replicas on loopback, with their disks, certificates and clients.
 //! - [`plugin`]: the CNI plugin, run as a container runtime runs it.
+//! - [`agent`]: the command of an agent that leaves this machine's container runtime alone.
 //! - [`worker`]: a node with an agent, and containers; [`cri`]: a container runtime for the agent to ask.
 //! - [`requests`]: the requests of a plugin, for tests that call the service directly.
 //! - [`allocated`]: the addresses that are allocated.
@@ -12,6 +13,7 @@
 //! - [`process`], [`ports`], [`binaries`], [`wait`]: what these are made of.
 //! - [`latency`], [`program`]: percentiles, output and signals, for the programs that use this crate.
 
+pub mod agent;
 pub mod allocated;
 pub mod binaries;
 pub mod clock;

@@ -252,6 +252,11 @@ impl Node {
         Plugin::new(binary, self.folder.join(format!("{network}.json")), &config)
     }
 
+    /// The folder with all files of the node.
+    pub fn folder(&self) -> &Path {
+        &self.folder
+    }
+
     /// The path of the node file.
     pub fn node_file(&self) -> PathBuf {
         self.folder.join("node.json")

@@ -1,6 +1,5 @@
 //! A worker node as it is deployed: an agent that installs the plugin, and containers that keep running.
 
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -38,7 +37,7 @@ impl Worker {
         Worker::start_with(cluster, name, range, flags.map(String::from).into()).await
     }
 
-    /// The same with other flags for the agent. They must name a runtime's socket, or turn reconciliation off.
+    /// The same with other flags for the agent. It has no container runtime unless they name one.
     ///
     /// # Errors
     /// As [`Worker::start`].
@@ -53,7 +52,7 @@ impl Worker {
         std::fs::remove_file(node.node_file())?;
         let (agent, http) = run(cluster, name, &node, &cluster.endpoints(), &flags)?;
         until("the node to be ready", PATIENCE, async || ready(&http).await).await?;
-        let plugin = node.plugin(folder(&node).join("bin/quorate"), "blue", range)?;
+        let plugin = node.plugin(node.folder().join("bin/quorate"), "blue", range)?;
         let site = Worker { agent, http, node, plugin, name: name.to_owned(), flags };
         until("the agent to pin the incarnation", PATIENCE, async || {
             ensure!(!site.pinned()?.is_empty(), "the node file has none");
@@ -123,12 +122,6 @@ impl Worker {
     }
 }
 
-fn folder(node: &Node) -> PathBuf {
-    let mut folder = node.node_file();
-    folder.pop();
-    folder
-}
-
 fn run(
     cluster: &Cluster,
     name: &str,
@@ -137,14 +130,12 @@ fn run(
     flags: &[String],
 ) -> Result<(Process, String)> {
     let http = format!("127.0.0.1:{}", ports::reserve(1)?[0]);
-    let mut command = Command::new(cluster.binaries().agent());
+    let mut command = cluster.binaries().agent(node.folder())?;
     command.args(["run", "--cluster", CLUSTER, "--node-name", name]).args(flags);
     command.args(["--http-listen", &http, "--deliver-interval", "500ms"]);
     // A variable, because the agent of the released build does not have the flag.
     command.env("QUORATE_AGENT_STATUS_INTERVAL", "200ms");
-    command.arg("--cni-bin-dir").arg(folder(node).join("bin"));
     command.arg("--plugin").arg(cluster.binaries().plugin());
-    command.arg("--node-file").arg(node.node_file()).arg("--state-dir").arg(node.state());
     for endpoint in endpoints {
         command.args(["--endpoint", &endpoint.to_string()]);
     }
@@ -155,7 +146,7 @@ fn run(
         }
         Err(_without_tls) => drop(command.arg("--insecure")),
     }
-    Ok((Process::start(command, &folder(node).join("agent.log"))?, http))
+    Ok((Process::start(command, &node.folder().join("agent.log"))?, http))
 }
 
 async fn ready(http: &str) -> Result<()> {

@@ -1,10 +1,9 @@
 //! The real agent, the plugin that it installs, and real replicas.
 
-use std::process::Command;
-
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1::{InlineRange, pool_choice::Choice};
 use quorate_testbed::allocated;
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
@@ -119,10 +118,8 @@ async fn addresses_of_an_earlier_boot_are_released_but_not_by_a_dry_run() -> Res
     cluster.client().allocate(request, PATIENCE).await?;
     site.add("web")?;
     let reconcile = |more: &[&str]| -> Result<Value> {
-        let mut command = Command::new(cluster.binaries().agent());
-        command.args(["reconcile", "-o", "json", "--runtime-socket", "/no/such/socket"]);
-        command.arg("--node-file").arg(site.node.node_file());
-        command.arg("--state-dir").arg(site.node.state());
+        let mut command = cluster.binaries().agent(site.node.folder())?;
+        command.args(["reconcile", "-o", "json"]);
         let output = command.args(more).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Ok(serde_json::from_slice(&output.stdout)?)
@@ -174,5 +171,21 @@ async fn a_new_cluster_is_accepted_once_it_contradicts_no_running_container() ->
     site.empty_spool().await?;
     site.add("db")?;
     assert_eq!(taken(&new).await?, 1);
+    Ok(())
+}
+
+/// Fails for a new setting whose default is a path of this machine, until `quorate_testbed::agent` moves it.
+#[test]
+fn an_agent_of_a_test_has_no_socket_or_folder_of_this_machine() -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let mut agent = Binaries::find()?.agent(folder.path())?;
+    agent.args(["run", "--cluster=c", "--node-name=n", "--insecure", "--print-config"]);
+    let settings: Value =
+        serde_json::from_slice(&agent.arg("--endpoint=q=127.0.0.1:1").output()?.stdout)?;
+    // An empty list stands for the usual sockets.
+    ensure!(settings["runtimeSockets"][0].is_string(), "{settings}");
+    let (text, own) = (settings.to_string(), folder.path().display().to_string());
+    let outside = text.split('"').filter(|word| word.starts_with('/') && !word.starts_with(&own));
+    assert_eq!(outside.collect::<Vec<_>>(), ["/etc/machine-id"]);
     Ok(())
 }

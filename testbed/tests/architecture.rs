@@ -1,5 +1,5 @@
 //! What the documents refer to exists: files, the items in them, links with their headings, and targets of the Makefile.
-//! So do the pages that comments cite, and the messages that operators look up.
+//! So do the pages that comments cite, and the messages that operators look up. No test starts an agent on its own.
 //!
 //! A reference to an item is a path in backticks followed by the item in backticks, with nothing but blanks, a comma, an
 //! arrow or a colon between: `` `server/src/main.rs` `main` ``.
@@ -236,6 +236,26 @@ fn messages_that_operators_look_up_are_those_of_the_programs() {
         }
     }
     assert!(messages > 20, "only {messages} messages: is the form of the tables the same?");
+}
+
+/// An agent with its defaults would call the container runtime of the developer's machine.
+#[test]
+fn tests_start_agents_only_in_the_shared_way() {
+    // What leads around `quorate_testbed::agent`, and the files that may use it.
+    let ways: [(&str, &[&str]); 5] = [
+        ("unconfined_agent", &["testbed/src/binaries.rs", "e2e/src/", "deployment/site.rs"]),
+        ("join(\"quorate-agent\")", &["testbed/src/binaries.rs", "agent/support/node.rs"]),
+        ("CARGO_BIN_EXE_quorate-agent", &["agent/support/node.rs", "reconcile/support/node.rs"]),
+        ("Sockets::Usual", &["shim/agent/src/"]),
+        ("reconcile::CACHE_DIRS", &["shim/agent/src/"]),
+    ];
+    for (path, text) in files(&[".rs"]) {
+        let path = path.display().to_string();
+        for (way, allowed) in ways.iter().filter(|_| !path.ends_with(file!())) {
+            let is_allowed = allowed.iter().any(|part| path.contains(part));
+            assert!(is_allowed || !text.contains(way), "{path} has {way}: use `Binaries::agent`");
+        }
+    }
 }
 
 #[test]

@@ -11,6 +11,8 @@ mount -t tmpfs shm /dev/shm
 mkdir -p /run/netns /run/lock
 mount --bind "$FOLDER/etc" /etc
 mount --bind "$FOLDER/var-lib" /var/lib
+# The agent also looks for the container runtime of MicroK8s, which is the only one outside /run.
+[ ! -d /var/snap ] || mount -t tmpfs snap /var/snap
 mount -t tmpfs -o mode=755 opt /opt
 mkdir -p /opt/cni/bin
 mount --bind "$FOLDER/bin" /opt/cni/bin

@@ -114,7 +114,7 @@ impl Deployed {
         let binaries = stage.cluster.folder().join("image");
         std::fs::create_dir_all(&binaries)?;
         for (from, name) in [
-            (stage.cluster.binaries().agent(), "quorate-agent"),
+            (stage.cluster.binaries().unconfined_agent(), "quorate-agent"),
             (stage.cluster.binaries().plugin(), "quorate"),
         ] {
             std::fs::copy(from, binaries.join(name))?;

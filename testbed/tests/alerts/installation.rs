@@ -75,7 +75,7 @@ impl Installation {
     /// Starts the agent, in place of one that runs. It reconciles, but has no runtime and so releases nothing.
     pub(crate) fn start_agent(&mut self, name: &str, endpoints: &[Endpoint]) -> Result<()> {
         self.agent = None;
-        let mut agent = Command::new(self.cluster.binaries().agent());
+        let mut agent = self.cluster.binaries().agent(self.node.folder())?;
         agent.args(["run", "--cluster", CLUSTER, "--node-name", name, "--http-listen=127.0.0.1:0"]);
         agent.arg(format!("--replicas={}", self.cluster.size()));
         agent.args(["--add-timeout-ms=30000", "--del-timeout-ms=1000"]);
@@ -84,15 +84,8 @@ impl Installation {
         for task in ["status", "refresh", "deliver", "reconcile"] {
             agent.arg(format!("--{task}-interval=250ms"));
         }
-        for (flag, path) in [
-            ("--node-file", self.node.node_file()),
-            ("--state-dir", self.node.state()),
-            ("--cni-bin-dir", self.file("bin")),
-            ("--machine-id-file", self.file("machine-id")),
-            ("--runtime-socket", self.file("no-runtime.sock")),
-        ] {
-            agent.arg(flag).arg(path);
-        }
+        agent.arg("--cni-bin-dir").arg(self.file("bin"));
+        agent.arg("--machine-id-file").arg(self.file("machine-id"));
         self.agent = Some(Process::start(agent, &self.file("agent.log"))?);
         Ok(())
     }

@@ -250,7 +250,7 @@ impl<'a> Run<'a> {
             };
         }
         let environment = environment.iter().map(|(name, value)| (*name, value.as_str()));
-        let mut command = Command::new(&self.site.plugin);
+        let mut command = self.command();
         if verb == "validate" {
             command.args(["validate", "-", "-o", "json"]);
         }
@@ -264,6 +264,18 @@ impl<'a> Run<'a> {
             log.push_str(&String::from_utf8_lossy(bytes.get(logged..).unwrap_or_default()));
         }
         Ok((outcome, log))
+    }
+
+    /// The plugin's command. Without an `ipam` section it uses the default node file and state folder, so those of this
+    /// machine are hidden from it.
+    fn command(&self) -> Command {
+        if self.row.config.get("ipam") != Some(&Value::Null) {
+            return Command::new(&self.site.plugin);
+        }
+        let hide = r#"mount -t tmpfs none /etc && mount -t tmpfs none /var/lib && exec "$0" "$@""#;
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--mount", "sh", "-c", hide]).arg(&self.site.plugin);
+        command
     }
 
     /// The standard input as an open file, and the log file that the configuration names.

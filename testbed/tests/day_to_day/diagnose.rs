@@ -130,7 +130,7 @@ async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> 
             .allocate(allocate(&attachment(node, "net", "stuck"), "a"), PATIENCE)
             .await?;
     }
-    let mut agent = Command::new(cluster.binaries().agent());
+    let mut agent = cluster.binaries().agent(cluster.folder())?;
     agent.args([
         "run",
         "--insecure",
@@ -145,9 +145,7 @@ async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> 
         .arg("--plugin")
         .arg(cluster.binaries().plugin());
     std::fs::write(cluster.folder().join("machine-id-file"), "9f8c2d1e5b7a4c3f8e6d0a1b2c3d4e5f")?;
-    for flag in ["cni-bin-dir", "node-file", "state-dir", "runtime-socket", "machine-id-file"] {
-        agent.arg(format!("--{flag}")).arg(cluster.folder().join(flag));
-    }
+    agent.arg("--machine-id-file").arg(cluster.folder().join("machine-id-file"));
     let agent = Process::start(agent, &cluster.folder().join("agent.log"))?;
     let list = until("the findings", PATIENCE, async || {
         let list = ok(&cluster, "leaks");

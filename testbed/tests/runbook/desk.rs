@@ -11,7 +11,7 @@ use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
-use quorate_testbed::{http, ports};
+use quorate_testbed::{agent, http, ports};
 
 use crate::manifests::Manifests;
 
@@ -205,7 +205,6 @@ impl Desk {
             ("QUORATE_TLS_CERT", here.join("quorate-certs/admin.crt").display().to_string()),
             ("QUORATE_TLS_KEY", here.join("quorate-certs/admin.key").display().to_string()),
             ("QUORATE_AGENT_HTTP_LISTEN", http),
-            ("QUORATE_AGENT_RUNTIME_SOCKETS", "/no/such/socket".to_owned()),
             ("QUORATE_AGENT_CNI_BIN_DIR", folder.join("cni-bin").display().to_string()),
             ("QUORATE_AGENT_MACHINE_ID_FILE", folder.join("machine-id").display().to_string()),
             (
@@ -217,8 +216,11 @@ impl Desk {
                 of_node(node.map(|node| node.state()), "state").display().to_string(),
             ),
         ];
+        let confined =
+            agent::variables(folder)?.map(|(name, path)| (name, path.display().to_string()));
         let mut text = String::new();
-        for (name, value) in variables {
+        // The last value of a variable counts.
+        for (name, value) in confined.into_iter().chain(variables) {
             writeln!(text, "export {name}='{value}'")?;
         }
         Ok(fs::write(folder.join("environment"), text)?)

@@ -38,7 +38,6 @@ impl Node {
         runtime.add(&"f".repeat(64), &system);
         let flags = vec![
             format!("--runtime-socket={}", runtime.socket().display()),
-            format!("--cni-cache-dir={}/results", folder.display()),
             format!("--machine-id-file={}/machine-id", folder.display()),
             format!("--min-age={}ms", scale.wait.as_millis()),
             format!("--reconcile-interval={}ms", scale.wait.as_millis() / 2),

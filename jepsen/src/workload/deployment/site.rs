@@ -84,7 +84,8 @@ impl Site {
         for number in 0..scale.nodes {
             let name = format!("node-{number}");
             let made = (parts.node)(&name)?;
-            let agent = (parts.command)(number, &parts.binaries.agent());
+            let mut agent = (parts.command)(number, &parts.binaries.unconfined_agent());
+            agent.envs(quorate_testbed::agent::variables(made.folder())?);
             nodes.push(Node::start(name, number, &made, agent, &shared).await?);
         }
         for node in &mut nodes {

@@ -77,18 +77,6 @@ pub struct PassSettings {
     pub cache_dirs: Vec<PathBuf>,
 }
 
-impl Default for PassSettings {
-    fn default() -> PassSettings {
-        PassSettings {
-            sockets: Sockets::Usual,
-            min_age: MIN_AGE,
-            apart: APART,
-            agree: AGREE,
-            cache_dirs: CACHE_DIRS.map(PathBuf::from).to_vec(),
-        }
-    }
-}
-
 /// Why a pass failed. A runtime that does not answer is not an error: the pass then only releases
 /// attachments from earlier boots.
 #[derive(Debug, thiserror::Error)]

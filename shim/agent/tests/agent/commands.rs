@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use quorate_shim::ledger;
 use serde_json::Value;
 
-use crate::support::node::{binary, stderr};
+use crate::support::node::stderr;
 use crate::support::{Node, Server, until};
 
 #[test]
@@ -178,8 +178,7 @@ fn settings_and_completion_are_shown() {
     assert_eq!(shown["refreshInterval"], "50ms");
     assert_eq!(shown["minAge"], "360s");
     assert!(!node.path("node.json").exists(), "nothing is installed");
-    let mut completion = std::process::Command::new(binary());
-    let output = completion.args(["completion", "bash"]).output().unwrap();
+    let output = node.command("completion").arg("bash").output().unwrap();
     assert!(String::from_utf8(output.stdout).unwrap().contains("reconcile"));
 }
 
@@ -228,7 +227,7 @@ fn a_dry_run_writes_nothing_on_the_node() {
     install.args(["--insecure", "--endpoint", &server.endpoint()]);
     assert!(install.status().unwrap().success());
     let mut command = node.command("reconcile");
-    command.args(["--dry-run", "-o", "json", "--runtime-socket", "/no/such/socket"]);
+    command.args(["--dry-run", "-o", "json"]);
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", stderr(&output));
     let shown: Value = serde_json::from_slice(&output.stdout).unwrap();

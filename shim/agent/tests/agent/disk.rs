@@ -4,6 +4,8 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use quorate_testbed::agent::under;
+
 use crate::support::node::plugin;
 use crate::support::{Node, Server, until};
 
@@ -19,8 +21,7 @@ fn a_full_disk_is_reported_and_the_plugin_is_updated_once_there_is_space() {
     command.args(["--map-root-user", "--mount", "sh", "-c"]);
     command.arg("mount -t tmpfs -o size=1m none \"$0\" && exec \"$@\"").arg(&disk);
     let agent = node.run_command(&[&server.endpoint()]);
-    command.arg(agent.get_program()).args(agent.get_args());
-    let agent = node.start(command);
+    let agent = node.start(under(command, &agent));
     let seen: PathBuf = format!("/proc/{}/root{}", agent.child.id(), disk.display()).into();
     let installed = seen.join("quorate");
     let before = std::fs::read(&installed).unwrap();

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use quorate_testbed::agent::under;
 use rustix::process::Signal;
 
 use crate::support::{Node, Server, until};
@@ -13,11 +14,7 @@ fn in_a_container(node: &Node, server: &Server, host: &Path, inside: &Path) -> C
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--mount", "sh", "-c"]);
     command.arg("mount --bind \"$0\" \"$1\" && shift && exec \"$@\"").arg(host).arg(inside);
-    command.arg(agent.get_program()).args(agent.get_args());
-    for (name, value) in agent.get_envs() {
-        command.env(name, value.unwrap_or_default());
-    }
-    command
+    under(command, &agent)
 }
 
 #[test]
@@ -38,10 +35,7 @@ fn the_agent_exits_if_a_mounted_folder_is_removed_or_moved_on_the_host() {
         std::fs::create_dir(&inside).unwrap();
         let mut command = in_a_container(&node, &server, &host, &inside);
         if name == "etc" {
-            // A second --node-file flag would be rejected, so replace the first one.
-            command.env_remove("QUORATE_AGENT_NODE_FILE");
-            let at = inside.join("node.json");
-            command = with_node_file(&command, &at);
+            command.arg("--node-file").arg(inside.join("node.json"));
         }
         let mut agent = node.start(command);
         assert_eq!(agent.get("/readyz").0, 200, "{}", agent.log());
@@ -50,24 +44,6 @@ fn the_agent_exits_if_a_mounted_folder_is_removed_or_moved_on_the_host() {
         let expected = format!("{} was removed or moved on the host", inside.display());
         assert!(agent.log().contains(&expected), "{}", agent.log());
     }
-}
-
-/// The same command with another path after `--node-file`.
-fn with_node_file(command: &Command, path: &Path) -> Command {
-    let mut changed = Command::new(command.get_program());
-    let mut is_next = false;
-    for argument in command.get_args() {
-        if is_next {
-            changed.arg(path);
-        } else {
-            changed.arg(argument);
-        }
-        is_next = argument == "--node-file";
-    }
-    for (name, value) in command.get_envs() {
-        changed.env(name, value.unwrap_or_default());
-    }
-    changed
 }
 
 #[test]

@@ -12,6 +12,7 @@ use quorate_shim::kernel;
 use quorate_shim::ledger::{self, Held, Record};
 use quorate_shim::spool::{self, Entry, PendingCall};
 use quorate_shim::statedir::StateDir;
+use quorate_testbed::agent;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -48,13 +49,8 @@ impl Node {
 
     /// A command line of `quorate-agent` for this node.
     pub(crate) fn command(&self, subcommand: &str) -> Command {
-        let mut command = Command::new(binary());
-        command.env_clear().arg(subcommand);
-        for (flag, name) in
-            [("--cni-bin-dir", "bin"), ("--node-file", "node.json"), ("--state-dir", "state")]
-        {
-            command.arg(flag).arg(self.path(name));
-        }
+        let mut command = agent::command(&binary(), self.folder.path()).unwrap();
+        command.env_remove("QUORATE_LOG").arg(subcommand);
         command
     }
 
@@ -173,6 +169,8 @@ pub(crate) struct Agent {
 
 impl Agent {
     pub(crate) fn spawn(mut command: Command, log: &Path) -> Agent {
+        let is_confined = command.get_envs().any(|(name, _)| name == agent::SOCKETS_VARIABLE);
+        assert!(is_confined, "this agent would call the machine's runtime: use `agent::under`");
         let file = File::create(log).unwrap();
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(file).spawn();
         Agent { child: child.unwrap(), http: String::new(), log: log.to_owned() }
@@ -223,7 +221,7 @@ impl Drop for Agent {
 }
 
 /// The binary to test: from QUORATE_BIN_DIR if it is set, otherwise the one built with the tests.
-pub(crate) fn binary() -> PathBuf {
+fn binary() -> PathBuf {
     match std::env::var_os("QUORATE_BIN_DIR") {
         Some(folder) => Path::new(&folder).join("quorate-agent"),
         None => env!("CARGO_BIN_EXE_quorate-agent").into(),

@@ -4,6 +4,7 @@ use std::process::Command;
 
 use quorate_proto::v1;
 use quorate_shim::kernel;
+use quorate_testbed::agent::under;
 use serde_json::Value;
 
 use super::{hold_earlier, left};
@@ -174,10 +175,8 @@ async fn namespaces_recorded_by_process_id_are_kept_in_another_pid_namespace() {
     node.session();
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--pid", "--fork", "--mount-proc"]);
-    command.arg(env!("CARGO_BIN_EXE_quorate-agent")).args(["reconcile", "--output", "json"]);
-    command.arg("--node-file").arg(node.path().join("node.json"));
-    command.arg("--state-dir").arg(node.path().join("state"));
-    command.arg("--runtime-socket").arg(&runtime.socket);
+    let mut command = under(command, &node.reconcile_command(&runtime.socket));
+    command.args(["--output", "json"]);
     command.args(["--min-age", "1s", "--listings-apart", "1s"]);
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
     let outcome: Value = serde_json::from_slice(&output.stdout)

@@ -1,7 +1,5 @@
 //! Sandboxes whose namespace is not visible, and addresses without a sandbox.
 
-use std::process::Command;
-
 use quorate_agent::reconcile::Verdict;
 use quorate_proto::v1;
 use quorate_shim::kernel;
@@ -104,10 +102,8 @@ async fn reconcile_gone_fails_if_no_runtime_answers() {
         (&absent, &[], 0, "claim"),
         (&runtime.socket, &["--gone", "claim"], 0, ""),
     ] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_quorate-agent"));
-        command.arg("reconcile").arg("--node-file").arg(node.path().join("node.json"));
-        command.arg("--state-dir").arg(node.path().join("state"));
-        command.arg("--runtime-socket").arg(socket).args(more);
+        let mut command = node.reconcile_command(socket);
+        command.args(more);
         command.args(["--min-age", "1s", "--listings-apart", "50ms"]);
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         let text = String::from_utf8_lossy(&output.stderr);

@@ -4,6 +4,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use quorate_agent::reconcile::{Line, Outcome, PassSettings, Reconciler, Sockets, Verdict};
@@ -13,6 +14,7 @@ use quorate_shim::kernel;
 use quorate_shim::ledger::{self, Held, Record};
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Session};
+use quorate_testbed::agent;
 use serde_json::json;
 
 use super::{Cluster, Runtime};
@@ -66,6 +68,14 @@ impl Node {
     /// The folder of cached CNI results.
     pub(crate) fn cache(&self) -> PathBuf {
         self.path().join("results")
+    }
+
+    /// The command `quorate-agent reconcile` for this node and this socket.
+    pub(crate) fn reconcile_command(&self, socket: &Path) -> Command {
+        let program = Path::new(env!("CARGO_BIN_EXE_quorate-agent"));
+        let mut command = agent::command(program, self.path()).unwrap();
+        command.arg("reconcile").arg("--runtime-socket").arg(socket);
+        command
     }
 
     /// A new session.
