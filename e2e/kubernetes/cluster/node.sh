@@ -31,14 +31,14 @@ make_disk() {
 }
 
 # Only the network's settings belong to the node. The kubelet insists on some others, and reads them from plain files.
+# The boot id stays that of the machine: containers mount their own /proc, and would not see a made-up one.
 protect_sysctls() {
   local setting file
   mount --bind /proc/sys /proc/sys
   mount --bind /proc/sys/net /proc/sys/net
   mount -o remount,bind,ro /proc/sys
   for setting in vm/{overcommit_memory=1,panic_on_oom=0} kernel/{panic=10,panic_on_oops=1} \
-    kernel/keys/{root_maxkeys=1000000,root_maxbytes=25000000} \
-    "kernel/random/boot_id=$(cat /proc/sys/kernel/random/uuid)"; do
+    kernel/keys/{root_maxkeys=1000000,root_maxbytes=25000000}; do
     file=$(mktemp)
     chmod 444 "$file"
     echo "${setting#*=}" >"$file"

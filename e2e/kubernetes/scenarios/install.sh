@@ -14,6 +14,11 @@ step "quoratectl and kubectl quorate need only the kubeconfig"
 check_addresses first
 says "$address" kubectl quorate address list --timeout 30s
 
+step "the allocation has the boot id that its agent sees"
+agent=$(k get pods --field-selector spec.nodeName=node-3 -o name | grep quorate-agent)
+boot=$(k exec "$agent" -- cat /proc/sys/kernel/random/boot_id)
+prints "$boot" ask .allocation.bootId address show "$address"
+
 step "helm uninstall refuses"
 refuses 'pods still have addresses' helm uninstall quorate --namespace quorate
 

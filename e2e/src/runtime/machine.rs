@@ -132,7 +132,7 @@ impl Machine {
     pub(crate) fn boot(&mut self) -> Result<()> {
         ensure!(self.on.is_none(), "{} is on already", self.name);
         self.boots += 1;
-        let boot_id = self.next_boot_id();
+        let boot_id = self.next_boot_id()?;
         std::fs::write(self.folder.join("boot-id"), format!("{boot_id}\n"))?;
         let uptime = if self.boots == 1 { FIRST_BOOT_S } else { LATER_BOOT_S };
         let mut holder = Command::new("unshare")
@@ -198,9 +198,15 @@ impl Machine {
         format!("machine-of-{}", self.name)
     }
 
-    fn next_boot_id(&self) -> String {
+    /// Containers always see the real boot id, so the first boot has that one. Only reboots have made-up ones.
+    fn next_boot_id(&self) -> Result<String> {
+        if self.boots == 1 {
+            return Ok(std::fs::read_to_string("/proc/sys/kernel/random/boot_id")?
+                .trim()
+                .to_owned());
+        }
         let of_name: u32 = self.name.bytes().map(u32::from).sum();
-        format!("00000000-0000-4000-8000-{of_name:06}{:06}", self.boots)
+        Ok(format!("00000000-0000-4000-8000-{of_name:06}{:06}", self.boots))
     }
 
     /// Converts a path on its disk to one on this system.
