@@ -46,7 +46,7 @@ plugin: setup ## Build the CNI plugin as a static binary
 test: ## Run all tests, including those with real binaries
 	@scripts/setup.sh test
 	@$(ENV) cargo build --workspace --bins --tests --locked
-	@$(ENV) cargo test --workspace --locked $(ARGS)
+	@$(ENV) scripts/test.sh $(ARGS)
 
 verify: ## Check format, lints, licences and documents without changing anything
 	@scripts/setup.sh verify

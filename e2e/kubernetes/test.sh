@@ -4,7 +4,6 @@
 #   test.sh [--quick | SCENARIO...]   The files of scenarios/, without .sh. Default: all. --quick: install
 #
 #   QUORATE_BIN_DIR=DIR    the binaries to test (required)
-#   QUORATE_RELEASED=DIR   the binaries of 0.1.0, for adoption
 #   KEEP=1                 leave the cluster of a failed scenario running
 set -euo pipefail
 
@@ -40,13 +39,18 @@ finish() {
   fi
 }
 
+not_run=''
 case $* in
-  '') set -- install life reinstall wrong-image-{helm,kustomize} adoption ;;
+  '')
+    set -- install life reinstall wrong-image-{helm,kustomize}
+    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption; else not_run=adoption; fi
+    ;;
   --quick) set -- install ;;
 esac
 for scenario; do [[ -f $HERE/scenarios/$scenario.sh ]] || usage; done
 [[ -n ${QUORATE_BIN_DIR-} ]] || usage
-released=${QUORATE_RELEASED:+$(realpath "$QUORATE_RELEASED")}
+released=''
+[[ " $* " != *" adoption "* ]] || released=$("$ROOT/scripts/released.sh")
 
 # Not in TMPDIR, which may be below a folder that the nodes replace with their own.
 WORK=$(mktemp -d /tmp/quorate-kubernetes.XXXXXX)
@@ -61,10 +65,6 @@ ln -s quoratectl "$WORK/bin/kubectl-quorate"
 ln -s "$ROOT" "$WORK/quorate"
 
 for scenario; do
-  if [[ $scenario == adoption && -z $released ]]; then
-    echo "SKIPPED: adoption. Set QUORATE_RELEASED to a folder with the binaries of 0.1.0."
-    continue
-  fi
   echo "$scenario"
   started=$EPOCHSECONDS
   cluster up
@@ -74,3 +74,4 @@ for scenario; do
   rm -rf "$CLUSTER"
   echo "ok: $scenario, $((EPOCHSECONDS - started)) s"
 done
+[[ -z $not_run ]] || echo "NOT RUN: $not_run, which needs the binaries of 0.1.0."

@@ -8,8 +8,48 @@ use anyhow::{Context, Result, bail};
 /// This variable names the folder of the binaries, if they are not beside the running program.
 pub const FOLDER_VARIABLE: &str = "QUORATE_BIN_DIR";
 
-/// This variable names the folder of the released build's binaries, for tests that run both builds together.
+/// This variable names the folder with the binaries of all releases, as `scripts/released.sh` prints it.
 pub const RELEASED_VARIABLE: &str = "QUORATE_RELEASED";
+
+/// A release that this build must stay compatible with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// 0.1.0
+    V0_1,
+    /// 0.2.0
+    V0_2,
+}
+
+impl Release {
+    /// All releases, oldest first.
+    pub const ALL: [Release; 2] = [Release::V0_1, Release::V0_2];
+
+    /// The highest cluster version that it supports.
+    pub fn cluster_version(self) -> u32 {
+        match self {
+            Release::V0_1 => 1,
+            Release::V0_2 => 2,
+        }
+    }
+
+    /// Its binaries. A test that needs them is marked with `#[ignore]`, and `make test` runs it if they are there.
+    ///
+    /// # Errors
+    /// They are not in [`RELEASED_VARIABLE`].
+    pub fn binaries(self) -> Result<Binaries> {
+        let commit = match self {
+            Release::V0_1 => "3dfa2c0",
+            Release::V0_2 => "879ec7f",
+        };
+        let advice = || {
+            format!(
+                "this test needs the released binaries: run `export {RELEASED_VARIABLE}=$(scripts/released.sh)`"
+            )
+        };
+        let folder = std::env::var_os(RELEASED_VARIABLE).with_context(advice)?;
+        Binaries::in_folder(&Path::new(&folder).join(commit)).with_context(advice)
+    }
+}
 
 /// The binaries in a folder, which are known to exist.
 #[derive(Clone, Debug)]
@@ -31,24 +71,6 @@ impl Binaries {
         match std::env::var_os(FOLDER_VARIABLE) {
             Some(folder) => Binaries::in_folder(Path::new(&folder)),
             None => Binaries::in_folder(&profile_folder(&std::env::current_exe()?)?),
-        }
-    }
-
-    /// The binaries of the released build, in [`RELEASED_VARIABLE`]. Without that variable there are none: this prints
-    /// that the test is skipped, and the caller skips it.
-    ///
-    /// # Errors
-    /// The variable is set, and one of them is missing.
-    #[expect(clippy::print_stderr, reason = "a skipped test must say so")]
-    pub fn released() -> Result<Option<Binaries>> {
-        match std::env::var_os(RELEASED_VARIABLE) {
-            Some(folder) => Binaries::in_folder(Path::new(&folder)).map(Some),
-            None => {
-                eprintln!(
-                    "SKIPPED: set {RELEASED_VARIABLE} to the folder of the released binaries to run this"
-                );
-                Ok(None)
-            }
         }
     }
 

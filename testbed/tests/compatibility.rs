@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use anyhow::{Context, Result, ensure};
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Node, Plugin};
@@ -196,8 +196,9 @@ fn churn(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn no_add_fails_while_released_replicas_are_replaced_one_by_one() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let binaries = Some(released.clone());
     let mut cluster = Cluster::start(Config { binaries, ..Config::default() }).await?;
     let today = Binaries::find()?;
@@ -250,8 +251,9 @@ async fn no_add_fails_while_released_replicas_are_replaced_one_by_one() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn the_released_plugin_agent_and_command_line_work_with_todays_replicas() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let mut cluster = Cluster::start(Config::default()).await?;
     cluster.use_binaries(&released);
     let pool = ["pool", "create", "blue", "--cidr", "10.20.0.0/24", "--gateway", "10.20.0.1"];

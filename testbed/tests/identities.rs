@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use quorate_proto::v1::{self, ListAddressesRequest};
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Node, Plugin};
 use quorate_testbed::requests;
@@ -138,10 +138,10 @@ fn keep_their_addresses(cluster: &Cluster, round: &str) -> Result<[bool; 3]> {
     ])
 }
 
-/// Skipped unless `QUORATE_RELEASED` names the folder of the released binaries.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn released_replicas_and_these_decide_alike_until_the_upgrade() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let mut cluster =
         Cluster::start(Config { binaries: Some(released), ..Config::default() }).await?;
     cluster.use_binaries(&Binaries::find()?);

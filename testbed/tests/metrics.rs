@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, Result, ensure};
 use quorate_client::{Client, Options};
 use quorate_proto::v1;
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::CLUSTER;
@@ -220,8 +220,9 @@ async fn pages_list_nodes_with_and_without_a_status() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn a_leader_of_the_released_build_refuses_a_status_at_once() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let mut cluster = steady(Config { binaries: Some(released), ..Config::default() }).await?;
     cluster.use_binaries(&Binaries::find()?);
     cluster.restart(1)?;

@@ -1,5 +1,4 @@
-//! Clusters with replicas of the released build and of this one. The tests are skipped unless `QUORATE_RELEASED` names
-//! the folder of the released binaries.
+//! Clusters with replicas of a release and of this build.
 
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use quorate_proto::raft::v1::{IdentifyRequest, JoinRequest};
 use quorate_proto::v1::{
     AddMemberRequest, CreatePoolRequest, InitClusterRequest, InitMember, PoolSpec,
 };
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests;
 
@@ -39,8 +38,9 @@ fn restart_with_build(cluster: &mut Cluster, i: usize, build: &Binaries) -> Resu
 /// A cluster that was initialized with a newer version accepts no older build, not even before it has applied its first
 /// entry.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn an_old_build_cannot_join_a_newer_cluster() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let arguments = vec!["--rehearse-upgrade=1".to_owned()];
     let config = Config {
         replicas: 4,
@@ -113,8 +113,9 @@ async fn a_new_cluster_never_accepts_a_build_that_is_too_old() -> Result<()> {
 /// The released build does not notice that its disk was restored to an older state. Such a replica must not stop the
 /// leader.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     // The cluster has the version of the released build.
     let binaries = Some(released.clone());
     let mut cluster = Cluster::start(Config { binaries, ..Config::default() }).await?;

@@ -1,7 +1,7 @@
 //! `--stop-wait-s`: a replica delays its stop while the majority needs it.
 
 use anyhow::{Result, ensure};
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::wait::until;
 
@@ -117,8 +117,9 @@ async fn a_learner_an_applicant_and_a_sole_voter_do_not_wait() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn replicas_of_the_released_build_count() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let mut cluster =
         Cluster::start(Config { binaries: Some(released), ..Config::default() }).await?;
     let released = cluster.use_binaries(&Binaries::find()?);

@@ -1,6 +1,7 @@
 # An installation of 0.1.0 moves to the chart, with its volumes and addresses.
 . "$ROOT/e2e/kubernetes/steps.sh"
 . "$ROOT/e2e/kubernetes/cluster/image.sh"
+OLD=$QUORATE_RELEASED/3dfa2c0
 
 # old_image NAME PROGRAM...: prints an image with the Debian layer of today's, and the programs of 0.1.0.
 old_image() (
@@ -8,7 +9,7 @@ old_image() (
   cd "old-$1" || exit
   tar -xf "$DIST/$1"-*.oci.tar
   zcat "$(jq -r '.[0].Layers[0]' manifest.json)" >debian.tar
-  tar -C "$QUORATE_RELEASED" --transform 's|^|usr/local/bin/|' -chf programs.tar "$@"
+  tar -C "$OLD" --transform 's|^|usr/local/bin/|' -chf programs.tar "$@"
   pack_image "$1:0.1.0" '{"Entrypoint": ["/usr/local/bin/'"$1"'"]}' debian.tar programs.tar
 )
 
@@ -16,7 +17,7 @@ step "install 0.1.0"
 old_image quorate-server quoratectl >old-server.tar
 old_image quorate-agent quorate >old-agent.tar
 "$ROOT/e2e/kubernetes/cluster.sh" import . old-{server,agent}.tar
-"$QUORATE_RELEASED/quoratectl" certs init --kubernetes --namespace quorate --dns quorate.quorate.svc
+"$OLD/quoratectl" certs init --kubernetes --namespace quorate --dns quorate.quorate.svc
 kubectl create namespace quorate
 kubectl apply --server-side -f quorate-certs/secrets.yaml
 kubectl apply -f "$ROOT/deploy/validate/released.yaml"

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_client::{Client, Options};
 use quorate_proto::reason::Reason;
 use quorate_proto::v1::{self, EventFilter, EventKind, WatchRequest};
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests::{allocate, attachment, release};
 use quorate_testbed::wait::until;
@@ -287,8 +287,9 @@ async fn the_audit_says_which_settings_of_a_pool_have_changed() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn the_history_of_the_released_build_survives_a_rollback_and_the_upgrade() -> Result<()> {
-    let (Some(old), new) = (Binaries::released()?, Binaries::find()?) else { return Ok(()) };
+    let (old, new) = (Release::V0_1.binaries()?, Binaries::find()?);
     let mut cluster = single(Config { binaries: Some(old.clone()), ..Config::default() }).await?;
     let client = cluster.new_client()?;
     for (host, name, build) in [(1, "a", &new), (2, "b", &old), (3, "c", &new), (4, "d", &new)] {

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Outcome, Plugin};
 use quorate_testbed::process::Process;
@@ -266,8 +266,9 @@ async fn doctor_and_bundle_work_while_the_replicas_die() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn replicas_of_the_last_release_are_checked_as_far_as_they_can_be() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let cluster =
         Cluster::start(Config { replicas: 1, binaries: Some(released), ..Config::default() })
             .await?;

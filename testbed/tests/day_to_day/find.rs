@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_proto::v1;
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::requests;
 
@@ -181,8 +181,9 @@ async fn reservations_come_in_pages() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
 async fn a_replica_of_the_last_release_ignores_no_flag() -> Result<()> {
-    let Some(released) = Binaries::released()? else { return Ok(()) };
+    let released = Release::V0_1.binaries()?;
     let mut cluster = small(Config { binaries: Some(released), ..one_replica() }).await?;
     cluster.use_binaries(&Binaries::find()?);
     assert_eq!(listed(&cluster, "--sort pod --limit 2")?, "10.0.0.5 fd00::1");
