@@ -151,11 +151,11 @@ pub struct Settings {
           value_parser = clap::value_parser!(u64).range(..=86_400))]
     pub stop_wait_s: u64,
 
-    /// Support this many cluster versions beyond those of this build, without any changes in them: for testing upgrades.
-    /// Needs --insecure.
-    #[arg(long, env = "QUORATE_REHEARSE_UPGRADE", hide = true, default_value_t = 0,
-          value_parser = clap::value_parser!(u32).range(0..=1))]
-    pub rehearse_upgrade: u32,
+    /// Support this many cluster versions more than this build, without any changes in them, or fewer if it is negative:
+    /// for testing upgrades. Needs --insecure.
+    #[arg(long, env = "QUORATE_REHEARSE_UPGRADE", hide = true, default_value_t = 0, allow_negative_numbers = true,
+          value_parser = clap::value_parser!(i32).range(1 - i64::from(batch::VERSION)..=1))]
+    pub rehearse_upgrade: i32,
 
     /// Format of the log on standard error. QUORATE_LOG sets what is logged, for example
     /// `info,openraft=debug`.
@@ -237,7 +237,7 @@ impl Settings {
 
     /// The highest cluster version that this replica supports.
     pub fn supports(&self) -> u32 {
-        batch::VERSION + self.rehearse_upgrade
+        batch::VERSION.saturating_add_signed(self.rehearse_upgrade)
     }
 
     /// The configuration of openraft.

@@ -144,7 +144,7 @@ async fn the_data_of_released_replicas_is_complete() -> Result<()> {
     let raised = cluster.ctl(&["cluster", "upgrade", "--yes"])?;
     // A follower learns of it a little later.
     until("the new cluster version", PATIENCE, async || {
-        ensure!(cluster.status(0).await?.cluster_version == 2, "{raised}");
+        ensure!(cluster.status(0).await?.cluster_version == quorate_state::VERSION, "{raised}");
         anyhow::Ok(())
     })
     .await?;
@@ -232,7 +232,7 @@ async fn no_add_fails_while_released_replicas_are_replaced_one_by_one() -> Resul
             continue;
         }
         cluster.ctl(&["cluster", "upgrade", "--yes"])?;
-        ensure!(cluster.status(i).await?.cluster_version == 2);
+        ensure!(cluster.status(i).await?.cluster_version == quorate_state::VERSION);
     }
     stop.store(true, Ordering::Relaxed);
     let mut running = BTreeSet::new();

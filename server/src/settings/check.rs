@@ -120,7 +120,7 @@ pub enum Transport<'a> {
 impl Settings {
     /// Checks the settings without reading files or resolving names.
     pub fn check(&self) -> Result<(), SettingsError> {
-        if self.rehearse_upgrade > 0 && !self.insecure {
+        if self.rehearse_upgrade != 0 && !self.insecure {
             return Err(SettingsError::Rehearsal);
         }
         if self.transport()? == Transport::Plain {

@@ -115,7 +115,7 @@ impl Cluster {
 
     /// Asks to use the features of the newer build. Returns the cluster's version, if all members support it.
     pub async fn raise_version(&self, asked: usize) -> Option<u32> {
-        let version = batch::VERSION + 1;
+        let version = batch::VERSION;
         let request = super::operator::timed(UpgradeClusterRequest { version }, PATIENCE);
         Some(self.admin(asked).upgrade_cluster(request).await.ok()?.into_inner().version)
     }

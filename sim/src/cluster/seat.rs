@@ -19,6 +19,7 @@ use tonic::service::Routes;
 use super::dial::{Dialer, RememberedAnswers};
 use super::{Cluster, Crash};
 use crate::event::{ReplicaChange, RunEvent};
+use crate::faults::FaultKind;
 use crate::network::Service;
 use crate::runtime::{ProcessId, SimRuntime, world};
 
@@ -83,7 +84,10 @@ impl Cluster {
         give("checkpoint-interval-ms", plan.checkpoint_ms.to_string());
         give("snapshot-after-entries", plan.snapshot_after.to_string());
         give("keep-entries", plan.keep_entries.to_string());
-        give("rehearse-upgrade", u32::from(self.0.seats[seat].state.lock().newer).to_string());
+        // A run with an upgrade begins at the cluster version of the last release.
+        let upgrades = plan.faults.iter().any(|fault| fault.kind == FaultKind::Upgrade);
+        let is_older = upgrades && !self.0.seats[seat].state.lock().newer;
+        give("rehearse-upgrade", (-i32::from(is_older)).to_string());
         // Environment variables of this process must not change the replicas.
         let command = Settings::command().mut_args(|argument| argument.env(None::<&'static str>));
         let settings = Settings::from_arg_matches(&command.get_matches_from(arguments));

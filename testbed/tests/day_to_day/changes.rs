@@ -309,7 +309,7 @@ async fn the_history_of_the_released_build_survives_a_rollback_and_the_upgrade()
     let all = lines(&events(&client, EventFilter::default()).await?);
     assert_eq!(
         all[1..5],
-        ["Allocated b", "Allocated c", "UpgradeCluster(version=2)", "Allocated d"]
+        ["Allocated b", "Allocated c", "UpgradeCluster(version=3)", "Allocated d"]
     );
     Ok(())
 }
