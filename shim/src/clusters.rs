@@ -42,7 +42,7 @@ pub fn folders(own: &StateDir) -> Vec<StateDir> {
 
 /// The other clusters that this node has used. Those whose `servers` file cannot be read are left out.
 pub fn known(own: &StateDir) -> Vec<Cluster> {
-    let read = |dir: StateDir| match durable::read(&dir.path().join(FILE), Kind::Servers) {
+    let read = |dir: StateDir| match durable::read_single(dir.path(), FILE, Kind::Servers) {
         Ok(found) => found.map(|servers| Cluster { dir, servers }),
         Err(error) => {
             tracing::warn!(
@@ -81,12 +81,12 @@ fn have_one_in_common(some: &[Endpoint], others: &[Endpoint]) -> bool {
 /// Writes the `servers` file of another cluster, for later runs that deliver its spool.
 pub fn record_servers(dir: &StateDir, servers: &Servers) {
     if !dir.is_of_another_cluster()
-        || durable::read(&dir.path().join(FILE), Kind::Servers)
+        || durable::read_single(dir.path(), FILE, Kind::Servers)
             .is_ok_and(|found| found.as_ref() == Some(servers))
     {
         return;
     }
-    if let Err(error) = durable::write(dir.path(), FILE, Kind::Servers, servers) {
+    if let Err(error) = durable::write_single(dir.path(), FILE, Kind::Servers, servers) {
         tracing::warn!(
             %error,
             folder = %dir.path().display(),

@@ -43,6 +43,8 @@ pub struct Delivered {
     pub set_aside: Vec<(String, String)>,
     /// Entries that remain for a later run.
     pub kept: usize,
+    /// How many of those only a newer release can read.
+    pub newer: usize,
     /// Whether this run held the delivery lock.
     pub is_alone: bool,
     /// Why the delivery ended before every entry was tried.
@@ -85,6 +87,7 @@ pub async fn for_attachment(
 
 /// Delivers all entries, oldest first.
 pub async fn all(session: &mut Session, bounds: Bounds) -> Delivered {
+    spool::put_back_newer(&session.dir);
     logged(run(session, None, bounds, Lock::Required).await)
 }
 
@@ -102,6 +105,13 @@ enum Lock {
 }
 
 fn logged(delivered: Delivered) -> Delivered {
+    if delivered.newer > 0 {
+        tracing::warn!(
+            entries = delivered.newer,
+            "a newer release of Quorate spooled these calls, and this one cannot read them. They are delivered when \
+             that release runs on this node again"
+        );
+    }
     match &delivered.stopped {
         None | Some(Stopped::Busy(_) | Stopped::Breaker | Stopped::Time) => {}
         Some(stopped) => {
@@ -138,26 +148,16 @@ async fn run(
     delivered.is_alone = held.is_some();
     session.dir.sweep();
     let (mut refused, mut unanswered) = (0, 0);
-    for name in names.iter().take(bounds.entries) {
+    for (position, name) in names.iter().enumerate() {
+        // Entries of a newer release stay at the front, and must not use up the limit of every run.
+        if position - delivered.newer >= bounds.entries {
+            break;
+        }
         if Instant::now() >= deadline {
             delivered.stopped = Some(Stopped::Time);
             break;
         }
-        let entry = match spool::read(&session.dir, name) {
-            Ok(Some(entry)) => entry,
-            Ok(None) => {
-                delivered.kept -= 1;
-                continue;
-            }
-            Err(error) if is_unreadable_for_good(&error) => {
-                set_aside(&mut delivered, session, name, &error);
-                continue;
-            }
-            Err(error) => {
-                tracing::warn!(name, %error, "cannot read a spool entry; trying again later");
-                continue;
-            }
-        };
+        let Some(entry) = read(&mut delivered, session, name) else { continue };
         let error = match send(session, entry, deadline.min(Instant::now() + EACH)).await {
             Ok(()) => {
                 unanswered = 0;
@@ -209,12 +209,20 @@ fn take_lock(session: &Session, deadline: Instant, lock: Lock) -> Result<Option<
     }
 }
 
-/// Whether later runs could not read the entry either.
-fn is_unreadable_for_good(error: &ReadError) -> bool {
-    match error {
-        ReadError::Damage(_) => true,
-        ReadError::Io(error) => error.kind() == io::ErrorKind::IsADirectory,
+/// Reads an entry, or else decides what becomes of it.
+fn read(delivered: &mut Delivered, session: &Session, name: &str) -> Option<Entry> {
+    match spool::read(&session.dir, name) {
+        Ok(Some(entry)) => return Some(entry),
+        Ok(None) => delivered.kept -= 1,
+        Err(ReadError::Newer(_)) => delivered.newer += 1,
+        Err(ReadError::Io(error)) if error.kind() != io::ErrorKind::IsADirectory => {
+            tracing::warn!(name, %error, "cannot read a spool entry; trying again later");
+        }
+        Err(error @ (ReadError::Io(_) | ReadError::Damage(_))) => {
+            set_aside(delivered, session, name, &error);
+        }
     }
+    None
 }
 
 fn done(delivered: &mut Delivered, session: &Session, name: &str) {

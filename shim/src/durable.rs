@@ -11,6 +11,9 @@
 //!
 //! The header has the kind, the version, the length of the body in bytes, and its CRC-32 in hexadecimal. A file that
 //! does not match is reported as [`Damage`].
+//!
+//! **Invariant:** a file with a higher version is not damaged ([`ReadError::Newer`]). A newer release wrote it before a
+//! rollback, and it stays for that release. Only kind and version must keep their place in later formats.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -66,9 +69,6 @@ pub enum Damage {
     /// The header is missing, malformed or of another kind.
     #[error("it does not begin with a valid {0} header")]
     Header(&'static str),
-    /// A newer plugin wrote it.
-    #[error("it was written by a newer version of the plugin (format {0})")]
-    Version(u32),
     /// The body is cut off or has extra bytes.
     #[error("it has {found} bytes instead of {expected}")]
     Length {
@@ -100,6 +100,9 @@ pub enum ReadError {
     /// The file is damaged.
     #[error("the file is damaged: {0}")]
     Damage(#[from] Damage),
+    /// The file has this format, which only a newer release can read.
+    #[error("the file was written by a newer release (format {0}), and is left for that release")]
+    Newer(u32),
 }
 
 /// Encodes the content of a file.
@@ -116,19 +119,26 @@ pub fn encode<T: serde::Serialize>(kind: Kind, value: &T) -> io::Result<Vec<u8>>
 /// Decodes the content of a file.
 ///
 /// # Errors
-/// If they are damaged.
-pub fn decode<T: serde::de::DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, Damage> {
+/// If it is damaged, or of a newer format.
+pub fn decode<T: serde::de::DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, ReadError> {
+    let mut words = bytes.split(u8::is_ascii_whitespace).map(String::from_utf8_lossy);
+    if words.next().is_some_and(|magic| magic == kind.magic())
+        && let Some(Ok(version)) = words.next().map(|version| version.parse::<u32>())
+        && version > VERSION
+    {
+        return Err(ReadError::Newer(version));
+    }
+    Ok(decode_current(kind, bytes)?)
+}
+
+fn decode_current<T: serde::de::DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, Damage> {
     let bad_header = || Damage::Header(kind.magic());
     let line_end = bytes.iter().take(128).position(|b| *b == b'\n').ok_or_else(bad_header)?;
     let header = std::str::from_utf8(&bytes[..line_end]).map_err(|_not_text| bad_header())?;
     let words: Vec<&str> = header.split(' ').collect();
     let [magic, version, length, crc] = words[..] else { return Err(bad_header()) };
-    if magic != kind.magic() {
+    if magic != kind.magic() || version.parse() != Ok(VERSION) {
         return Err(bad_header());
-    }
-    let version: u32 = version.parse().map_err(|_not_a_number| bad_header())?;
-    if version != VERSION {
-        return Err(Damage::Version(version));
     }
     let expected: u64 = length.parse().map_err(|_not_a_number| bad_header())?;
     let crc = u32::from_str_radix(crc, 16).map_err(|_not_a_number| bad_header())?;
@@ -146,7 +156,7 @@ pub fn decode<T: serde::de::DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Resul
 /// Reads a file. `Ok(None)` if it does not exist.
 ///
 /// # Errors
-/// If it cannot be read, or is damaged.
+/// If it cannot be read, is damaged, or is of a newer format.
 pub fn read<T: serde::de::DeserializeOwned>(
     path: &Path,
     kind: Kind,
@@ -180,6 +190,47 @@ pub fn write<T: serde::Serialize>(
     value: &T,
 ) -> io::Result<()> {
     write_bytes(folder, OsStr::new(name), &encode(kind, value)?)
+}
+
+/// Reads a file of which a folder has only one, such as `epoch`. If a newer release wrote it, this reads the file that
+/// [`write_single`] keeps beside it.
+///
+/// # Errors
+/// As [`read()`].
+pub fn read_single<T: serde::de::DeserializeOwned>(
+    folder: &Path,
+    name: &str,
+    kind: Kind,
+) -> Result<Option<T>, ReadError> {
+    match read(&folder.join(name), kind) {
+        Err(ReadError::Newer(_)) => read(&folder.join(beside(name)), kind),
+        other => other,
+    }
+}
+
+/// Like [`write()`], but a file of a newer release stays. This release then has its own, such as `epoch.format-1`.
+///
+/// # Errors
+/// As [`write()`].
+pub fn write_single<T: serde::Serialize>(
+    folder: &Path,
+    name: &str,
+    kind: Kind,
+    value: &T,
+) -> io::Result<()> {
+    match is_newer(&folder.join(name), kind) {
+        true => write(folder, &beside(name), kind, value),
+        false => write(folder, name, kind, value),
+    }
+}
+
+/// Whether a newer release wrote the file.
+pub fn is_newer(path: &Path, kind: Kind) -> bool {
+    matches!(read::<serde::de::IgnoredAny>(path, kind), Err(ReadError::Newer(_)))
+}
+
+fn beside(name: &str) -> String {
+    format!("{name}.format-{VERSION}")
 }
 
 /// Like [`write()`], for any content.
@@ -447,7 +498,7 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Damage, Kind, begin, decode, encode, read, read_begun, write};
+    use super::{Damage, Kind, ReadError, begin, decode, encode, read, read_begun, write};
     use std::fs;
 
     #[test]
@@ -516,6 +567,16 @@ mod tests {
             }
         }
         let other = decode::<String>(Kind::Epoch, &bytes);
-        assert_eq!(other, Err(Damage::Header("quorate-epoch")));
+        assert!(matches!(other, Err(ReadError::Damage(Damage::Header("quorate-epoch")))));
+    }
+
+    #[test]
+    fn a_newer_format_is_known_by_its_first_two_words() {
+        let is_newer =
+            |bytes| matches!(decode::<String>(Kind::Spool, bytes), Err(ReadError::Newer(2)));
+        assert!(
+            is_newer(b"quorate-spool 2 1 0 more words\n\xff") && is_newer(b"quorate-spool 2\n")
+        );
+        assert!(!is_newer(b"quorate-spool 0 1 0\n") && !is_newer(b"quorate-epoch 2 1 0\n"));
     }
 }

@@ -107,7 +107,7 @@ pub fn raise(dir: &StateDir, boot_id: &str, beyond: u64, wait: Duration) -> Resu
     let epoch = found.epoch.max(beyond).saturating_add(1);
     let raised = Epoch { epoch, boot_id: boot_id.to_owned() };
     let path = dir.path().join(FILE);
-    durable::write(dir.path(), FILE, Kind::Epoch, &raised).map_err(io(&path))?;
+    durable::write_single(dir.path(), FILE, Kind::Epoch, &raised).map_err(io(&path))?;
     tracing::info!(epoch, "epoch raised");
     Ok(epoch)
 }
@@ -118,12 +118,12 @@ fn of_process(holder: Option<u32>) -> String {
 
 fn read(dir: &StateDir) -> Result<Option<Epoch>, Error> {
     let path = dir.path().join(FILE);
-    match durable::read(&path, Kind::Epoch) {
+    match durable::read_single(dir.path(), FILE, Kind::Epoch) {
         Ok(found) => Ok(found),
-        Err(ReadError::Damage(damage)) => {
+        Err(error @ (ReadError::Damage(_) | ReadError::Newer(_))) => {
             tracing::warn!(
                 path = %path.display(),
-                %damage,
+                %error,
                 "the epoch file is damaged; creating a new one"
             );
             Ok(None)

@@ -255,6 +255,11 @@ fn forget_in(dir: &StateDir, end: &End<'_>, boot_id: &str) -> io::Result<()> {
                 was_there = true;
                 !end.is_before(&record, boot_id)
             }
+            // It may be of a later ADD or another node name, unless the cluster has ended this attachment.
+            Err(ReadError::Newer(_)) => {
+                was_there = true;
+                !end.released.is_empty()
+            }
             // An unreadable record is of no use any more.
             Err(ReadError::Damage(_) | ReadError::Io(_)) => {
                 was_there = true;

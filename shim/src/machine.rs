@@ -87,7 +87,7 @@ pub fn check(node: &NodeFile, node_file: &Path) -> Result<(), Changed> {
     {
         return Err(changed(&dir, before, now.machine_id));
     }
-    if let Err(error) = durable::write(dir.path(), FILE, Kind::Machine, &now) {
+    if let Err(error) = durable::write_single(dir.path(), FILE, Kind::Machine, &now) {
         tracing::warn!(
             %error,
             folder = %dir.path().display(),
@@ -121,7 +121,7 @@ fn changed(dir: &StateDir, before: Home, now: String) -> Changed {
 
 /// An unreadable file is ignored, and written again.
 fn read(dir: &StateDir) -> Option<Home> {
-    durable::read(&dir.path().join(FILE), Kind::Machine).unwrap_or_else(|error| {
+    durable::read_single(dir.path(), FILE, Kind::Machine).unwrap_or_else(|error| {
         tracing::warn!(
             %error,
             file = FILE,

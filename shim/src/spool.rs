@@ -159,7 +159,7 @@ pub fn first(names: Vec<String>, attachment: &Attachment) -> (Vec<String>, Vec<S
 /// Reads an entry. `Ok(None)` if another run has delivered it meanwhile.
 ///
 /// # Errors
-/// If it cannot be read, or is damaged.
+/// If it cannot be read, is damaged, or is of a newer format.
 pub fn read(dir: &StateDir, name: &str) -> Result<Option<Entry>, ReadError> {
     durable::read(&dir.spool().join(name), Kind::Spool)
 }
@@ -189,6 +189,19 @@ pub fn set_aside(dir: &StateDir, name: &str, reason: &dyn std::fmt::Display) {
     );
     if let Err(error) = fs::rename(&path, &aside) {
         tracing::error!(name, %error, "cannot rename a spool entry that can never be delivered");
+    }
+}
+
+/// Puts back the entries of a newer format that releases up to 0.2.0 have set aside, so that they wait for the release
+/// that wrote them. A late delivery does no harm: its stamp keeps it from ending a newer attachment.
+pub fn put_back_newer(dir: &StateDir) {
+    for name in aside(dir).unwrap_or_default() {
+        let path = dir.spool().join(&name);
+        if durable::is_newer(&path, Kind::Spool)
+            && let Err(error) = fs::rename(&path, path.with_extension(""))
+        {
+            tracing::debug!(name, %error, "cannot put back a spool entry of a newer release");
+        }
     }
 }
 

@@ -15,6 +15,7 @@
 //! | `other-clusters/*/` | | the same files for other clusters, and their `servers`: [`crate::clusters`] |
 //! | `agent.sock` | | where the agent receives [`crate::notice`]s |
 //! | `agent.lock` | once | locked (flock) while an agent runs: one for each node |
+//! | `*.format-1` | durably | in place of `epoch`, `machine` or `servers` while that file is of a newer release |
 //! | `*/.tmp-*` | | files that are being written, or were when a plugin was killed |
 //!
 //! Losing the folder does no lasting harm: the cluster knows the node's highest epoch, and the agent's reconciliation

@@ -38,7 +38,7 @@ pub(crate) fn begun(folder: &Path, kind: Kind, booted: SystemTime) {
         let is_unfinished = |read: Result<Option<IgnoredAny>, ReadError>| match read {
             Ok(content) => content.is_none(),
             Err(ReadError::Damage(damage)) => is_older && is_corrupt(&damage),
-            Err(ReadError::Io(_)) => false,
+            Err(ReadError::Io(_) | ReadError::Newer(_)) => false,
         };
         log_failure(&path, remove_if(&path, kind, is_unfinished).map(drop));
     }
@@ -63,7 +63,7 @@ fn log_failure(path: &Path, removed: io::Result<()>) {
 fn is_corrupt(damage: &Damage) -> bool {
     match damage {
         Damage::Header(_) | Damage::Length { .. } | Damage::Checksum => true,
-        Damage::Version(_) | Damage::Body(_) | Damage::NotAFile | Damage::TooLong => false,
+        Damage::Body(_) | Damage::NotAFile | Damage::TooLong => false,
     }
 }
 

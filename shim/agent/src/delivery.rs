@@ -39,7 +39,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// How a round ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RoundEnd {
-    /// No entries are left.
+    /// No entries are left that this release can deliver.
     Idle,
     /// Time ran out while entries were being delivered.
     OutOfTime,
@@ -104,6 +104,7 @@ async fn round(agent: &Agent, busy: &mut Option<OtherDelivery>) -> RoundEnd {
             return RoundEnd::Failed;
         }
     };
+    clusters::folders(&node.state()).iter().for_each(spool::put_back_newer);
     let (end, ()) =
         tokio::join!(deliver_own(agent, busy, node.clone()), deliver_elsewhere(agent, &node));
     end
@@ -251,12 +252,12 @@ async fn deliver_spool(
         _ => track_other_delivery(agent, busy, None),
     }
     agent.metrics.count_delivery(&delivered);
-    let Delivered { done, set_aside, kept, stopped, is_alone: _ } = delivered;
+    let Delivered { done, set_aside, kept, newer, stopped, is_alone: _ } = delivered;
     if done > 0 || !set_aside.is_empty() {
         tracing::info!(done, set_aside = set_aside.len(), kept, "spool delivered");
     }
     match stopped {
-        None if kept == 0 => RoundEnd::Idle,
+        None if kept == newer => RoundEnd::Idle,
         Some(Stopped::Time) => RoundEnd::OutOfTime,
         // The cause is already logged. If another process delivers, check soon: it may be frozen.
         None | Some(_) => RoundEnd::Failed,

@@ -20,7 +20,6 @@ enum Damage {
     Torn,
     Garbage,
     Flipped,
-    Newer,
     Endless,
     Folder,
     Pipe,
@@ -28,10 +27,10 @@ enum Damage {
     Loop,
 }
 
-use Damage::{Dangling, Empty, Endless, Flipped, Folder, Garbage, Loop, Lost, Newer, Pipe, Torn};
+use Damage::{Dangling, Empty, Endless, Flipped, Folder, Garbage, Loop, Lost, Pipe, Torn};
 
-const ALL: [Damage; 11] =
-    [Lost, Empty, Torn, Garbage, Flipped, Newer, Endless, Folder, Pipe, Dangling, Loop];
+const ALL: [Damage; 10] =
+    [Lost, Empty, Torn, Garbage, Flipped, Endless, Folder, Pipe, Dangling, Loop];
 
 impl Damage {
     /// Replaces the file by it.
@@ -52,7 +51,6 @@ impl Damage {
                 flipped[last] ^= 0x10;
                 write(&flipped);
             }
-            Newer => write(&[b"quorate-epoch 9", &good[15.min(good.len())..]].concat()),
             Endless => write(&vec![b'x'; 300 << 10]),
             Folder => fs::create_dir(path).unwrap(),
             Pipe => assert!(Command::new("mkfifo").arg(path).status().unwrap().success()),
@@ -83,7 +81,7 @@ fn verb(node: &Node, verb: &str) -> Outcome {
 fn without_a_good_node_file_only_del_succeeds_and_spools() {
     for damage in ALL {
         // A node file has no checksum, so it may be valid in spite of a flipped bit.
-        if damage == Flipped || damage == Newer {
+        if damage == Flipped {
             continue;
         }
         let server = Server::healthy();

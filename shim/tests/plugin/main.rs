@@ -8,6 +8,7 @@
 //! - [`files`]: epoch, ledger and spool that are lost, torn or unusable.
 //! - [`notices`]: the log, the datagrams to the agent, trace context, and how messages begin.
 //! - [`damage`]: every file in every state in which it can be found; [`disks`]: full, read-only.
+//! - [`newer_formats`]: files that a newer release left before a rollback.
 //! - [`killed`]: a run that is killed at any of its steps.
 //! - [`pending_calls`]: what happens between spooling a call and delivering it; [`certificates`]: those of the node.
 //! - [`renamed`]: a node that got another name; [`cloned`]: a machine with a copy of a node's disk; [`rewound`]: a
@@ -28,6 +29,7 @@ mod disks;
 mod files;
 mod gc_visibility;
 mod killed;
+mod newer_formats;
 mod notices;
 mod other_verbs;
 mod outage;

@@ -125,6 +125,19 @@ fn stopping_waits_for_a_running_delivery_but_not_for_a_silent_server() {
 }
 
 #[test]
+fn an_entry_of_a_newer_release_is_put_back_and_waits() {
+    let server = Server::start();
+    let node = Node::new();
+    std::fs::create_dir_all(node.dir().spool()).unwrap();
+    std::fs::write(node.dir().spool().join("0-a.release.bad"), "quorate-spool 2\n").unwrap();
+    let agent = node.run(&[&server.endpoint()]);
+    until("a warning", || agent.log().contains("a newer release").then_some(()));
+    node.spool("c1");
+    until("the later entry", || (server.released() == ["c1"] && node.spooled() == 1).then_some(()));
+    assert_eq!(spool::pending(&node.dir()).unwrap(), ["0-a.release"]);
+}
+
+#[test]
 fn a_refused_entry_is_set_aside_and_the_next_ones_are_delivered() {
     let server = Server::start();
     let node = Node::new();
