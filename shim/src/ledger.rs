@@ -171,18 +171,17 @@ pub fn is_expected(dir: &StateDir, attachment: &Attachment) -> bool {
     folder.join(attachment.file_name()).exists() || !folder.exists()
 }
 
-/// Writes a record durably, into the file that [`begin`] created if there is one.
+/// Writes a record durably, into the file that [`begin`] created if there is one. Returns false if a DEL or another ADD
+/// of this attachment removed that file meanwhile. The record is written all the same.
 ///
 /// # Errors
 /// If the record may not survive a power cut. The addresses must not be printed then.
-pub fn finish(dir: &StateDir, begun: Option<Begun>, record: &Record) -> io::Result<()> {
-    if let Some(begun) = begun
-        && begun.finish(Kind::Ledger, record)?
-    {
-        return Ok(());
+pub fn finish(dir: &StateDir, begun: Option<Begun>, record: &Record) -> io::Result<bool> {
+    let Some(begun) = begun else { return write(dir, record).map(|()| true) };
+    if begun.finish(Kind::Ledger, record)? {
+        return Ok(true);
     }
-    // There was a record before, or a DEL or another ADD of this attachment came in between.
-    write(dir, record)
+    write(dir, record).map(|()| false)
 }
 
 /// Reads the record in a file. `Ok(None)` if there is no file, or its ADD is still in progress.

@@ -54,7 +54,8 @@ pub async fn has_future_stamp(
     held.ok().flatten().is_some_and(|held| is_from_the_future(session, &held))
 }
 
-async fn held(
+/// The allocation that the cluster has for an attachment.
+pub(crate) async fn held(
     session: &mut Session,
     attachment: &Attachment,
     deadline: Instant,

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
+use quorate_proto::v1::{self, CreatePoolRequest, PoolSpec};
 use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
@@ -382,4 +382,74 @@ async fn a_cluster_whose_logs_are_all_damaged_is_recovered_from_the_state() -> R
     grow(&mut cluster).await?;
     ensure!(ctl(&cluster, &["pool", "list"])?.contains("blue"), "the state lacks its pool");
     finish(&cluster, [&one, &two], &running.iter().collect::<Vec<_>>()).await
+}
+
+/// The node has no container runtime, so only the cluster knows that the container of this record has had its DEL.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_that_a_del_has_left_does_not_keep_a_node_from_the_restored_cluster() -> Result<()>
+{
+    let mut cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let mut worker = Worker::start(&cluster, "worker-1", RANGE).await?;
+    worker.agent.kill()?;
+    worker.add("gone")?;
+    let record = worker.node.files("ledger")?.remove(0);
+    let content = std::fs::read(&record)?;
+    worker.delete("gone")?;
+    // As the plugins of 0.1.0 and 0.2.0 do when the ADD gets its answer after the DEL.
+    std::fs::write(&record, content)?;
+
+    let (backup, list) = (cluster.folder().join("backup"), cluster.folder().join("nodes"));
+    let (backup, list) = (backup.to_str().context("a path")?, list.to_str().context("a path")?);
+    std::fs::write(list, "local/worker-1")?;
+    ctl(&cluster, &["backup", backup])?;
+    lose_all_disks(&mut cluster)?;
+    cluster.run_subcommand(0, &["restore", "--from", backup])?;
+    cluster.restart(0)?;
+    worker.restart(&cluster, &cluster.endpoints()).await?;
+    until("the node to get an address", PATIENCE, async || {
+        ctl(&cluster, &["recovery", "finish", "--yes", "--nodes", list])?;
+        worker.add("new")
+    })
+    .await?;
+    ensure!(!record.exists());
+    Ok(())
+}
+
+/// A container whose address an operator has released may still run.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_nodes_own_release_shows_that_a_claim_has_ended() -> Result<()> {
+    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    pool(&cluster).await?;
+    let client = cluster.client();
+    for container in ["by-node", "by-operator"] {
+        let (attachment, boot_id) =
+            (requests::attachment("n", "blue", container), "boot".to_owned());
+        let add = v1::AllocateRequest {
+            boot_id: boot_id.clone(),
+            ..requests::allocate(&attachment, "blue")
+        };
+        let held = client.allocate(add.clone(), CALL).await?.allocation.context("an address")?;
+        let cidr = held.addresses[0].cidr.clone();
+        let mut ended_boot_ns = 0;
+        if container == "by-node" {
+            let del = requests::release(&attachment);
+            ended_boot_ns = del.stamp.unwrap_or_default().boot_ns;
+            client.release(del, CALL).await?;
+        } else {
+            let address = cidr.split('/').next().unwrap_or_default();
+            ctl(&cluster, &["address", "release", address, "--owner", container, "--force"])?;
+        }
+        let claim = v1::Claim {
+            attachment: add.attachment,
+            addresses: vec![cidr],
+            spaces: vec![String::new()],
+            stamp: add.stamp,
+            boot_id,
+            ..Default::default()
+        };
+        let report =
+            v1::ReportRequest { node: attachment.node, claims: vec![claim], ..Default::default() };
+        assert_eq!(client.report(report, CALL).await?.differences[0].ended_boot_ns, ended_boot_ns);
+    }
+    Ok(())
 }

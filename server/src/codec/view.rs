@@ -216,6 +216,7 @@ pub fn difference(state: &State, difference: &Difference) -> v1::Difference {
         space: difference.place.space.clone(),
         holder: difference.holder.as_ref().map(attachment),
         kept_back: reservation.is_some_and(|reservation| reservation.spec.identity.is_none()),
+        ended_boot_ns: difference.ended_boot_ns.unwrap_or(0),
     }
 }
 

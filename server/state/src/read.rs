@@ -42,6 +42,8 @@ pub struct Difference {
     pub place: AddressKey,
     /// The owner, if there is one.
     pub holder: Option<AttachmentKey>,
+    /// When the claimant's own node ended it after the claimed ADD, in nanoseconds of the same boot.
+    pub ended_boot_ns: Option<u64>,
 }
 
 impl State {
@@ -362,10 +364,22 @@ impl State {
                     attachment: claim.attachment.clone(),
                     place: AddressKey { space: space.clone(), address },
                     holder: owners().next().map(|owner| owner.attachment.clone()),
+                    ended_boot_ns: self.ended_after(claim),
                 })
             })
         };
         claims.into_iter().flat_map(differs).collect()
+    }
+
+    /// An operator's release does not count: its fence has the stamp of the ADD, not a later one.
+    fn ended_after(&self, claim: &Claim) -> Option<u64> {
+        let node = self.nodes.get(&claim.attachment.node)?;
+        let ended = self.fences.get(&claim.attachment)?.ended;
+        let is_comparable = !claim.boot_id.is_empty()
+            && claim.boot_id == node.boot_id
+            && claim.stamp.epoch >= node.boot_epoch
+            && ended.epoch == node.boot_epoch;
+        (is_comparable && ended.boot_ns > claim.stamp.boot_ns).then_some(ended.boot_ns)
     }
 
     pub(crate) fn sides(&self) -> impl Iterator<Item = (&str, Family, &Side)> {

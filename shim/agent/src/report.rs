@@ -13,7 +13,8 @@ use quorate_client::CallError;
 use quorate_proto::limits::{MAX_CLAIMS, MAX_LIST};
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
-use quorate_shim::ledger::{Kept, Record};
+use quorate_shim::kernel::{self, NetnsState};
+use quorate_shim::ledger::{End, Kept, Record};
 use quorate_shim::session::Session;
 use serde::Serialize;
 
@@ -65,8 +66,8 @@ pub struct Difference {
     pub holder: Option<Attachment>,
     /// True if the address is reserved, so the cluster will not assign it to another container.
     pub kept_back: bool,
-    /// True if the container may be running. False if its network namespace is certainly gone, or a
-    /// newer sandbox of the same pod on this node has taken over the address.
+    /// True if the container may be running. False if its network namespace is certainly gone, a
+    /// newer sandbox of the same pod on this node has taken over the address, or its DEL has come.
     pub alive: bool,
     /// The pod according to the ledger.
     #[serde(skip)]
@@ -218,13 +219,36 @@ async fn once(
         waits |= answer.waits;
         changed |= answer.header.unwrap_or_default().incarnation != begun;
         for difference in answer.differences {
-            report.differences.push(Difference::of(difference, &alive, &by_name));
+            let ended_ns = difference.ended_boot_ns;
+            let mut difference = Difference::of(difference, &alive, &by_name);
+            if let Some(record) = by_name.get(&difference.attachment.file_name()) {
+                difference.alive = difference.alive && !forget_ended(session, record, ended_ns);
+            }
+            report.differences.push(difference);
         }
     }
     if !changed {
         report.incarnation = begun;
     }
     Ok((report, waits && !found.is_empty()))
+}
+
+/// Removes a record whose attachment this node has ended at `ended_ns`, and returns whether it is
+/// one. A DEL leaves such a record if it meets its ADD or is killed, and without a container runtime
+/// nothing else proves that the container is gone.
+///
+/// A machine that was restored from a snapshot may run the container again. So the record stays if
+/// its namespace exists, or if the end lies in the future.
+fn forget_ended(session: &Session, record: &Record, ended_ns: u64) -> bool {
+    let has_ended = (1..=kernel::boot_ns()).contains(&ended_ns)
+        && record.boot_id == session.boot_id
+        && !record.imported
+        && kernel::netns_state(&record.network_namespace()) != NetnsState::Alive;
+    if has_ended {
+        let Record { attachment, stamp, boot_id, .. } = record;
+        session.forget(&End { attachment, stamp: *stamp, boot_id, released: &[] });
+    }
+    has_ended
 }
 
 /// True if `new` is from a newer sandbox of the same pod interface, which takes over the addresses

@@ -162,8 +162,13 @@ impl Call {
             tracing::warn!("{warning}");
             summary.degraded_reason = "CONFIG_WARNING";
         }
+        let was_expected = ledger::is_expected(&session.dir, &self.attachment);
         let outcome = match self.keep(session, begun, &request, (&allocation, incarnation)) {
-            Ok(()) => result_of(&self.addressing, &allocation.addresses)
+            Ok(is_alone) if !(was_expected && is_alone) && self.forget_if_ended(session).await => {
+                let text = "a DEL released the addresses while this ADD was running";
+                Err(failure::of_node("FENCED", &self.pools, "retry with a new ADD", &text))
+            }
+            Ok(_) => result_of(&self.addressing, &allocation.addresses)
                 .and_then(|result| Ok(result.to_json(self.version)?)),
             Err(failure) => Err(failure),
         };
@@ -299,14 +304,15 @@ impl Call {
         thread::Builder::new().spawn(move || ledger::begin(&dir, &attachment)).ok()
     }
 
-    /// Writes the ledger record. Without it the addresses must not be printed.
+    /// Writes the ledger record. Without it the addresses must not be printed. Returns false if another run removed
+    /// its file meanwhile.
     fn keep(
         &self,
         session: &mut Session,
         begun: io::Result<Option<Begun>>,
         request: &v1::AllocateRequest,
         (allocation, incarnation): (&v1::Allocation, String),
-    ) -> Result<(), Failure> {
+    ) -> Result<bool, Failure> {
         let stamp =
             session.stamp(EpochPolicy::Required).map_err(|error| self.epoch_failure(&error))?;
         // The network reaches the node's own cluster by other endpoints, and the agent reports only the main ledger.
@@ -332,6 +338,18 @@ impl Call {
             let error = format!("{}: {error}", dir.ledger().display());
             failure::of_node("LEDGER", &self.pools, remedy, &error)
         })
+    }
+
+    /// After a DEL has met this ADD, only the cluster knows which came last. If the attachment has ended, this removes
+    /// the record again and returns true. Without an answer the record stays for the agent.
+    async fn forget_if_ended(&self, session: &mut Session) -> bool {
+        let held = rewind::held(session, &self.attachment, self.deadline).await;
+        let (Ok(None), Ok(stamp)) = (held, session.stamp(EpochPolicy::Required)) else {
+            return false;
+        };
+        let (attachment, boot_id) = (&self.attachment, &session.boot_id);
+        session.forget(&End { attachment, stamp, boot_id, released: &[] });
+        true
     }
 
     /// Releases the addresses that this ADD got and cannot use. Those of an earlier ADD stay, because the abort is

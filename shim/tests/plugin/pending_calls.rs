@@ -1,7 +1,7 @@
 //! What can happen between spooling a call and delivering it, and its effect on the ledger.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
 use serde_json::{Value, json};
@@ -108,6 +108,35 @@ fn a_late_release_keeps_the_record_of_a_newer_add() {
     assert_eq!(server.names(), "allocate release release");
     assert!(node.names("spool").is_empty());
     assert_eq!(node.names("ledger"), ["c1:eth0:net"]);
+}
+
+/// The DEL removes the file that the ADD has begun, before the answer to the ADD arrives.
+#[test]
+fn an_add_that_meets_a_del_keeps_its_record_only_if_it_keeps_the_address() {
+    for del_came_last in [true, false] {
+        let server = Server::healthy();
+        let node = Node::of(&server);
+        fs::create_dir_all(node.state().join("ledger")).unwrap();
+        let record = node.state().join("ledger/c1:eth0:net");
+        server.set_script(move |call| match call {
+            Call::Allocate(_) => {
+                let start = Instant::now();
+                while fs::remove_file(&record).is_err() {
+                    assert!(start.elapsed() < Duration::from_secs(10), "no record was begun");
+                    std::thread::yield_now();
+                }
+                Reply::Healthy
+            }
+            Call::GetAttachment(_) if del_came_last => Reply::HoldsNothing,
+            _ => Reply::Healthy,
+        });
+        let outcome = node.add_one();
+        match del_came_last {
+            true => assert!(outcome.assert_error(11).starts_with("FENCED"), "{outcome:?}"),
+            false => drop(outcome.assert_ok()),
+        }
+        assert_eq!(node.names("ledger").is_empty(), del_came_last);
+    }
 }
 
 #[test]

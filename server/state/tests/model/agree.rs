@@ -146,6 +146,7 @@ fn differences(state: &State, model: &Model, who: &AttachmentKey, places: &[Addr
             attachment: who.clone(),
             place: place.clone(),
             holder: holder.cloned(),
+            ended_boot_ns: None,
         })
     });
     assert_eq!(reported, wanted.collect::<Vec<_>>(), "what {who} claims");

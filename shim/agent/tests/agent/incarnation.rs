@@ -40,8 +40,8 @@ fn an_incarnation_that_lacks_addresses_in_use_is_not_pinned() {
         attachment: Some(node.attachment("c1").to_wire()),
         address: "10.0.0.5".into(),
         space: "default".into(),
-        holder: None,
         kept_back,
+        ..Default::default()
     };
     server.set_differences(vec![difference(false)]);
     server.set_incarnation("birth-2");
@@ -69,8 +69,7 @@ fn without_a_pinned_incarnation_a_cluster_that_lacks_addresses_is_not_pinned() {
         attachment: Some(node.attachment("c1").to_wire()),
         address: "10.0.0.5".into(),
         space: "default".into(),
-        holder: None,
-        kept_back: false,
+        ..Default::default()
     }]);
     let agent = node.run(&[&server.endpoint()]);
     until("the refusal to pin", || {

@@ -21,7 +21,7 @@ fn difference(container: &str, holder: Option<&str>) -> v1::Difference {
         address: "10.0.0.5".into(),
         space: "default".into(),
         holder: holder.map(|holder| attachment(holder).to_wire()),
-        kept_back: false,
+        ..v1::Difference::default()
     }
 }
 
@@ -92,6 +92,26 @@ async fn a_running_container_that_the_cluster_does_not_know_prevents_pinning() {
             assert!(one.alive);
             assert_eq!(one.holder, holder.map(attachment));
         }
+    }
+}
+
+#[tokio::test]
+async fn a_record_that_its_del_has_left_is_removed_unless_the_container_may_run_again() {
+    // The namespace, when the cluster says that the attachment ended, and whether the record stays.
+    for (name, ended_boot_ns, stays) in
+        [("unseen", 2, false), ("unseen", 0, true), ("unseen", u64::MAX, true), ("alive", 2, true)]
+    {
+        let node = Node::new();
+        let netns = if name == "alive" { node.netns.alive(name) } else { v1::Netns::default() };
+        node.write(&node.record(name, &netns));
+        let answer = vec![v1::Difference { ended_boot_ns, ..difference(name, None) }];
+        node.cluster.differ(&[answer.clone(), answer]);
+        let may_pin = report(&node).await.may_pin();
+        assert_eq!(
+            (node.recorded().len() == 1, may_pin),
+            (stays, !stays),
+            "{name} {ended_boot_ns}"
+        );
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) enum Reply {
     Addresses(Vec<v1::Address>),
     /// A release that is taken, and is older than what it would end.
     FreesNothing,
+    /// To a read of an attachment: it has ended.
+    HoldsNothing,
     /// To a ping: slots without a free address.
     Full(Vec<v1::FullSlot>),
 }
@@ -134,6 +136,10 @@ impl Cluster {
                 other => panic!("addresses answer an ADD, and not {other:?}"),
             },
             Reply::FreesNothing => answer(v1::ReleaseResponse::default()),
+            Reply::HoldsNothing => {
+                self.state().allocations.clear();
+                self.state().answer(call)
+            }
             Reply::Full(full) => answer(v1::PingResponse { header: None, full }),
         }
     }
