@@ -40,17 +40,15 @@ fn restart_with_build(cluster: &mut Cluster, i: usize, build: &Binaries) -> Resu
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn an_old_build_cannot_join_a_newer_cluster() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let arguments = vec!["--rehearse-upgrade=1".to_owned()];
-    let config = Config {
-        replicas: 4,
-        initial_members: Some(3),
-        initialize: false,
-        arguments,
-        ..Config::default()
-    };
+    let [first, second] = Release::ALL.map(cannot_join);
+    futures::future::try_join(first, second).await.map(drop)
+}
+
+async fn cannot_join(release: Release) -> Result<()> {
+    let released = release.binaries()?;
+    let config =
+        Config { replicas: 4, initial_members: Some(3), initialize: false, ..Config::default() };
     let mut cluster = Cluster::start(config).await?;
-    cluster.restart_with(3, "--rehearse-upgrade", "0")?;
     restart_with_build(&mut cluster, 3, &released)?;
     cluster.wait_for_answer(3).await?;
     let members = (0..3).map(|i| cluster.endpoint(i).clone());

@@ -1,0 +1,277 @@
+//! The files that a cluster of each release left: the data folders of three replicas, a backup, the files of a node,
+//! and what `quoratectl -o json` printed last. The release of `web-7` waits in the node's spool.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testbed::cluster::location::Location;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::{Call, Plugin};
+use quorate_testbed::wait::until;
+use serde_json::{Value, json};
+
+/// The JSON files that a sample may have, and the commands that printed them.
+const LISTS: [(&str, &str); 6] = [
+    ("addresses", "address list"),
+    ("pools", "pool list"),
+    ("reservations", "reservation list"),
+    ("resting", "address list --resting"),
+    ("history", "history"),
+    ("audit", "audit"),
+];
+
+struct Format {
+    name: &'static str,
+    archive: &'static [u8],
+    /// How many of [`LISTS`] it has.
+    lists: usize,
+    /// Network and interface of the node's containers.
+    attachment: (&'static str, &'static str),
+}
+
+const FORMATS: [Format; 2] = [
+    Format {
+        name: "format-1",
+        archive: include_bytes!("format-1.tar.gz"),
+        lists: 3,
+        attachment: ("blue", "eth0"),
+    },
+    Format {
+        name: "format-2",
+        archive: include_bytes!("format-2.tar.gz"),
+        lists: 6,
+        attachment: ("net", "net1"),
+    },
+];
+
+struct Sample {
+    format: Format,
+    folder: tempfile::TempDir,
+}
+
+/// The events of the samples must not become too old for the log of changes.
+fn config() -> Config {
+    let arguments = vec!["--history-days=36500".to_owned()];
+    Config { initialize: false, arguments, ..Config::default() }
+}
+
+impl Sample {
+    fn unpack(format: Format) -> Result<Sample> {
+        let folder = tempfile::tempdir()?;
+        let archive = folder.path().join("sample.tar.gz");
+        std::fs::write(&archive, format.archive)?;
+        let unpacked =
+            Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(folder.path()).status()?;
+        ensure!(unpacked.success(), "the sample could not be unpacked");
+        Ok(Sample { format, folder })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(self.format.name).join(name)
+    }
+
+    /// Starts a cluster on the data folders of the three replicas.
+    async fn cluster(&self) -> Result<Cluster> {
+        let mut locations = Location::on_loopback(3, self.folder.path())?;
+        for (i, location) in locations.iter_mut().enumerate() {
+            location.data = self.path(&format!("replica-{i}"));
+        }
+        let cluster = Cluster::start(Config { locations, ..config() }).await?;
+        cluster.ready().await?;
+        Ok(cluster)
+    }
+
+    /// Starts one replica from the backup.
+    async fn restored(&self) -> Result<Cluster> {
+        let mut cluster = Cluster::start(Config { replicas: 1, ..config() }).await?;
+        cluster.wipe(0)?;
+        let backup = self.path("quorate.backup");
+        cluster.run_subcommand(0, &["restore", "--from", backup.to_str().context("a path")?])?;
+        cluster.restart(0)?;
+        cluster.ready().await?;
+        Ok(cluster)
+    }
+
+    /// All JSON files, by name.
+    fn printed(&self) -> Result<Value> {
+        let read = |name| anyhow::Ok(std::fs::read(self.path(&format!("{name}.json")))?);
+        let lists = LISTS[..self.format.lists].iter();
+        lists.map(|(name, _)| Ok((*name, serde_json::from_slice::<Value>(&read(name)?)?))).collect()
+    }
+
+    /// Checks that the cluster prints the rows of `then`.
+    async fn is_in(&self, cluster: &Cluster, then: &Value) -> Result<()> {
+        // A cool-down may end between two of the commands.
+        until(&format!("the rows of {}", self.format.name), PATIENCE, async || {
+            let lists = LISTS[..self.format.lists].iter();
+            let now: Result<Value> =
+                lists.map(|(name, line)| Ok((*name, list(cluster, line)?))).collect();
+            let (mut then, mut now) = (then.clone(), now?);
+            let_time_pass(&mut then, &mut now)?;
+            let lost = lost(&then, &now, "");
+            ensure!(lost.is_none(), "{}", lost.unwrap_or_default());
+            Ok(())
+        })
+        .await
+    }
+
+    /// The plugin of this build with the files of the node.
+    fn plugin(&self, cluster: &Cluster) -> Result<Plugin> {
+        let file = self.path("node/node.json");
+        let mut node: Value = serde_json::from_slice(&std::fs::read(&file)?)?;
+        node["endpoints"] = json!(cluster.endpoints());
+        node["stateDir"] = json!(self.path("node/state"));
+        std::fs::write(&file, node.to_string())?;
+        let ipam = json!({"type": "quorate", "pools": ["blue"], "nodeFile": file});
+        let name = self.format.attachment.0;
+        let network = json!({"cniVersion": "1.0.0", "name": name, "type": "bridge", "ipam": ipam});
+        Plugin::new(cluster.binaries().plugin(), self.path("node/network.json"), &network)
+    }
+
+    /// The node continues where it stopped: the spooled release is delivered, and nothing else is released. Returns the
+    /// containers that have addresses then.
+    async fn continues(&self, cluster: &Cluster) -> Result<BTreeSet<String>> {
+        let mut expected = containers(cluster)?;
+        ensure!(expected.remove("web-7") && expected.remove("web-1"));
+        let plugin = self.plugin(cluster)?;
+        let ifname = self.format.attachment.1;
+        let run = |verb, container| plugin.run(Call { ifname, ..Call::new(verb, container) });
+        let address = run("ADD", "new")?.addresses()?.remove(0);
+        let then = self.printed()?["addresses"].to_string();
+        ensure!(!then.contains(&format!("\"{address}\"")), "{address} was given to two containers");
+        expected.insert("new".to_owned());
+        until("the spooled release to be delivered", PATIENCE, async || {
+            run("DEL", "unknown")?.succeeded()?;
+            ensure!(!containers(cluster)?.contains("web-7"), "web-7 still has its address");
+            anyhow::Ok(())
+        })
+        .await?;
+        // The released plugin has written it into its ledger.
+        run("DEL", "web-1")?.succeeded()?;
+        ensure!(containers(cluster)? == expected, "{:?}", containers(cluster)?);
+        Ok(expected)
+    }
+}
+
+fn list(cluster: &Cluster, line: &str) -> Result<Value> {
+    let words: Vec<&str> = line.split(' ').chain(["-o", "json"]).collect();
+    Ok(serde_json::from_str(&cluster.ctl(&words)?)?)
+}
+
+fn containers(cluster: &Cluster) -> Result<BTreeSet<String>> {
+    let addresses = list(cluster, "address list")?;
+    let addresses = addresses["addresses"].as_array().context("no list")?;
+    let ids = addresses.iter().filter_map(|address| address["containerId"].as_str());
+    Ok(ids.map(str::to_owned).collect())
+}
+
+/// Moves the rests in `then` to the cluster time of `now`, and drops the changes from `now` that were made since.
+fn let_time_pass(then: &mut Value, now: &mut Value) -> Result<()> {
+    if then.get("resting").is_none() {
+        return Ok(());
+    }
+    let rows = |all: &Value, list: &str| all[list].as_array().cloned().unwrap_or_default();
+    for log in ["history", "audit"] {
+        let mut changes = rows(&now[log], "changes");
+        changes.drain(..changes.len().saturating_sub(rows(&then[log], "changes").len()));
+        now[log]["changes"] = changes.into();
+    }
+    // The last address waits for `db-2`, for 30 days.
+    let ms = |row: &Value, key: &str| row["rest"][key].as_i64().unwrap_or_default();
+    let rested =
+        |all: &Value| rows(&all["resting"], "addresses").last().map(|row| ms(row, "restedMs"));
+    let passed = rested(now).context("no address rests")? - rested(then).unwrap_or_default();
+    ensure!((-1_000..3_600_000).contains(&passed), "cluster time has moved by {passed} ms");
+    let mut resting = rows(&then["resting"], "addresses");
+    for row in &mut resting {
+        let (rested, left) = (ms(row, "restedMs") + passed, ms(row, "leftMs") - passed);
+        (row["rest"]["restedMs"], row["rest"]["leftMs"]) = (rested.into(), left.into());
+    }
+    // On a busy machine, the 30 seconds of the first address run out.
+    if ms(&resting[0], "leftMs") <= 0 {
+        resting.remove(0);
+        let blue = then["pools"]["pools"][1].as_object_mut().context("no pool")?;
+        let counts = json!({"cooling": 1, "resting": 1, "free": 65_505, "freeText": "65505"});
+        blue.extend(counts.as_object().cloned().unwrap_or_default());
+    }
+    then["resting"]["addresses"] = resting.into();
+    Ok(())
+}
+
+/// Describes the first value of `then` that `now` lacks or has changed. Additional keys in `now` are fine.
+fn lost(then: &Value, now: &Value, at: &str) -> Option<String> {
+    match (then, now) {
+        (Value::Object(then), Value::Object(now)) => then.iter().find_map(|(key, then)| {
+            let at = format!("{at}.{key}");
+            match now.get(key) {
+                None => Some(format!("{at} is missing")),
+                Some(now) => lost(then, now, &at),
+            }
+        }),
+        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
+            let mut pairs = then.iter().zip(now).enumerate();
+            pairs.find_map(|(i, (then, now))| lost(then, now, &format!("{at}[{i}]")))
+        }
+        _ => (then != now).then(|| format!("{at}: {then} has become {now}")),
+    }
+}
+
+/// Raises the cluster version, and restarts all replicas on what this build has written.
+async fn upgrade(cluster: &mut Cluster) -> Result<()> {
+    let raised = cluster.ctl(&["cluster", "upgrade", "--yes"])?;
+    cluster.agreement().await?;
+    ensure!(cluster.status(0).await?.cluster_version == quorate_state::VERSION, "{raised}");
+    for i in 0..cluster.size() {
+        ensure!(cluster.terminate(i).await?.success());
+        cluster.restart(i)?;
+    }
+    cluster.ready().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_data_of_released_replicas_is_complete() -> Result<()> {
+    for format in FORMATS {
+        let sample = Sample::unpack(format)?;
+        let mut cluster = sample.cluster().await?;
+        sample.is_in(&cluster, &sample.printed()?).await?;
+        let expected = sample.continues(&cluster).await?;
+        upgrade(&mut cluster).await?;
+        ensure!(containers(&cluster)? == expected, "{:?}", containers(&cluster)?);
+        cluster.agreement().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_data_of_released_replicas_is_complete_after_the_upgrade() -> Result<()> {
+    for format in FORMATS {
+        let sample = Sample::unpack(format)?;
+        let mut cluster = sample.cluster().await?;
+        upgrade(&mut cluster).await?;
+        sample.is_in(&cluster, &sample.printed()?).await?;
+        sample.continues(&cluster).await?;
+        cluster.agreement().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_of_the_releases_can_be_restored_and_upgraded() -> Result<()> {
+    for format in FORMATS {
+        let sample = Sample::unpack(format)?;
+        let mut then = sample.printed()?;
+        for log in ["history", "audit"] {
+            // A backup cannot contain the record of its own call.
+            if let Some(Value::Array(changes)) = then.pointer_mut(&format!("/{log}/changes")) {
+                ensure!(changes.remove(0)["method"] == "Backup");
+            }
+        }
+        let mut cluster = sample.restored().await?;
+        sample.is_in(&cluster, &then).await?;
+        upgrade(&mut cluster).await?;
+        sample.is_in(&cluster, &then).await?;
+    }
+    Ok(())
+}
