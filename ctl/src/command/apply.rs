@@ -4,10 +4,15 @@ mod expansion;
 mod file;
 mod objects;
 
+use std::collections::BTreeSet;
+
+use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
 use super::pool::{note_if_widened, warn_about_outsiders};
+use super::reservation::warn_if_outside;
 use crate::cli::apply::ApplyArgs;
+use crate::cli::parse::Range;
 use crate::cli::pool::PoolName;
 use crate::error::{Error, Result};
 use crate::output;
@@ -21,9 +26,10 @@ pub(super) async fn run(session: &Session, arguments: ApplyArgs) -> Result<()> {
     for path in &files {
         file::read(path, &mut request)?;
     }
-    let answer = apply(session, request).await?;
+    let answer = apply(session, request.clone()).await?;
     let changes = answer.pools.clone();
     output::write(session.output, &Diff::new(answer, dry_run))?;
+    warn_about_reservations(session, &request, &changes).await;
     for change in changes {
         let Some((before, after)) = change.before.zip(change.after) else { continue };
         note_if_widened(&before, &after);
@@ -32,6 +38,37 @@ pub(super) async fn run(session: &Session, arguments: ApplyArgs) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Judges the reservations of the file by the pools as they are after it, also in a dry run.
+async fn warn_about_reservations(
+    session: &Session,
+    file: &v1::ApplyPoolsRequest,
+    changes: &[v1::PoolChange],
+) {
+    let reservations = file.reservations.iter().filter_map(|one| {
+        let first = one.first.parse().ok()?;
+        Some((or_default(&one.space), Range { first, last: one.last.parse().unwrap_or(first) }))
+    });
+    let deleted = changes.iter().filter(|change| change.after.is_none());
+    let deleted: BTreeSet<_> = deleted
+        .filter_map(|change| change.before.as_ref())
+        .map(|one| (&one.space, &one.name))
+        .collect();
+    let as_applied = |pools: &mut Vec<v1::PoolStatus>| {
+        pools.retain(|pool| {
+            pool.spec.as_ref().is_some_and(|one| !deleted.contains(&(&one.space, &one.name)))
+        });
+        pools.extend(file.pools.iter().map(|one| v1::PoolStatus {
+            spec: Some(v1::PoolSpec { space: or_default(&one.space).to_owned(), ..one.clone() }),
+            ..Default::default()
+        }));
+    };
+    warn_if_outside(session, &Vec::from_iter(reservations), as_applied).await;
+}
+
+fn or_default(space: &str) -> &str {
+    if space.is_empty() { DEFAULT_SPACE } else { space }
 }
 
 /// Gets the diff, and applies exactly that. An empty one is not sent: a job that applies its file every minute would fill

@@ -13,6 +13,9 @@ use crate::session::Session;
 use crate::view::apply::FileVersion;
 use crate::view::{Deleted, Reservation};
 
+/// Most reservations that are named in warnings.
+const MAX_WARNINGS: usize = 10;
+
 pub(super) async fn run(session: &Session, command: ReservationCommand) -> Result<()> {
     match command {
         ReservationCommand::List { space } => list(session, space).await,
@@ -26,7 +29,7 @@ pub(super) async fn run(session: &Session, command: ReservationCommand) -> Resul
                 revision: None,
             };
             create(session, reservation).await?;
-            warn_if_outside(session, range, &space).await;
+            warn_if_outside(session, &[(&space, range)], |_stored| {}).await;
             if let Some(identity) = identity
                 && let Err(error) = warn_about_identity(session, &identity).await
             {
@@ -90,27 +93,42 @@ async fn create(session: &Session, reservation: v1::Reservation) -> Result<()> {
     output::write(session.output, &Reservation::from(reservation))
 }
 
-/// Only a warning, because the pool may be created later.
-async fn warn_if_outside(session: &Session, range: Range, space: &str) {
-    let pools = match spaces::pools(session, "", session.budget()).await {
+/// Warns of reservations, each with its space, that no pool of that space has. Only a warning, because the pool may be
+/// created later. `change` turns the stored pools into those that count.
+pub(super) async fn warn_if_outside(
+    session: &Session,
+    reservations: &[(&str, Range)],
+    change: impl FnOnce(&mut Vec<v1::PoolStatus>),
+) {
+    if reservations.is_empty() {
+        return;
+    }
+    let mut pools = match spaces::pools(session, "", session.budget()).await {
         Ok(pools) => pools,
         Err(error) => {
             return print_note(&format!("note: could not check whether a pool has it: {error}"));
         }
     };
-    let holding = spaces::with_pool_for(&pools, range);
-    if holding.contains(space) {
-        return;
+    change(&mut pools);
+    let covered = spaces::Covered::by(&pools);
+    let mut outside = reservations.iter().filter(|(space, range)| !covered.has(space, *range));
+    for &(space, range) in outside.by_ref().take(MAX_WARNINGS) {
+        let holding = spaces::with_pool_for(&pools, range);
+        let range = range_text(&range.first.to_string(), &range.last.to_string());
+        let mut warning = format!(
+            "warning: no pool of space {space} has {range}, so this reservation has no effect yet"
+        );
+        if !holding.is_empty() {
+            let others = spaces::joined(&holding);
+            warning.push_str(&format!(
+                ". Pools of other spaces do: {others}. Choose one with --space, or with `space` in a file"
+            ));
+        }
+        print_note(&warning);
     }
-    let range = range_text(&range.first.to_string(), &range.last.to_string());
-    let mut warning = format!(
-        "warning: no pool of space {space} has {range}, so this reservation has no effect yet"
-    );
-    if !holding.is_empty() {
-        let others = spaces::joined(&holding);
-        warning.push_str(&format!(". Pools of other spaces do: {others}. Choose one with --space"));
+    if let more @ 1.. = outside.count() {
+        print_note(&format!("warning: further reservations that have no effect yet: {more}"));
     }
-    print_note(&warning);
 }
 
 /// Warns if the identity fits pods of several Kubernetes clusters, or may not fit any.

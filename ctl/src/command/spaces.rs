@@ -1,6 +1,6 @@
 //! Address spaces. The service has no list of them: a space exists as long as a pool belongs to it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -10,6 +10,8 @@ use quorate_proto::v1;
 use super::pages;
 use crate::cli::parse::Range;
 use crate::error::{Error, Result};
+use crate::foreign::number;
+use crate::handover::spans::Spans;
 use crate::session::Session;
 
 /// The pools of a space, or of all spaces if `space` is empty.
@@ -49,6 +51,26 @@ fn overlaps(spec: &v1::PoolSpec, Range { first, last }: Range) -> bool {
     let Ok(net) = spec.cidr.parse::<IpNet>() else { return false };
     let (lowest, highest): (IpAddr, IpAddr) = (net.network(), net.broadcast());
     lowest.is_ipv4() == first.is_ipv4() && lowest <= last && first <= highest
+}
+
+/// The networks of many pools, by space and family, for testing many ranges.
+pub(super) struct Covered<'a>(BTreeMap<(&'a str, bool), Spans>);
+
+impl<'a> Covered<'a> {
+    pub(super) fn by(pools: &'a [v1::PoolStatus]) -> Covered<'a> {
+        let mut nets = BTreeMap::<_, Vec<_>>::new();
+        for spec in pools.iter().filter_map(|pool| pool.spec.as_ref()) {
+            let Ok(net) = spec.cidr.parse::<IpNet>() else { continue };
+            nets.entry((spec.space.as_str(), net.addr().is_ipv4())).or_default().push(net);
+        }
+        Covered(nets.into_iter().map(|(key, nets)| (key, Spans::of_nets(&nets))).collect())
+    }
+
+    /// Whether a pool of the space has any address of the range.
+    pub(super) fn has(&self, space: &'a str, Range { first, last }: Range) -> bool {
+        let range = Spans::new([(number(first), number(last))]);
+        self.0.get(&(space, first.is_ipv4())).is_some_and(|nets| !range.within(nets).is_empty())
+    }
 }
 
 /// The names, separated by commas.

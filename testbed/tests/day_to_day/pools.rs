@@ -130,6 +130,38 @@ async fn ten_thousand_reservations_are_applied_and_pruned_through_a_follower() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_warned_of_reservations_that_protect_nothing() -> Result<()> {
+    let cluster = with_pool(None).await?;
+    save(
+        &cluster,
+        "version: 1\npools: [{name: lab, space: lab, cidr: 10.7.0.0/24}]\n\
+         reservations: [{first: 10.7.0.1}, {first: 10.7.0.2, space: lab}, {first: 10.1.0.1}]",
+    )?;
+    for (flags, count) in [(" --dry-run", 1), ("", 1), (" --prune --dry-run", 2)] {
+        let (_, notes) = run(&cluster, &format!("apply -f f.yaml{flags}"))?;
+        ensure!(notes.contains("no pool of space default has 10.7.0.1,"), "{notes}");
+        ensure!(
+            notes.contains("other spaces do: lab") && notes.lines().count() == count,
+            "{notes}"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_counts_addresses_that_another_pool_gave() -> Result<()> {
+    let cluster = with_pool(None).await?;
+    for container in ["a", "b", "c", "d"] {
+        add(&cluster, container).await?;
+    }
+    run(&cluster, "pool create twin --cidr 10.1.0.0/24 --first 10.1.0.2 --exclude 10.1.0.3")?;
+    assert_eq!(run(&cluster, "pool drain twin -o name")?.0, "b\nd\n");
+    run(&cluster, "pool update p --first 10.1.0.9")?;
+    assert_eq!(run(&cluster, "pool drain p -o name")?.0, "a\nb\nc\nd\n");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_pool_shrinks_widens_and_is_drained() -> Result<()> {
     let mut cluster = with_pool(None).await?;
     let held = [add(&cluster, "a").await?, add(&cluster, "b").await?];

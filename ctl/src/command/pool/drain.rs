@@ -1,14 +1,19 @@
 //! Finds the pods that have to restart: after a pool was disabled, or has shrunk.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
+use ipnet::IpNet;
 use quorate_proto::v1;
 use tokio::time::{Instant, sleep};
 
 use super::{PoolError, definition, get, set_disabled};
+use crate::cli::parse;
 use crate::cli::pool::PoolName;
 use crate::command::{pages, print_note};
 use crate::error::{Error, Result};
+use crate::foreign::number;
+use crate::handover::spans::Spans;
 use crate::output::List;
 use crate::session::Session;
 use crate::view::pool::PoolHolder;
@@ -20,10 +25,40 @@ const MAX_FAILURES: u32 = 5;
 /// Most pods that a warning names.
 const NAMED: usize = 10;
 
+/// Some of the addresses in use in the network of a pool.
+enum Selection {
+    /// Those that it has given, and these, whichever pool gave them: after a recovery without a backup, the addresses
+    /// of a pool's pods belong to a pool that is named after the network.
+    Covered(Spans),
+    /// Those that it has given and would no longer give. The cluster selects them.
+    Outside,
+}
+
+impl Selection {
+    /// The addresses between the bounds of a pool, without its exclusions.
+    fn covered_by(spec: &v1::PoolSpec) -> Selection {
+        let bound = |text: &str, default| text.parse().map_or(default, number);
+        let bounds = Spans::new([(bound(&spec.first, 0), bound(&spec.last, u128::MAX))]);
+        let excluded = spec.exclude.iter().filter_map(|text| {
+            text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
+        });
+        Selection::Covered(bounds.without(&Spans::of_nets(&Vec::from_iter(excluded))))
+    }
+
+    fn has(&self, pool: &PoolName, line: &v1::AddressInfo) -> bool {
+        let Selection::Covered(covered) = self else { return true };
+        let Ok(address) = parse::host(&line.address) else { return true };
+        let mut all = line.allocation.iter().flat_map(|allocation| &allocation.addresses);
+        covered.contains(address)
+            || all.any(|one| one.pool == pool.name && parse::host(&one.cidr) == Ok(address))
+    }
+}
+
 pub(super) async fn run(session: &Session, pool: &PoolName, wait: bool) -> Result<()> {
-    set_disabled(session, pool, true).await?;
+    let disabled = set_disabled(session, pool, true).await?;
+    let covered = Selection::covered_by(definition(&disabled)?);
     let mut list = List::new(session.output);
-    let held = holders(session, pool, false, |page| list.write(&page)).await?;
+    let held = holders(session, pool, &covered, |page| list.write(&page)).await?;
     list.finish()?;
     if held > 0 {
         print_note(&format!(
@@ -66,10 +101,12 @@ async fn follow(session: &Session, pool: &PoolName, at_first: usize) -> Result<(
 }
 
 async fn count(session: &Session, pool: &PoolName) -> Result<usize> {
-    if !definition(&get(session, &pool.space, &pool.name).await?)?.disabled() {
+    let now = get(session, &pool.space, &pool.name).await?;
+    let spec = definition(&now)?;
+    if !spec.disabled() {
         return Err(Error::command(PoolError::Enabled(pool.to_string())));
     }
-    holders(session, pool, false, |_page| Ok(())).await
+    holders(session, pool, &Selection::covered_by(spec), |_page| Ok(())).await
 }
 
 /// Names the pods whose addresses the pool would no longer hand out. The change is made, so this cannot fail the command.
@@ -79,7 +116,7 @@ pub(in crate::command) async fn warn_about_outsiders(session: &Session, pool: &P
         named.extend(page.into_iter().take(NAMED - named.len()));
         Ok(())
     };
-    match holders(session, pool, true, keep_first).await {
+    match holders(session, pool, &Selection::Outside, keep_first).await {
         Ok(0) => {}
         Ok(count) => {
             print_note(&format!(
@@ -99,26 +136,26 @@ pub(in crate::command) async fn warn_about_outsiders(session: &Session, pool: &P
     }
 }
 
-/// Passes the holders of the addresses that a pool has given to `each`, page by page, and returns their number.
+/// Passes the holders of some addresses of a pool to `each`, page by page, and returns their number.
 async fn holders(
     session: &Session,
     pool: &PoolName,
-    outside: bool,
+    selection: &Selection,
     mut each: impl FnMut(Vec<PoolHolder>) -> Result<()>,
 ) -> Result<usize> {
     let mut request = v1::ListAddressesRequest {
         space: pool.space.clone(),
         pool: pool.name.clone(),
-        given: true,
-        outside,
+        outside: matches!(selection, Selection::Outside),
         page_size: pages::PAGE_SIZE,
         ..Default::default()
     };
     let mut count = 0;
     loop {
         let answer = session.client.list_addresses(request.clone(), session.budget()).await;
-        let page =
+        let mut page =
             answer.map_err(Error::call(format!("the pods of pool {pool} were not listed")))?;
+        page.addresses.retain(|line| selection.has(pool, line));
         count += page.addresses.len();
         each(page.addresses.into_iter().map(PoolHolder::from).collect())?;
         if !pages::turn(&mut request.page_token, page.next_page_token)? {
