@@ -1,22 +1,26 @@
 //! `quoratectl export-whereabouts`, and the export of `takeover --back`.
 
+use std::collections::BTreeSet;
+
 use quorate_proto::v1;
 use serde_json::{Map, json};
 
-use super::{handovers, print_note};
+use super::{handovers, print_note, spaces};
 use crate::cli::takeover::ExportArgs;
 use crate::error::{Error, Result};
 use crate::foreign::{Inventory, Kind, Kubectl};
-use crate::handover::edit;
-use crate::handover::export::Export;
-use crate::handover::scope::{Scope, SharedRange};
+use crate::handover::export::{Export, Schema};
+use crate::handover::owners::Holding;
+use crate::handover::scope::{Scope, SharedRange, overlap};
 use crate::handover::spans::Spans;
+use crate::handover::{HandoverError, edit};
 use crate::output;
 use crate::session::Session;
 use crate::view::takeover::{ObjectList, some_of};
 
 /// So many entries with the longest names fit into one argument of a program, which has at most 128 KiB.
 const PATCH_ENTRIES: usize = 200;
+const DRY_RUN: &str = "--dry-run=server";
 
 pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ExportArgs) -> Result<()> {
     handovers::check_not_recovering(session).await?;
@@ -25,6 +29,12 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ExportA
     scope.check_movable()?;
     let cluster = handovers::cluster(session, &arguments.cluster).await?;
     let mut export = Export::new(&scope, arguments.whereabouts_namespace.as_deref())?;
+    if arguments.files.is_empty() {
+        // Printing needs no right to write, so the guess from the entries has to do without it.
+        export.schema = accepted_schema(kubectl, &export).unwrap_or(export.schema);
+    }
+    export.check_names()?;
+    check_spaces(session, &scope, &cluster).await?;
     for range in &scope.ranges {
         // The printed pools have their resourceVersion, so no new entry of whereabouts can be overwritten.
         export.add(
@@ -44,6 +54,78 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ExportA
     output::write(session.output, &ObjectList::new(items))
 }
 
+/// An empty export in the form that the installed CRDs take. It tries its writes as dry runs.
+pub(super) fn prepare<'a>(
+    kubectl: &Kubectl,
+    scope: &'a Scope<'a>,
+    namespace: Option<&str>,
+) -> Result<Export<'a>> {
+    let refused = |error: Error| HandoverError::ExportRefused(error.to_string());
+    let mut export = Export::new(scope, namespace)?;
+    export.schema = accepted_schema(kubectl, &export).map_err(refused)?;
+    export.check_names()?;
+    let mut pools = scope.ranges.iter().flat_map(|range| scope.pools(range));
+    if let Some(pool) = pools.find(|pool| pool.meta.namespace == export.namespace) {
+        let nothing = json!({"spec": {"allocations": {}}});
+        let words =
+            edit::patch(Kind::Pools.resource(), &export.namespace, &pool.meta.name, &nothing);
+        let words: Vec<_> = words.iter().map(String::as_str).chain([DRY_RUN]).collect();
+        kubectl.run(&words, b"").map_err(refused)?;
+    }
+    Ok(export)
+}
+
+/// Asks the API server. Reading the CRDs would need a further right, and would not show a webhook that refuses.
+fn accepted_schema(kubectl: &Kubectl, export: &Export<'_>) -> Result<Schema> {
+    let attempt = |schema| {
+        let samples = serde_json::to_vec(&ObjectList::new(export.samples(schema)))?;
+        kubectl.run(&["create", "-f", "-", DRY_RUN], &samples).map(|()| schema)
+    };
+    match attempt(Schema::WithInterface) {
+        Err(error)
+            if ["ifname", "containerid"].iter().any(|key| error.to_string().contains(key)) =>
+        {
+            attempt(Schema::WithContainer)
+        }
+        result => result,
+    }
+}
+
+/// Refuses if pods of the networks have their addresses in another space than the definitions say, where the export
+/// would not find them.
+pub(super) async fn check_spaces(
+    session: &Session,
+    scope: &Scope<'_>,
+    cluster: &str,
+) -> Result<()> {
+    let pools = spaces::pools(session, "", session.budget()).await?;
+    let pools = pools.into_iter().filter_map(|pool| pool.spec);
+    let pools: Vec<_> = pools.filter_map(|one| Some((one.cidr.parse().ok()?, one.space))).collect();
+    for range in &scope.ranges {
+        let others =
+            pools.iter().filter(|(net, space)| overlap(*net, range.net) && *space != range.space);
+        for space in others.map(|(_, space)| space).collect::<BTreeSet<_>>() {
+            let twin = SharedRange { space: space.clone(), net: range.net };
+            let is_ours = |one: &Holding| {
+                let Some(pod) = scope.inventory.pods.get(&one.pod) else { return false };
+                pod.interfaces.iter().any(|interface| {
+                    interface.name == one.attachment.ifname
+                        && interface.addresses.contains(&one.address)
+                        && scope
+                            .users(range)
+                            .any(|(user, _)| user.meta.to_string() == interface.network)
+                })
+            };
+            let holdings = handovers::holdings(session, &twin, cluster).await?;
+            if let Some(Holding { pod, address, .. }) = holdings.into_iter().find(is_ours) {
+                let own = range.space.clone();
+                return Err(HandoverError::OtherSpace(pod, address, twin.space, own).into());
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Writes the objects with kubectl. Patches entries where it can: a busy pool changes faster than it can be replaced.
 pub(super) fn write(kubectl: &Kubectl, export: &Export<'_>) -> Result<()> {
     let (mut create, mut replace) = (Vec::new(), Vec::new());
@@ -55,8 +137,7 @@ pub(super) fn write(kubectl: &Kubectl, export: &Export<'_>) -> Result<()> {
         } else {
             for entries in Vec::from_iter(update.entries.clone()).chunks(PATCH_ENTRIES) {
                 let patch = json!({"spec": {"allocations": Map::from_iter(entries.to_vec())}});
-                let words =
-                    edit::patch("ippools.whereabouts.cni.cncf.io", &export.namespace, name, &patch);
+                let words = edit::patch(Kind::Pools.resource(), &export.namespace, name, &patch);
                 kubectl.run(&words.each_ref().map(String::as_str), b"")?;
             }
         }

@@ -1,8 +1,9 @@
 //! The calls that `import`, `takeover` and `export-whereabouts` share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
+use quorate_proto::limits::{MAX_HANDOVER_BYTES, MAX_HANDOVERS};
 use quorate_proto::v1;
 
 use super::{leaks, pages, print_note};
@@ -10,11 +11,14 @@ use crate::cli::takeover::{ClusterName, Consent};
 use crate::confirm;
 use crate::error::{Error, Result};
 use crate::handover::HandoverError;
-use crate::handover::export::Holding;
+use crate::handover::owners::Holding;
 use crate::handover::scope::{SharedRange, overlap};
 use crate::output::{Style, View};
 use crate::session::Session;
 use crate::view::takeover::some_of;
+
+/// What the cluster counts for each network of a part.
+const NETWORK_BYTES: usize = 45;
 
 pub(super) async fn list(session: &Session) -> Result<Vec<v1::Handover>> {
     let request = v1::ListHandoversRequest { consistency: session.consistency };
@@ -25,20 +29,42 @@ pub(super) async fn list(session: &Session) -> Result<Vec<v1::Handover>> {
 /// The handover of each range. One that is not stored has no revision.
 pub(super) async fn of(session: &Session, ranges: &[SharedRange]) -> Result<Vec<v1::Handover>> {
     let stored = list(session).await?;
-    let of = |SharedRange { space, net }: &SharedRange| {
-        let in_space = stored.iter().filter(|one| one.space == *space);
-        let mut nets = in_space.filter_map(|one| Some((one, one.cidr.parse::<IpNet>().ok()?)));
-        match nets.find(|(_, other)| overlap(*other, *net)) {
-            Some((found, other)) if other == *net => Ok(found.clone()),
-            Some((_, other)) => Err(HandoverError::Resized(*net, other, space.clone()).into()),
-            None => Ok(v1::Handover {
-                space: space.clone(),
-                cidr: net.to_string(),
-                ..Default::default()
-            }),
+    let stored: Vec<_> =
+        stored.iter().filter_map(|one| Some((one, one.cidr.parse::<IpNet>().ok()?))).collect();
+    let of = |SharedRange { space, net }: &SharedRange| match stored
+        .iter()
+        .copied()
+        .find(|(one, other)| one.space == *space && overlap(*other, *net))
+    {
+        Some((found, other)) if other == *net => Ok(found.clone()),
+        Some((_, other)) => Err(HandoverError::Resized(*net, other, space.clone()).into()),
+        None => {
+            Ok(v1::Handover { space: space.clone(), cidr: net.to_string(), ..Default::default() })
         }
     };
     ranges.iter().map(of).collect()
+}
+
+/// The version of the cluster, which decides what a handover can do.
+pub(super) async fn cluster_version(session: &Session) -> Result<u32> {
+    let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
+    Ok(status.map_err(Error::call("the cluster's version was not read"))?.cluster_version)
+}
+
+/// Refuses unless the cluster can store all these handovers. They are stored one by one, and each closes its range.
+pub(super) async fn check_room(session: &Session, planned: &[v1::Handover]) -> Result<()> {
+    let version = cluster_version(session).await?;
+    if version < 2 {
+        return Err(HandoverError::VersionTooLow(version.max(1)).into());
+    }
+    let stored = list(session).await?;
+    let all = stored.iter().chain(planned);
+    let all: BTreeMap<_, _> = all.map(|one| ((&one.space, &one.cidr), one)).collect();
+    let bytes = all.values().map(|one| one.progress.len() + one.part.len() * NETWORK_BYTES).sum();
+    if all.len() > MAX_HANDOVERS || bytes > MAX_HANDOVER_BYTES {
+        return Err(HandoverError::TooMany(all.len(), bytes).into());
+    }
+    Ok(())
 }
 
 /// A cluster that recovers gives no address, and does not know all that are in use.

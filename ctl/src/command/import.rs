@@ -34,9 +34,16 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
     let cluster = handovers::cluster(session, &arguments.cluster).await?;
     let claims = Claims::of(&scope);
     let plan = plan(session, &cluster, &scope, &claims).await?;
+    let possible = async {
+        handovers::check_room(session, &handovers::of(session, &scope.ranges).await?).await
+    };
     if arguments.consent.dry_run {
+        if let Err(error) = possible.await {
+            print_note(&format!("warning: without --dry-run, this would be refused: {error}"));
+        }
         return output::write(session.output, &plan);
     }
+    possible.await?;
     if !arguments.consent.yes {
         handovers::show(session, &plan);
     }
@@ -50,18 +57,15 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
     let summary = send(session, &cluster, &scope, &claims, false).await.inspect_err(|_| {
         print_note("The import is incomplete, so its ranges give no address. Run it again.");
     })?;
-    for (range, handover) in scope.ranges.iter().zip(&mut stored) {
+    let mut left = Vec::new();
+    for (range, mut handover) in scope.ranges.iter().zip(stored) {
         let has_takeover = !handover.progress.is_empty();
         if !has_takeover && !scope.whereabouts_gives(range) {
-            // The agents must reach a revision after the import.
-            handovers::save(session, handover).await?;
-            let agents = Agents::new(&cluster, &claims, &arguments.skip_node);
-            agents.wait(session, handover.revision, async || Ok(true)).await?;
-            handovers::end(session, handover).await?;
+            left.push(handover);
             continue;
         }
         handover.importing = false;
-        handovers::save(session, handover).await?;
+        handovers::save(session, &mut handover).await?;
         if !has_takeover {
             print_note(&format!(
                 "whereabouts still gives addresses of {}, so Quorate gives none. Go on with `quoratectl takeover`.",
@@ -69,7 +73,20 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
             ));
         }
     }
+    open(session, &Agents::new(&cluster, &claims, &arguments.skip_node), left).await?;
     output::write(session.output, &summary)
+}
+
+/// Ends the handovers of ranges that whereabouts has left, after one round of the agents for all of them.
+async fn open(session: &Session, agents: &Agents<'_>, mut left: Vec<v1::Handover>) -> Result<()> {
+    let Some(last) = left.last_mut() else { return Ok(()) };
+    // The agents must reach a revision after the import.
+    handovers::save(session, last).await?;
+    agents.wait(session, last.revision, async || Ok(true)).await?;
+    for handover in &left {
+        handovers::end(session, handover).await?;
+    }
+    Ok(())
 }
 
 /// Asks what an import would do, and warns of users of the ranges that a move would miss.

@@ -72,7 +72,8 @@ fn audit(cli: &Cli, is_live: bool, read: impl Fn() -> Result<Reading>) -> Result
 }
 
 fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
-    let inventory = Inventory::read(kubectl, files, &Kind::ALL)?;
+    let mut inventory = Inventory::read(kubectl, files, &Kind::ALL)?;
+    inventory.follow_pools();
     let Inventory { definitions, pools, reservations, pods, .. } = &inventory;
     // A forgotten kind would turn every address into a finding.
     for (kind, count) in [(Kind::Pools, pools.len()), (Kind::Pods, pods.len())] {

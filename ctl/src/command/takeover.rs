@@ -9,12 +9,14 @@ mod begin;
 mod copy;
 mod definitions;
 mod progress;
+mod verify;
 
 use std::time::Duration;
 
 use ipnet::IpNet;
 
 use self::progress::{MovingRange, Stage};
+use self::verify::Copied;
 use super::{handovers, print_note};
 use crate::cli::takeover::TakeoverArgs;
 use crate::error::Result;
@@ -92,6 +94,7 @@ impl Takeover<'_> {
                     for moving in self.ranges.drain(..).filter(MovingRange::is_stored) {
                         handovers::end(self.session, &moving.handover).await?;
                     }
+                    self.verify(Copied::Yes).await?;
                 }
                 return Ok(());
             }

@@ -9,7 +9,7 @@ use quorate_shim::config::range::{Rules, same_family};
 use quorate_shim::config::{Error, whereabouts};
 use serde_json::Value;
 
-use super::{DefinedRange, Meta};
+use super::{ADDED_KEY, DefinedRange, Meta, OtherPool};
 
 /// Most ranges, and most static addresses, of a definition.
 const MAX_RANGES: usize = 1_024;
@@ -29,6 +29,8 @@ pub(crate) struct Definition {
     /// The host's interface and VLAN, if the main plugin names them.
     pub(crate) link: Option<String>,
     pub(crate) network_name: String,
+    /// The pool that records its pods, if that has another `network_name`. The inventory sets it.
+    pub(crate) other_pool: Option<OtherPool>,
     /// `enable_overlapping_ranges`.
     pub(crate) overlapping: bool,
     /// Whether `node_slice_size` is set.
@@ -116,7 +118,10 @@ impl Definition {
                 (true, base) => base.to_owned(),
             };
             let gateway = range.gateway.or(gateway.filter(|ip| same_family(range.net, *ip)));
-            self.ranges.push(DefinedRange { gateway, pointer, space, ..range });
+            let noted = object[ADDED_KEY].as_array().into_iter().flatten();
+            let noted = noted.filter_map(|net| net.as_str()?.parse().ok());
+            let added = noted.filter(|net| range.exclude.contains(net)).collect();
+            self.ranges.push(DefinedRange { added, gateway, pointer, space, ..range });
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use ipnet::IpNet;
 
 use super::objects::{self, Object};
 use super::pool::splits;
-use super::{DefinedRange, Definition, IpPool, IpReservation, Kubectl, Meta, Pod};
+use super::{DefinedRange, Definition, IpPool, IpReservation, Kubectl, Meta, Pod, naming};
 use crate::error::{Error, Result};
 
 /// A kind of objects.
@@ -50,6 +50,8 @@ pub(crate) struct Inventory {
     pub(crate) pods: BTreeMap<String, Pod>,
     /// Positions of definitions and of their ranges, by `network_name` and range.
     ranges: BTreeMap<(String, IpNet), Vec<(usize, usize)>>,
+    /// Positions of pools, by `network_name` and range.
+    pool_nets: BTreeMap<(String, IpNet), Vec<usize>>,
 }
 
 impl Inventory {
@@ -74,7 +76,22 @@ impl Inventory {
         keep_latest(&mut inventory.reservations, |reservation| &reservation.meta);
         inventory.connect_pools();
         inventory.connect_reservations();
+        let other_pools = naming::other_pools(&inventory);
+        for (definition, other) in inventory.definitions.iter_mut().zip(other_pools) {
+            definition.other_pool = other;
+        }
         Ok(inventory)
+    }
+
+    /// Gives each definition the `network_name` under which whereabouts records all its pods. Its address spaces stay as
+    /// they are, so this is only for judging the records of whereabouts.
+    pub(crate) fn follow_pools(&mut self) {
+        for definition in &mut self.definitions {
+            if let Some(other) = definition.other_pool.as_ref().filter(|other| other.is_only) {
+                definition.network_name.clone_from(&other.network_name);
+            }
+        }
+        self.connect_pools();
     }
 
     /// The definition `NAMESPACE/NAME`.
@@ -89,11 +106,34 @@ impl Inventory {
         &'a self,
         pool: &IpPool,
     ) -> impl Iterator<Item = (&'a Definition, &'a DefinedRange)> + use<'a> {
-        let positions = self.ranges.get(&(pool.network_name.clone(), pool.defined_net()));
+        self.sharing(&pool.network_name, pool.defined_net())
+    }
+
+    /// The definitions that have this `network_name` and exactly this range.
+    pub(crate) fn sharing<'a>(
+        &'a self,
+        network_name: &str,
+        net: IpNet,
+    ) -> impl Iterator<Item = (&'a Definition, &'a DefinedRange)> + use<'a> {
+        let positions = self.ranges.get(&(network_name.to_owned(), net));
         positions.into_iter().flatten().filter_map(|&(definition, range)| {
             let definition = self.definitions.get(definition)?;
             Some((definition, definition.ranges.get(range)?))
         })
+    }
+
+    /// The pools of a `network_name` that have addresses of `net`.
+    pub(crate) fn pools_over<'a>(
+        &'a self,
+        network_name: &str,
+        net: IpNet,
+    ) -> impl Iterator<Item = &'a IpPool> + use<'a> {
+        let key = |net| (network_name.to_owned(), net);
+        let wider = successors(net.supernet(), IpNet::supernet);
+        let wider = wider.filter_map(|wider| self.pool_nets.get(&key(wider)));
+        let inside = self.pool_nets.range(key(net)..=key(net.broadcast().into()));
+        let positions = wider.chain(inside.map(|(_, positions)| positions)).flatten();
+        Vec::from_iter(positions).into_iter().filter_map(|&position| self.pools.get(position))
     }
 
     fn add(&mut self, objects: Vec<Object>) {
@@ -109,8 +149,9 @@ impl Inventory {
         }
     }
 
-    /// Indexes the ranges, and recognizes node slices, which are named `[NETWORK_NAME-]NODE-SLICE`.
+    /// Indexes the ranges and pools, and recognizes node slices, which are named `[NETWORK_NAME-]NODE-SLICE`.
     fn connect_pools(&mut self) {
+        (self.ranges, self.pool_nets) = Default::default();
         let mut sliced = BTreeSet::new();
         for (position, definition) in self.definitions.iter().enumerate() {
             for (at, range) in definition.ranges.iter().enumerate() {
@@ -123,7 +164,7 @@ impl Inventory {
         }
         for pool in &mut self.pools {
             let own = (pool.network_name.clone(), pool.range.trunc());
-            if own.0.is_empty() || self.ranges.contains_key(&own) {
+            if own.0.is_empty() || pool.slice_of.is_some() || self.ranges.contains_key(&own) {
                 continue;
             }
             let mut names = splits(&own.0).rev().map(|(name, _node)| name);
@@ -131,6 +172,10 @@ impl Inventory {
             if let Some((name, net)) = found {
                 (pool.network_name, pool.slice_of) = (name.to_owned(), Some(net));
             }
+        }
+        for (position, pool) in self.pools.iter().enumerate() {
+            let key = (pool.network_name.clone(), pool.range.trunc());
+            self.pool_nets.entry(key).or_default().push(position);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Reads the records of other IPAM plugins. Nothing here needs a Quorate cluster.
 //!
 //! - `inventory`: what Kubernetes knows of whereabouts: each `definition`, `pool` and `pod`.
+//! - `naming`: finds pools that have another `network_name` than their definition shows.
 //! - `objects`: parses the JSON that `kubectl` prints, which `stream` decodes piece by piece.
 //! - [`hostlocal`]: the files of host-local on one node; [`cache`]: the CNI results beside them.
 
@@ -9,6 +10,7 @@ mod definition;
 pub(crate) mod hostlocal;
 mod inventory;
 mod kubectl;
+mod naming;
 mod objects;
 mod pod;
 mod pool;
@@ -18,7 +20,8 @@ mod stream;
 pub(crate) use definition::Definition;
 pub(crate) use inventory::{Inventory, Kind, enclosing};
 pub(crate) use kubectl::{Kubectl, quote};
+pub(crate) use naming::OtherPool;
 pub(crate) use objects::Meta;
-pub(crate) use pod::{Phase, Pod};
+pub(crate) use pod::{Phase, Pod, Workload};
 pub(crate) use pool::{Entry, IpPool, IpReservation, pool_name, reservation_name};
-pub(crate) use range::{DefinedRange, address, number};
+pub(crate) use range::{ADDED_KEY, DefinedRange, address, number};

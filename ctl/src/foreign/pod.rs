@@ -47,7 +47,24 @@ pub(crate) struct Interface {
     pub(crate) addresses: Vec<IpAddr>,
 }
 
+/// Who may have an address alone: a pod, or all launcher pods of a virtual machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Workload<'a> {
+    /// Namespace and name of the pod.
+    Pod(&'a str, &'a str),
+    /// Namespace and name of the virtual machine.
+    Machine(&'a str, &'a str),
+}
+
 impl Pod {
+    pub(crate) fn workload(&self) -> Workload<'_> {
+        let Meta { namespace, name, .. } = &self.meta;
+        match &self.machine {
+            Some(machine) => Workload::Machine(namespace, machine),
+            None => Workload::Pod(namespace, name),
+        }
+    }
+
     /// Whether the pod shows this address on any network.
     pub(crate) fn has(&self, address: IpAddr) -> bool {
         self.ips.contains(&address)

@@ -5,6 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use quorate_shim::config::range::{Range, Rules};
 
+/// The key beside `exclude` that lists what a takeover has added to it. A restore can lose the handover, but not this.
+/// whereabouts ignores keys that it does not know.
+pub(crate) const ADDED_KEY: &str = "quorate_excluded";
+
 /// One range of a network definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DefinedRange {
@@ -14,6 +18,8 @@ pub(crate) struct DefinedRange {
     pub(crate) first: IpAddr,
     pub(crate) last: IpAddr,
     pub(crate) exclude: Vec<IpNet>,
+    /// Those of `exclude` that a takeover has added, according to [`ADDED_KEY`].
+    pub(crate) added: Vec<IpNet>,
     pub(crate) gateway: Option<IpAddr>,
     /// JSON pointer to the object that has its keys `range` and `exclude`.
     pub(crate) pointer: String,
@@ -30,6 +36,7 @@ impl DefinedRange {
             first: usable.first(),
             last: usable.last(),
             exclude: range.exclude,
+            added: Vec::new(),
             gateway: range.gateway,
             pointer: String::new(),
             space: String::new(),

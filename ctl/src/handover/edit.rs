@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use super::HandoverError;
 use super::scope::unfit;
 use super::spans::Spans;
-use crate::foreign::{DefinedRange, Definition};
+use crate::foreign::{ADDED_KEY, DefinedRange, Definition};
 
 /// What a definition is to become.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,12 +28,15 @@ impl Form {
     /// The change in words, for those who make it in git.
     pub(crate) fn advice(self, part: &str) -> String {
         match self {
-            Form::Whereabouts => format!("remove what was added to `exclude` of {part}"),
+            Form::Whereabouts => {
+                format!("remove what was added to `exclude` of {part}, and `{ADDED_KEY}`")
+            }
             Form::Excluding => format!(
-                "set `type` to whereabouts, and add to `exclude` what each range has of {part}"
+                "set `type` to whereabouts, add to `exclude` what each range has of {part}, and list the same in \
+                 `{ADDED_KEY}` beside it"
             ),
             Form::Quorate => {
-                format!("set `type` to quorate, and remove what was added to `exclude` of {part}")
+                format!("set `type` to quorate, and {}", Form::Whereabouts.advice(part))
             }
         }
     }
@@ -54,7 +57,8 @@ impl Division {
     ) -> Division {
         let mut original = BTreeMap::<_, Vec<_>>::new();
         for (definition, defined) in users {
-            for net in defined.exclude.iter().filter(|net| part.contains(net)) {
+            let own = defined.exclude.iter().filter(|net| !defined.added.contains(net));
+            for net in own.filter(|net| part.contains(net)) {
                 original.entry(definition.meta.to_string()).or_default().push(*net);
             }
         }
@@ -71,12 +75,10 @@ impl Division {
             .collect()
     }
 
-    fn has_added(&self, definition: &Definition, exclusion: &Value) -> bool {
+    /// Release 0.2.0, and people who edit by hand, add the part without a note in the definition.
+    fn has_added(&self, definition: &Definition, net: IpNet) -> bool {
         let original = self.original.get(&definition.meta.to_string());
-        let net = exclusion.as_str().and_then(|text| text.parse().ok());
-        net.is_some_and(|net| {
-            self.part.contains(&net) && !original.is_some_and(|nets| nets.contains(&net))
-        })
+        self.part.contains(&net) && !original.is_some_and(|nets| nets.contains(&net))
     }
 }
 
@@ -99,9 +101,17 @@ pub(crate) fn rewritten<'a>(
         let mut exclude = range.get(&key).and_then(Value::as_array).cloned().unwrap_or_default();
         let count = exclude.len();
         if form == Form::Excluding {
-            exclude.extend(division.not_excluded(defined).iter().map(|net| json!(net.to_string())));
+            let new = division.not_excluded(defined);
+            if !new.is_empty() {
+                range.insert(ADDED_KEY.to_owned(), json!([&defined.added[..], &new].concat()));
+            }
+            exclude.extend(new.iter().map(|net| json!(net)));
         } else {
-            exclude.retain(|exclusion| !division.has_added(definition, exclusion));
+            let is_added =
+                |net| defined.added.contains(&net) || division.has_added(definition, net);
+            exclude
+                .retain(|one| !one.as_str().and_then(|net| net.parse().ok()).is_some_and(is_added));
+            range.remove(ADDED_KEY);
         }
         if exclude.len() > MAX_LIST {
             return Err(unfit(
@@ -122,6 +132,9 @@ pub(crate) fn rewritten<'a>(
 /// Parses a definition as Quorate's plugin does, which is stricter than whereabouts.
 pub(crate) fn as_plugin_reads(definition: &Definition) -> Result<Addressing, HandoverError> {
     let mut config: Value = serde_json::from_str(&definition.config).unwrap_or_default();
+    for defined in &definition.ranges {
+        object(&mut config, &defined.pointer).and_then(|range| range.remove(ADDED_KEY));
+    }
     let mut ipam = object(&mut config, &definition.ipam_pointer).cloned().unwrap_or_default();
     // The files are on the nodes, not here.
     while let Some(key) = ["type", "configuration_path", "resolvConf"]

@@ -1,6 +1,9 @@
 //! Why a range cannot move.
 
+use std::net::IpAddr;
+
 use ipnet::IpNet;
+use quorate_proto::limits::{MAX_HANDOVER_BYTES, MAX_HANDOVERS};
 
 use crate::error::Error;
 
@@ -36,14 +39,38 @@ pub(crate) enum HandoverError {
     )]
     Recovering,
     #[error(
-        "{0} is switched already, but Quorate does not know that {1} is in use: run `quoratectl import {0}` now"
+        "{0} is switched already, but Quorate does not know that {1}: run `quoratectl import {0}` now"
     )]
     NotImported(String, String),
     #[error(
-        "{0} is switched already, but whereabouts does not know that {1} is in use: apply the output of \
+        "{0} is switched already, but whereabouts does not know that {1}: apply the output of \
          `quoratectl export-whereabouts {0}` now"
     )]
     NotExported(String, String),
+    #[error(
+        "the definitions are switched, but running pods share an address: {0}. Delete all but one pod of each address, \
+         then run this command again"
+    )]
+    Duplicates(String),
+    #[error(
+        "nothing was changed: the cluster is at version {0}, and this needs version 2. Run `quoratectl cluster upgrade`"
+    )]
+    VersionTooLow(u32),
+    #[error(
+        "nothing was changed: this would make {0} handovers of {1} bytes, and a cluster has at most {MAX_HANDOVERS} \
+         with {MAX_HANDOVER_BYTES} bytes. Name fewer networks, or finish the handovers that `quoratectl doctor` lists"
+    )]
+    TooMany(usize, usize),
+    #[error(
+        "{0} has {1} in address space {2}, but its definition says {3}: the name seems to come from whereabouts.conf on \
+         the nodes. Add it to the definition as network_name"
+    )]
+    OtherSpace(String, IpAddr, String, String),
+    #[error(
+        "Kubernetes refused a dry run of the export, so no address was exported: {0}. Check that whereabouts 0.5 or \
+         later is installed, and that you may write its objects"
+    )]
+    ExportRefused(String),
     #[error(
         "the range is {0} now, but its handover is for {1}. Undo that change. Or, while no definition of it uses \
          Quorate, start again after `quoratectl takeover --abandon {1} --space {2}`"

@@ -8,45 +8,48 @@ use quorate_proto::v1;
 use serde_json::{Map, Value, json};
 
 use super::HandoverError;
-use super::claims::may_run;
-use super::scope::{Scope, SharedRange};
+use super::owners::Holding;
+use super::scope::{Scope, SharedRange, unfit};
 use super::spans::Spans;
 use crate::foreign::{
-    Definition, Entry, IpPool, IpReservation, number, pool_name, reservation_name,
+    Definition, Entry, Inventory, IpPool, IpReservation, number, pool_name, reservation_name,
 };
 
 const API_VERSION: &str = "whereabouts.cni.cncf.io/v1alpha1";
+const RESERVATION: &str = "OverlappingRangeIPReservation";
 
-/// An address that is in use according to Quorate.
-pub(crate) struct Holding {
-    pub(crate) address: IpAddr,
-    pub(crate) attachment: v1::Attachment,
-    /// `NAMESPACE/NAME`. Empty unless it is a pod of this cluster: the reconciler keeps entries without a pod.
-    pub(crate) pod: String,
-    pub(crate) imported: bool,
-    made_wall_ms: u64,
+/// The fields that the CRDs of whereabouts take. They changed in its release 0.8.0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Schema {
+    /// Entries and reservations name the interface.
+    WithInterface,
+    /// Neither may name the interface, and a reservation must name the container.
+    WithContainer,
 }
 
-impl Holding {
-    pub(crate) fn new(line: v1::AddressInfo, cluster: &str) -> Option<Holding> {
-        let allocation = line.allocation?;
-        let imported = allocation.origin() != v1::Origin::Unspecified;
-        let attachment = allocation.attachment?;
-        let is_here = attachment.node.as_ref()?.cluster == cluster;
-        let pod = allocation.pod.filter(|pod| is_here && !pod.name.is_empty());
-        Some(Holding {
-            address: line.address.split('/').next()?.parse().ok()?,
-            attachment,
-            pod: pod.map(|pod| format!("{}/{}", pod.namespace, pod.name)).unwrap_or_default(),
-            imported,
-            made_wall_ms: allocation.made_wall_ms,
-        })
+impl Schema {
+    /// A guess from the entries. The newer CRDs take the older form too.
+    pub(crate) fn of_entries(inventory: &Inventory) -> Schema {
+        let mut entries = inventory.pools.iter().flat_map(|pool| &pool.entries).peekable();
+        if entries.peek().is_some() && entries.all(|entry| entry.ifname.is_empty()) {
+            Schema::WithContainer
+        } else {
+            Schema::WithInterface
+        }
     }
 
-    /// Whether its pod shows the address, and is not about to end.
-    pub(crate) fn stays(&self, scope: &Scope<'_>) -> bool {
-        let pod = scope.inventory.pods.get(&self.pod);
-        pod.is_some_and(|pod| may_run(pod) && !pod.terminating && pod.has(self.address))
+    fn entry(self, container_id: &str, pod: &str, ifname: &str) -> Value {
+        match self {
+            Schema::WithInterface => json!({"id": container_id, "podref": pod, "ifname": ifname}),
+            Schema::WithContainer => json!({"id": container_id, "podref": pod}),
+        }
+    }
+
+    fn reservation(self, container_id: &str, pod: &str, ifname: &str) -> Value {
+        match self {
+            Schema::WithInterface => json!({"podref": pod, "ifname": ifname}),
+            Schema::WithContainer => json!({"podref": pod, "containerid": container_id}),
+        }
     }
 }
 
@@ -65,6 +68,7 @@ pub(crate) struct Export<'a> {
     scope: &'a Scope<'a>,
     reservations: BTreeMap<&'a str, &'a IpReservation>,
     pub(crate) namespace: String,
+    pub(crate) schema: Schema,
     /// By name.
     pub(crate) pools: BTreeMap<String, PoolUpdate<'a>>,
     pub(crate) new_reservations: Vec<Value>,
@@ -91,11 +95,36 @@ impl<'a> Export<'a> {
             scope,
             reservations: reservations.map(|one| (one.meta.name.as_str(), one)).collect(),
             namespace: namespace.to_owned(),
+            schema: Schema::of_entries(scope.inventory),
             pools: BTreeMap::new(),
             new_reservations: Vec::new(),
             changed_reservations: Vec::new(),
             too_far: Vec::new(),
         })
+    }
+
+    /// An IPPool and a reservation in this schema, for a dry run.
+    pub(crate) fn samples(&self, schema: Schema) -> Vec<Value> {
+        let (name, pod) = ("quorate-dry-run", "default/dry-run");
+        let entries = json!({"1": schema.entry(name, pod, "net1")});
+        vec![
+            self.object("IPPool", name, json!({"range": "192.0.2.0/24", "allocations": entries})),
+            self.object(RESERVATION, name, schema.reservation(name, pod, "net1")),
+        ]
+    }
+
+    /// Refuses a `network_name` that whereabouts may ignore: it would not look into the pools of the export. The
+    /// releases from 0.5 to 0.7.0 have the same CRDs, so only a pool with a name shows that it reads the key.
+    pub(crate) fn check_names(&self) -> Result<(), HandoverError> {
+        let mut pools = self.scope.inventory.pools.iter();
+        if self.schema == Schema::WithInterface || pools.any(|pool| !pool.network_name.is_empty()) {
+            return Ok(());
+        }
+        let why = "whereabouts before 0.6.2 ignores its network_name, and no IPPool shows that yours is newer. Upgrade \
+                   whereabouts and its CRDs. If it is 0.6.3 or 0.7.0, start one pod on any network of whereabouts that \
+                   has a network_name";
+        let named = self.scope.definitions.iter().find(|one| !one.network_name.is_empty());
+        named.map_or(Ok(()), |one| Err(unfit(one, why)))
     }
 
     /// Adds the addresses of a range. whereabouts gives no new address of `excluded`.
@@ -105,7 +134,7 @@ impl<'a> Export<'a> {
         mut holdings: Vec<Holding>,
         excluded: &Spans,
     ) {
-        let scope = self.scope;
+        let (scope, schema) = (self.scope, self.schema);
         // An entry has one owner. Of the launcher pods of a VM, the newest lives longest.
         holdings.sort_by_cached_key(|one| {
             (one.address, !one.stays(scope), u64::MAX - one.made_wall_ms)
@@ -137,7 +166,7 @@ impl<'a> Export<'a> {
                 let v1::Attachment { container_id, ifname, .. } = &holding.attachment;
                 update
                     .entries
-                    .insert(offset.to_string(), allocation(container_id, &holding.pod, ifname));
+                    .insert(offset.to_string(), schema.entry(container_id, &holding.pod, ifname));
                 update.contested |= contested;
             } else if holding.imported || entry.is_none_or(|entry| entry.pod != holding.pod) {
                 continue;
@@ -161,8 +190,9 @@ impl<'a> Export<'a> {
 
     fn reserve(&mut self, definition: &Definition, holding: &Holding) {
         let name = reservation_name(&definition.network_name, holding.address);
-        let spec = json!({"podref": holding.pod, "ifname": holding.attachment.ifname});
-        let object = self.object("OverlappingRangeIPReservation", &name, spec);
+        let v1::Attachment { container_id, ifname, .. } = &holding.attachment;
+        let spec = self.schema.reservation(container_id, &holding.pod, ifname);
+        let object = self.object(RESERVATION, &name, spec);
         match self.reservations.get(name.as_str()) {
             None => self.new_reservations.push(object),
             Some(present) if present.pod != holding.pod => self.changed_reservations.push(object),
@@ -174,7 +204,7 @@ impl<'a> Export<'a> {
     pub(crate) fn whole_pool(&self, name: &str, update: &PoolUpdate<'_>) -> Value {
         let present = update.present.iter().flat_map(|pool| &pool.entries);
         let present = present.map(|one| {
-            (one.offset.to_string(), allocation(&one.container_id, &one.pod, &one.ifname))
+            (one.offset.to_string(), self.schema.entry(&one.container_id, &one.pod, &one.ifname))
         });
         let allocations: Map<_, _> = present.chain(update.entries.clone()).collect();
         let mut pool = self.object(
@@ -205,8 +235,4 @@ fn is_needed(scope: &Scope<'_>, holding: &Holding, entry: Option<&Entry>, contes
         Some(entry) => is_other_pod || entry.container_id != holding.attachment.container_id,
         None => true,
     }
-}
-
-fn allocation(container_id: &str, pod: &str, ifname: &str) -> Value {
-    json!({"id": container_id, "podref": pod, "ifname": ifname})
 }

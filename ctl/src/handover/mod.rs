@@ -3,6 +3,7 @@
 //!
 //! - `scope`: the definitions and ranges that move together.
 //! - `part`: where Quorate gives addresses while both plugins run; `spans`: sets of addresses.
+//! - `owners`: who has an address, according to Kubernetes and to Quorate.
 //! - `edit`: changes of definitions.
 //! - `claims`: what an import writes; `export`: what whereabouts needs on the way back.
 
@@ -10,6 +11,7 @@ pub(crate) mod claims;
 pub(crate) mod edit;
 mod error;
 pub(crate) mod export;
+pub(crate) mod owners;
 pub(crate) mod part;
 pub(crate) mod scope;
 pub(crate) mod spans;

@@ -1,13 +1,13 @@
 //! The definitions and ranges that must move together.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 
 use super::HandoverError;
 use super::spans::Spans;
-use crate::foreign::{DefinedRange, Definition, Inventory, IpPool};
+use crate::foreign::{DefinedRange, Definition, Inventory, IpPool, OtherPool};
 
 /// The network of one handover.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,6 +17,10 @@ pub(crate) struct SharedRange {
 }
 
 impl SharedRange {
+    fn of(defined: &DefinedRange) -> SharedRange {
+        SharedRange { space: defined.space.clone(), net: defined.net }
+    }
+
     pub(crate) fn covers(&self, defined: &DefinedRange) -> bool {
         self.space == defined.space && self.net.contains(&defined.net)
     }
@@ -34,6 +38,9 @@ pub(crate) fn overlap(one: IpNet, other: IpNet) -> bool {
     one.contains(&other) || other.contains(&one)
 }
 
+/// The ranges of definitions, by the widest range that contains them.
+type Users<'a> = BTreeMap<SharedRange, Vec<(&'a Definition, &'a DefinedRange)>>;
+
 /// Some definitions, with all that share addresses with them, also through a third one.
 pub(crate) struct Scope<'a> {
     pub(crate) inventory: &'a Inventory,
@@ -41,6 +48,7 @@ pub(crate) struct Scope<'a> {
     pub(crate) definitions: Vec<&'a Definition>,
     /// Sorted. They do not overlap.
     pub(crate) ranges: Vec<SharedRange>,
+    users: Users<'a>,
 }
 
 impl<'a> Scope<'a> {
@@ -70,28 +78,45 @@ impl<'a> Scope<'a> {
         inventory: &'a Inventory,
         mut next: Vec<&'a Definition>,
     ) -> Result<Scope<'a>, HandoverError> {
-        let (mut definitions, mut seen) = (Vec::new(), BTreeSet::new());
-        let mut others: Vec<_> = inventory.definitions.iter().collect();
+        let (all, mut users) = (all_users(inventory), Users::new());
+        let mut definitions = BTreeMap::new();
         while let Some(definition) = next.pop() {
-            for range in &definition.ranges {
-                if !seen.insert(SharedRange { space: range.space.clone(), net: range.net }) {
-                    continue;
+            if definitions.insert(definition.meta.to_string(), definition).is_some() {
+                continue;
+            }
+            for defined in &definition.ranges {
+                let widest = all.range(..=SharedRange::of(defined)).next_back();
+                if let Some((range, found)) = widest.filter(|(one, _)| !users.contains_key(one)) {
+                    next.extend(found.iter().map(|&(user, _)| user));
+                    users.insert(range.clone(), found.clone());
                 }
-                check_one_space(inventory, definition, range)?;
-                let shares = |other: &DefinedRange| {
-                    other.space == range.space && overlap(other.net, range.net)
-                };
-                let found: Vec<_>;
-                (found, others) =
-                    others.into_iter().partition(|other| other.ranges.iter().any(shares));
-                next.extend(&found);
-                definitions.extend(found);
             }
         }
-        definitions.sort_by_cached_key(|definition| definition.meta.to_string());
-        let mut ranges: Vec<_> = seen.into_iter().collect();
-        ranges.dedup_by(|inner, outer| outer.has(&inner.space, inner.net.addr()));
-        Ok(Scope { inventory, definitions, ranges })
+        let (definitions, ranges) =
+            (definitions.into_values().collect(), users.keys().cloned().collect());
+        let scope = Scope { inventory, definitions, ranges, users };
+        scope.check_spaces()?;
+        Ok(scope)
+    }
+
+    /// Refuses if Quorate would not keep the addresses of one IPPool in one address space.
+    fn check_spaces(&self) -> Result<(), HandoverError> {
+        let mut checked = BTreeSet::new();
+        for &(definition, defined) in self.users.values().flatten() {
+            check_name(definition)?;
+            let name = &definition.network_name;
+            if !checked.insert((name, definition.overlapping, &defined.space, defined.net)) {
+                continue;
+            }
+            let unnamed = self.inventory.sharing("", defined.net).map(|(other, _)| other);
+            unnamed
+                .filter(|other| {
+                    other.other_pool.as_ref().is_some_and(|it| it.network_name == *name)
+                })
+                .try_for_each(check_name)?;
+            check_one_space(self.inventory, definition, defined)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn names(&self) -> Vec<String> {
@@ -128,21 +153,23 @@ impl<'a> Scope<'a> {
         &self,
         range: &SharedRange,
     ) -> impl Iterator<Item = (&'a Definition, &'a DefinedRange)> {
-        let all = self
-            .definitions
-            .iter()
-            .flat_map(|&one| one.ranges.iter().map(move |defined| (one, defined)));
-        all.filter(|(_, defined)| range.covers(defined))
+        self.users.get(range).into_iter().flatten().copied()
     }
 
     /// The pools with addresses of the range, including those of definitions that were changed or deleted.
     pub(crate) fn pools(&self, range: &SharedRange) -> impl Iterator<Item = &'a IpPool> {
-        self.inventory.pools.iter().filter(|pool| overlap(pool.range.trunc(), range.net)).filter(
-            |pool| match self.inventory.users(pool).next() {
-                Some((_, defined)) => range.covers(defined),
-                None => self.users(range).any(|(user, _)| user.network_name == pool.network_name),
-            },
-        )
+        let (mut names, mut others) = (BTreeSet::new(), BTreeSet::new());
+        for (user, _) in self.users(range) {
+            names.insert(&user.network_name);
+            others.extend(user.other_pool.as_ref().map(|other| &other.network_name));
+        }
+        let inventory = self.inventory;
+        let is_ours = |pool: &&IpPool| {
+            others.contains(&pool.network_name)
+                || inventory.users(pool).next().is_none_or(|(_, defined)| range.covers(defined))
+        };
+        let pools = names.union(&others).flat_map(|name| inventory.pools_over(name, range.net));
+        Vec::from_iter(pools.filter(is_ours)).into_iter()
     }
 
     /// The addresses for which whereabouts has an entry. It gives such an address to the next pod of the entry's name,
@@ -151,6 +178,12 @@ impl<'a> Scope<'a> {
         Spans::of_addresses(
             self.pools(range).flat_map(|pool| &pool.entries).map(|entry| entry.address),
         )
+    }
+
+    /// The networks that an earlier run has excluded in the definitions of a range.
+    pub(crate) fn added(&self, range: &SharedRange) -> Vec<IpNet> {
+        let added = self.users(range).flat_map(|(_, defined)| &defined.added).copied();
+        Vec::from_iter(added.filter(|net| range.net.contains(net)).collect::<BTreeSet<_>>())
     }
 
     /// Warnings about definitions that may belong to the scope.
@@ -163,6 +196,34 @@ impl<'a> Scope<'a> {
             ))
         })
     }
+}
+
+/// Two networks overlap only if one contains the other, and the wider one sorts first.
+fn all_users(inventory: &Inventory) -> Users<'_> {
+    let definitions = inventory.definitions.iter();
+    let mut all: Vec<_> =
+        definitions.flat_map(|one| one.ranges.iter().map(move |defined| (one, defined))).collect();
+    all.sort_by_key(|&(_, defined)| (&defined.space, defined.net));
+    let mut users = Users::new();
+    for (definition, defined) in all {
+        match users.last_entry().filter(|last| last.key().covers(defined)) {
+            Some(mut last) => last.get_mut().push((definition, defined)),
+            None => drop(users.insert(SharedRange::of(defined), vec![(definition, defined)])),
+        }
+    }
+    users
+}
+
+/// The plugin reads `whereabouts.conf` too, so a name there would put new pods into another space than the import.
+fn check_name(definition: &Definition) -> Result<(), HandoverError> {
+    let other = definition.other_pool.as_ref().filter(|other| !other.network_name.is_empty());
+    let Some(OtherPool { name, network_name, .. }) = other else { return Ok(()) };
+    let why = format!(
+        "it has no network_name, but whereabouts seems to use the IPPool {name} for it, so the name comes from \
+         whereabouts.conf on the nodes. Add \"network_name\": \"{network_name}\" to its ipam section. If that pool is \
+         left from an earlier network, end its pods and delete it"
+    );
+    Err(unfit(definition, &why))
 }
 
 fn named<'a>(inventory: &'a Inventory, name: &str) -> Result<&'a Definition, HandoverError> {
@@ -184,12 +245,11 @@ fn check_one_space(
     definition: &Definition,
     range: &DefinedRange,
 ) -> Result<(), HandoverError> {
-    let apart = inventory.definitions.iter().find(|other| {
-        other.network_name == definition.network_name
-            && (other.is_whereabouts() || other.overlapping != definition.overlapping)
-            && other.ranges.iter().any(|other| other.net == range.net && other.space != range.space)
+    let apart = inventory.sharing(&definition.network_name, range.net).find(|(other, defined)| {
+        (other.is_whereabouts() || other.overlapping != definition.overlapping)
+            && defined.space != range.space
     });
-    let Some(other) = apart else { return Ok(()) };
+    let Some((other, _)) = apart else { return Ok(()) };
     let why = format!(
         "it shares the IPPool of {} with {}, but not the address space. Set enable_overlapping_ranges and space alike in both",
         range.net, other.meta

@@ -178,6 +178,33 @@ async fn everyday_life_raises_no_alarm() {
 }
 
 #[tokio::test]
+async fn the_pool_that_records_the_pods_counts_whatever_its_name() {
+    let old = |pool: Value| pool.to_string().replace(r#","ifname":"net1""#, "").parse().unwrap();
+    let entries = [(1, "a"), (2, "gone")];
+    let (named, unnamed) = (
+        pool("red-10.9.0.0-24", "10.9.0.0/24", &entries),
+        pool("10.9.0.0-24", "10.9.0.0/24", &entries),
+    );
+    let followed = ["leaked 10.9.0.2 gone", "unchecked blue"];
+    for (name, pool, expected) in [
+        // The name is in whereabouts.conf.
+        ("", named, &followed[..]),
+        // whereabouts is too old to read it.
+        ("red", old(unnamed.clone()), &followed),
+        // The name was added later, so a new pod can get the address.
+        (
+            "red",
+            unnamed,
+            &["unrecorded 10.9.0.1 a", "leaked 10.9.0.2 gone", "unchecked kube-system/10.9.0.0-24"],
+        ),
+    ] {
+        let blue = definition("blue", json!({"range": "10.9.0.0/24", "network_name": name}));
+        let items = [blue, pool, pod("a", "Running", "blue", &["10.9.0.1"])];
+        assert_eq!(findings(&audit(list(&items), "json").await), expected, "{name:?}");
+    }
+}
+
+#[tokio::test]
 async fn overlaps_are_judged_by_what_keeps_the_addresses_apart() {
     let (duplicate, overlap) = ("duplicate 10.0.0.1 p q", "overlap a b");
     for (in_a, in_b, expected) in [

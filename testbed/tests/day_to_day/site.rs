@@ -74,7 +74,7 @@ impl Site {
         self.cluster.client().publish_status(request, PATIENCE).await.unwrap();
     }
 
-    fn save(&self, objects: &[Value]) {
+    pub(crate) fn save(&self, objects: &[Value]) {
         let list = json!({"kind": "List", "items": objects});
         fs::write(self.cluster.folder().join("objects.json"), list.to_string()).unwrap();
     }
@@ -82,6 +82,21 @@ impl Site {
     fn objects(&self) -> Vec<Value> {
         let file = fs::read(self.cluster.folder().join("objects.json")).unwrap();
         serde_json::from_slice::<Value>(&file).unwrap()["items"].as_array().unwrap().clone()
+    }
+
+    pub(crate) fn remove(&self, name: &str) {
+        let mut objects = self.objects();
+        objects.retain(|one| one["metadata"]["name"] != name);
+        self.save(&objects);
+    }
+
+    /// Stops the replica, does something to its disk, and starts it again.
+    pub(crate) async fn while_stopped<T>(&mut self, act: impl FnOnce(&mut Cluster) -> T) -> T {
+        self.cluster.kill(0).unwrap();
+        let result = act(&mut self.cluster);
+        self.cluster.restart(0).unwrap();
+        self.cluster.ready().await.unwrap();
+        result
     }
 
     pub(crate) fn put(&self, object: Value) {
@@ -130,7 +145,7 @@ impl Site {
         let plugin = self.node.plugin(self.cluster.binaries().plugin(), "blue", RANGE).unwrap();
         let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={name};K8S_POD_UID=uid-{name}");
         let address = plugin
-            .run(Call { args, ..Call::new("ADD", name) })
+            .run(Call { args, ifname: "net1", ..Call::new("ADD", name) })
             .unwrap()
             .addresses()
             .ok()?

@@ -1,7 +1,14 @@
 //! Import, takeover and export, one step at a time. The test `takeover` rehearses them under load.
 
+#[path = "takeover/faults.rs"]
+mod faults;
+#[path = "takeover/real.rs"]
+mod real;
+#[path = "takeover/releases.rs"]
+mod releases;
+
 use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use quorate_testbed::cluster::{Cluster, Config};
 use serde_json::{Value, json};
@@ -147,16 +154,20 @@ async fn a_definition_that_is_added_or_changed_back_repeats_the_steps() {
     assert_eq!(site.ipam("copy"), json!({"type": "quorate", "range": RANGE}));
 }
 
+/// Starts a command, and returns when it has printed a text.
+fn start_until(site: &Site, line: &str, text: &str) -> Child {
+    let mut child =
+        site.command(line).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut notes = BufReader::new(child.stderr.as_mut().unwrap()).lines();
+    assert!(notes.any(|line| line.unwrap().contains(text)), "it ended without {text:?}");
+    child
+}
+
 /// Kills a command when it has printed a text.
 fn interrupt(site: &Site, line: &str, text: &str) {
-    let mut command = site.command(line);
-    let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-    let seen = BufReader::new(child.stderr.take().unwrap())
-        .lines()
-        .any(|line| line.unwrap().contains(text));
+    let mut child = start_until(site, line, text);
     child.kill().unwrap();
     child.wait().unwrap();
-    assert!(seen, "it ended without {text:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

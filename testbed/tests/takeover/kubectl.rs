@@ -68,6 +68,8 @@ fn run(api: &Mutex<Api>, arguments: &[&str], input: &str) -> Result<String> {
                 all.join(",")
             ));
         }
+        // The model takes every form of an object.
+        ["patch" | "create", .., "--dry-run=server"] => {}
         ["patch", of, name, "-n", namespace, "--type", "merge", "-p", patch] => {
             let patch = serde_json::from_str(patch)?;
             api.lock().patch(kind(of)?, &format!("{namespace}/{name}"), &patch)?;

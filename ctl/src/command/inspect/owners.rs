@@ -148,8 +148,7 @@ impl Case<'_> {
 
 /// Counts pods. The launcher pods of a migrating virtual machine count as one.
 fn owners<'a>(pods: impl Iterator<Item = &'a Pod>) -> usize {
-    let owner = |pod: &'a Pod| (&pod.meta.namespace, pod.machine.as_ref().ok_or(&pod.meta.name));
-    pods.map(owner).collect::<BTreeSet<_>>().len()
+    pods.map(Pod::workload).collect::<BTreeSet<_>>().len()
 }
 
 fn describe(pod: &Pod) -> String {

@@ -126,7 +126,15 @@ pub(super) fn unchecked(inventory: &Inventory, show: &Show) -> Vec<AuditFinding>
         let finding = AuditFinding::new(Problem::Unchecked, format!("{kind} {meta}: {why}"));
         findings.push(finding.about([meta]).shown_by([command]));
     };
-    for Definition { meta, problem, .. } in &inventory.definitions {
+    for Definition { meta, problem, other_pool, .. } in &inventory.definitions {
+        if let Some(other) = other_pool {
+            let cause = match other.network_name.as_str() {
+                "" => "whereabouts before 0.6.2 ignores its network_name".to_owned(),
+                name => format!("the network_name {name} seems to come from whereabouts.conf"),
+            };
+            let why = format!("whereabouts uses the pool {} for it: {cause}", other.name);
+            note("definition", meta, &why, show.definition(meta));
+        }
         if let Some(problem) = problem {
             note("definition", meta, problem, show.definition(meta));
         }

@@ -5,16 +5,22 @@ use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1::{self, pool_choice::Choice};
 
 use super::Takeover;
-use crate::command::{handovers, spaces};
+use crate::command::{export, handovers, spaces};
 use crate::error::Result;
 use crate::foreign::{DefinedRange, Definition};
-use crate::handover::export::Holding;
+use crate::handover::export::Export;
+use crate::handover::owners::Holding;
 use crate::handover::scope::{Scope, overlap, unfit};
 use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, edit};
 
 impl Takeover<'_> {
+    pub(super) fn prepare_export<'a>(&self, scope: &'a Scope<'a>) -> Result<Export<'a>> {
+        export::prepare(self.kubectl, scope, self.arguments.whereabouts_namespace.as_deref())
+    }
+
     pub(super) async fn check_way_back(&self, scope: &Scope<'_>) -> Result<()> {
+        export::check_spaces(self.session, scope, &self.cluster).await?;
         let is_other = |one: &&Holding| {
             let is_known =
                 scope.definitions.iter().any(|user| user.network == one.attachment.network);

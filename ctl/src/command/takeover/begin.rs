@@ -2,12 +2,11 @@
 
 use super::Takeover;
 use super::progress::{MovingRange, Stage};
+use super::verify::Copied;
 use crate::command::{export, handovers, import, print_note};
 use crate::error::Result;
-use crate::foreign::Phase;
 use crate::handover::claims::Claims;
 use crate::handover::edit::{self, Division, Form};
-use crate::handover::export::Export;
 use crate::handover::scope::Scope;
 use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, part};
@@ -31,7 +30,10 @@ impl Takeover<'_> {
                 self.ranges = ranges;
                 return Ok(());
             }
-            return self.check_copied(&scope).await;
+            // Otherwise a restore has lost the handover, and the steps start again.
+            if scope.ranges.iter().all(|range| scope.added(range).is_empty()) {
+                return self.verify(Copied::Unknown).await;
+            }
         }
         scope.check_movable()?;
         if let Some(net) = arguments
@@ -61,36 +63,8 @@ impl Takeover<'_> {
         self.go_to(Stage::Exclude).await
     }
 
-    /// Refuses to call a move done if somebody has only changed `type`.
-    async fn check_copied(&self, scope: &Scope<'_>) -> Result<()> {
-        let (claims, network) = (Claims::of(scope), self.network.to_owned());
-        for range in &scope.ranges {
-            let holdings = handovers::holdings(self.session, range, &self.cluster).await?;
-            let recorded = scope.recorded(range);
-            if self.arguments.back {
-                let mut own = holdings.iter().filter(|one| !one.imported && one.stays(scope));
-                if let Some(one) = own.find(|one| !recorded.contains(one.address)) {
-                    return Err(HandoverError::NotExported(network, one.address.to_string()).into());
-                }
-                continue;
-            }
-            let known = Spans::of_addresses(holdings.iter().map(|one| one.address));
-            let missing = claims.owned.iter().find(|one| {
-                let has_it = one.pod.has(one.address) || matches!(one.pod.phase, Phase::Running);
-                let may_have_ended = one.pod.terminating && !recorded.contains(one.address);
-                range.has(one.space, one.address)
-                    && has_it
-                    && !may_have_ended
-                    && !known.contains(one.address)
-            });
-            if let Some(one) = missing {
-                return Err(HandoverError::NotImported(network, one.address.to_string()).into());
-            }
-        }
-        Ok(())
-    }
-
-    /// Sets Quorate's part of a range. Definitions may exclude it already, so it never changes afterwards.
+    /// Sets Quorate's part of a range. Definitions may exclude it already, so it never changes afterwards, and
+    /// they show it again if the handover is lost.
     async fn divide(&self, scope: &Scope<'_>, moving: &mut MovingRange) -> Result<()> {
         let range = &moving.range.clone();
         let given = self.arguments.part.iter().copied().filter(|net| range.net.contains(net));
@@ -101,7 +75,12 @@ impl Takeover<'_> {
         }
         let holdings = handovers::holdings(self.session, range, &self.cluster).await?;
         let recorded = scope.recorded(range);
-        let part = if given.is_empty() {
+        let added = scope.added(range);
+        let part = if !given.is_empty() {
+            given.nets(range.net)
+        } else if !added.is_empty() {
+            added
+        } else {
             let entries =
                 scope.pools(range).flat_map(|pool| &pool.entries).map(|entry| entry.address);
             part::choose(
@@ -109,8 +88,6 @@ impl Takeover<'_> {
                 range,
                 &Spans::of_addresses(holdings.iter().map(|one| one.address).chain(entries)),
             )?
-        } else {
-            given.nets(range.net)
         };
         moving.progress.division = Division::new(part, scope.users(range));
         // Definitions that use Quorate already go on, where whereabouts cannot meet them.
@@ -123,6 +100,8 @@ impl Takeover<'_> {
 
     /// Finds what would stop a later step, before anything is changed.
     async fn check(&self, scope: &Scope<'_>) -> Result<()> {
+        let planned = self.ranges.iter().map(MovingRange::planned).collect::<Result<Vec<_>>>()?;
+        handovers::check_room(self.session, &planned).await?;
         for definition in &scope.definitions {
             edit::rewritten(definition, Form::Excluding, |defined| self.division(defined))?;
             if !self.arguments.back {
@@ -134,8 +113,7 @@ impl Takeover<'_> {
             handovers::show(self.session, &plan);
             return Ok(());
         }
-        let namespace =
-            Export::new(scope, self.arguments.whereabouts_namespace.as_deref())?.namespace;
+        let namespace = self.prepare_export(scope)?.namespace;
         self.check_way_back(scope).await?;
         scope.doubts().for_each(|doubt| print_note(&doubt));
         print_note(&format!("The addresses go to the IPPools in namespace {namespace}."));

@@ -6,7 +6,6 @@ use crate::command::{export, handovers, import, print_note};
 use crate::error::Result;
 use crate::foreign::Kind;
 use crate::handover::claims::Claims;
-use crate::handover::export::Export;
 use crate::handover::spans::Spans;
 
 /// An export fails if whereabouts changes the same object meanwhile.
@@ -64,7 +63,7 @@ impl Takeover<'_> {
             let scope = self.scope(&inventory)?;
             self.check_way_back(&scope).await?;
             let is_first = self.stage() == Stage::Copy;
-            let mut export = Export::new(&scope, self.arguments.whereabouts_namespace.as_deref())?;
+            let mut export = self.prepare_export(&scope)?;
             for moving in &mut self.ranges {
                 moving.set_open(&moving.open().without(&scope.recorded(&moving.range)));
                 moving.save(self.session).await?;

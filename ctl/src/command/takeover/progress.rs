@@ -88,6 +88,15 @@ impl MovingRange {
         Ok(all)
     }
 
+    /// The handover as it will be when its whole part is open.
+    pub(super) fn planned(&self) -> Result<v1::Handover> {
+        Ok(v1::Handover {
+            part: self.progress.division.part.iter().map(ToString::to_string).collect(),
+            progress: serde_json::to_string(&self.progress)?,
+            ..self.handover.clone()
+        })
+    }
+
     pub(super) async fn save(&mut self, session: &Session) -> Result<()> {
         self.handover.progress = serde_json::to_string(&self.progress)?;
         handovers::save(session, &mut self.handover).await?;
