@@ -6,6 +6,7 @@
 //! - [`plugin`]: the CNI plugin, run as a container runtime runs it.
 //! - [`agent`]: the command of an agent that leaves this machine's container runtime alone.
 //! - [`worker`]: a node with an agent, and containers; [`cri`]: a container runtime for the agent to ask.
+//! - [`checker`]: stands in for the agent that a handover waits for.
 //! - [`requests`]: the requests of a plugin, for tests that call the service directly.
 //! - [`allocated`]: the addresses that are allocated.
 //! - [`console`]: a running console; [`demo`]: a cluster to show in it, whose past is played with a [`clock`].
@@ -16,6 +17,7 @@
 pub mod agent;
 pub mod allocated;
 pub mod binaries;
+pub mod checker;
 pub mod clock;
 pub mod cluster;
 pub mod console;

@@ -40,7 +40,7 @@ pub(crate) struct TakeoverArgs {
     /// With --back: the namespace of the IPPools [default: that of the present ones]
     #[arg(long, value_name = "NAME", requires = "back")]
     pub(crate) whereabouts_namespace: Option<String>,
-    /// Open this range without any check, after its definitions were deleted
+    /// Open this range without any check, after its definitions were deleted; also one that was given back
     #[arg(long, value_name = "CIDR", value_parser = parse::cidr, conflicts_with_all = ["network", "back", "dry_run"])]
     pub(crate) abandon: Option<IpNet>,
     /// With --abandon: the address space

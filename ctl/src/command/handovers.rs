@@ -20,13 +20,31 @@ use crate::view::takeover::some_of;
 /// What the cluster counts for each network of a part.
 const NETWORK_BYTES: usize = 45;
 
+/// From this cluster version on, the state has the agents' checks and the ranges that were given back.
+pub(super) const WATCHING_VERSION: u32 = 3;
+
+/// The handovers that are open.
 pub(super) async fn list(session: &Session) -> Result<Vec<v1::Handover>> {
-    let request = v1::ListHandoversRequest { consistency: session.consistency };
-    let answer = session.client.list_handovers(request, session.budget()).await;
-    Ok(answer.map_err(Error::call("handovers were not listed"))?.handovers)
+    Ok(list_all(session).await?.handovers)
 }
 
-/// The handover of each range. One that is not stored has no revision.
+async fn list_all(session: &Session) -> Result<v1::ListHandoversResponse> {
+    let request = v1::ListHandoversRequest { consistency: session.consistency };
+    let answer = session.client.list_handovers(request, session.budget()).await;
+    answer.map_err(Error::call("handovers were not listed"))
+}
+
+/// The ranges that were given back, each with its record.
+pub(super) async fn returned(session: &Session) -> Result<Vec<(SharedRange, v1::Handover)>> {
+    let all = list_all(session).await?.returned.into_iter();
+    Ok(all.filter_map(|one| Some((range_of(&one)?, one))).collect())
+}
+
+fn range_of(handover: &v1::Handover) -> Option<SharedRange> {
+    Some(SharedRange { space: handover.space.clone(), net: handover.cidr.parse().ok()? })
+}
+
+/// The open handover of each range. One that is not stored has no revision.
 pub(super) async fn of(session: &Session, ranges: &[SharedRange]) -> Result<Vec<v1::Handover>> {
     let stored = list(session).await?;
     let stored: Vec<_> =
@@ -57,7 +75,16 @@ pub(super) async fn check_room(session: &Session, planned: &[v1::Handover]) -> R
     if version < 2 {
         return Err(HandoverError::VersionTooLow(version.max(1)).into());
     }
-    let stored = list(session).await?;
+    let mut stored = list(session).await?;
+    let ranges: Vec<_> = planned.iter().filter_map(range_of).collect();
+    for (old, record) in returned(session).await? {
+        match ranges.iter().find(|new| new.space == old.space && overlap(new.net, old.net)) {
+            None => stored.push(record),
+            // The new handover replaces it.
+            Some(new) if new.net.contains(&old.net) => {}
+            Some(new) => return Err(HandoverError::InReturned(new.net, old.net, old.space).into()),
+        }
+    }
     let all = stored.iter().chain(planned);
     let all: BTreeMap<_, _> = all.map(|one| ((&one.space, &one.cidr), one)).collect();
     let bytes = all.values().map(|one| one.progress.len() + one.part.len() * NETWORK_BYTES).sum();
@@ -79,26 +106,31 @@ pub(super) async fn check_not_recovering(session: &Session) -> Result<()> {
 
 /// Stores a handover, unless somebody else has changed it.
 pub(super) async fn save(session: &Session, handover: &mut v1::Handover) -> Result<()> {
-    *handover = set(session, handover, false).await?.ok_or(Error::Incomplete("handover"))?;
-    Ok(())
+    set(session, handover, false, None).await
 }
 
-/// Opens the whole range.
-pub(super) async fn end(session: &Session, handover: &v1::Handover) -> Result<()> {
-    set(session, handover, true).await.map(drop)
+/// Opens the whole range, without asking whether the agents have checked.
+pub(super) async fn end(session: &Session, handover: &mut v1::Handover) -> Result<()> {
+    set(session, handover, true, None).await
 }
 
-async fn set(
+/// Stores or ends a handover. One that has ended is left without a revision.
+pub(super) async fn set(
     session: &Session,
-    handover: &v1::Handover,
+    handover: &mut v1::Handover,
     end: bool,
-) -> Result<Option<v1::Handover>> {
-    let request =
-        v1::SetHandoverRequest { handover: Some(handover.clone()), end, checked_by: None };
+    checked_by: Option<v1::CheckedBy>,
+) -> Result<()> {
+    let request = v1::SetHandoverRequest { handover: Some(handover.clone()), end, checked_by };
     let answer = session.client.set_handover(request, session.budget()).await;
-    Ok(answer
-        .map_err(Error::call(format!("the handover of {} was not changed", handover.cidr)))?
-        .handover)
+    let answer = answer
+        .map_err(Error::call(format!("the handover of {} was not changed", handover.cidr)))?;
+    if end {
+        handover.revision = None;
+    } else {
+        *handover = answer.handover.ok_or(Error::Incomplete("handover"))?;
+    }
+    Ok(())
 }
 
 /// The name of the Kubernetes cluster. No agent would ever release what is imported under a wrong one.

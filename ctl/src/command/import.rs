@@ -5,7 +5,7 @@ pub(super) mod agents;
 use quorate_proto::limits::MAX_IMPORTS;
 use quorate_proto::v1::{self, ImportOutcome};
 
-use self::agents::Agents;
+use self::agents::{Agents, Wait};
 use super::{handovers, print_note};
 use crate::cli::takeover::ImportArgs;
 use crate::error::{Error, Result};
@@ -33,6 +33,8 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
     scope.check_readable()?;
     let cluster = handovers::cluster(session, &arguments.cluster).await?;
     let claims = Claims::of(&scope);
+    let mut agents = Agents::new(session, &cluster, &arguments.skip_node).await?;
+    agents.expect(&claims);
     let plan = plan(session, &cluster, &scope, &claims).await?;
     let possible = async {
         handovers::check_room(session, &handovers::of(session, &scope.ranges).await?).await
@@ -73,20 +75,37 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
             ));
         }
     }
-    open(session, &Agents::new(&cluster, &claims, &arguments.skip_node), left).await?;
+    open(session, &mut agents, left).await?;
     output::write(session.output, &summary)
 }
 
 /// Ends the handovers of ranges that whereabouts has left, after one round of the agents for all of them.
-async fn open(session: &Session, agents: &Agents<'_>, mut left: Vec<v1::Handover>) -> Result<()> {
+async fn open(
+    session: &Session,
+    agents: &mut Agents<'_>,
+    mut left: Vec<v1::Handover>,
+) -> Result<()> {
     let Some(last) = left.last_mut() else { return Ok(()) };
     // The agents must reach a revision after the import.
     handovers::save(session, last).await?;
-    agents.wait(session, last.revision, async || Ok(true)).await?;
-    for handover in &left {
-        handovers::end(session, handover).await?;
+    let since = last.revision;
+    let mut wait = Wait::after(since);
+    loop {
+        let missing = agents.unchecked(session, &wait).await?;
+        if !missing.is_empty() {
+            wait.pause(&missing).await?;
+            continue;
+        }
+        // The cluster records checks only while the handover with that revision exists, so it ends last.
+        while let Some(handover) = left.first_mut()
+            && agents.open(session, since, handover, true).await?
+        {
+            left.remove(0);
+        }
+        if left.is_empty() {
+            return Ok(());
+        }
     }
-    Ok(())
 }
 
 /// Asks what an import would do, and warns of users of the ranges that a move would miss.

@@ -17,11 +17,13 @@ use ipnet::IpNet;
 
 use self::progress::{MovingRange, Stage};
 use self::verify::Copied;
+use super::import::agents::Agents;
 use super::{handovers, print_note};
 use crate::cli::takeover::TakeoverArgs;
 use crate::error::Result;
 use crate::foreign::{Inventory, Kind, Kubectl};
 use crate::handover::HandoverError;
+use crate::handover::owners::order;
 use crate::handover::scope::{Scope, SharedRange};
 use crate::output;
 use crate::session::Session;
@@ -39,6 +41,7 @@ struct Takeover<'a> {
     arguments: &'a TakeoverArgs,
     network: &'a str,
     cluster: String,
+    agents: Agents<'a>,
     /// The names of all definitions that move.
     networks: Vec<String>,
     ranges: Vec<MovingRange>,
@@ -55,12 +58,14 @@ pub(super) async fn run(
         return abandon(session, &arguments, net).await;
     }
     handovers::check_not_recovering(session).await?;
+    let cluster = handovers::cluster(session, &arguments.cluster).await?;
     let mut takeover = Takeover {
         session,
         kubectl,
         arguments: &arguments,
         network: arguments.network.as_deref().unwrap_or_default(),
-        cluster: handovers::cluster(session, &arguments.cluster).await?,
+        agents: Agents::new(session, &cluster, &arguments.skip_node).await?,
+        cluster,
         networks: Vec::new(),
         ranges: Vec::new(),
         setbacks: 0,
@@ -90,16 +95,29 @@ impl Takeover<'_> {
             Stage::WaitAgain => (self.wait().await?, Stage::CopyAgain),
             Stage::CopyAgain => (self.copy().await?, Stage::Open),
             Stage::Open => {
-                if self.change_definitions()? {
-                    for moving in self.ranges.drain(..).filter(MovingRange::is_stored) {
-                        handovers::end(self.session, &moving.handover).await?;
-                    }
+                if self.change_definitions()? && self.finish().await? {
+                    self.ranges.clear();
                     self.verify(Copied::Yes).await?;
                 }
                 return Ok(());
             }
         };
         if done { self.go_to(next).await } else { Ok(()) }
+    }
+
+    /// Leaves the ranges to their new plugin. Returns false if the step must be repeated.
+    async fn finish(&mut self) -> Result<bool> {
+        if self.arguments.back {
+            return self.give_back(&self.ranges).await.map(|()| true);
+        }
+        let since =
+            self.ranges.iter().map(MovingRange::imported).max_by_key(|one| order(*one)).flatten();
+        for moving in self.ranges.iter_mut().filter(|moving| moving.is_stored()) {
+            if !self.agents.open(self.session, since, &mut moving.handover, true).await? {
+                return self.wait_for_agents(since).await.map(|_| false);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns whether the time has passed without a change of the definitions.
@@ -176,11 +194,14 @@ impl Takeover<'_> {
 
 async fn abandon(session: &Session, arguments: &TakeoverArgs, net: IpNet) -> Result<()> {
     let space = &arguments.space;
-    let found = handovers::of(session, &[SharedRange { space: space.clone(), net }]).await?;
-    let handover = found.first().filter(|handover| handover.revision.is_some());
-    let handover = handover.ok_or_else(|| HandoverError::NoHandover(net, space.clone()))?;
+    let range = SharedRange { space: space.clone(), net };
+    let returned = handovers::returned(session).await?.into_iter().find(|(one, _)| *one == range);
+    let open =
+        handovers::of(session, &[range]).await?.into_iter().find(|one| one.revision.is_some());
+    let handover = open.or(returned.map(|(_, record)| record));
+    let mut handover = handover.ok_or_else(|| HandoverError::NoHandover(net, space.clone()))?;
     let statement = "Quorate will give addresses of the whole range. If whereabouts still uses it, two pods can get one.";
     handovers::ask(&arguments.consent, statement, &handover.cidr)?;
-    handovers::end(session, handover).await?;
+    handovers::end(session, &mut handover).await?;
     output::write(session.output, &Message(format!("the handover of {net} has ended")))
 }

@@ -58,7 +58,8 @@ pub(crate) enum HandoverError {
     VersionTooLow(u32),
     #[error(
         "nothing was changed: this would make {0} handovers of {1} bytes, and a cluster has at most {MAX_HANDOVERS} \
-         with {MAX_HANDOVER_BYTES} bytes. Name fewer networks, or finish the handovers that `quoratectl doctor` lists"
+         with {MAX_HANDOVER_BYTES} bytes. Name fewer networks, finish the handovers that `quoratectl doctor` lists, \
+         or forget a range that was given back with `quoratectl takeover --abandon`"
     )]
     TooMany(usize, usize),
     #[error(
@@ -76,6 +77,11 @@ pub(crate) enum HandoverError {
          Quorate, start again after `quoratectl takeover --abandon {1} --space {2}`"
     )]
     Resized(IpNet, IpNet, String),
+    #[error(
+        "nothing was changed: {0} is only a part of {1}, which was given back to whereabouts. While no definition of that \
+         range uses Quorate, run `quoratectl takeover --abandon {1} --space {2}`, then run this command again"
+    )]
+    InReturned(IpNet, IpNet, String),
     #[error("all IPPools are in other namespaces than {0}: correct --whereabouts-namespace")]
     WrongNamespace(String),
     #[error(

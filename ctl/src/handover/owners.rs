@@ -81,12 +81,16 @@ impl Holding {
 
     /// Whether it is known to use the address. Of a pod that Kubernetes does not list, only its agent knows that: it
     /// must have seen the sandbox after `since`.
-    fn runs(&self, scope: &Scope<'_>, agents: &[v1::AgentInfo], since: (u64, u32)) -> bool {
+    fn runs(&self, scope: &Scope<'_>, seen: &Sightings, since: (u64, u32)) -> bool {
         if let Some(pod) = self.listed(scope) {
             let is_silent = pod.interfaces.is_empty() && self.is_confirmed;
             return may_run(pod) && !pod.terminating && (pod.has(self.address) || is_silent);
         }
-        let agent = agents.iter().find(|agent| agent.node == self.attachment.node);
+        let mut sharing = seen.duplicates.iter().flat_map(|duplicate| &duplicate.users);
+        if !sharing.any(|user| user.attachment.as_ref() == Some(&self.attachment)) {
+            return false;
+        }
+        let agent = seen.agents.iter().find(|agent| agent.node == self.attachment.node);
         let findings = agent.and_then(|agent| agent.status.as_ref()?.findings.as_ref());
         findings.is_some_and(|found| {
             let is_doubted = |one: &v1::Finding| one.attachment.as_ref() == Some(&self.attachment);
@@ -105,6 +109,14 @@ impl Holding {
             name => format!("{}/{name} on {node}", self.owner.namespace),
         }
     }
+}
+
+/// What the agents have seen of their containers.
+pub(crate) struct Sightings {
+    /// With their findings.
+    pub(crate) agents: Vec<v1::AgentInfo>,
+    /// Owners that share an address, without those whose sandboxes have stopped.
+    pub(crate) duplicates: Vec<v1::Duplicate>,
 }
 
 /// Makes revisions comparable. A missing one comes first.
@@ -139,14 +151,14 @@ impl<'a> Owners<'a> {
     }
 
     /// Each address that several running pods have, with those pods.
-    pub(crate) fn duplicates(&self, agents: &[v1::AgentInfo]) -> Vec<String> {
+    pub(crate) fn duplicates(&self, seen: &Sightings) -> Vec<String> {
         let mut duplicates = Vec::new();
         for (address, (pods, holdings)) in &self.by_address {
             let since = holdings.iter().map(|one| one.revision).max().unwrap_or_default();
             let shown = pods.iter().filter(|pod| !pod.terminating);
             let shown = shown.map(|pod| (pod.workload(), format!("{} on {}", pod.meta, pod.node)));
             let mut held: Vec<_> =
-                holdings.iter().filter(|one| one.runs(self.scope, agents, since)).collect();
+                holdings.iter().filter(|one| one.runs(self.scope, seen, since)).collect();
             // `since` says nothing of a pod that Quorate does not have: it may have started after the agent's check.
             if held.iter().map(|one| one.workload(self.scope)).collect::<BTreeSet<_>>().len() < 2 {
                 held.retain(|one| one.listed(self.scope).is_some());

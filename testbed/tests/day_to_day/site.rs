@@ -4,7 +4,8 @@ use std::fs;
 use std::process::Command;
 
 use quorate_proto::v1;
-use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::checker::Checker;
+use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::plugin::{CLUSTER, Call, Node};
 use serde_json::{Value, json};
 
@@ -45,9 +46,16 @@ pub(crate) fn pod(name: &str, address: &str) -> Value {
     pod
 }
 
+pub(crate) async fn checker(cluster: &Cluster, name: &str) -> Checker {
+    let node = v1::Node { cluster: CLUSTER.into(), name: name.into() };
+    Checker::start(cluster.client(), node).await.unwrap()
+}
+
 pub(crate) struct Site {
     pub(crate) cluster: Cluster,
     node: Node,
+    /// The agent of that node.
+    pub(crate) agent: Checker,
 }
 
 impl Site {
@@ -59,19 +67,10 @@ impl Site {
     pub(crate) async fn on(cluster: Cluster, objects: &[Value]) -> Site {
         let script = fs::canonicalize("tests/day_to_day/kubectl.sh").unwrap();
         std::os::unix::fs::symlink(script, cluster.folder().join("kubectl")).unwrap();
-        let site = Site { node: cluster.node("n").unwrap(), cluster };
+        let agent = checker(&cluster, "n").await;
+        let site = Site { node: cluster.node("n").unwrap(), cluster, agent };
         site.save(objects);
-        site.agent_has_checked(u64::MAX).await;
         site
-    }
-
-    pub(crate) async fn agent_has_checked(&self, index: u64) {
-        let handovers_checked = Some(v1::Revision { index, position: 0 });
-        let request = v1::PublishStatusRequest {
-            node: Some(v1::Node { cluster: CLUSTER.into(), name: "n".into() }),
-            status: Some(v1::AgentStatus { handovers_checked, ..Default::default() }),
-        };
-        self.cluster.client().publish_status(request, PATIENCE).await.unwrap();
     }
 
     pub(crate) fn save(&self, objects: &[Value]) {
@@ -96,6 +95,7 @@ impl Site {
         let result = act(&mut self.cluster);
         self.cluster.restart(0).unwrap();
         self.cluster.ready().await.unwrap();
+        self.agent.check().await.unwrap();
         result
     }
 

@@ -1,16 +1,21 @@
 //! Import, takeover and export, one step at a time. The test `takeover` rehearses them under load.
 
+#[path = "takeover/agents.rs"]
+mod agents;
 #[path = "takeover/faults.rs"]
 mod faults;
 #[path = "takeover/real.rs"]
 mod real;
 #[path = "takeover/releases.rs"]
 mod releases;
+#[path = "takeover/returned.rs"]
+mod returned;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 
-use quorate_testbed::cluster::{Cluster, Config};
+use quorate_proto::v1;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use serde_json::{Value, json};
 
 use crate::site::{RANGE, Site, definition, pod, pool};
@@ -19,6 +24,10 @@ const TAKEOVER: &str = "takeover shop/blue --yes --wait 0s";
 
 fn blue(ipam_type: &str) -> Value {
     definition("blue", json!({"type": ipam_type, "range": RANGE}))
+}
+
+async fn handovers(site: &Site) -> v1::ListHandoversResponse {
+    site.cluster.client().list_handovers(Default::default(), PATIENCE).await.unwrap()
 }
 
 /// Goes on to the next change of definitions, and runs the printed commands.
@@ -173,7 +182,7 @@ fn interrupt(site: &Site, line: &str, text: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_opens_until_the_agents_have_checked() {
     let site = Site::with(&[blue("whereabouts")]).await;
-    site.agent_has_checked(1).await;
+    site.agent.pause().await;
     interrupt(&site, &format!("{TAKEOVER} --patch"), "check their containers: n");
     assert_eq!(site.start("a"), None);
     site.expect(&format!("{TAKEOVER} --skip-node n"), 1, "Step 4");
@@ -216,7 +225,7 @@ async fn a_change_of_the_type_alone_is_not_a_move() {
     let site = Site::with(&[blue("quorate"), odd.parse().unwrap()]).await;
     site.expect(TAKEOVER, 1, "quoratectl import shop/blue");
     site.expect("import shop/blue --yes -f objects.json", 1, "no IPPool");
-    site.agent_has_checked(1).await;
+    site.agent.pause().await;
     interrupt(&site, "import shop/blue --yes", "check their containers: n");
     assert_eq!(site.start("early"), None);
     site.put(definition("blue", json!({"type": "quorate", "range": "10.5.0.0/23"})));

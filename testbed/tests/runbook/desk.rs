@@ -8,6 +8,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testbed::binaries::Binaries;
+use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
@@ -34,6 +35,7 @@ const PODS: &str = r#"{"items": [{"status": {"phase": "Running"}, "metadata": {"
 pub(crate) struct Desk {
     pub(crate) cluster: Option<Cluster>,
     agent: Option<Worker>,
+    pub(crate) checker: Option<Checker>,
     pub(crate) binaries: Binaries,
     manifests: Manifests,
     folder: tempfile::TempDir,
@@ -45,6 +47,7 @@ impl Desk {
         let desk = Desk {
             cluster: None,
             agent: None,
+            checker: None,
             binaries: Binaries::find()?,
             manifests: Manifests::read(Path::new("../deploy/kustomize"))?,
             folder,

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quorate_proto::v1::{self, CreatePoolRequest, Node, PoolSpec};
+use quorate_proto::v1::{CreatePoolRequest, Node, PoolSpec};
+use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::Call;
 use quorate_testbed::requests;
@@ -53,9 +54,8 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
     }
 }
 
-/// Kubernetes has a network of this IPAM plugin without pods, and one node whose agent has checked everything.
+/// Kubernetes has a network of this IPAM plugin without pods, and one node whose agent checks everything.
 async fn network(desk: &mut Desk, replicas: Config, plugin: &str) -> Result<()> {
-    // An election would lose the status, which is sent only once.
     desk.connect(Cluster::start(Config { replicas: 1, ..replicas }).await?)?;
     let config =
         json!({"cniVersion": "1.0.0", "type": "macvlan", "ipam": {"type": plugin, "range": RANGE}});
@@ -67,11 +67,9 @@ async fn network(desk: &mut Desk, replicas: Config, plugin: &str) -> Result<()> 
     ]});
     desk.write("objects.json", &objects.to_string())?;
     desk.install("kubectl", include_str!("../day_to_day/kubectl.sh"))?;
-    let handovers_checked = Some(v1::Revision { index: u64::MAX, position: 0 });
-    let status = Some(v1::AgentStatus { handovers_checked, ..Default::default() });
-    let node = Some(Node { cluster: "kubernetes".into(), name: "worker-7".into() });
+    let node = Node { cluster: "kubernetes".into(), name: "worker-7".into() };
     let client = desk.cluster.as_ref().context("no cluster runs")?.client();
-    client.publish_status(v1::PublishStatusRequest { node, status }, CALL).await?;
+    desk.checker = Some(Checker::start(client, node).await?);
     Ok(())
 }
 

@@ -1,83 +1,153 @@
 //! Waits for the agents after an import. Only its agent knows a container whose pod was deleted by force.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use tokio::time::Instant;
 
+use crate::command::handovers::{self, WATCHING_VERSION};
 use crate::command::{leaks, print_note};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::handover::HandoverError;
 use crate::handover::claims::Claims;
+use crate::handover::owners::order;
 use crate::session::Session;
 use crate::view::takeover::some_of;
 
 /// Agents check their containers, and send their status, once a minute each.
 const PATIENCE: Duration = Duration::from_secs(600);
+/// The cluster refuses only if a node has appeared since the wait, so more refusals than this are a fault.
+const MAX_REFUSALS: usize = 20;
 
 /// The nodes that must check their containers: those with claims, and all that Quorate knows in the cluster.
 pub(crate) struct Agents<'a> {
     cluster: String,
-    with_pods: BTreeSet<String>,
     skipped: &'a [String],
+    with_pods: BTreeSet<String>,
+    /// Every node that this run has seen, with its last check. Below cluster version 3, a new leader forgets both.
+    seen: BTreeMap<String, Option<v1::Revision>>,
+    has_warned: bool,
+    refusals: usize,
 }
 
 impl<'a> Agents<'a> {
-    pub(crate) fn new(cluster: &str, claims: &Claims<'_>, skipped: &'a [String]) -> Agents<'a> {
-        let with_pods = claims.owned.iter().map(|claim| claim.pod.node.clone()).collect();
-        Agents { cluster: cluster.to_owned(), with_pods, skipped }
+    pub(crate) async fn new(
+        session: &Session,
+        cluster: &str,
+        skipped: &'a [String],
+    ) -> Result<Agents<'a>> {
+        let mut agents = Agents {
+            cluster: cluster.to_owned(),
+            skipped,
+            with_pods: BTreeSet::new(),
+            seen: BTreeMap::new(),
+            has_warned: false,
+            refusals: 0,
+        };
+        agents.read(session, false).await?;
+        Ok(agents)
     }
 
-    /// Waits until all have checked after the revision. Returns false as soon as `go_on` does.
-    pub(crate) async fn wait(
-        &self,
+    /// Also waits for the nodes of these pods, which may have no agent yet.
+    pub(crate) fn expect(&mut self, claims: &Claims<'_>) {
+        self.with_pods = claims.owned.iter().map(|claim| claim.pod.node.clone()).collect();
+    }
+
+    /// The nodes that have not checked yet.
+    pub(crate) async fn unchecked(
+        &mut self,
         session: &Session,
-        revision: Option<v1::Revision>,
-        mut go_on: impl AsyncFnMut() -> Result<bool>,
-    ) -> Result<bool> {
-        let (start, mut next_note) = (Instant::now(), Duration::ZERO);
-        loop {
-            let missing = self.unchecked(session, revision).await?;
-            let goes_on = go_on().await?;
-            if missing.is_empty() || !goes_on {
-                return Ok(goes_on);
-            }
-            let (waited, names) = (start.elapsed(), some_of(missing));
-            if waited > PATIENCE {
-                return Err(HandoverError::AgentsMissing(names).into());
-            }
-            if waited >= next_note {
-                print_note(&format!("Waiting for agents to check their containers: {names}"));
-                next_note = waited + Duration::from_secs(30);
-            }
-            tokio::time::sleep(
-                (waited / 4).clamp(Duration::from_millis(200), Duration::from_secs(5)),
-            )
-            .await;
+        wait: &Wait,
+    ) -> Result<Vec<String>> {
+        let version = handovers::cluster_version(session).await?;
+        if version < WATCHING_VERSION && !std::mem::replace(&mut self.has_warned, true) {
+            print_note(&format!(
+                "warning: at cluster version {version}, only this command remembers which agents it waits for. A node \
+                 that was silent before it started can be missed. Run `quoratectl cluster upgrade`"
+            ));
         }
+        self.read(session, version >= WATCHING_VERSION).await?;
+        let nodes: BTreeSet<_> = self.with_pods.iter().chain(self.seen.keys()).collect();
+        let has_checked =
+            |node: &String| self.seen.get(node).is_some_and(|at| order(*at) >= order(wait.since));
+        let missing =
+            nodes.into_iter().filter(|one| !has_checked(one) && !self.skipped.contains(one));
+        Ok(missing.cloned().collect())
     }
 
-    async fn unchecked(
-        &self,
-        session: &Session,
-        needed: Option<v1::Revision>,
-    ) -> Result<BTreeSet<String>> {
-        let order = |revision: v1::Revision| (revision.index, revision.position);
-        let mut nodes = self.with_pods.clone();
-        for agent in leaks::agents(session, None).await? {
+    async fn read(&mut self, session: &Session, is_replicated: bool) -> Result<()> {
+        let agents = leaks::agents(session, None).await?;
+        if is_replicated {
+            // A node that the cluster no longer lists was retired.
+            self.seen.clear();
+        }
+        for agent in agents {
             let Some(node) = agent.node.filter(|node| node.cluster == self.cluster) else {
                 continue;
             };
-            if agent.status.and_then(|status| status.handovers_checked).map(order)
-                >= needed.map(order)
-            {
-                nodes.remove(&node.name);
-            } else {
-                nodes.insert(node.name);
-            }
+            let sent = agent.status.filter(|_| !is_replicated).and_then(|it| it.handovers_checked);
+            let last = self.seen.entry(node.name).or_default();
+            *last = agent.handovers_checked.or(sent).or(*last);
         }
-        nodes.retain(|node| !self.skipped.contains(node));
-        Ok(nodes)
+        Ok(())
+    }
+
+    /// Makes a change that opens addresses, on the condition that all have checked after the revision. Returns false if
+    /// the cluster knows a node that has not: the caller must wait again.
+    pub(crate) async fn open(
+        &mut self,
+        session: &Session,
+        since: Option<v1::Revision>,
+        handover: &mut v1::Handover,
+        end: bool,
+    ) -> Result<bool> {
+        let (cluster, skipped) = (self.cluster.clone(), self.skipped.to_vec());
+        match handovers::set(
+            session,
+            handover,
+            end,
+            Some(v1::CheckedBy { cluster, since, skipped }),
+        )
+        .await
+        {
+            Err(Error::Call { source, .. })
+                if source.reason == Some(Reason::NodesSilent) && self.refusals < MAX_REFUSALS =>
+            {
+                self.refusals += 1;
+                Ok(false)
+            }
+            result => result.map(|()| true),
+        }
+    }
+}
+
+/// One wait for the agents.
+pub(crate) struct Wait {
+    since: Option<v1::Revision>,
+    start: Instant,
+    next_note: Duration,
+}
+
+impl Wait {
+    /// Begins to wait until all have checked after the revision.
+    pub(crate) fn after(since: Option<v1::Revision>) -> Wait {
+        Wait { since, start: Instant::now(), next_note: Duration::ZERO }
+    }
+
+    /// Sleeps until the next look at the nodes that are missing. Fails if they have taken too long.
+    pub(crate) async fn pause(&mut self, missing: &[String]) -> Result<()> {
+        let (waited, names) = (self.start.elapsed(), some_of(missing));
+        if waited > PATIENCE {
+            return Err(HandoverError::AgentsMissing(names).into());
+        }
+        if waited >= self.next_note {
+            print_note(&format!("Waiting for agents to check their containers: {names}"));
+            self.next_note = waited + Duration::from_secs(30);
+        }
+        let pause = (waited / 4).clamp(Duration::from_millis(200), Duration::from_secs(5));
+        tokio::time::sleep(pause).await;
+        Ok(())
     }
 }

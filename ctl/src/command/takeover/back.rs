@@ -1,11 +1,13 @@
-//! Refuses to give a range back if whereabouts would not protect all its users.
+//! Gives ranges back, and refuses to if whereabouts would not protect all its users.
 
 use ipnet::IpNet;
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1::{self, pool_choice::Choice};
 
 use super::Takeover;
-use crate::command::{export, handovers, spaces};
+use super::progress::{MovingRange, Returned};
+use crate::command::handovers::WATCHING_VERSION;
+use crate::command::{export, handovers, print_note, spaces};
 use crate::error::Result;
 use crate::foreign::{DefinedRange, Definition};
 use crate::handover::export::Export;
@@ -13,10 +15,48 @@ use crate::handover::owners::Holding;
 use crate::handover::scope::{Scope, overlap, unfit};
 use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, edit};
+use crate::view::takeover::some_of;
 
 impl Takeover<'_> {
     pub(super) fn prepare_export<'a>(&self, scope: &'a Scope<'a>) -> Result<Export<'a>> {
         export::prepare(self.kubectl, scope, self.arguments.whereabouts_namespace.as_deref())
+    }
+
+    /// Marks the ranges as returned, so that Quorate gives none of their addresses. An older cluster cannot store that,
+    /// and their handovers end.
+    pub(super) async fn give_back(&self, ranges: &[MovingRange]) -> Result<()> {
+        let can_mark = handovers::cluster_version(self.session).await? >= WATCHING_VERSION;
+        for moving in ranges {
+            if can_mark && (moving.is_stored() || moving.returned != Returned::Wholly) {
+                handovers::save(self.session, &mut moving.as_returned()).await?;
+            } else if moving.is_stored() {
+                handovers::end(self.session, &mut moving.handover.clone()).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Marks ranges that whereabouts has already: after a way back of release 0.2.0, or after a restore.
+    pub(super) async fn mark_returned(
+        &self,
+        scope: &Scope<'_>,
+        mut ranges: Vec<MovingRange>,
+    ) -> Result<()> {
+        ranges.retain(|moving| moving.returned != Returned::Wholly);
+        if ranges.is_empty() || handovers::cluster_version(self.session).await? < WATCHING_VERSION {
+            return Ok(());
+        }
+        self.check_way_back(scope).await?;
+        let planned: Vec<_> = ranges.iter().map(MovingRange::as_returned).collect();
+        handovers::check_room(self.session, &planned).await?;
+        let nets = some_of(ranges.iter().map(|moving| moving.range.net));
+        if self.arguments.consent.dry_run {
+            print_note(&format!("Without --dry-run, Quorate stops giving addresses of {nets}."));
+            return Ok(());
+        }
+        self.give_back(&ranges).await?;
+        print_note(&format!("Quorate no longer gives addresses of {nets}."));
+        Ok(())
     }
 
     pub(super) async fn check_way_back(&self, scope: &Scope<'_>) -> Result<()> {

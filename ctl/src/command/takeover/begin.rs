@@ -1,7 +1,7 @@
 //! Plans a takeover, or finds the one that has begun.
 
 use super::Takeover;
-use super::progress::{MovingRange, Stage};
+use super::progress::{MovingRange, Returned, Stage};
 use super::verify::Copied;
 use crate::command::{export, handovers, import, print_note};
 use crate::error::Result;
@@ -22,7 +22,11 @@ impl Takeover<'_> {
         let is_ours = |moving: &MovingRange| moving.has_begun() && moving.progress.back == back;
         // A run can be interrupted after it has opened some of the ranges.
         let is_over = |moving: &MovingRange| {
-            !moving.is_stored() || (is_ours(moving) && moving.progress.stage == Stage::Open)
+            if moving.is_stored() {
+                is_ours(moving) && moving.progress.stage == Stage::Open
+            } else {
+                back || moving.returned == Returned::No
+            }
         };
         if self.is_switched(&scope) && ranges.iter().all(is_over) {
             if ranges.iter().any(MovingRange::is_stored) {
@@ -32,6 +36,9 @@ impl Takeover<'_> {
             }
             // Otherwise a restore has lost the handover, and the steps start again.
             if scope.ranges.iter().all(|range| scope.added(range).is_empty()) {
+                if back {
+                    self.mark_returned(&scope, ranges).await?;
+                }
                 return self.verify(Copied::Unknown).await;
             }
         }
@@ -90,8 +97,9 @@ impl Takeover<'_> {
             )?
         };
         moving.progress.division = Division::new(part, scope.users(range));
-        // Definitions that use Quorate already go on, where whereabouts cannot meet them.
-        if !moving.is_stored() {
+        // Definitions that use Quorate already go on, where whereabouts cannot meet them. In a range that was
+        // given back, Quorate does not know what whereabouts has given since.
+        if !moving.is_stored() && moving.returned == Returned::No {
             let own = scope.given_by(range, false).without(&scope.given_by(range, true));
             moving.set_open(&moving.part().within(&own).without(&recorded));
         }

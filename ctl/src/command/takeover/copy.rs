@@ -1,7 +1,10 @@
 //! Steps 3 and 5: one plugin learns the addresses of the other.
 
+use quorate_proto::v1;
+
 use super::Takeover;
 use super::progress::Stage;
+use crate::command::import::agents::Wait;
 use crate::command::{export, handovers, import, print_note};
 use crate::error::Result;
 use crate::foreign::Kind;
@@ -29,7 +32,7 @@ impl Takeover<'_> {
         let inventory = self.read(&import::KINDS)?;
         let scope = self.scope(&inventory)?;
         let mut claims = Claims::of(&scope);
-        let agents = import::agents::Agents::new(&self.cluster, &claims, &self.arguments.skip_node);
+        self.agents.expect(&claims);
         if self.stage() == Stage::CopyAgain {
             // Quorate gave these itself, and may have given them again since the pods were listed.
             for moving in &self.ranges {
@@ -47,13 +50,29 @@ impl Takeover<'_> {
         // Gives the handovers a revision after the import, for the agents to reach.
         self.go_to(self.stage()).await?;
         let revision = self.ranges.last().and_then(|moving| moving.handover.revision);
-        if !agents.wait(self.session, revision, async || self.is_on_course().await).await? {
+        if !self.wait_for_agents(revision).await? {
             return Ok(false);
         }
         for moving in &mut self.ranges {
-            moving.set_open(&moving.part().without(&scope.recorded(&moving.range)));
+            let open = moving.part().without(&scope.recorded(&moving.range));
+            if !moving.open_if_checked(self.session, &mut self.agents, revision, &open).await? {
+                return Ok(false);
+            }
         }
         Ok(true)
+    }
+
+    /// Returns whether all have checked since the revision, without a change of the definitions.
+    pub(super) async fn wait_for_agents(&mut self, since: Option<v1::Revision>) -> Result<bool> {
+        let mut wait = Wait::after(since);
+        loop {
+            let missing = self.agents.unchecked(self.session, &wait).await?;
+            let is_on_course = self.is_on_course().await?;
+            if missing.is_empty() || !is_on_course {
+                return Ok(is_on_course);
+            }
+            wait.pause(&missing).await?;
+        }
     }
 
     async fn export(&mut self) -> Result<()> {

@@ -10,10 +10,12 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::command::handovers;
+use crate::command::import::agents::Agents;
 use crate::error::Result;
 use crate::handover::HandoverError;
 use crate::handover::edit::Division;
-use crate::handover::scope::SharedRange;
+use crate::handover::owners::order;
+use crate::handover::scope::{SharedRange, overlap};
 use crate::handover::spans::Spans;
 use crate::session::Session;
 
@@ -50,20 +52,34 @@ impl Stage {
 }
 
 /// The field `progress` of a handover.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub(super) back: bool,
     pub(super) stage: Stage,
     pub(super) division: Division,
     /// A hash of the definitions' versions when the wait began.
     pub(super) versions: u64,
+    /// The revision after the last import, as index and position. The agents must have checked since then.
+    #[serde(default)]
+    pub(super) imported: Option<(u64, u32)>,
+}
+
+/// How much of a range is marked as given back to whereabouts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Returned {
+    No,
+    Partly,
+    Wholly,
 }
 
 /// One range of the takeover.
+#[derive(Clone)]
 pub(super) struct MovingRange {
     pub(super) range: SharedRange,
     pub(super) handover: v1::Handover,
     pub(super) progress: Progress,
+    /// As it was when this run began.
+    pub(super) returned: Returned,
     read_at: Instant,
 }
 
@@ -72,13 +88,21 @@ impl MovingRange {
         session: &Session,
         ranges: &[SharedRange],
     ) -> Result<Vec<MovingRange>> {
-        let mut all = Vec::new();
+        let (mut all, returned) = (Vec::new(), handovers::returned(session).await?);
         for (range, handover) in ranges.iter().zip(handovers::of(session, ranges).await?) {
             let progress = match handover.progress.as_str() {
                 "" => Progress::default(),
                 text => serde_json::from_str(text).or(Err(HandoverError::Unreadable(range.net)))?,
             };
+            let mut old =
+                returned.iter().map(|(old, _)| old).filter(|old| old.space == range.space);
+            let returned = match old.find(|old| overlap(old.net, range.net)) {
+                None => Returned::No,
+                Some(old) if old.net.contains(&range.net) => Returned::Wholly,
+                Some(_) => Returned::Partly,
+            };
             all.push(MovingRange {
+                returned,
                 range: range.clone(),
                 handover,
                 progress,
@@ -102,6 +126,39 @@ impl MovingRange {
         handovers::save(session, &mut self.handover).await?;
         self.read_at = Instant::now();
         Ok(())
+    }
+
+    /// Opens these addresses, if the cluster agrees that the agents have checked since the revision. Otherwise it stays
+    /// as it is, also in memory: a later `save` has no condition.
+    pub(super) async fn open_if_checked(
+        &mut self,
+        session: &Session,
+        agents: &mut Agents<'_>,
+        since: Option<v1::Revision>,
+        open: &Spans,
+    ) -> Result<bool> {
+        let mut opened = self.clone();
+        opened.set_open(open);
+        opened.progress.imported = Some(order(since));
+        opened.handover.progress = serde_json::to_string(&opened.progress)?;
+        let is_open = agents.open(session, since, &mut opened.handover, false).await?;
+        if is_open {
+            *self = MovingRange { read_at: Instant::now(), ..opened };
+        }
+        Ok(is_open)
+    }
+
+    /// The revision that the agents must have reached before the handover ends. Release 0.2.0 did not note it.
+    pub(super) fn imported(&self) -> Option<v1::Revision> {
+        let noted =
+            self.progress.imported.map(|(index, position)| v1::Revision { index, position });
+        noted.or(self.handover.revision)
+    }
+
+    /// The record that marks the range as given back.
+    pub(super) fn as_returned(&self) -> v1::Handover {
+        let v1::Handover { space, cidr, revision, .. } = self.handover.clone();
+        v1::Handover { space, cidr, revision, returned: true, ..Default::default() }
     }
 
     pub(super) fn is_stored(&self) -> bool {

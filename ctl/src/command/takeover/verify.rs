@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use quorate_proto::v1;
+
 use super::Takeover;
 use crate::command::{handovers, import, leaks, print_note};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::handover::HandoverError;
 use crate::handover::claims::Claims;
-use crate::handover::owners::{Holding, Owners};
+use crate::handover::owners::{Holding, Owners, Sightings};
 use crate::handover::scope::{Scope, SharedRange};
 use crate::view::takeover::some_of;
 
@@ -56,15 +58,24 @@ impl Takeover<'_> {
         Err(HandoverError::Duplicates(duplicates).into())
     }
 
+    async fn sightings(&self) -> Result<Sightings> {
+        let agents = leaks::agents(self.session, None).await?;
+        let request =
+            v1::ListAgentsRequest { page_size: 1, duplicates: true, ..Default::default() };
+        let answer = self.session.client.list_agents(request, self.session.budget()).await;
+        let duplicates = answer.map_err(Error::call("duplicates were not listed"))?.duplicates;
+        Ok(Sightings { agents, duplicates })
+    }
+
     async fn faults(&self, copied: Copied) -> Result<Faults> {
         let inventory = self.read(&import::KINDS)?;
         let scope = Scope::of(&inventory, self.network)?;
-        let (claims, agents) = (Claims::of(&scope), leaks::agents(self.session, None).await?);
+        let (claims, seen) = (Claims::of(&scope), self.sightings().await?);
         let mut faults = Faults::default();
         for range in &scope.ranges {
             let holdings = handovers::holdings(self.session, range, &self.cluster).await?;
             let owners = Owners::new(&scope, range, &claims.owned, &holdings);
-            faults.duplicates.extend(owners.duplicates(&agents));
+            faults.duplicates.extend(owners.duplicates(&seen));
             if copied == Copied::Yes {
                 continue;
             }

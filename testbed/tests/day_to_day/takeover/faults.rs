@@ -5,12 +5,8 @@ use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::plugin::CLUSTER;
 use serde_json::{Value, json};
 
-use super::{TAKEOVER, blue, by_hand};
+use super::{TAKEOVER, blue, by_hand, handovers};
 use crate::site::{RANGE, Site, definition, pod, pool};
-
-async fn handovers(site: &Site) -> v1::ListHandoversResponse {
-    site.cluster.client().list_handovers(Default::default(), PATIENCE).await.unwrap()
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_is_not_done_while_two_pods_have_one_address() {
@@ -47,13 +43,19 @@ async fn only_pods_that_run_count_as_owners() {
     site.expect(TAKEOVER, 1, "does not know that shop/heir has 10.5.0.3");
     site.expect("import shop/blue --yes", 0, "");
     site.expect(TAKEOVER, 0, "");
-    let all = Some(v1::Revision { index: u64::MAX, position: 0 });
-    let findings = Some(v1::Findings { revision: all, ..Default::default() });
-    let request = v1::PublishStatusRequest {
-        node: Some(v1::Node { cluster: CLUSTER.into(), name: "n".into() }),
-        status: Some(v1::AgentStatus { findings, ..Default::default() }),
+    site.agent.pause().await;
+    let node = Some(v1::Node { cluster: CLUSTER.into(), name: "n".into() });
+    let revision = handovers(&site).await.header.unwrap().revision;
+    let publish = async |stopped| {
+        let findings = Some(v1::Findings { revision, stopped, ..Default::default() });
+        let status = Some(v1::AgentStatus { findings, ..Default::default() });
+        let request = v1::PublishStatusRequest { node: node.clone(), status };
+        site.cluster.client().publish_status(request, PATIENCE).await.unwrap();
     };
-    site.cluster.client().publish_status(request, PATIENCE).await.unwrap();
+    let (network, container_id, ifname) = ("blue".into(), "forced".into(), "net1".into());
+    publish(vec![v1::Attachment { node: node.clone(), network, container_id, ifname }]).await;
+    site.expect(TAKEOVER, 0, "");
+    publish(Vec::new()).await;
     site.expect(TAKEOVER, 1, "address: 10.5.0.3 (shop/forced on n and shop/heir on n).");
 }
 
@@ -89,12 +91,10 @@ async fn the_exclusions_come_back_after_the_handover_was_lost() {
         (back, "--back", &["Step 4"], ["", "quorate"]),
     ] {
         site.save(&all(from));
-        site.agent_has_checked(u64::MAX).await;
         for step in steps {
             by_hand(&site, &format!("{flags} --part 10.5.0.128/25"), step);
         }
         site.while_stopped(|cluster| cluster.restore_disk(0, &backup).unwrap()).await;
-        site.agent_has_checked(u64::MAX).await;
         assert_eq!(handovers(&site).await.handovers, []);
         if steps.len() == 1 {
             let plan = site.expect(&format!("{TAKEOVER} {next} --dry-run -o json"), 0, "");
@@ -128,12 +128,11 @@ fn many(count: usize, plugin: &str) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_check_of_the_agents_opens_all_ranges() {
     let site = Site::with(&many(3, "quorate")).await;
-    site.agent_has_checked(1).await;
+    site.agent.pause().await;
     let import = super::start_until(&site, "import shop/n0 shop/n1 shop/n2 --yes", "containers: n");
     let closed = handovers(&site).await;
     assert_eq!(closed.handovers.len(), 3);
-    // Later changes of a handover are beyond this revision.
-    site.agent_has_checked(closed.header.unwrap().revision.unwrap().index).await;
+    site.agent.check().await.unwrap();
     let rest = import.wait_with_output().unwrap();
     assert!(rest.status.success(), "{rest:?}");
     assert_eq!(handovers(&site).await.handovers, []);
