@@ -23,8 +23,8 @@ const LIST_EVERY: Duration = Duration::from_millis(250);
 const AFTER_DISASTER: Duration = Duration::from_millis(1_500);
 /// How long replicas and nodes may take to finish their work once faults are over.
 const SETTLE: Duration = Duration::from_secs(60);
-/// How long a transfer of the leadership may take.
-const HAND_OVER: Duration = Duration::from_millis(300);
+/// How long a transfer of the leadership may take. If the successor declines, an election follows.
+const HAND_OVER: Duration = Duration::from_secs(3);
 /// Time between two checks whether the cluster has settled.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
@@ -187,11 +187,19 @@ async fn recover(cluster: &Cluster) {
 async fn refill(cluster: &Cluster) {
     let plan = cluster.plan();
     // The cool-down must pass for a new leader too, although nothing is written meanwhile.
+    let old_term = working_term(cluster);
     if let Some(leader) = cluster.leader() {
         cluster.hand_over(leader);
     }
-    world::sleep(HAND_OVER).await;
-    while !replicas_agree(cluster) {
+    let handed_over = async {
+        while working_term(cluster) <= old_term {
+            world::sleep(CHECK_EVERY).await;
+        }
+    };
+    // A leader without a successor stays.
+    world::timeout(HAND_OVER, handed_over).await.unwrap_or_default();
+    // Cluster time stands still until a leader works, so the cool-down is counted from then.
+    while working_term(cluster).is_none() || !replicas_agree(cluster) {
         world::sleep(CHECK_EVERY).await;
     }
     // After a disaster, a node's report may have created the pool, with the longest possible cool-down. Addresses that
@@ -209,6 +217,12 @@ async fn refill(cluster: &Cluster) {
     let Some(node) = cluster.nodes().into_iter().find(Node::lives) else { return };
     let given = node.refill(wanted).await;
     cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
+}
+
+/// The term of the leader, once it has applied an entry of that term.
+fn working_term(cluster: &Cluster) -> Option<u64> {
+    let leader = cluster.replica(cluster.leader()?)?;
+    leader.machine.applied().map(|last| last.leader_id.term).filter(|term| *term == leader.term())
 }
 
 /// Do all replicas run as members, with the same state at the same log index?
