@@ -15,6 +15,11 @@ use quorate_testbed::process::tail;
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 
+#[path = "members/relay.rs"]
+mod relay;
+
+use relay::Relay;
+
 const POOL: &str = "blue";
 const CALL: Duration = Duration::from_secs(10);
 
@@ -255,23 +260,65 @@ async fn a_snapshot_is_sent_again_after_an_interrupted_transfer() -> Result<()> 
     let mut cluster = Cluster::start(config()).await?;
     let mut held = Held::pool(&cluster).await?;
     held.allocate(&cluster, 500).await?;
-    let lost = (cluster.leader().await? + 1) % cluster.size();
+    let lost = 2;
+    let relay = Relay::to(&cluster.endpoint(lost).address).await?;
+    let mut peers = cluster.endpoints();
+    peers[lost].address.clone_from(&relay.address);
+    let peers: Vec<String> = peers.iter().map(ToString::to_string).collect();
+    for i in 0..lost {
+        cluster.restart_with(i, "--peer", &peers.join(","))?;
+        cluster.wait_for_answer(i).await?;
+        cluster.ready().await?;
+    }
     cluster.wipe(lost)?;
-    // Interrupt the transfer later and later: first kill the receiver, then the sender.
-    for ms in [40, 80, 120, 160, 200, 300] {
+    let (incoming, log) = (cluster.data(lost).join("state/incoming"), cluster.log(lost).to_owned());
+    let installed =
+        || tail(&log, usize::MAX).matches("installing a snapshot from the leader").count();
+    let before = installed();
+    // The receiver has a folder for a transfer from its first message to its end.
+    let stalled_transfer = async || {
+        until("a transfer to stall", PATIENCE, async || {
+            let transfer =
+                std::fs::read_dir(&incoming)?.next().context("no transfer has begun")??;
+            ensure!(relay.is_holding(), "the relay holds nothing back");
+            anyhow::Ok(transfer.path())
+        })
+        .await
+    };
+
+    // The sender gives up a stalled transfer after a second, so on a busy machine the kill can come too late.
+    until("the receiver to be killed during a transfer", PATIENCE, async || {
         cluster.restart(lost)?;
-        tokio::time::sleep(Duration::from_millis(ms)).await;
+        cluster.wait_for_answer(lost).await?;
+        let folder = stalled_transfer().await?;
         cluster.kill(lost)?;
-    }
+        ensure!(folder.exists(), "the transfer had ended");
+        anyhow::Ok(())
+    })
+    .await?;
     cluster.restart(lost)?;
-    for ms in [100, 250] {
-        tokio::time::sleep(Duration::from_millis(ms)).await;
-        let leader = cluster.leader().await?;
-        cluster.restart(leader)?;
-    }
+    cluster.wait_for_answer(lost).await?;
+
+    let folder = until("the sender to be killed during a transfer", PATIENCE, async || {
+        let sender = cluster.leader().await?;
+        let folder = stalled_transfer().await?;
+        cluster.pause(sender)?;
+        let is_unfinished = folder.exists();
+        cluster.restart(sender)?;
+        ensure!(is_unfinished, "the transfer had ended");
+        anyhow::Ok(folder)
+    })
+    .await?;
+    until("the receiver to delete what it had received", PATIENCE, async || {
+        if folder.exists() { Err("it is still there") } else { Ok(()) }
+    })
+    .await?;
+    ensure!(installed() == before, "a transfer was completed");
+
+    relay.open();
     held.allocate(&cluster, 20).await?;
-    until("the replica to become a voter again", PATIENCE, async || cluster.voter_id(lost).await)
-        .await?;
+    cluster.voter_id(lost).await?;
+    ensure!(installed() > before, "the replica caught up without a snapshot");
     cluster.agreement().await?;
     held.check(&cluster).await
 }
