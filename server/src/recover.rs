@@ -159,6 +159,7 @@ async fn check_others(
     let identity = Identity::new(on_disk.id, on_disk.name, settings.address(), on_disk.cluster_id);
     let tls = tls::open(settings)?;
     let peers = Peers::new(tls.as_ref().map(quorate_tls::Server::client));
+    peers.remember_on(disk);
     // Addresses in the settings override those in the membership.
     let recorded = membership.nodes().map(|(_, member)| (&member.name, &member.address));
     let configured = settings.peers.iter().map(|peer| (&peer.name, &peer.address));

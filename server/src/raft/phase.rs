@@ -57,13 +57,25 @@ impl<RT: Runtime> Replica<RT> {
         // voter is always a member, and waits all the same until its peers have answered.
         let is_member = self.is_settled() && self.sole_voter.is_none();
         if let Some(waits_for) = self.joining.waits_for().filter(|_| !is_member) {
-            return Phase::Joining(waits_for);
+            return Phase::Joining(match self.failed_lookups() {
+                Some(failed) => format!("{waits_for}. Check DNS: {failed}"),
+                None => waits_for,
+            });
         }
         if self.identity.cluster_id().is_empty() {
             return Phase::Uninitialized;
         }
         if self.disk.is_disputed() {
             return Phase::Disputed;
+        }
+        if let Some(failed) = self.failed_lookups()
+            && metrics.state != ServerState::Leader
+            && !self.can_look_up_majority()
+        {
+            return Phase::Joining(format!(
+                "DNS, without which it cannot reach a majority: {failed}. Repair DNS, or restart this replica with IP \
+                 addresses in --peer"
+            ));
         }
         match metrics.state {
             ServerState::Learner => Phase::Learner,
@@ -73,5 +85,18 @@ impl<RT: Runtime> Replica<RT> {
             ServerState::Leader => Phase::Isolated,
             ServerState::Shutdown => Phase::Stopped("it was shut down".to_owned()),
         }
+    }
+
+    /// The failed DNS lookups that keep this replica from reaching others, as text.
+    fn failed_lookups(&self) -> Option<String> {
+        let failed: Vec<String> = self.peers.failed_lookups().into_values().collect();
+        (!failed.is_empty()).then(|| failed.join("; "))
+    }
+
+    /// Whether the voters are a majority without those that a failed DNS lookup hides.
+    fn can_look_up_majority(&self) -> bool {
+        let (membership, failed) = (self.membership(), self.peers.failed_lookups());
+        let voters = || membership.voter_ids().filter_map(|id| membership.get_node(&id));
+        2 * voters().filter(|voter| !failed.contains_key(&voter.name)).count() > voters().count()
     }
 }

@@ -74,6 +74,7 @@ impl<RT: Runtime> Replica<RT> {
         if recover::is_unfinished(&disk).map_err(StartError::CleanUp)? {
             return Err(StartError::UnfinishedRecovery { folder: settings.data_dir.clone() });
         }
+        peers.remember_on(&disk);
         let mut identity = identity_on(&disk, &address);
         // Before the log is opened, because the data may have to be set aside.
         let mut answers = startup_check::ask_peers::<RT>(&identity, &settings.peers, &peers).await;
@@ -90,9 +91,8 @@ impl<RT: Runtime> Replica<RT> {
         check(&answers, &identity, &log, settings)?;
         let peer_progress = PeerProgress::default();
         let disk = Arc::new(disk);
-        let (who, synced) = (identity.clone(), log.synced());
-        let network =
-            Network::<RT>::new(who, peers.clone(), peer_progress.clone(), disk.clone(), synced);
+        let (who, progress) = (identity.clone(), peer_progress.clone());
+        let network = Network::<RT>::new(who, peers.clone(), progress, disk.clone(), log.clone());
         let members = sole_voter::stored_members::<RT>(&log, &machine).await;
         let members = members.map_err(|error| StartError::Raft(Box::new(error)))?;
         let (own, voters) = (log.position(), Voters::new(&identity, &settings.peers, &members));
@@ -106,9 +106,8 @@ impl<RT: Runtime> Replica<RT> {
         let enable_elect = sole_voter.is_none() && level == Trust::Full;
         let config = openraft::Config { enable_elect, ..settings.raft_config() };
         let config = Arc::new(config.validate()?);
-        let raft = Raft::new(identity.id, config, network, log.clone(), machine.clone())
-            .await
-            .map_err(|fatal| StartError::Raft(Box::new(fatal)))?;
+        let raft = openraft::Raft::new(identity.id, config, network, log.clone(), machine.clone());
+        let raft = Raft::from(raft.await.map_err(|fatal| StartError::Raft(Box::new(fatal)))?);
         let trusted = known.unwrap_or_default().take_vote(&raft, own).await;
         let trust = DiskTrust::new(if trusted { level } else { Trust::Unknown });
         let batcher = Batcher::spawn(raft.clone(), machine.clone(), limits(settings));

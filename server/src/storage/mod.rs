@@ -7,6 +7,7 @@
 //! LOCK           locked by the process that uses the folder
 //! identity       the replica and cluster that it belongs to         [disk]
 //! acknowledged   how far the log was acknowledged, and the vote     [ack_file]
+//! peers          where the other replicas last answered             [peer_file]
 //! log/           the log database, with a synced WAL                [log]
 //! state/CURRENT  names the state database in use                    [state]
 //! state/db-N/    the state database, without WAL
@@ -24,6 +25,7 @@ mod durable;
 mod keys;
 pub mod log;
 mod options;
+pub mod peer_file;
 pub mod state;
 pub mod stop_reason;
 pub mod volume;

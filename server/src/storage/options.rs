@@ -30,6 +30,9 @@ pub struct Options {
     pub supports: u32,
     /// Largest snapshot to accept from another replica, in bytes. Default 16 GiB.
     pub snapshot_limit_bytes: u64,
+    /// Allows gaps between applied entries, which openraft's conformance suite leaves.
+    #[cfg(test)]
+    pub applies_in_any_order: bool,
 }
 
 impl Default for Options {
@@ -46,6 +49,8 @@ impl Default for Options {
             history_days: 90,
             supports: crate::codec::batch::VERSION,
             snapshot_limit_bytes: 16 << 30,
+            #[cfg(test)]
+            applies_in_any_order: false,
         }
     }
 }

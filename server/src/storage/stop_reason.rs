@@ -57,6 +57,17 @@ pub enum StopReason {
         #[source]
         source: BatchError,
     },
+    /// openraft wanted to apply an entry that does not follow the last applied one.
+    #[error(
+        "tried to apply log entry {index}, but the next one is {expected}. This is a bug; please report it. The entry was \
+         not applied; start the replica again"
+    )]
+    OutOfOrder {
+        /// Index of the entry.
+        index: u64,
+        /// Index after that of the last applied entry.
+        expected: u64,
+    },
     /// openraft wanted to purge entries that the state on disk still lacks.
     #[error(
         "tried to purge the log up to {upto} although the checkpoint is only at {checkpoint:?}. This is a bug; please \

@@ -262,21 +262,27 @@ pub async fn clean_up<RT: Runtime>(replica: Replica<RT>) {
             continue;
         }
         let Ok(lock) = replica.changes.lock.clone().try_lock_owned() else { continue };
-        let membership = replica.membership();
         let deadline = Moment::<RT>::now() + CHANGE_TIMEOUT;
-        let next = if membership.get_joint_config().len() > 1 {
-            ChangeMembers::ReplaceAllVoters(voters(&membership))
-        } else {
-            let stale = abandoned_learners(&replica, &membership);
-            if stale.is_empty() {
-                continue;
-            }
-            ChangeMembers::RemoveNodes(stale)
-        };
+        // A leader that was just elected, or was replaced, may not know the committed membership. So the change is
+        // chosen again after the barrier.
+        if next_clean_up(&replica).is_none() || replica.read_barrier(deadline).await.is_err() {
+            continue;
+        }
+        let Some(next) = next_clean_up(&replica) else { continue };
         if let Err(error) = change(&replica, next, lock, deadline).await {
             tracing::warn!(%error, "could not finish an earlier membership change; trying again");
         }
     }
+}
+
+/// The change that the present membership needs, if any.
+fn next_clean_up<RT: Runtime>(replica: &Replica<RT>) -> Option<ChangeMembers<u64, Member>> {
+    let membership = replica.membership();
+    if membership.get_joint_config().len() > 1 {
+        return Some(ChangeMembers::ReplaceAllVoters(voters(&membership)));
+    }
+    let stale = abandoned_learners(replica, &membership);
+    (!stale.is_empty()).then_some(ChangeMembers::RemoveNodes(stale))
 }
 
 /// Learners that do not respond while a voter of the same name does: the replica was about to be replaced when its old

@@ -20,7 +20,6 @@ use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::append_response;
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_state::planted::{self, Bug};
-use tokio::sync::watch;
 
 use super::append_acks::PendingAppends;
 use super::peer_progress::PeerProgress;
@@ -31,8 +30,8 @@ use crate::codec::{peer, raft as codec};
 use crate::raft::membership::identity::Identity;
 use crate::raft::upkeep::divergence::DISPUTED;
 use crate::runtime::Runtime;
-use crate::storage::{Disk, Snapshot};
-use crate::types::{Durable, LogId, Member, TypeConfig, Vote};
+use crate::storage::{Disk, LogStore, Snapshot};
+use crate::types::{Durable, Member, TypeConfig, Vote};
 
 /// How long replication waits before it retries an unreachable peer.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -44,21 +43,21 @@ pub struct Network<RT> {
     peers: Peers,
     progress: PeerProgress,
     disk: Arc<Disk>,
-    synced: watch::Receiver<Option<LogId>>,
+    log: LogStore,
     runtime: PhantomData<fn() -> RT>,
 }
 
 impl<RT: Runtime> Network<RT> {
-    /// `synced` is how far the log of this replica is durable. The other replicas remember it, as `progress` remembers
+    /// Appends say how far the `log` of this replica is durable. The other replicas remember it, as `progress` remembers
     /// what they report. No snapshot is sent from a `disk` that is disputed.
     pub fn new(
         identity: Arc<Identity>,
         peers: Peers,
         progress: PeerProgress,
         disk: Arc<Disk>,
-        synced: watch::Receiver<Option<LogId>>,
+        log: LogStore,
     ) -> Network<RT> {
-        Network { identity, peers, progress, disk, synced, runtime: PhantomData }
+        Network { identity, peers, progress, disk, log, runtime: PhantomData }
     }
 
     fn peer(&self, target: u64, member: &Member, bulk: Purpose) -> Peer<RT> {
@@ -68,7 +67,7 @@ impl<RT: Runtime> Network<RT> {
             peers: self.peers.clone(),
             progress: self.progress.clone(),
             disk: self.disk.clone(),
-            synced: self.synced.clone(),
+            log: self.log.clone(),
             target,
             bulk: self.peers.raft(&member.name, &member.address, bulk),
             control: self.peers.raft(&member.name, &member.address, Purpose::Control),
@@ -102,7 +101,7 @@ pub struct Peer<RT> {
     peers: Peers,
     progress: PeerProgress,
     disk: Arc<Disk>,
-    synced: watch::Receiver<Option<LogId>>,
+    log: LogStore,
     target: u64,
     bulk: Result<Client, BadAddress>,
     control: Result<Client, BadAddress>,
@@ -175,14 +174,15 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
         Box::pin(async move {
             // openraft pauses inside the input stream while a peer is down. Connecting before the first request arrives
             // would skip that pause.
-            let mut input = input;
+            let log = self.log.clone();
+            let mut input = until_superseded(input, move || log.position().0);
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
             };
             let envelope = self.envelope();
             let pending = PendingAppends::default();
             let sent = pending.clone();
-            let synced = self.synced.clone();
+            let synced = self.log.synced();
             let (seen, target) = (self.progress.clone(), self.target);
             let (peers, sent_progress) = (self.peers.clone(), self.progress.clone());
             // All requests of a stream come from one leader in one term.
@@ -207,6 +207,21 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
             Ok(Box::pin(results) as BoxStream<'s, _>)
         })
     }
+}
+
+/// Ends a leader's requests once this replica has stored a vote of a later term.
+///
+/// openraft (0.10.0-alpha.37) checks its vote first, and reads the commit index afterwards. If its thread stalls in
+/// between until this replica leads again, the request has the old vote with the new commit index, and a follower could
+/// apply entries of the old term that were replaced. Here the vote is read after the commit index.
+fn until_superseded<RT: Runtime>(
+    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin,
+    stored: impl Fn() -> Option<Vote>,
+) -> impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin {
+    requests.take_while(move |request| {
+        let term = request.vote.leader_id.term;
+        std::future::ready(stored().is_none_or(|vote| vote.leader_id.term <= term))
+    })
 }
 
 /// Remembers what a follower has acknowledged. It does so only after the entries are durable.
@@ -360,7 +375,28 @@ impl<RT: Runtime> NetBackoff<TypeConfig<RT>> for Peer<RT> {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+    use crate::types::LogId;
+
+    #[tokio::test]
+    async fn a_request_with_an_old_vote_and_a_newer_commit_index_is_not_sent() {
+        let stored = Cell::new(Vote::new(3, 1));
+        // The replica is elected again while the second request is made.
+        let requests = futures::stream::iter([3, 5, 5]).map(|term| {
+            stored.set(Vote::new(term, 1));
+            AppendEntriesRequest::<TypeConfig> {
+                vote: Vote::new_committed(3, 1),
+                prev_log_id: None,
+                entries: Vec::new(),
+                leader_commit: Some(LogId::new_term_index(term, 9)),
+            }
+        });
+        let sent = until_superseded(requests, || Some(stored.get()));
+        let commits: Vec<_> = sent.map(|request| request.leader_commit).collect().await;
+        assert_eq!(commits, [Some(LogId::new_term_index(3, 9))]);
+    }
 
     #[test]
     fn a_conflict_at_an_acknowledged_entry_is_an_error() {

@@ -1,12 +1,14 @@
 //! Connections to the other replicas.
 //!
 //! A connection is opened when it is first needed, and kept by name and address. Every reconnect resolves the host name
-//! again, because all replicas may come back with new addresses at once. With TLS, each connection uses the certificate
-//! that is valid at that time, and requires the one with the name of the other replica. Heartbeats and votes have a
-//! connection of their own, so that they never wait behind a full append stream or a snapshot.
+//! again, because all replicas may come back with new addresses at once; `address_book` helps if that fails. With TLS,
+//! each connection uses the certificate that is valid at that time, and requires the one with the name of the other
+//! replica. Heartbeats and votes have a connection of their own, so that they never wait behind a full append stream or
+//! a snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +24,10 @@ use tonic::transport::{Channel, Endpoint};
 use tower::util::BoxCloneSyncService;
 use tower::{ServiceExt, service_fn};
 
+use super::address_book::{AddressBook, BoxError};
 use crate::settings::PeerAddress;
+use crate::storage::Disk;
+use crate::storage::peer_file::PeerFile;
 
 /// Largest message between replicas, in bytes. Append requests with many batches are the largest.
 pub const MAX_PEER_MESSAGE: usize = 64 << 20;
@@ -108,6 +113,8 @@ pub struct Peers {
     tls: Option<quorate_tls::Client>,
     dialer: Option<Arc<dyn Dial>>,
     channels: Arc<Mutex<BTreeMap<Key, Wire>>>,
+    /// Used with TLS only. Without it all replicas are on this machine, and none can prove its name.
+    addresses: Arc<AddressBook>,
     /// Addresses by name, from the settings. They override those in the membership.
     configured: Arc<BTreeMap<String, String>>,
     /// Replicas whose last call failed.
@@ -140,6 +147,16 @@ impl Peers {
         Peers { configured: Arc::default(), ..self.clone() }
     }
 
+    /// Remembers on that disk where the other replicas answer, and uses what it has from earlier runs.
+    pub fn remember_on(&self, disk: &Disk) {
+        self.addresses.keep_in(PeerFile::on(disk));
+    }
+
+    /// The replicas that cannot be reached and whose DNS lookup failed, by name, with a sentence about each.
+    pub fn failed_lookups(&self) -> BTreeMap<String, String> {
+        self.addresses.failed_lookups()
+    }
+
     /// The connection to the replica of that name. The configured address, if there is one, overrides `address`. Sends
     /// nothing yet.
     pub fn channel(&self, name: &str, address: &str, purpose: Purpose) -> Result<Wire, BadAddress> {
@@ -164,7 +181,7 @@ impl Peers {
                 return Err(BadAddress::PlainText(address.to_owned()));
             }
             None => endpoint.connect_lazy(),
-            Some(tls) => secured(&endpoint, tls, name),
+            Some(tls) => secured(&endpoint, tls, &self.addresses, name),
         };
         Ok(Wire::new(channel.map_err(|error| WireError(error.into()))))
     }
@@ -220,21 +237,30 @@ fn endpoint(address: &str) -> Result<Endpoint, BadAddress> {
 }
 
 /// A channel over TLS. Its URI stays `http`, or tonic would use its own TLS.
-fn secured(endpoint: &Endpoint, tls: &quorate_tls::Client, name: &str) -> Channel {
-    let (tls, name) = (tls.clone(), name.to_owned());
+fn secured(
+    endpoint: &Endpoint,
+    tls: &quorate_tls::Client,
+    addresses: &Arc<AddressBook>,
+    name: &str,
+) -> Channel {
+    let (tls, addresses, name) = (tls.clone(), addresses.clone(), name.to_owned());
     let connector = service_fn(move |to: Uri| -> BoxFuture<'static, _> {
-        Box::pin(connect(to, tls.clone(), Expect::Peer(name.clone())))
+        let (tls, addresses, name) = (tls.clone(), addresses.clone(), name.clone());
+        Box::pin(async move {
+            let address = to.authority().map(http::uri::Authority::as_str).unwrap_or_default();
+            let attempt = |at| connect(at, tls.clone(), Expect::Peer(name.clone()));
+            addresses.connect(&name, address, attempt).await
+        })
     });
     endpoint.clone().connect_timeout(TLS_TIMEOUT).connect_with_connector_lazy(connector)
 }
 
 async fn connect(
-    to: Uri,
+    to: SocketAddr,
     tls: quorate_tls::Client,
     expected: Expect,
-) -> Result<TokioIo<TlsStream<TcpStream>>, Box<dyn std::error::Error + Send + Sync>> {
-    let address = to.authority().map(http::uri::Authority::as_str).unwrap_or_default();
-    let stream = TcpStream::connect(address).await?;
+) -> Result<TokioIo<TlsStream<TcpStream>>, BoxError> {
+    let stream = TcpStream::connect(to).await?;
     stream.set_nodelay(true)?;
     Ok(TokioIo::new(tls.connect(stream, expected).await?))
 }

@@ -35,6 +35,7 @@ impl<RT: Runtime> RaftStateMachine<TypeConfig<RT>> for StateMachine {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig<RT>>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
+            check_order(&self.shared, entry.log_id.index)?;
             let applied = apply(&self.shared, entry)?;
             if let Some(responder) = responder {
                 responder.send(applied);
@@ -81,6 +82,20 @@ impl StateMachine {
     pub fn replay(&self, entry: Entry) -> io::Result<()> {
         apply(&self.shared, entry).map(drop)
     }
+}
+
+/// Stops the replica unless that index follows the last applied one. An entry that is skipped or applied twice could give
+/// an address a second owner.
+fn check_order(shared: &Shared, index: u64) -> io::Result<()> {
+    #[cfg(test)]
+    if shared.options.applies_in_any_order {
+        return Ok(());
+    }
+    let expected = shared.memory.read().applied.map_or(0, |last| last.index.saturating_add(1));
+    if index == expected {
+        return Ok(());
+    }
+    Err(to_io(shared.health.fail(StopReason::OutOfOrder { index, expected })))
 }
 
 /// Applies an entry. If it cannot be decoded, the replica has to stop: skipping it would make its state differ from the

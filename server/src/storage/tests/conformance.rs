@@ -19,9 +19,9 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, (TempDir, Disk)> for OnDis
     ) -> Result<((TempDir, Disk), LogStore, StateMachine), StorageError<TypeConfig>> {
         let folder = tempfile::tempdir().unwrap();
         let disk = Disk::open(Arc::new(LocalDisk), folder.path(), "quorate-1", 1).unwrap();
-        // The suite applies entries that are not in the log, and purges entries that are not applied.
-        let (log, state) =
-            open_with::<TokioRuntime>(&disk, Options::default(), Limits::Nothing).unwrap();
+        // The suite applies entries that are not in the log, skips others, and purges entries that are not applied.
+        let options = Options { applies_in_any_order: true, ..Options::default() };
+        let (log, state) = open_with::<TokioRuntime>(&disk, options, Limits::Nothing).unwrap();
         Ok(((folder, disk), log, state))
     }
 }

@@ -307,3 +307,21 @@ async fn an_entry_that_cannot_be_decoded_stops_the_replica() {
     let failure: Arc<StopReason> = store.state.failed().borrow().clone().unwrap();
     assert!(matches!(*failure, StopReason::Apply { index: 2, .. }), "{failure}");
 }
+
+#[tokio::test]
+async fn an_entry_that_does_not_follow_the_last_one_stops_the_replica() {
+    // A gap at the start, a gap later, the same entry again, and an older one.
+    for (expected, index) in [(0, 1), (3, 4), (3, 2), (3, 0)] {
+        let folder = folder();
+        let mut store = Store::fresh(folder.path());
+        store.apply((0..expected).map(|index| work(1, index)).collect()).await.unwrap();
+        let before = (store.state.applied(), store.digest());
+        store.apply(vec![work(1, index)]).await.unwrap_err();
+        assert_eq!((store.state.applied(), store.digest()), before);
+        let failure = store.state.failed().borrow().clone().unwrap();
+        let StopReason::OutOfOrder { index: found, expected: next } = *failure else {
+            panic!("{failure}");
+        };
+        assert_eq!((found, next), (index, expected));
+    }
+}
