@@ -170,16 +170,14 @@ impl<RT: Runtime> Edge<RT> {
             sent.handovers_checked = checked.map(view::revision);
             Some(checked.unwrap_or_default()).filter(|checked| state.lacks_check(&node, *checked))
         });
-        let written = match news.map(view::revision) {
-            None => Ok(()),
-            revision => {
-                let checked = AgentChecked { node: request.node, revision };
-                self.write(Command::AgentChecked(checked), call).await.map(drop)
-            }
-        };
+        if let Some(checked) = news {
+            let checked =
+                AgentChecked { node: request.node, revision: Some(view::revision(checked)) };
+            self.write(Command::AgentChecked(checked), call).await?;
+        }
         // Afterwards, so that a node which an operator sees here is also in the state.
         self.agents.keep(node, sent, self.replica.tenure());
-        written.map(|()| v1::PublishStatusResponse { header })
+        Ok(v1::PublishStatusResponse { header })
     }
 
     /// The first addresses that several running pods have, and the number of all.

@@ -16,6 +16,7 @@ use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Origin};
+use crate::recovery::ReportStatus;
 use crate::state::{AddressStatus, State};
 use crate::types::{Order, Route};
 use crate::version::Rule;
@@ -234,7 +235,12 @@ pub(super) fn of_other_launcher<'a>(
     if !state.follows(Rule::KeepsGuestAddresses) || planted::is(Bug::DropsGuestAddress) {
         return state.launchers(attachment, pod).find_map(|launcher| shared(&launcher));
     }
-    state.launchers_around(attachment, pod).counterparts(attachment).into_iter().find_map(shared)
+    // In a recovery, such a launcher pod may not have got back yet what it keeps for the guest.
+    let is_whole = |launcher: &&Allocation| {
+        state.report_status(&launcher.attachment.node) != Some(ReportStatus::Waiting)
+    };
+    let launchers = state.launchers_around(attachment, pod);
+    launchers.counterparts(attachment).into_iter().filter(is_whole).find_map(shared)
 }
 
 /// Refuses an ADD that must not end the other sandbox of its pod interface.

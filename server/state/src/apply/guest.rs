@@ -175,6 +175,7 @@ impl Apply<'_> {
         heirs.retain(|heir| has_room(heir, &held));
         let heir = heirs.iter().min_by_key(|heir| !heir.own().any(|own| is_near(own, &held)));
         let Some(mut heir) = heir.map(|heir| Allocation::clone(heir)) else { return false };
+        self.end_rest(&held.pool.space, held.address.addr(), Some((&heir.attachment, &heir.pod)));
         self.event(EventKind::Allocated, &held.pool, held.address.addr(), &heir);
         heir.addresses.push(held);
         self.store(&heir);
@@ -203,11 +204,7 @@ impl Apply<'_> {
                 let held = kept(net, pool.spec.key.clone(), Kept::Guest);
                 let heirs =
                     self.state.allocations.of_vm(&vm).take(MAX_LAUNCHERS).map(Packed::unpack);
-                let heirs: Vec<_> = heirs.filter(|heir| has_room(heir, &held)).collect();
-                if let Some(heir) = heirs.first() {
-                    self.end_rest(&space, address, Some((&heir.attachment, &heir.pod)));
-                    self.keep(heirs, held);
-                }
+                self.keep(heirs.collect(), held);
             }
         }
     }

@@ -235,10 +235,12 @@ impl Apply<'_> {
             if addresses.iter().any(|taken| is_same_address(taken, claimed)) {
                 continue;
             }
-            self.stop_keeping(claimed, claim);
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
-                || self.claim_address(claimed, claim),
+                || {
+                    self.stop_keeping(claimed, claim);
+                    self.claim_address(claimed, claim)
+                },
                 |held| ClaimResult::Granted(Box::new(Assigned { kept: None, ..held.clone() })),
             ) {
                 ClaimResult::Granted(assigned) => addresses.push(*assigned),

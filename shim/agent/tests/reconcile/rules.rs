@@ -264,7 +264,9 @@ fn ledger_records_follow_the_same_rules_except_for_other_boots_and_names() {
         let (mut candidate, mut world) = (dead(), world());
         change(&mut candidate, &mut world);
         let expected = match *row {
-            "another machine's boot" | "an earlier boot, under an earlier name" => EARLIER,
+            "another machine's boot"
+            | "both machines without id"
+            | "an earlier boot, under an earlier name" => EARLIER,
             "another cluster" | "another node" => GONE,
             _ => *expected,
         };

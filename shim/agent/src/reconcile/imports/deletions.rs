@@ -60,6 +60,11 @@ impl Watched {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether the cached result of an attachment was seen.
+    pub(super) fn has(&self, attachment: &Attachment) -> bool {
+        self.lock().contains_key(attachment)
+    }
+
     /// Watches these allocations from now on, if their results are cached or were before.
     pub(super) fn set<'a>(
         &self,

@@ -131,7 +131,6 @@ impl Reconciler {
             left = plan(here, &listed.allocations, &served, &containers);
         }
         self.watched.set(&session.dir, confirmed_here(session, listed), &containers);
-        problem = problem.or_else(|| self.uncached(listed, &containers));
         let unconfirmed = left.confirmations.into_iter().filter_map(|one| one.attachment);
         let unconfirmed: BTreeSet<String> = unconfirmed.flat_map(|one| one.addresses).collect();
         // For one pass this is normal: an import or a DEL came in between.
@@ -140,10 +139,14 @@ impl Reconciler {
                 "the cluster has not recorded {address} yet. If this lasts, delete the pod that has it"
             ));
         }
-        let is_done = unconfirmed.is_empty() && problem.is_none() && listed.is_complete;
+        // Single files get lost. But if there is none at all, these are the wrong folders.
+        let uncached = self.uncached(listed, &containers);
+        let is_blind = uncached.is_some() && containers.results().next().is_none();
+        let is_done =
+            unconfirmed.is_empty() && problem.is_none() && !is_blind && listed.is_complete;
         self.unconfirmed = unconfirmed;
         let checked = listed.header.revision.filter(|_| is_done && has_handovers);
-        Ok(Imports { kept: left.kept, checked, problem })
+        Ok(Imports { kept: left.kept, checked, problem: problem.or(uncached) })
     }
 
     async fn containers(
@@ -158,11 +161,15 @@ impl Reconciler {
     }
 
     /// The complaint if a running container has imported addresses and no cached result. Then the
-    /// agent probably looks into the wrong folders, and misses other containers too.
+    /// agent may look into the wrong folders, and miss other containers too.
     fn uncached(&self, listed: &Listed, containers: &Containers) -> Option<String> {
+        let has_none = containers.results().next().is_none();
         let lacks = |one: &&v1::Allocation| {
-            let container = containers.by_id.get(&attachment_of(one).container_id);
+            let attachment = attachment_of(one);
+            let container = containers.by_id.get(&attachment.container_id);
+            // If its result was there before, its DEL has probably come since the listing.
             container.is_some_and(|container| container.runs && container.results.is_empty())
+                && (has_none || !self.watched.has(&attachment))
         };
         let pod = listed
             .allocations

@@ -111,12 +111,17 @@ async fn cached_results_win_over_the_import() {
                 "d:net1:lan 10.0.0.4/24 10.9.0.4/24"
             ]
         );
-        assert_eq!((outcome.handovers_checked, node.cluster.confirmations()), (None, 4));
+        assert_eq!(
+            (outcome.handovers_checked.unwrap().index, node.cluster.confirmations()),
+            (9, 4)
+        );
         assert!(outcome.import_problem.unwrap().contains("ns/c runs with an imported address"));
         assert_eq!(node.recorded(), ["a", "b", "c", "d"]);
     }
-    cache(&node, "c", "net1", "10.0.0.3/24");
-    assert_eq!(pass(&node, &runtime).await.handovers_checked.unwrap().index, 9);
+    // As with another `cniDir` of Multus: the folder exists, and stays empty.
+    fs::remove_dir_all(node.cache()).unwrap();
+    fs::create_dir(node.cache()).unwrap();
+    assert_eq!(pass(&node, &runtime).await.handovers_checked, None);
 }
 
 #[tokio::test]

@@ -80,14 +80,9 @@ impl Node {
 
     /// A new session.
     pub(crate) fn session(&self) -> Session {
-        self.session_of("machine")
-    }
-
-    /// A new session with this machine id.
-    pub(crate) fn session_of(&self, machine_id: &str) -> Session {
         let file = self.path().join("node.json");
         let node = json!({
-            "cluster": "c", "node": "n", "machineId": machine_id, "insecure": true,
+            "cluster": "c", "node": "n", "machineId": "machine", "insecure": true,
             "endpoints": [{"name": "q-1", "address": self.cluster.address}],
             "stateDir": self.path().join("state"),
         });

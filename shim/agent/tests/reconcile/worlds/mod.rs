@@ -74,8 +74,8 @@ prop_compose! {
 
 /// The rules of `docs/develop/agent.md`, implemented a second time.
 fn is_gone(candidate: &Candidate, world: &Evidence) -> bool {
-    let same_machine =
-        !world.here.machine_id.is_empty() && candidate.machine_id == world.here.machine_id;
+    // Without a machine id, the boot id below decides.
+    let same_machine = ["", &world.here.machine_id].contains(&candidate.machine_id.as_str());
     let old = world.here.now_ns - candidate.latest_ns >= world.min_age_ns;
     let unknown = match &world.listings {
         Listings::Two(first, second) => {

@@ -129,7 +129,9 @@ async fn they_come_back_on_a_node_without_a_machine_id_also_after_a_reboot() {
     node.cluster.hold(earlier);
     import(&node, "dead", "dead", "10.0.0.9/24");
     for _pass in 0..2 {
-        node.reconciler_of(&runtime).pass(&mut node.session_of(""), false).await.unwrap();
+        let mut session = node.session();
+        session.node.machine_id.clear();
+        node.reconciler_of(&runtime).pass(&mut session, false).await.unwrap();
         node.cluster.age();
     }
     assert_eq!(node.cluster.left(), ["witness"]);
