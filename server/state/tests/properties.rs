@@ -6,6 +6,7 @@
 mod guarantees;
 mod model;
 mod sequence;
+mod site;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -133,6 +134,7 @@ fn the_sequences_reach_every_answer() {
             let (outcome, _) = state.apply(&command, at);
             reached.insert(Expected::from(&outcome).name());
             reached.extend(model.how(&rested, &command, &expected));
+            reached.extend(model.side_effects(&rested, &command));
         }
     }
     let missing: Vec<_> =

@@ -65,7 +65,7 @@ proptest! {
                 }
                 let Command::Allocate(ask) = scene.command else { return };
                 let Some((allocation, fresh)) = scene.allocated() else { return };
-                let given: Vec<_> = allocation.addresses.iter().map(|a| a.address.addr()).collect();
+                let given: Vec<_> = allocation.own().map(|a| a.address.addr()).collect();
                 assert_eq!(given.iter().collect::<BTreeSet<_>>().len(), given.len(), "{given:?}");
                 if fresh {
                     assert_eq!(given.len(), ask.slots.len());

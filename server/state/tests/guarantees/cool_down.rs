@@ -10,7 +10,7 @@ use quorate_state::record::Assigned;
 use quorate_state::types::AttachmentKey;
 use quorate_state::{AddressStatus, State};
 
-use super::{CASES, Scene, allocations, watch};
+use super::{CASES, Scene, allocations, is_router_in_use, watch};
 use crate::config;
 use crate::sequence::names::{UNIVERSE, fits, returns_as};
 use crate::sequence::{crowded, judged, sequences};
@@ -54,8 +54,8 @@ fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
         for assigned in &allocation.addresses {
             let place = (assigned.pool.space.clone(), assigned.address.addr());
             // Another launcher pod keeps it.
-            let mut owners = scene.before.owners_of(&place.0, place.1).map(|owner| owner.unpack());
-            if owners.any(|owner| scene.after.allocation(&owner.attachment).is_some()) {
+            let mut owners = scene.after.owners_of(&place.0, place.1).map(|owner| owner.unpack());
+            if owners.any(|owner| scene.before.allocation(&owner.attachment).is_some()) {
                 continue;
             }
             let rest = Rest {
@@ -139,12 +139,15 @@ fn alternative(
                 && scene.before.reservation_of(space, *address).is_none()
                 && !is_gateway(scene.before, space, *address)
         })
-        .filter(|address| !own_gateways.contains(address))
+        .filter(|address| !own_gateways.contains(address) && !ask.routers.contains(address))
         .filter(|address| !given.iter().any(|assigned| assigned.address.addr() == *address))
         .find(|address| inside(slot, space, scene.before, *address))
 }
 
 fn is_gateway(state: &State, space: &str, address: IpAddr) -> bool {
+    if state.cluster().version >= 3 && is_router_in_use(state, space, address) {
+        return true;
+    }
     state.pools(Some(space), None).filter(|pool| !pool.spec.allocate_gateway).any(|pool| {
         let is_next_hop = pool.spec.routes.iter().any(|route| route.gw == address.to_string());
         pool.spec.gateway == Some(address) || is_next_hop && state.cluster().version >= 2
@@ -169,8 +172,12 @@ fn judge(resting: &mut Resting, scene: &Scene<'_>) {
     // The addresses that a newer sandbox does not take over were the pod's own: it may get them
     // back at once.
     lay_down(resting, scene);
+    // At the upgrade to version 3, launcher pods get the addresses that rest for their machine.
+    if matches!(scene.command, Command::RaiseVersion(_)) {
+        resting.retain(|(space, address), _| scene.after.owners_of(space, *address).count() == 0);
+    }
     let Some((ask, allocation)) = add else { return };
-    for (slot, assigned) in ask.slots.iter().zip(&allocation.addresses) {
+    for (slot, assigned) in ask.slots.iter().zip(allocation.own()) {
         let address = assigned.address.addr();
         let space = ask.space_of(slot);
         let Some(rest) = resting.remove(&(space.to_owned(), address)) else { continue };

@@ -13,7 +13,7 @@ use quorate_state::outcome::EventKind;
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, State, VERSION};
 
-use super::{CASES, Scene, allocations, owned};
+use super::{CASES, Scene, allocations, has_only_inherited, owned};
 use crate::config;
 
 const SPACE: &str = "default";
@@ -120,7 +120,10 @@ fn judge(scene: &Scene<'_>) {
     }
     if matches!(scene.command, Command::Import(_) | Command::ConfirmImports(_)) {
         let given = |state| allocations(state).into_iter().filter(|(_, one)| !one.is_foreign());
-        assert!(given(scene.before).eq(given(scene.after)));
+        assert_eq!(given(scene.before).count(), given(scene.after).count());
+        for ((_, was), (_, is)) in given(scene.before).zip(given(scene.after)) {
+            assert!(has_only_inherited(&was, &is), "{was:?} became {is:?}");
+        }
     }
 }
 

@@ -15,9 +15,16 @@ fn belongs(command: &Command, kind: EventKind) -> bool {
             command,
             Command::Allocate(_) | Command::UpdatePool { .. } | Command::DeletePool(_)
         ),
-        EventKind::Allocated | EventKind::TakenOver => {
-            matches!(command, Command::Allocate(_))
+        // A launcher pod gets the addresses of another one that ends, or those that rest.
+        EventKind::Allocated => {
+            let ends = [EventKind::Released, EventKind::Aborted, EventKind::Collected];
+            ends.into_iter().any(|kind| belongs(command, kind))
+                || matches!(
+                    command,
+                    Command::Allocate(_) | Command::RetireNode { .. } | Command::RaiseVersion(_)
+                )
         }
+        EventKind::TakenOver => matches!(command, Command::Allocate(_)),
         EventKind::Released => {
             matches!(command, Command::Release(_) | Command::ReleaseAddress { .. })
         }

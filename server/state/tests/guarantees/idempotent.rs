@@ -6,7 +6,7 @@ use quorate_state::record::{Allocation, Assigned};
 use quorate_state::types::Revision;
 use quorate_state::{At, Done, State};
 
-use super::{CASES, Scene, allocations, watch};
+use super::{CASES, Scene, allocations, own, watch};
 use crate::config;
 use crate::sequence::{judged, sequences};
 
@@ -27,7 +27,7 @@ fn expect_same(state: &State, ask: &Allocate, at: At, addresses: &[Assigned]) {
         panic!("a repeated ADD fails: {outcome:?}");
     };
     assert!(!fresh, "a repeated ADD makes something new");
-    assert_eq!(allocation.addresses, addresses);
+    assert_eq!(own(&allocation), addresses);
     assert!(after.allocation(&ask.attachment).is_some());
     // A newer repetition may name another pod. Then that pod's older sandbox ends
     // (docs/develop/semantics.md#one-pod-interface-one-address), and no other.
@@ -43,9 +43,9 @@ fn expect_same(state: &State, ask: &Allocate, at: At, addresses: &[Assigned]) {
 
 fn add_again(scene: &Scene<'_>, ask: &Allocate, allocation: &Allocation) {
     if let Some(held) = scene.before.allocation(&ask.attachment) {
-        assert_eq!(held.addresses, allocation.addresses, "an ADD changed what was held");
+        assert_eq!(own(&held), own(allocation), "an ADD changed what was held");
     }
-    let addresses = &allocation.addresses;
+    let addresses = &own(allocation);
     expect_same(scene.after, ask, scene.at, addresses);
     let mut newer = ask.clone();
     newer.stamp.boot_ns = allocation.latest.boot_ns + 1_000;

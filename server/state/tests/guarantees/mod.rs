@@ -9,6 +9,7 @@ mod cool_down;
 mod declared;
 mod determinism;
 mod fenced;
+mod guest;
 mod handover;
 mod history;
 mod idempotent;
@@ -20,14 +21,17 @@ mod retired;
 mod steady;
 mod twins;
 mod unique;
+mod watchful;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_state::command::Command;
-use quorate_state::record::{Allocation, Key, Record};
+use quorate_state::record::{Allocation, Assigned, Key, Record};
 use quorate_state::types::AttachmentKey;
 use quorate_state::{At, Changes, Done, Outcome, State};
+
+pub(crate) use recovering::claim;
 
 use crate::sequence::{Step, World};
 
@@ -85,6 +89,28 @@ fn allocations(state: &State) -> Vec<(AttachmentKey, std::sync::Arc<Allocation>)
             _ => None,
         })
         .collect()
+}
+
+/// The addresses on the interface of an allocation.
+fn own(allocation: &Allocation) -> Vec<Assigned> {
+    allocation.own().cloned().collect()
+}
+
+/// Whether an allocation is unchanged, except that it may keep more addresses for a guest.
+fn has_only_inherited(was: &Allocation, is: &Allocation) -> bool {
+    is.addresses.starts_with(&was.addresses)
+        && own(is) == own(was)
+        && *was == Allocation { addresses: was.addresses.clone(), ..is.clone() }
+}
+
+/// Whether an address is the gateway or a next hop of an allocation.
+fn is_router_in_use(state: &State, space: &str, address: IpAddr) -> bool {
+    let text = address.to_string();
+    allocations(state).iter().flat_map(|(_, held)| held.own()).any(|held| {
+        held.pool.space == space
+            && held.address.addr().is_ipv4() == address.is_ipv4()
+            && (held.gateway == Some(address) || held.routes.iter().any(|route| route.gw == text))
+    })
 }
 
 /// Space, address and owner of each address in use.

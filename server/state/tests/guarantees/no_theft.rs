@@ -7,12 +7,12 @@ use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, ClusterTime, Revision};
 use quorate_state::{At, State};
 
-use super::{CASES, allocations, watch};
+use super::{CASES, allocations, own, watch};
 use crate::config;
 use crate::sequence::{in_order, judged, sequences};
 
 /// Whether this command may end the attachment.
-fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation) -> bool {
+fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version: u32) -> bool {
     match command {
         Command::Release(ask) => {
             let asked = &ask.attachment;
@@ -26,9 +26,12 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation) -> bool
                 && in_order(allocation.latest) == in_order(ask.stamp)
         }
         Command::Collect(ask) => {
+            let is_same_machine = match allocation.machine_id.as_str() {
+                "" => version >= 3 && ask.boot_id == allocation.boot_id,
+                id => id == ask.machine_id,
+            };
             ask.node == key.node
-                && !ask.machine_id.is_empty()
-                && ask.machine_id == allocation.machine_id
+                && is_same_machine
                 && ask.victims.contains(&(key.clone(), allocation.revision))
                 && in_order(allocation.latest) <= in_order(ask.stamp)
         }
@@ -85,10 +88,14 @@ proptest! {
     fn g7_no_theft_an_owner_ends_by_the_word_of_its_node(steps in sequences(20..60_usize)) {
         judged(|| {
             watch(&steps, |scene| {
+                let version = scene.before.cluster().version;
                 for (key, held) in allocations(scene.before) {
                     match scene.after.allocation(&key) {
-                        Some(still) => assert_eq!(still.addresses, held.addresses, "{key}"),
-                        None => assert!(ends(scene.command, &key, &held), "{key} was ended"),
+                        Some(still) => {
+                            assert!(still.addresses.starts_with(&held.addresses), "{key}");
+                            assert_eq!(own(&still), own(&held), "{key}");
+                        }
+                        None => assert!(ends(scene.command, &key, &held, version), "{key} was ended"),
                     }
                 }
             });

@@ -91,11 +91,10 @@ fn keeps_the_addresses(steps: &[crate::sequence::Step]) {
             && scene.before.allocation(&old).is_some_and(|old| old.pod == ask.pod)
             && unchanged_pools(&scene)
         {
-            let had = &scene.before.allocation(&old).expect("it lives").addresses;
-            let addresses = |all: &[quorate_state::record::Assigned]| {
-                all.iter().map(|a| a.address.addr()).collect::<Vec<_>>()
-            };
-            assert_eq!(addresses(&allocation.addresses), addresses(had));
+            let had = scene.before.allocation(&old).expect("it lives");
+            let addresses =
+                |held: &Allocation| held.own().map(|a| a.address.addr()).collect::<Vec<_>>();
+            assert_eq!(addresses(allocation), addresses(&had));
         }
         if fresh {
             asked.insert(ask.attachment.clone(), scene.command.clone());

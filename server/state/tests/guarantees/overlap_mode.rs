@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use proptest::prelude::*;
@@ -14,6 +15,7 @@ use quorate_state::{Refusal, State};
 
 use super::{CASES, Scene, allocations, watch};
 use crate::config;
+use crate::sequence::names::are_one_vm;
 use crate::sequence::{Step, judged, sequences};
 
 /// The names that the plugin uses for a range's own space.
@@ -43,11 +45,15 @@ fn held_under_the_other_setting(state: &State, pool: &PoolKey, cidr: IpNet) -> V
         .collect()
 }
 
-/// The addresses that the attachment itself, or the older sandbox that it replaces, had before.
-fn had_before(scene: &Scene<'_>) -> BTreeSet<(String, IpAddr)> {
+/// The addresses that are not new: those of the older sandbox that an allocation replaces, and those
+/// of the other launcher pods of its virtual machine.
+fn had_before(scene: &Scene<'_>, new: &Allocation) -> BTreeSet<(String, IpAddr)> {
+    let (ours, version) = ((&new.attachment, &new.pod), scene.before.cluster().version);
     allocations(scene.before)
         .into_iter()
-        .filter(|(key, _)| scene.after.allocation(key).is_none())
+        .filter(|(key, held)| {
+            scene.after.allocation(key).is_none() || are_one_vm(ours, (key, &held.pod), version)
+        })
         .flat_map(|(_, held)| held.addresses.clone())
         .map(|given| (given.pool.space, given.address.addr()))
         .collect()
@@ -55,8 +61,8 @@ fn had_before(scene: &Scene<'_>) -> BTreeSet<(String, IpAddr)> {
 
 fn new_addresses_need_the_same_setting(scene: &Scene<'_>) {
     let Some((allocation, true)) = scene.allocated() else { return };
-    let had = had_before(scene);
-    for given in &allocation.addresses {
+    let had = had_before(scene, allocation);
+    for given in allocation.own() {
         if had.contains(&(given.pool.space.clone(), given.address.addr())) {
             continue;
         }
@@ -79,10 +85,21 @@ fn would_end(ask: &Allocate, held: &Allocation) -> bool {
 fn refusal_has_a_reason(scene: &Scene<'_>, ask: &Allocate) {
     let Err(Refusal::RangeInUse { cidr, pool, allocated }) = scene.outcome else { return };
     let holders = allocations(scene.before).into_iter().map(|(_, held)| held);
-    let others = holders.filter(|held| !would_end(ask, held));
-    let given = others.flat_map(|held| held.addresses.clone());
-    let count = given.filter(|given| given.pool == *pool).map(|_| 1_u64).sum::<u64>();
-    assert_eq!((count, count > 0), (*allocated, true), "{pool}");
+    let (older, others): (Vec<_>, Vec<_>) = holders.partition(|held| would_end(ask, held));
+    let count = |all: &[Arc<Allocation>]| {
+        let given = all.iter().flat_map(|held| &held.addresses);
+        given.filter(|given| given.pool == *pool).map(|_| 1_u64).sum::<u64>()
+    };
+    // The addresses of an older sandbox may pass to another launcher pod.
+    let may_pass = |held: &Arc<Allocation>| {
+        let version = scene.before.cluster().version;
+        let is_heir = |other: &Arc<Allocation>| {
+            are_one_vm((&held.attachment, &held.pod), (&other.attachment, &other.pod), version)
+        };
+        version >= 3 && others.iter().any(is_heir)
+    };
+    let passed = if older.iter().any(may_pass) { count(&older) } else { 0 };
+    assert!((count(&others).max(1)..=count(&others) + passed).contains(allocated), "{pool}");
     assert_eq!(scene.before.pool(pool).map(|pool| pool.spec.cidr), Some(*cidr));
     assert!(
         scene.before.allocation(&ask.attachment).is_none(),

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use quorate_state::command::{
     Allocate, Claim, Claimed, Command, InlineRange, NodeReport, PoolChoice, Slot,
 };
-use quorate_state::record::Allocation;
+use quorate_state::record::{Allocation, Assigned};
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
 use quorate_state::{AddressStatus, At, Done, Outcome, Refusal, State};
 
@@ -64,20 +64,19 @@ impl Restored {
     }
 }
 
-fn claim(held: &Allocation) -> Claim {
-    let claimed = held
-        .addresses
-        .iter()
-        .map(|assigned| Claimed { space: assigned.pool.space.clone(), address: assigned.address });
+/// The ledger record of an allocation.
+pub(crate) fn claim(held: &Allocation) -> Claim {
+    let claimed = |one: &Assigned| Claimed { space: one.pool.space.clone(), address: one.address };
     Claim {
-        imported: false,
+        imported: held.is_foreign(),
         attachment: held.attachment.clone(),
         stamp: held.latest,
         boot_id: held.boot_id.clone(),
         pod: held.pod.clone(),
         netns: held.netns.clone(),
         gone: false,
-        addresses: claimed.collect(),
+        addresses: held.own().map(claimed).collect(),
+        kept: held.addresses.iter().filter_map(|one| Some((claimed(one), one.kept?))).collect(),
         ..Default::default()
     }
 }
@@ -116,10 +115,15 @@ fn judge(steps: &[Step], stored_after: usize, order: &[u8]) {
             stored = scene.after.clone();
         }
     });
-    let living: Vec<Claim> = allocations(&reality).iter().map(|(_, held)| claim(held)).collect();
+    let mut living: Vec<Claim> =
+        allocations(&reality).iter().map(|(_, held)| claim(held)).collect();
+    if stored.cluster().version < 3 {
+        // The server leaves them out.
+        living.iter_mut().for_each(|claim| claim.kept.clear());
+    }
     let places: BTreeSet<(String, IpAddr)> = living
         .iter()
-        .flat_map(|claim| &claim.addresses)
+        .flat_map(|claim| claim.addresses.iter().chain(claim.kept.iter().map(|(one, _)| one)))
         .map(|claimed| (claimed.space.clone(), claimed.address.addr()))
         .collect();
 
@@ -140,11 +144,14 @@ fn judge(steps: &[Step], stored_after: usize, order: &[u8]) {
             if owners.any(|owner| owner.unpack().attachment == claim.attachment) {
                 continue;
             }
-            // The address was a gateway in the backup, or the backup is of a version in which launcher
-            // pods do not share. Then the address is reserved.
+            // The address was a gateway in the backup, or the backup is of a version in which these
+            // launcher pods do not share. Then the address is reserved.
             let status = restored.state.address(space, address.addr());
-            let cannot_share =
-                stored.cluster().version < 2 && reality.is_shared(space, address.addr());
+            let mut sharers = reality.owners_of(space, address.addr()).map(|owner| owner.unpack());
+            let cannot_share = sharers.any(|one| {
+                let (ours, theirs) = ((&claim.attachment, &claim.pod), (&one.attachment, &one.pod));
+                ours.0 != theirs.0 && !names::are_one_vm(ours, theirs, stored.cluster().version)
+            });
             assert!(
                 (cannot_share || !matches!(status, AddressStatus::Allocated(_)))
                     && restored.state.reservation_of(space, address.addr()).is_some(),

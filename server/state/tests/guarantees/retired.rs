@@ -10,7 +10,7 @@ use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
 use quorate_state::{At, Done, State};
 
-use super::{CASES, Scene, allocations, watch};
+use super::{CASES, Scene, allocations, has_only_inherited, watch};
 use crate::config;
 use crate::sequence::{judged, sequences};
 
@@ -54,7 +54,8 @@ fn judge_retirement(scene: &Scene<'_>, node: &NodeKey, machine: Option<&str>, se
     for (key, held) in allocations(scene.before) {
         let dead = key.node == *node && machine.is_none_or(|id| held.machine_id == id);
         let still = scene.after.allocation(&key);
-        assert_eq!(still, (!dead).then_some(held), "{key}");
+        assert_eq!(still.is_none(), dead, "{key}");
+        assert!(still.is_none_or(|still| has_only_inherited(&held, &still)), "{key}");
     }
     let known = scene.after.node(node).expect("it was known").clone();
     // Requests in flight, of any boot, and however late their time is.

@@ -8,7 +8,7 @@ use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release
 use quorate_state::types::{Pod, Stamp};
 use quorate_state::{AddressStatus, At, Done, MAX_RESTING, State, VERSION, WAIT_MS};
 
-use super::{CASES, Scene, watch};
+use super::{CASES, Scene, is_router_in_use, watch};
 use crate::config;
 use crate::sequence::names::{are_one_vm, returns_as};
 use crate::sequence::{judged, sequences};
@@ -20,7 +20,7 @@ fn after(ms: u64, state: &mut State, command: &Command) -> Vec<IpAddr> {
     let at = At { revision, clock: state.clock().plus_ms(ms), wall_ms: 0 };
     match state.apply(command, at).0.expect("nothing is refused here") {
         Done::Allocated { allocation, .. } => {
-            allocation.addresses.iter().map(|one| one.address.addr()).collect()
+            allocation.own().map(|one| one.address.addr()).collect()
         }
         _ => Vec::new(),
     }
@@ -42,7 +42,7 @@ fn judge(scene: &Scene<'_>) {
         return;
     };
     let version = scene.after.cluster().version;
-    let had: Vec<IpAddr> = allocation.addresses.iter().map(|one| one.address.addr()).collect();
+    let had: Vec<IpAddr> = allocation.own().map(|one| one.address.addr()).collect();
     let mut next = Allocate { requested: Vec::new(), live_migration: true, ..Allocate::clone(ask) };
     next.attachment.node.name = "another".to_owned();
     next.pod.uid = "another".to_owned();
@@ -50,7 +50,7 @@ fn judge(scene: &Scene<'_>) {
     if are_one_vm((&ask.attachment, &ask.pod), (&next.attachment, &next.pod), version) {
         assert_eq!(after(1, &mut state, &add(&next)), had, "the target of a migration");
         after(1, &mut state, &del(ask));
-        for one in &allocation.addresses {
+        for one in allocation.own() {
             let status = state.address(&one.pool.space, one.address.addr());
             assert!(matches!(status, AddressStatus::Allocated(_)), "{status:?}");
         }
@@ -61,6 +61,10 @@ fn judge(scene: &Scene<'_>) {
         && state.pools(None, None).all(|pool| {
             pool.spec.cool_down_ms > 0 && pool.spec.routes.is_empty() && !pool.spec.disabled
         })
+        && !allocation
+            .own()
+            .any(|one| is_router_in_use(&state, &one.pool.space, one.address.addr()))
+        && !had.iter().any(|one| ask.routers.contains(one))
         && ask.slots.iter().all(|slot| slot.space.is_none() && slot.choices.len() == 1);
     if is_plain && had.len() == 1 && returns_as(&ask.pod, version).is_some() {
         after(1, &mut state, &del(ask));

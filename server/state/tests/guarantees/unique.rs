@@ -59,11 +59,16 @@ fn judge(steps: &[Step]) {
     let mut by_responses = Owned::new();
     watch(steps, |scene| {
         assert_one_owner_each(scene.after);
-        let stored = owned(scene.after);
+        // No response tells a launcher pod that it has come to keep an address.
+        let mut stored = owned(scene.after);
+        stored.retain(|(space, address, key)| {
+            let held = scene.after.allocation(key).expect("it is an owner");
+            held.own().any(|one| one.is(space, *address))
+        });
         match (scene.command, scene.outcome) {
             (Command::Allocate(ask), Ok(Done::Allocated { allocation, .. })) => {
                 by_responses.retain(|(_, _, owner)| !takes_over(scene.before, ask, owner));
-                for assigned in &allocation.addresses {
+                for assigned in allocation.own() {
                     let (space, address) = (assigned.pool.space.clone(), assigned.address.addr());
                     by_responses.insert((space, address, ask.attachment.clone()));
                 }

@@ -90,8 +90,10 @@ impl Model {
     }
 
     pub(super) fn delete_pool(&mut self, key: &PoolKey) -> Result<Expected, Kind> {
-        if !self.pools.contains_key(key) {
-            return Err(Kind::PoolNotFound(key.clone()));
+        let pool = self.pools.get(key).ok_or(Kind::PoolNotFound(key.clone()))?;
+        let offered = Bounds::of(&pool.spec).addresses()?;
+        if self.version >= 3 && offered.iter().any(|one| self.owner(&key.space, *one).is_some()) {
+            return Err(Kind::PoolInUse);
         }
         if self.holdings.values().any(|h| h.given.iter().any(|given| given.pool == *key)) {
             return Err(Kind::PoolInUse);

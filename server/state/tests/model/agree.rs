@@ -65,9 +65,15 @@ fn holdings(state: &State, model: &Model) {
                 address: assigned.address.addr(),
                 prefix_len: assigned.address.prefix_len(),
                 pool: assigned.pool.clone(),
+                routers: (assigned.routes.iter().filter_map(|route| route.gw.parse().ok()))
+                    .chain(assigned.gateway)
+                    .filter(|router: &IpAddr| router.is_ipv4() == assigned.address.addr().is_ipv4())
+                    .collect(),
+                kept: assigned.kept,
             })
             .collect();
         assert_eq!(given, holding.given, "{key}");
+        assert_eq!(allocation.has_returned, holding.has_returned, "{key}");
         assert_eq!(allocation.pod, holding.pod, "{key}");
         assert_eq!(allocation.machine_id, holding.machine_id, "{key}");
         assert_eq!((allocation.made, allocation.latest), (holding.made, holding.latest), "{key}");
@@ -170,6 +176,7 @@ fn resting(state: &State, model: &Model) {
         assert_eq!(cooling.until.0, model.rests_until(space, *address), "{address}");
         assert_eq!(cooling.attachment, resting.attachment, "{address}");
         assert_eq!(cooling.pod_uid, resting.waits_for.unwrap_or(&resting.pod_uid), "{address}");
+        assert_eq!(cooling.rank, resting.rank, "{address}");
         assert_eq!(state.waits_for(cooling), resting.waits_for, "{address}");
     }
 }

@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use quorate_state::command::{Allocate, PoolSpec, Slot};
-use quorate_state::types::{AttachmentKey, Dns, Order, PoolKey, Revision, Stamp};
+use quorate_state::record::{Kept, Rank};
+use quorate_state::types::{AttachmentKey, Dns, Order, Pod, PoolKey, Revision, Stamp};
 
+use super::guest::is_namesake;
 use super::range::Choice;
 use super::{
     Expected, Given, Holding, INLINE_COOL_DOWN_MS, Kind, Model, NANOS_A_MS, Pool, REUSE_AFTER_MS,
@@ -42,23 +44,26 @@ impl Model {
         {
             return Err(Kind::TakeoverUnconfirmed(key.container_id.clone()));
         }
-        if self.holdings.contains_key(&ask.attachment) {
-            if let Some(address) = self.shared_with_strangers(ask, &ask.attachment) {
+        if let Some(own) = self.holdings.get(&ask.attachment) {
+            if let Some(address) =
+                self.shared_with_strangers(ask, &ask.attachment, own.given.iter())
+            {
                 return Err(Kind::AddressTaken(address));
             }
             return Ok(self.repeat(ask, other.map(|(key, _)| key), revision));
         }
         let mut request = self.request(ask)?;
         let moves = other.as_ref().is_some_and(|(key, _)| self.moves(&mut request, key));
+        let mut passed = None;
         if let Some((key, _)) = &other {
             if moves {
-                self.holdings.remove(key);
+                passed = self.holdings.remove_entry(key);
             } else {
                 self.end(key);
             }
             self.fence(key, ask.stamp);
         }
-        let launchers = if ask.live_migration { self.launchers(ask) } else { Vec::new() };
+        let launchers = if ask.live_migration { self.counterparts(ask) } else { Vec::new() };
         let moves = moves || launchers.into_iter().any(|key| self.moves(&mut request, key));
         if !moves {
             let all = || request.slots.iter().flatten();
@@ -74,7 +79,13 @@ impl Model {
                 }
             }
         }
-        Ok(self.hand_over(request, moves, revision))
+        let expected = self.hand_over(request, moves, revision);
+        if let Some((key, older)) = passed {
+            self.holdings.get_mut(&ask.attachment).expect("just made").has_returned =
+                older.has_returned;
+            self.give_up(&key, &older);
+        }
+        Ok(expected)
     }
 
     /// A repeated request gets the same addresses. If it is newer, it replaces pod and network
@@ -96,8 +107,9 @@ impl Model {
             holding.latest = ask.stamp;
             holding.pod = ask.pod.clone();
             holding.machine_id = ask.machine_id.clone();
+            holding.boot_id = ask.boot_id.clone();
         }
-        let addresses = holding.given.iter().map(|given| given.address).collect();
+        let addresses = holding.own().map(|given| given.address).collect();
         Expected::Allocated { addresses, fresh: false }
     }
 
@@ -142,34 +154,36 @@ impl Model {
     }
 
     /// The launcher pods of the same virtual machine, the last one changed first.
-    pub(super) fn launchers(&self, ask: &Allocate) -> Vec<&AttachmentKey> {
+    pub(super) fn launchers(&self, of: &AttachmentKey, pod: &Pod) -> Vec<&AttachmentKey> {
         let mut all: Vec<_> = self.holdings.iter().collect();
-        all.retain(|(key, held)| {
-            are_one_vm((&ask.attachment, &ask.pod), (key, &held.pod), self.version)
-        });
+        all.retain(|(key, held)| are_one_vm((of, pod), (key, &held.pod), self.version));
         all.sort_by_key(|(_, held)| held.revision);
         all.into_iter().rev().map(|(key, _)| key).collect()
     }
 
-    /// An address of this attachment that others have too, unless the pod is one of them.
-    fn shared_with_strangers(&self, ask: &Allocate, key: &AttachmentKey) -> Option<IpAddr> {
-        let launchers = self.launchers(ask);
+    /// One of these addresses of an attachment that others have too, unless the pod is one of them.
+    fn shared_with_strangers<'a>(
+        &self,
+        ask: &Allocate,
+        key: &AttachmentKey,
+        mut given: impl Iterator<Item = &'a Given>,
+    ) -> Option<IpAddr> {
+        let launchers = self.launchers(&ask.attachment, &ask.pod);
         let is_stranger = |owner: &&AttachmentKey| *owner != key && !launchers.contains(owner);
         let is_shared =
             |given: &&Given| self.owners(&given.pool.space, given.address).iter().any(is_stranger);
-        self.holdings[key].given.iter().find(is_shared).map(|given| given.address)
+        given.find(is_shared).map(|given| given.address)
     }
 
     /// Takes the addresses of another sandbox, if they match the slots.
     fn moves(&self, request: &mut Request<'_>, old: &AttachmentKey) -> bool {
         let holding = &self.holdings[old];
-        let addresses: Vec<IpAddr> = holding.given.iter().map(|given| given.address).collect();
+        let addresses: Vec<IpAddr> = holding.own().map(|given| given.address).collect();
         let fits = addresses.len() == request.slots.len()
-            && self.shared_with_strangers(request.ask, old).is_none()
+            && self.shared_with_strangers(request.ask, old, holding.own()).is_none()
             && request.ask.requested.iter().all(|wanted| addresses.contains(wanted));
         let choices: Option<Vec<usize>> = holding
-            .given
-            .iter()
+            .own()
             .zip(&request.slots)
             .map(|(given, slot)| {
                 slot.iter().position(|choice| {
@@ -207,10 +221,12 @@ impl Model {
                 return Err(Kind::PoolExhausted { slot });
             }
             let space = &request.slots[slot][choice].pool.space;
-            if self.is_gateway(space, *wanted) || request.is_own_gateway(*wanted) {
+            if self.is_router(request, space, *wanted) {
                 return Err(Kind::AddressIsGateway(*wanted));
             }
-            if !self.could_have(request, space, *wanted) {
+            if !self.could_have(request, space, *wanted)
+                && !self.could_reuse(request, space, *wanted)
+            {
                 return Err(Kind::AddressTaken(*wanted));
             }
             request.take(slot, *wanted, choice);
@@ -220,10 +236,24 @@ impl Model {
 
     /// Whether only a cool-down keeps the address from this request.
     fn could_have(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
+        self.owner(space, address).is_none() && self.allows(request, space, address)
+    }
+
+    /// Whether the request may have an address that its virtual machine has on no interface.
+    fn could_reuse(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
+        self.is_only_kept(request.ask, space, address) && self.allows(request, space, address)
+    }
+
+    fn is_router(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
+        self.is_gateway(space, address)
+            || request.is_own_gateway(address)
+            || request.ask.routers.contains(&address) && !self.may_be_router_pod(space, address)
+    }
+
+    /// Whether only an owner or a cool-down keeps the address from this request.
+    fn allows(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
         let kept = self.reservation(space, address);
-        self.owner(space, address).is_none()
-            && !self.is_gateway(space, address)
-            && !request.is_own_gateway(address)
+        !self.is_router(request, space, address)
             && !request.taken.iter().flatten().any(|(taken, _)| *taken == address)
             && kept.is_none_or(|r| fits(r.identity.as_deref(), &request.ask.pod, self.version))
     }
@@ -241,10 +271,21 @@ impl Model {
         waiting
             .filter(is_reserved)
             .or_else(|| self.pick_reserved(request, slot))
+            .or_else(|| self.pick_kept(request, slot, Kept::Spare))
             .or(waiting)
             .or_else(|| self.pick_own(request, slot))
             .or_else(|| self.pick_free(request, slot))
             .or_else(|| self.pick_oldest(request, slot))
+            .or_else(|| self.pick_kept(request, slot, Kept::Guest))
+    }
+
+    fn pick_kept(&self, request: &Request<'_>, slot: usize, why: Kept) -> Option<(IpAddr, usize)> {
+        let others = self.other_pods(&request.ask.attachment, &request.ask.pod);
+        request.find(slot, |space, address| {
+            let mut given = others.iter().flat_map(|key| &self.holdings[*key].given);
+            given.any(|given| given.kept == Some(why) && given.is(space, address))
+                && self.could_reuse(request, space, address)
+        })
     }
 
     fn pick_reserved(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
@@ -256,7 +297,8 @@ impl Model {
     fn pick_waiting(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
         let ask = request.ask;
         let identity = returns_as(&ask.pod, self.version)?;
-        if !ask.live_migration && !self.launchers(ask).is_empty() {
+        let launchers = self.launchers(&ask.attachment, &ask.pod);
+        if !ask.live_migration && launchers.iter().any(|key| is_namesake(key, &ask.attachment)) {
             return None;
         }
         let times: BTreeSet<u64> = self.resting.values().map(|rest| rest.released).collect();
@@ -302,7 +344,7 @@ impl Model {
     }
 
     fn pick_oldest(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
-        let mut oldest: Option<(u64, IpAddr, usize)> = None;
+        let mut oldest: Option<(Rank, u64, IpAddr, usize)> = None;
         for (index, choice) in request.enabled(slot) {
             let space = &choice.pool.space;
             for address in &choice.addresses {
@@ -310,22 +352,18 @@ impl Model {
                     continue;
                 }
                 let Some(resting) = self.resting.get(&(space.clone(), *address)) else { continue };
-                let rested = resting.released + REUSE_AFTER_MS * NANOS_A_MS <= self.clock;
-                let before = |(released, other, _): &(u64, IpAddr, usize)| {
-                    (resting.released, address) < (*released, other)
-                };
-                if rested && oldest.as_ref().is_none_or(before) {
-                    oldest = Some((resting.released, *address, index));
-                }
+                let this = (resting.rank, resting.released, *address, index);
+                oldest = Some(oldest.map_or(this, |oldest| oldest.min(this)));
             }
         }
-        oldest.map(|(_, address, index)| (address, index))
+        let (_, released, address, index) = oldest?;
+        (released + REUSE_AFTER_MS * NANOS_A_MS <= self.clock).then_some((address, index))
     }
 
     /// Creates missing pools, and stores the addresses of all slots.
     fn hand_over(&mut self, request: Request<'_>, moved: bool, revision: Revision) -> Expected {
         let ask = request.ask;
-        let mut given = Vec::new();
+        let (mut given, mut has_returned) = (Vec::new(), false);
         for (slot, taken) in request.taken.iter().enumerate() {
             let (address, index) = taken.expect("every slot is served");
             let choice = &request.slots[slot][index];
@@ -333,8 +371,15 @@ impl Model {
                 address,
                 prefix_len: choice.cidr.prefix_len(),
                 pool: choice.pool.clone(),
+                routers: (choice.routers.iter().copied())
+                    .filter(|router| router.is_ipv4() == address.is_ipv4())
+                    .collect(),
+                kept: None,
             });
-            self.resting.remove(&(choice.pool.space.clone(), address));
+            let rest = self.resting.remove(&(choice.pool.space.clone(), address));
+            has_returned |= self.version >= 3
+                && ask.pod.name == "web-0"
+                && rest.is_some_and(|rest| rest.waits_for == Some("c/ns/web-0"));
             if let Some(whole_prefix) = choice.to_make {
                 self.make_inline_pool(choice, whole_prefix, revision);
             }
@@ -342,16 +387,24 @@ impl Model {
         if !moved {
             self.move_on(&given);
         }
+        for router in &ask.routers {
+            if let Some(near) = given.iter_mut().find(|given| given.subnet().contains(router)) {
+                near.routers.insert(*router);
+            }
+        }
         let addresses = given.iter().map(|given| given.address).collect();
+        self.inherit(ask, &request.slots, &mut given);
         self.holdings.insert(
             ask.attachment.clone(),
             Holding {
                 pod: ask.pod.clone(),
                 machine_id: ask.machine_id.clone(),
+                boot_id: ask.boot_id.clone(),
                 made: ask.stamp,
                 latest: ask.stamp,
                 revision,
                 given,
+                has_returned,
             },
         );
         Expected::Allocated { addresses, fresh: true }

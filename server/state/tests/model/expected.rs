@@ -61,7 +61,7 @@ impl From<&Done> for Expected {
     fn from(done: &Done) -> Expected {
         match done {
             Done::Allocated { allocation, fresh } => Expected::Allocated {
-                addresses: allocation.addresses.iter().map(|a| a.address.addr()).collect(),
+                addresses: allocation.own().map(|a| a.address.addr()).collect(),
                 fresh: *fresh,
             },
             Done::Released(addresses) => {

@@ -3,7 +3,7 @@
 //! It scans plain maps and vectors, address by address: slow, but easy to verify. It uses only the
 //! types of commands and outcomes from the crate.
 //!
-//! Reading order: here, [`range`], [`allocate`], [`release`], [`node`], [`availability`],
+//! Reading order: here, [`range`], [`allocate`], [`release`], [`guest`], [`node`], [`availability`],
 //! [`admin`], [`expected`], [`agree`], [`reached`].
 
 mod admin;
@@ -11,6 +11,7 @@ mod agree;
 mod allocate;
 mod availability;
 mod expected;
+mod guest;
 mod node;
 mod range;
 mod reached;
@@ -22,6 +23,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_state::command::{Command, PoolSpec, ReservationSpec};
+use quorate_state::record::{Kept, Rank};
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
 use quorate_state::{AddressStatus, At};
 
@@ -50,6 +52,10 @@ pub(crate) struct Given {
     pub(crate) address: IpAddr,
     pub(crate) prefix_len: u8,
     pub(crate) pool: PoolKey,
+    /// Its gateway and next hops.
+    pub(crate) routers: BTreeSet<IpAddr>,
+    /// Set if it is not on the interface.
+    pub(crate) kept: Option<Kept>,
 }
 
 /// The allocation of an attachment.
@@ -57,10 +63,20 @@ pub(crate) struct Given {
 pub(crate) struct Holding {
     pub(crate) pod: Pod,
     pub(crate) machine_id: String,
+    pub(crate) boot_id: String,
     pub(crate) made: Stamp,
     pub(crate) latest: Stamp,
     pub(crate) revision: Revision,
     pub(crate) given: Vec<Given>,
+    /// A numbered pod that got a waiting address back.
+    pub(crate) has_returned: bool,
+}
+
+impl Holding {
+    /// The addresses on the interface.
+    fn own(&self) -> impl Iterator<Item = &Given> {
+        self.given.iter().filter(|given| given.kept.is_none())
+    }
 }
 
 /// A released address.
@@ -71,6 +87,7 @@ pub(crate) struct Resting {
     /// Empty if the address waits for an identity.
     pub(crate) pod_uid: String,
     pub(crate) waits_for: Option<&'static str>,
+    pub(crate) rank: Rank,
 }
 
 /// A node's epoch and floor, its last seen boot with that boot's first epoch, the highest epoch
@@ -208,7 +225,11 @@ impl Model {
                 self.delete_reservation(space, *first, *last)
             }
             Command::RaiseVersion(version) => {
-                self.version = self.version.max(*version);
+                let before = self.version;
+                self.version = before.max(*version);
+                if before < 3 && self.version >= 3 {
+                    self.upgrade_resting();
+                }
                 Ok(Expected::Version(self.version))
             }
             Command::Initialize { .. } if self.born => Err(Kind::AlreadyInitialized),
@@ -284,13 +305,29 @@ impl Model {
     }
 
     /// Whether an address is a gateway that must not be assigned. From version 2 on, next hops are
-    /// gateways too.
+    /// gateways too, and from version 3 on the routers of allocations.
     fn is_gateway(&self, space: &str, address: IpAddr) -> bool {
+        let mut given = self.holdings.values().flat_map(|holding| &holding.given);
+        if self.version >= 3
+            && given.any(|given| given.pool.space == space && given.routers.contains(&address))
+            && !self.may_be_router_pod(space, address)
+        {
+            return true;
+        }
         let mut pools = self.pools.values().filter(|pool| pool.spec.key.space == space);
         pools.any(|pool| {
             let is_own = pool.spec.gateway == Some(address) && !pool.spec.allocate_gateway;
             is_own || self.version >= 2 && is_next_hop(&pool.spec, address)
         })
+    }
+
+    /// Whether an operator has allowed a pod to have this address although it is a router.
+    fn may_be_router_pod(&self, space: &str, address: IpAddr) -> bool {
+        let mut specs = self.pools.values().map(|pool| &pool.spec);
+        self.reservation(space, address).is_some_and(|kept| kept.identity.is_some())
+            || specs.any(|spec| {
+                spec.key.space == space && spec.allocate_gateway && spec.cidr.contains(&address)
+            })
     }
 
     fn reservation(&self, space: &str, address: IpAddr) -> Option<&ReservationSpec> {

@@ -23,6 +23,8 @@ pub(super) struct Choice {
     pub(super) addresses: Vec<IpAddr>,
     /// Gateway of an inline range, which this request does not get.
     pub(super) gateway: Option<IpAddr>,
+    /// Gateway and next hops of an address that it gives, of either family.
+    pub(super) routers: Vec<IpAddr>,
     /// Set if the pool does not exist: whether it is created with the whole prefix.
     pub(super) to_make: Option<bool>,
 }
@@ -192,6 +194,9 @@ impl Model {
                     cursor: pool.cursor,
                     addresses,
                     gateway: None,
+                    routers: (pool.spec.routes.iter().filter_map(|route| route.gw.parse().ok()))
+                        .chain(pool.spec.gateway)
+                        .collect(),
                     to_make: None,
                 })
             }
@@ -228,6 +233,7 @@ impl Model {
                     cursor: pool.and_then(|pool| pool.cursor),
                     addresses,
                     gateway: range.gateway,
+                    routers: Vec::from_iter(range.gateway.or(pool.and_then(|p| p.spec.gateway))),
                     to_make: pool.is_none().then_some(range.whole_prefix),
                     pool: key,
                 })

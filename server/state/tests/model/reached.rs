@@ -1,13 +1,15 @@
 //! Names of the outcomes and rules that a sequence has reached.
 
 use quorate_state::command::{Allocate, Command};
+use quorate_state::record::Kept;
 use quorate_state::types::PoolKey;
 
-use super::{Expected, Given, Kind, Model};
+use super::guest::is_namesake;
+use super::{Expected, Given, Kind, Model, Resting};
 use crate::sequence::names::returns_as;
 
 /// Everything that the random sequences must reach.
-pub(crate) const EVERY_NAME: [&str; 56] = [
+pub(crate) const EVERY_NAME: [&str; 65] = [
     "fresh",
     "repeated",
     "released",
@@ -64,6 +66,15 @@ pub(crate) const EVERY_NAME: [&str; 56] = [
     "taken over, others",
     "other network released",
     "below the floor",
+    "shared under another name",
+    "inherited",
+    "passed on",
+    "kept at the upgrade",
+    "spare again",
+    "guest's again",
+    "has returned",
+    "lowest rank first",
+    "collected by boot",
 ];
 
 impl Expected {
@@ -129,7 +140,21 @@ impl Model {
         let (space, address) = (&given.pool.space, given.address);
         let resting = before.resting.get(&(space.clone(), address));
         let identity = returns_as(&ask.pod, self.version);
+        let mut held = before.holdings.values().flat_map(|holding| &holding.given);
+        let kept = held.find(|held| held.is(space, address)).and_then(|held| held.kept);
+        let is_renamed =
+            !before.owners(space, address).iter().any(|key| is_namesake(key, &ask.attachment));
+        let is_passed_over = |rest: &Resting| {
+            let mut others = self.resting.iter().filter(|(at, _)| given.subnet().contains(&at.1));
+            others.any(|(_, other)| other.rank > rest.rank && other.released < rest.released)
+        };
         match resting.filter(|_| before.rests_until(space, address) > self.clock) {
+            _ if given.kept.is_some() => "inherited",
+            _ if kept == Some(Kept::Spare) && before.is_only_kept(ask, space, address) => {
+                "spare again"
+            }
+            _ if before.is_only_kept(ask, space, address) => "guest's again",
+            _ if self.owners(space, address).len() > 1 && is_renamed => "shared under another name",
             _ if self.owners(space, address).len() > 1 => "shared",
             _ if ask.requested.contains(&address) => "by name",
             _ if before.reservation(space, address).is_some() => "reserved for it",
@@ -138,9 +163,28 @@ impl Model {
             Some(rest) if rest.attachment == ask.attachment || rest.pod_uid == ask.pod.uid => {
                 "its own again"
             }
+            Some(rest) if is_passed_over(rest) => "lowest rank first",
             Some(_) => "longest released",
             None => "in turn",
         }
+    }
+
+    /// The rules of version 3 that any command can meet.
+    pub(crate) fn side_effects(&self, before: &Model, command: &Command) -> Vec<&'static str> {
+        let mut found = Vec::new();
+        for (key, was) in &before.holdings {
+            let now = self.holdings.get(key);
+            let has_more = now.is_some_and(|now| now.given.len() > was.given.len());
+            found.extend(match command {
+                Command::RaiseVersion(_) if has_more => Some("kept at the upgrade"),
+                _ if has_more => Some("passed on"),
+                Command::Collect(_) if now.is_none() && was.machine_id.is_empty() => {
+                    Some("collected by boot")
+                }
+                _ => was.has_returned.then_some("has returned"),
+            });
+        }
+        found
     }
 
     /// The rules that led to this outcome.
@@ -156,7 +200,7 @@ impl Model {
                     before.holdings.iter().find(|(key, _)| !self.holdings.contains_key(*key));
                 let mut how = Vec::new();
                 if let Some((_, old)) = ended {
-                    let moved = old.given.iter().map(|given| given.address).eq(addresses.clone());
+                    let moved = old.own().map(|given| given.address).eq(addresses.clone());
                     how.push(if moved { "taken over, moved" } else { "taken over, others" });
                 }
                 for given in &self.holdings[&ask.attachment].given {

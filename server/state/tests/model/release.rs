@@ -1,9 +1,10 @@
 //! Ends attachments.
 
 use quorate_state::command::{Collect, Release};
+use quorate_state::record::Rank;
 use quorate_state::types::{AddressKey, AttachmentKey, Revision, Stamp};
 
-use super::{Expected, FENCE_MS, Kind, Model, NANOS_A_MS, Resting};
+use super::{Expected, FENCE_MS, Holding, Kind, Model, NANOS_A_MS, Resting};
 use crate::sequence::names::returns_as;
 
 impl Model {
@@ -38,7 +39,7 @@ impl Model {
     }
 
     fn holds_one_of(&self, key: &AttachmentKey, previous: &[std::net::IpAddr]) -> bool {
-        self.holdings[key].given.iter().any(|given| previous.contains(&given.address))
+        self.holdings[key].own().any(|given| previous.contains(&given.address))
     }
 
     pub(super) fn abort(&mut self, ask: &Release) -> Expected {
@@ -61,11 +62,13 @@ impl Model {
         let mut gone = Vec::new();
         for (key, revision) in &ask.victims {
             let dead = key.node == ask.node
-                && !ask.machine_id.is_empty()
                 && self.holdings.get(key).is_some_and(|h| {
                     h.revision == *revision
                         && h.latest <= ask.stamp
-                        && h.machine_id == ask.machine_id
+                        && match h.machine_id.as_str() {
+                            "" => self.version >= 3 && h.boot_id == ask.boot_id,
+                            id => id == ask.machine_id,
+                        }
                 });
             if dead {
                 self.end(key);
@@ -94,16 +97,28 @@ impl Model {
         Ok(Expected::Released(freed))
     }
 
-    /// Starts the cool-down of the attachment's addresses.
+    /// Ends an attachment, and returns the addresses of its interface.
     pub(super) fn end(&mut self, key: &AttachmentKey) -> Vec<std::net::IpAddr> {
         let holding = self.holdings.remove(key).expect("only what is held is ended");
-        let mut freed = Vec::new();
-        for given in holding.given {
-            freed.push(given.address);
-            if self.owner(&given.pool.space, given.address).is_some() {
+        self.give_up(key, &holding);
+        holding.own().map(|given| given.address).collect()
+    }
+
+    /// Addresses that have lost their last owner pass to another launcher pod, or cool down.
+    pub(super) fn give_up(&mut self, key: &AttachmentKey, holding: &Holding) {
+        for given in &holding.given {
+            if self.owner(&given.pool.space, given.address).is_some()
+                || self.pass_on(key, holding, given)
+            {
                 continue;
             }
-            let waits_for = returns_as(&holding.pod, self.version);
+            let waits_for = returns_as(&holding.pod, self.version).filter(|_| given.kept.is_none());
+            let rank = match holding.pod.name.as_str() {
+                _ if self.version < 3 || waits_for.is_none() => Rank::Unproven,
+                "web-0" if holding.has_returned => Rank::Returned,
+                "web-0" => Rank::Unproven,
+                _ => Rank::Named,
+            };
             // A nanosecond after what other pods of this identity have released.
             let earlier = self.resting.iter().filter(|((space, address), rest)| {
                 (space, address.is_ipv4()) == (&given.pool.space, given.address.is_ipv4())
@@ -123,13 +138,13 @@ impl Model {
                         holding.pod.uid.clone()
                     },
                     waits_for,
+                    rank,
                 },
             );
             if self.rests_until(&given.pool.space, given.address) <= self.clock {
                 self.resting.remove(&(given.pool.space.clone(), given.address));
             }
         }
-        freed
     }
 
     /// Fences an attachment that has ended.

@@ -5,7 +5,7 @@
 //!   `or-pool=` adds an alternative to it. `first= last= exclude=A,B gateway= whole lenient` apply
 //!   to the range before them, `in=SPACE` to the slot. `C{1..3}` anywhere makes three commands.
 //!   `replaces=C` names the only older sandbox that it may take over. `identity=NAME` and
-//!   `live-migration` are the keys of the configuration.
+//!   `live-migration` are the keys of the configuration, and `routers=A,B` its other routers.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
@@ -16,15 +16,17 @@
 //! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
 //!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `excuse NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
-//!   nodes.
+//!   nodes. The claims of a report can be `imported`, or `foreign` (not in the ledger; the report
+//!   then began just now, or at `opened=REVISION`). They can have `kept=`, `spare=` and `routers=`.
 //! - `reserve A[-B] [for=NAMESPACE/NAME]`, `unreserve A[-B]`.
 //! - `declare [prune] ; pool NAME cidr= … ; reserve A[-B] …`: declared objects.
 //! - `release-address A container=C [if-revision=]`: an operator ends an attachment.
-//! - `handover`, `import`, `confirm`: see `handover.rs`. A `report` can be `imported`.
+//! - `handover`, `import`, `confirm`, `checked`, `service`, `duplicates`: see `handover.rs`.
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=1`, that of a cluster of the first release.
 //! - `range CIDR …`, `pools`, `owners`, `address A …`, `node N`, `nodes`, `fences`: queries.
+//!   `revision` is that of the last command.
 //! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. The node
 //!   `alive` has called recently, and the node `dead` has not.
 //! - `full SLOTS [later=31s]`: the slots without a free address.
@@ -42,6 +44,7 @@ use quorate_state::command::{
     Allocate, Claim, Claimed, Collect, Command, Declaration, DeclaredPool, InlineRange, NodeReport,
     PoolChoice, PoolSpec, Release, ReservationSpec, Slot,
 };
+use quorate_state::record::Kept;
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision,
     Route, Stamp,
@@ -69,6 +72,7 @@ impl Runner {
             "declare" => self.apply(declare(line)?),
             "release-address" => self.apply(self.release_address(&words)?),
             "handover" | "import" | "confirm" => self.apply(self.of_handover(&words)?),
+            "checked" => self.checked(&words),
             "unreserve" => {
                 let (first, last) = span(words.plain(0)?)?;
                 let space = words.text_or("space", "default");
@@ -106,11 +110,20 @@ impl Runner {
                 node: node(words.plain(0)?),
                 machine_id: words.text("machine").ok_or("accept needs a machine")?.to_owned(),
             }),
-            "full" => self.full(&words),
-            "shortage" => self.shortage(&words),
-            "claim" => self.claim(&words),
+            _ => self.query(&words),
+        }
+    }
+
+    fn query(&self, words: &Words<'_>) -> Result<String, String> {
+        match words.verb {
+            "full" => self.full(words),
+            "shortage" => self.shortage(words),
+            "claim" => self.claim(words),
+            "service" => self.service(words),
+            "duplicates" => self.duplicates(words),
+            "revision" => Ok(self.state.cluster().revision.index.to_string()),
             "nodes" => Ok(show::nodes(&self.state)),
-            "range" => range(&words),
+            "range" => range(words),
             "pools" => Ok(show::pools(&self.state)),
             "owners" => Ok(show::owners(&self.state, &words.text_or("space", "default"))),
             "fences" => Ok(show::fences(&self.state)),
@@ -124,7 +137,7 @@ impl Runner {
         }
     }
 
-    fn apply(&mut self, command: Command) -> Result<String, String> {
+    pub(super) fn apply(&mut self, command: Command) -> Result<String, String> {
         let (outcome, changes) = self.state.apply(&command, self.at());
         Ok(show::outcome(&outcome, &changes))
     }
@@ -153,7 +166,7 @@ impl Runner {
                 &WHO[..],
                 &["requested", "pod", "uid", "boot", "pool", "or-pool", "range", "or-range"],
                 &["first", "last", "exclude", "gateway", "whole", "lenient", "in"],
-                &["replaces", "identity", "live-migration"],
+                &["replaces", "identity", "live-migration", "routers"],
             ]
             .concat(),
         )?;
@@ -162,16 +175,14 @@ impl Runner {
             stamp: self.stamp(words)?,
             space: words.text_or("space", "default"),
             slots: slots(words)?,
-            requested: words
-                .text("requested")
-                .map_or(Ok(Vec::new()), |all| all.split(',').map(parse).collect())?,
+            requested: words.list("requested")?,
             pod: pod(words),
             live_migration: words.has("live-migration"),
             netns: Netns::default(),
             boot_id: boot(words, self.stamp(words)?),
             machine_id: words.text_or("machine", "m1"),
             replaces: words.text("replaces").map(str::to_owned),
-            ..Default::default()
+            routers: words.list("routers")?,
         })))
     }
 
@@ -224,18 +235,23 @@ impl Runner {
             &WHO[..],
             &[
                 "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun",
-                "imported",
+                "imported", "foreign", "opened", "kept", "spare", "routers",
             ],
         ]
         .concat();
+        let space = words.text_or("space", "default");
+        let claimed = |name: &str| -> Result<Vec<Claimed>, String> {
+            let all = words.list(name)?.into_iter();
+            Ok(all.map(|address| Claimed { space: space.clone(), address }).collect())
+        };
+        let mut kept = Vec::new();
+        for (name, why) in [("kept", Kept::Guest), ("spare", Kept::Spare)] {
+            kept.extend(claimed(name)?.into_iter().map(|one| (one, why)));
+        }
         let claims = words.pairs.iter().filter(|(name, _)| !others.contains(name));
         let claims: Result<Vec<_>, String> = claims
-            .map(|(container, addresses)| {
+            .map(|(container, _)| {
                 let key = AttachmentKey { container_id: (*container).into(), ..attachment(words) };
-                let space = words.text_or("space", "default");
-                let claimed = |address| {
-                    Ok::<_, String>(Claimed { space: space.clone(), address: parse(address)? })
-                };
                 Ok(Claim {
                     attachment: key,
                     stamp,
@@ -244,20 +260,27 @@ impl Runner {
                     netns: Netns::default(),
                     gone: words.has("gone"),
                     imported: words.has("imported"),
-                    addresses: addresses.split(',').map(claimed).collect::<Result<_, _>>()?,
-                    ..Default::default()
+                    addresses: claimed(container)?,
+                    kept: kept.clone(),
+                    routers: words.list("routers")?,
                 })
             })
             .collect();
+        let (mut claims, mut foreign, mut opened) = (claims?, Vec::new(), None);
+        if words.has("foreign") {
+            foreign = std::mem::take(&mut claims);
+            opened = Some(revision(words, "opened")?.unwrap_or(self.state.cluster().revision));
+        }
         Ok(NodeReport {
             node: attachment(words).node,
             machine_id: words.text_or("machine", "m1"),
-            claims: claims?,
+            claims,
             last: !words.has("more"),
             waits: words.has("waits"),
             unclear: words.has("unclear"),
             begun: words.text_or("begun", ""),
-            ..Default::default()
+            foreign,
+            opened,
         })
     }
 
@@ -325,10 +348,11 @@ impl Runner {
 }
 
 pub(super) fn if_revision(words: &Words<'_>) -> Result<Option<Revision>, String> {
-    words
-        .text("if-revision")
-        .map(|index| Ok(Revision { index: parse(index)?, position: 0 }))
-        .transpose()
+    revision(words, "if-revision")
+}
+
+pub(super) fn revision(words: &Words<'_>, name: &str) -> Result<Option<Revision>, String> {
+    words.text(name).map(|index| Ok(Revision { index: parse(index)?, position: 0 })).transpose()
 }
 
 fn initialize(words: &Words<'_>) -> Result<Command, String> {
@@ -357,7 +381,7 @@ fn declare(line: &str) -> Result<Command, String> {
 }
 
 /// `NAME`, or `CLUSTER/NAME`.
-fn node(name: &str) -> NodeKey {
+pub(super) fn node(name: &str) -> NodeKey {
     let (cluster, name) = name.split_once('/').unwrap_or(("c1", name));
     NodeKey { cluster: cluster.into(), name: name.to_owned() }
 }

@@ -37,12 +37,18 @@ impl Runner {
         }
     }
 
-    /// The output of a command line. For an invalid line it is an error message, which fails the
-    /// scenario.
+    /// The output of a command line. For an invalid line or a broken invariant it is an error
+    /// message, which fails the scenario.
     pub(crate) fn run(&mut self, line: &str) -> String {
         words::braces(line)
             .iter()
-            .map(|line| self.command(line).unwrap_or_else(|what| format!("not understood: {what}")))
+            .map(|line| {
+                let output = self.command(line);
+                match self.state.check_invariants() {
+                    Ok(()) => output.unwrap_or_else(|what| format!("not understood: {what}")),
+                    Err(broken) => format!("BROKEN: {broken:?}"),
+                }
+            })
             .collect::<Vec<_>>()
             .join("\n")
     }

@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use quorate_state::outcome::EventKind;
 use quorate_state::range::Usable;
-use quorate_state::record::{Allocation, Assigned, Key, Record};
-use quorate_state::types::NodeKey;
+use quorate_state::record::{Allocation, Assigned, Kept, Key, Record};
+use quorate_state::types::{AddressKey, NodeKey};
 use quorate_state::{
-    AddressStatus, Changes, Difference, Done, Full, NodeSummary, Outcome, Refusal, State,
+    AddressStatus, AddressUser, Changes, Difference, Done, Full, NodeSummary, Outcome, Refusal,
+    State,
 };
 
 pub(super) fn outcome(outcome: &Outcome, changes: &Changes) -> String {
@@ -80,7 +81,19 @@ fn assigned(allocation: &Allocation) -> String {
         Some(gateway) => format!("{} gw {gateway}", assigned.address),
         None => assigned.address.to_string(),
     };
-    join(allocation.addresses.iter().map(one))
+    let kept = allocation.kept().map(|held| format!("{} {}", keeps(held), held.address.addr()));
+    join(allocation.own().map(one).chain(kept))
+}
+
+fn keeps(held: &Assigned) -> &'static str {
+    if held.kept == Some(Kept::Spare) { "keeps spare" } else { "keeps" }
+}
+
+pub(super) fn duplicates(all: impl Iterator<Item = (AddressKey, Vec<AddressUser>)>) -> String {
+    let one = |(place, users): (AddressKey, Vec<AddressUser>)| {
+        format!("{} is used by {}", place.address, join(users.iter().map(|user| &user.attachment)))
+    };
+    lines(all.map(one).collect(), "no duplicates")
 }
 
 /// The name of the error in the code, and its text.
@@ -90,7 +103,7 @@ fn refusal(refusal: &Refusal) -> String {
     format!("{kind}: {refusal}")
 }
 
-fn join<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
+pub(super) fn join<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
     all.into_iter().map(|one| one.to_string()).collect::<Vec<_>>().join(", ")
 }
 
@@ -143,8 +156,12 @@ pub(super) fn pools(state: &State) -> String {
     let pools = state.pools(None, None).map(|pool| {
         let key = &pool.spec.key;
         let counters = state.counters(key).unwrap_or_default();
+        let found = match pool.foreign_wall_ms {
+            0 => String::new(),
+            ms => format!(", another plugin found at {} s", ms / 1_000),
+        };
         format!(
-            "{key} {}{}: {} of {} used, {} cooling",
+            "{key} {}{}: {} of {} used, {} cooling{found}",
             pool.spec.cidr,
             if pool.inline { " inline" } else { "" },
             counters.allocated,
@@ -160,7 +177,9 @@ pub(super) fn owners(state: &State, space: &str) -> String {
     let owners = from_v4.map(|(address, owner)| {
         let origin =
             if owner.is_foreign() { format!(" {:?}", owner.origin) } else { String::new() };
-        format!("{address} {}{origin}", owner.attachment)
+        let kept = owner.kept().find(|held| held.is(space, address));
+        let kept = kept.map(|held| format!(" {}", keeps(held))).unwrap_or_default();
+        format!("{address} {}{origin}{kept}", owner.attachment)
     });
     lines(owners.collect(), "nobody")
 }

@@ -53,6 +53,11 @@ impl<'a> Words<'a> {
         self.text(name).unwrap_or(default).to_owned()
     }
 
+    /// The values of a name, with commas; none without the name.
+    pub(super) fn list<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Vec<T>, String> {
+        self.text(name).map_or(Ok(Vec::new()), |all| all.split(',').map(parse).collect())
+    }
+
     pub(super) fn has(&self, word: &str) -> bool {
         self.plain.contains(&word)
     }

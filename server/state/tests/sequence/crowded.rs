@@ -22,6 +22,7 @@ pub(crate) fn crowded(length: impl Into<SizeRange>) -> impl Strategy<Value = Ste
         slots: vec![Slot { space: None, choices: ranges.into_iter().map(tiny_choice).collect() }],
         requested: Vec::new(),
         machine: 0,
+        router: None,
     });
     let del =
         any::<usize>().prop_map(|earlier| Action::ReleaseOf { earlier, stamp: NOW, network: None });

@@ -48,7 +48,10 @@ pub(crate) fn machine(index: u8) -> String {
 }
 
 /// Number of container ids. [`Who::pod`] has their pods.
-pub(crate) const CONTAINERS: u8 = 13;
+pub(crate) const CONTAINERS: u8 = 14;
+
+/// A launcher pod whose name was cut.
+const CUT: &str = "virt-launcher-a-name-that-is-too-long-for-kubernetes-to-keepeeeee";
 
 /// An attachment as four small numbers.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +85,8 @@ impl Who {
             9 => ("virt-launcher-vm-ccccc", "uid-c", Some("")),
             10 => ("virt-launcher-vm2-ddddd", "uid-d", None),
             11 => ("mail-5d8f7", "uid-2", Some("web-0")),
-            _ => ("web-0", "uid-3", None),
+            12 => ("web-0", "uid-3", None),
+            _ => (CUT, "uid-e", Some("virt-launcher-vm")),
         };
         let identity = identity.map(str::to_owned);
         Pod { namespace: "ns".into(), name: name.into(), uid: uid.into(), identity }
@@ -96,12 +100,14 @@ pub(crate) fn returns_as(pod: &Pod, version: u32) -> Option<&'static str> {
         _ if version < 2 || pod.identity.as_deref() == Some("") => None,
         "web-0" | "mail-5d8f7" => Some("c/ns/web-0"),
         "virt-launcher-vm-bbbbb" | "virt-launcher-vm-ccccc" => Some("c/ns/virt-launcher-vm"),
+        CUT if version >= 3 => Some("c/ns/virt-launcher-vm"),
         "virt-launcher-vm2-ddddd" => Some("c/ns/virt-launcher-vm2"),
         _ => None,
     }
 }
 
-/// Whether both are launcher pods of one virtual machine, with the same network and interface.
+/// Whether both are launcher pods of one virtual machine. Below version 3, network and interface must
+/// be the same too.
 pub(crate) fn are_one_vm(
     one: (&AttachmentKey, &Pod),
     other: (&AttachmentKey, &Pod),
@@ -110,7 +116,7 @@ pub(crate) fn are_one_vm(
     let vm = returns_as(one.1, version).filter(|name| name.contains("virt-launcher"));
     vm.is_some()
         && vm == returns_as(other.1, version)
-        && (&one.0.network, &one.0.ifname) == (&other.0.network, &other.0.ifname)
+        && (version >= 3 || (&one.0.network, &one.0.ifname) == (&other.0.network, &other.0.ifname))
 }
 
 /// Whether a reservation with this identity fits the pod.

@@ -145,6 +145,8 @@ pub(crate) struct Ask {
     /// Networks and offsets of addresses.
     pub(crate) requested: Vec<(u8, u8)>,
     pub(crate) machine: u8,
+    /// Network and offset of a router that only the configuration names.
+    pub(crate) router: Option<(u8, u8)>,
 }
 
 /// A slot with its space and choices.
@@ -216,8 +218,8 @@ impl fmt::Debug for Steps {
     }
 }
 
-/// Sequences of `length` steps. They begin with a few pools, so that their names exist. Half of
-/// them begin with a cluster of the first release.
+/// Sequences of `length` steps. They begin with a few pools, so that their names exist. They begin
+/// with any version of the cluster, and some raise it.
 pub(crate) fn sequences(
     length: impl Into<proptest::collection::SizeRange>,
 ) -> impl Strategy<Value = Steps> {
@@ -253,6 +255,7 @@ fn action() -> impl Strategy<Value = Action> {
         1 => Just(Action::Nothing),
         30 => ask().prop_map(Action::Allocate),
         20 => ask_of_one_network().prop_map(Action::Allocate),
+        10 => ask_of_one_vm().prop_map(Action::Allocate),
         5 => any::<usize>().prop_map(Action::Again),
         6 => any::<usize>().prop_map(Action::AgainNewer),
         8 => (any::<usize>(), 0..CONTAINERS)
@@ -292,7 +295,7 @@ fn action() -> impl Strategy<Value = Action> {
 }
 
 fn version() -> impl Strategy<Value = u32> {
-    1..=VERSION
+    prop_oneof![3 => 1..=VERSION, 1 => Just(VERSION)]
 }
 
 fn who() -> impl Strategy<Value = Who> {
@@ -336,14 +339,16 @@ fn ask() -> impl Strategy<Value = Ask> {
         6 => Just(Vec::new()),
         2 => vec((0..10_u8, 0..16_u8), 1..3),
     ];
-    (who(), moment(), space(), slots, requested, 0..4_u8).prop_map(
-        |(who, stamp, space, slots, requested, machine)| Ask {
+    let router = option::weighted(0.2, (0..10_u8, 0..4_u8));
+    (who(), moment(), space(), slots, requested, 0..4_u8, router).prop_map(
+        |(who, stamp, space, slots, requested, machine, router)| Ask {
             who,
             stamp,
             space,
             slots,
             requested,
             machine,
+            router,
         },
     )
 }
@@ -361,6 +366,16 @@ fn ask_of_one_network() -> impl Strategy<Value = Ask> {
         }],
         requested: Vec::new(),
         machine,
+        router: None,
+    })
+}
+
+/// Launcher pods of one virtual machine, with any names of network and interface.
+fn ask_of_one_vm() -> impl Strategy<Value = Ask> {
+    let container = prop_oneof![6..9_u8, Just(13)];
+    (ask_of_one_network(), who(), container, 2..4_u8).prop_map(|(ask, who, container, machine)| {
+        let slots = vec![Slot { space: None, choices: vec![tiny_choice(whole(3))] }];
+        Ask { who: Who { container, ..who }, slots, machine, ..ask }
     })
 }
 
@@ -375,7 +390,11 @@ fn choice() -> impl Strategy<Value = Choice> {
 
 /// A small network of one to four addresses, which is soon full.
 pub(super) fn tiny() -> impl Strategy<Value = Bounds> {
-    prop_oneof![Just(5_u8), Just(6), Just(9), Just(3)].prop_map(|network| Bounds {
+    prop_oneof![Just(5_u8), Just(6), Just(9), Just(3)].prop_map(whole)
+}
+
+fn whole(network: u8) -> Bounds {
+    Bounds {
         network,
         first: None,
         last: None,
@@ -383,7 +402,7 @@ pub(super) fn tiny() -> impl Strategy<Value = Bounds> {
         gateway: None,
         whole_prefix: true,
         other_family: false,
-    })
+    }
 }
 
 fn bounds() -> impl Strategy<Value = Bounds> {

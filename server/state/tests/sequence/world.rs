@@ -58,7 +58,7 @@ impl World {
     fn command(&mut self, action: &Action, state: &State) -> Option<Command> {
         match action {
             Action::Nothing => None,
-            Action::Allocate(ask) => Some(self.allocate(ask)),
+            Action::Allocate(ask) => Some(self.allocate(ask, state)),
             Action::Again(earlier) => pick(&self.sent, *earlier).cloned(),
             Action::AgainNewer(earlier) => {
                 let ask = self.earlier_add(*earlier)?;
@@ -106,8 +106,11 @@ impl World {
             Action::Birth { version } => Some(Command::Initialize {
                 cluster_id: "c".into(),
                 incarnation: format!("i{}", self.step),
-                // A real cluster is initialized first, so its version never falls.
-                version: state.cluster().version.max(*version),
+                // A real cluster is initialized first, so this changes the rules for no record.
+                version: match state.cluster().version {
+                    0 => *version,
+                    present => present,
+                },
                 recovering: false,
             }),
             Action::Retire { node, machine, lives } => {
@@ -192,7 +195,9 @@ impl World {
         Release { attachment, stamp, boot_id: boot(stamp), ..Release::default() }
     }
 
-    fn allocate(&self, ask: &Ask) -> Command {
+    fn allocate(&self, ask: &Ask, state: &State) -> Command {
+        // The server leaves it out below version 3.
+        let router = ask.router.filter(|_| state.cluster().version >= 3);
         let attachment = ask.who.key();
         let requested: Vec<IpAddr> =
             ask.requested.iter().map(|(net, offset)| address(network(*net), *offset)).collect();
@@ -216,7 +221,7 @@ impl World {
             live_migration: ask.machine != 3,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
-            routers: Vec::new(),
+            routers: Vec::from_iter(router.map(|(net, offset)| address(network(net), offset))),
         }))
     }
 

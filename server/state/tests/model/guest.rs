@@ -1,0 +1,181 @@
+//! Version 3: the addresses that launcher pods keep for their guest.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use quorate_state::command::Allocate;
+use quorate_state::record::{Kept, Rank};
+use quorate_state::types::{AttachmentKey, Pod};
+
+use super::range::Choice;
+use super::{Given, Holding, Model};
+use crate::sequence::names::returns_as;
+
+/// Whether two attachments have the same network and interface name.
+pub(super) fn is_namesake(one: &AttachmentKey, other: &AttachmentKey) -> bool {
+    one.network == other.network && one.ifname == other.ifname
+}
+
+fn is_one_container(one: &AttachmentKey, other: &AttachmentKey) -> bool {
+    one.node == other.node && one.container_id == other.container_id
+}
+
+impl Given {
+    pub(super) fn is(&self, space: &str, address: IpAddr) -> bool {
+        self.pool.space == space && self.address == address
+    }
+
+    pub(super) fn subnet(&self) -> IpNet {
+        IpNet::new_assert(self.address, self.prefix_len)
+    }
+
+    fn is_same(&self, other: &Given) -> bool {
+        self.is(&other.pool.space, other.address)
+    }
+
+    fn is_near(&self, other: &Given) -> bool {
+        self.pool.space == other.pool.space && self.subnet().contains(&other.address)
+    }
+}
+
+impl Holding {
+    /// One of its addresses as another launcher pod keeps it. Its own one was given for a migration
+    /// if it keeps that of the guest beside it.
+    fn as_kept(&self, given: &Given) -> Given {
+        let is_spare =
+            self.given.iter().any(|one| one.kept == Some(Kept::Guest) && one.is_near(given));
+        let kept = given.kept.or(Some(if is_spare { Kept::Spare } else { Kept::Guest }));
+        Given { kept, routers: BTreeSet::new(), ..given.clone() }
+    }
+}
+
+impl Model {
+    /// The attachments of the other launcher pods, the last one changed first.
+    pub(super) fn other_pods(&self, of: &AttachmentKey, pod: &Pod) -> Vec<&AttachmentKey> {
+        let mut all = self.launchers(of, pod);
+        all.retain(|key| {
+            self.version >= 3
+                && !is_one_container(key, of)
+                && self.holdings[*key].pod.uid != pod.uid
+        });
+        all
+    }
+
+    /// The other interfaces of a launcher pod's container.
+    fn siblings(&self, ask: &Allocate) -> Vec<&AttachmentKey> {
+        let mut all = self.launchers(&ask.attachment, &ask.pod);
+        all.retain(|key| is_one_container(key, &ask.attachment) && **key != ask.attachment);
+        all
+    }
+
+    fn is_on_sibling(&self, ask: &Allocate, given: &Given) -> bool {
+        self.siblings(ask).iter().any(|key| self.holdings[*key].own().any(|one| one.is_same(given)))
+    }
+
+    /// The interfaces whose addresses a request may share, the best one first.
+    pub(super) fn counterparts(&self, ask: &Allocate) -> Vec<&AttachmentKey> {
+        let new = &ask.attachment;
+        if self.version < 3 {
+            return self.launchers(new, &ask.pod);
+        }
+        let others = self.other_pods(new, &ask.pod);
+        let mut open = others.clone();
+        open.retain(|key| {
+            let has_its_own = key.ifname != new.ifname
+                && self.siblings(ask).iter().any(|sibling| sibling.ifname == key.ifname);
+            !has_its_own && !self.holdings[*key].own().any(|given| self.is_on_sibling(ask, given))
+        });
+        open.sort_by_key(|key| {
+            let pod = others.iter().position(|other| is_one_container(other, key));
+            (key.ifname != new.ifname, key.network != new.network, pod, self.holdings[*key].made)
+        });
+        open
+    }
+
+    /// Whether the virtual machine of a request keeps an address, and has it on no interface.
+    pub(super) fn is_only_kept(&self, ask: &Allocate, space: &str, address: IpAddr) -> bool {
+        let owners = self.owners(space, address);
+        !owners.is_empty()
+            && owners.iter().all(|key| {
+                self.launchers(&ask.attachment, &ask.pod).contains(key)
+                    && !self.holdings[*key].own().any(|given| given.is(space, address))
+            })
+    }
+
+    /// Adds the addresses that the other launcher pods have in the networks of a request.
+    pub(super) fn inherit(&self, ask: &Allocate, slots: &[Vec<Choice>], given: &mut Vec<Given>) {
+        let others = self.other_pods(&ask.attachment, &ask.pod);
+        let mut all = Vec::new();
+        for key in &others {
+            let mut of_pod = others.iter().filter(|other| is_one_container(other, key));
+            let namesake = of_pod.find(|other| is_namesake(other, &ask.attachment));
+            if namesake.is_none_or(|namesake| namesake == key) {
+                let holding = &self.holdings[*key];
+                all.extend(holding.given.iter().map(|one| holding.as_kept(one)));
+            }
+        }
+        all.sort_by_key(|one| one.kept != Some(Kept::Guest));
+        for one in all {
+            let is_inside = slots.iter().flatten().any(|choice| {
+                choice.pool.space == one.pool.space && choice.cidr.contains(&one.address)
+            });
+            if is_inside
+                && !self.is_on_sibling(ask, &one)
+                && !given.iter().any(|has| has.is_same(&one))
+            {
+                given.push(one);
+            }
+        }
+    }
+
+    /// Passes an address of a launcher pod that has ended to another one, if there is one.
+    pub(super) fn pass_on(&mut self, key: &AttachmentKey, ended: &Holding, given: &Given) -> bool {
+        let heirs = self.other_pods(key, &ended.pod).into_iter().cloned().collect();
+        self.keep(heirs, ended.as_kept(given))
+    }
+
+    /// Gives an address to the first heir in its subnet, or else to the first one.
+    fn keep(&mut self, heirs: Vec<AttachmentKey>, given: Given) -> bool {
+        let is_near =
+            |key: &&AttachmentKey| self.holdings[*key].own().any(|own| own.is_near(&given));
+        let Some(heir) = heirs.iter().find(is_near).or(heirs.first()) else { return false };
+        self.holdings.get_mut(heir).expect("it is held").given.push(given);
+        true
+    }
+
+    /// At the upgrade, addresses that wait for a virtual machine go to its launcher pods, or get the
+    /// highest rank.
+    pub(super) fn upgrade_resting(&mut self) {
+        let mut waiting = Vec::from_iter(self.resting.clone());
+        waiting.retain(|(_, rest)| rest.waits_for.is_some_and(|name| name.contains("launcher")));
+        waiting.sort_by_key(|((space, address), rest)| {
+            let newest_first = u64::MAX - rest.released;
+            (space.clone(), address.is_ipv6(), rest.attachment.ifname.clone(), newest_first)
+        });
+        for (place, rest) in waiting {
+            let (space, address) = (place.0.as_str(), place.1);
+            let mut heirs = Vec::from_iter(self.holdings.keys().cloned());
+            heirs.retain(|key| returns_as(&self.holdings[key].pod, 3) == rest.waits_for);
+            heirs.sort_by_key(|key| self.holdings[key].revision);
+            heirs.reverse();
+            let specs = self.pools.values().map(|pool| &pool.spec);
+            let specs: Vec<_> = specs.filter(|spec| spec.key.space == space).collect();
+            if specs.iter().any(|spec| spec.gateway == Some(address) && !spec.allocate_gateway) {
+                heirs.clear();
+            }
+            let pool = specs.iter().find(|spec| spec.cidr.contains(&address)).expect("it rests");
+            let given = Given {
+                address,
+                prefix_len: pool.cidr.prefix_len(),
+                pool: pool.key.clone(),
+                routers: BTreeSet::new(),
+                kept: Some(Kept::Guest),
+            };
+            self.resting.remove(&place);
+            if !self.keep(heirs, given) {
+                self.resting.insert(place, super::Resting { rank: Rank::Named, ..rest });
+            }
+        }
+    }
+}
