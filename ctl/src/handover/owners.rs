@@ -79,10 +79,15 @@ impl Holding {
         }
     }
 
-    /// Whether it is known to use the address. Of a pod that Kubernetes does not list, only its agent knows that: it
-    /// must have seen the sandbox after `since`.
+    /// Its pod, if the status of that can be believed.
+    fn started<'a>(&self, scope: &Scope<'a>) -> Option<&'a Pod> {
+        self.listed(scope).filter(|pod| has_started(pod))
+    }
+
+    /// Whether it is known to use the address. Of a pod that is starting or that Kubernetes does not list, only its
+    /// agent knows that: it must have seen the sandbox after `since`.
     fn runs(&self, scope: &Scope<'_>, seen: &Sightings, since: (u64, u32)) -> bool {
-        if let Some(pod) = self.listed(scope) {
+        if let Some(pod) = self.started(scope) {
             let is_silent = pod.interfaces.is_empty() && self.is_confirmed;
             return may_run(pod) && !pod.terminating && (pod.has(self.address) || is_silent);
         }
@@ -109,6 +114,11 @@ impl Holding {
             name => format!("{}/{name} on {node}", self.owner.namespace),
         }
     }
+}
+
+/// A pod that is starting may have lost its sandbox, and shows the addresses of that until it has the next.
+fn has_started(pod: &Pod) -> bool {
+    pod.phase != Phase::Starting
 }
 
 /// What the agents have seen of their containers.
@@ -155,13 +165,13 @@ impl<'a> Owners<'a> {
         let mut duplicates = Vec::new();
         for (address, (pods, holdings)) in &self.by_address {
             let since = holdings.iter().map(|one| one.revision).max().unwrap_or_default();
-            let shown = pods.iter().filter(|pod| !pod.terminating);
+            let shown = pods.iter().filter(|pod| has_started(pod) && !pod.terminating);
             let shown = shown.map(|pod| (pod.workload(), format!("{} on {}", pod.meta, pod.node)));
             let mut held: Vec<_> =
                 holdings.iter().filter(|one| one.runs(self.scope, seen, since)).collect();
             // `since` says nothing of a pod that Quorate does not have: it may have started after the agent's check.
             if held.iter().map(|one| one.workload(self.scope)).collect::<BTreeSet<_>>().len() < 2 {
-                held.retain(|one| one.listed(self.scope).is_some());
+                held.retain(|one| one.started(self.scope).is_some());
             }
             let held = held.into_iter().map(|one| (one.workload(self.scope), one.describe()));
             let running: BTreeMap<_, _> = held.chain(shown).collect();

@@ -9,10 +9,11 @@ use crate::command::{export, handovers, import, print_note};
 use crate::error::Result;
 use crate::foreign::Kind;
 use crate::handover::claims::Claims;
+use crate::handover::export::Export;
 use crate::handover::spans::Spans;
 
 /// An export fails if whereabouts changes the same object meanwhile.
-const EXPORT_ATTEMPTS: usize = 10;
+const EXPORT_ATTEMPTS: usize = 30;
 
 impl Takeover<'_> {
     /// Returns whether the copy is complete, and the definitions are unchanged.
@@ -76,13 +77,21 @@ impl Takeover<'_> {
     }
 
     async fn export(&mut self) -> Result<()> {
+        // The checks get a reading of their own: a busy pool would change while they run.
+        let (namespace, schema) = {
+            let inventory = self.read(&Kind::ALL)?;
+            let scope = self.scope(&inventory)?;
+            self.check_way_back(&scope).await?;
+            let export = self.prepare_export(&scope)?;
+            (export.namespace, export.schema)
+        };
         let mut attempts = 1..EXPORT_ATTEMPTS;
         loop {
             let inventory = self.read(&Kind::ALL)?;
             let scope = self.scope(&inventory)?;
-            self.check_way_back(&scope).await?;
             let is_first = self.stage() == Stage::Copy;
-            let mut export = self.prepare_export(&scope)?;
+            let mut export = Export::new(&scope, Some(&namespace))?;
+            export.schema = schema;
             for moving in &mut self.ranges {
                 moving.set_open(&moving.open().without(&scope.recorded(&moving.range)));
                 moving.save(self.session).await?;

@@ -32,8 +32,11 @@ async fn only_pods_that_run_count_as_owners() {
     let mut ending = pod("ending", "10.5.0.2");
     ending["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
     let [source, target] = launchers.map(|name| pod(name, "10.5.0.1"));
-    let site =
-        Site::with(&[blue("whereabouts"), source, target, ending, pod("web", "10.5.0.2")]).await;
+    // It shows the address of a sandbox that it has lost.
+    let mut restarting = pod("restarting", "10.5.0.2");
+    restarting["status"]["phase"] = "Pending".into();
+    let web = pod("web", "10.5.0.2");
+    let site = Site::with(&[blue("whereabouts"), source, target, ending, restarting, web]).await;
     site.expect(&format!("{TAKEOVER} --patch"), 0, "Step 6");
 
     // Its pod is deleted by force, and only the agent knows whether the container runs.
@@ -112,7 +115,7 @@ async fn the_exclusions_come_back_after_the_handover_was_lost() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_part_that_was_excluded_without_a_note_is_removed_too() {
     let site = Site::with(&[blue("whereabouts")]).await;
-    site.expect(TAKEOVER, 1, "quorate_excluded");
+    site.expect(TAKEOVER, 1, "quorateExcluded");
     site.put(definition("blue", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
     by_hand(&site, "", "Step 4");
     assert_eq!(site.spec("blue"), blue("quorate")["spec"]);
