@@ -7,7 +7,7 @@ use quorate_shim::config::range::{Range, Rules};
 
 /// The key beside `exclude` that lists what a takeover has added to it. A restore can lose the handover, but not this.
 /// whereabouts ignores keys that it does not know.
-pub(crate) const ADDED_KEY: &str = "quorate_excluded";
+pub(crate) const ADDED_KEY: &str = "quorateExcluded";
 
 /// One range of a network definition.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -75,7 +75,10 @@ impl Site {
 
     pub(crate) fn save(&self, objects: &[Value]) {
         let list = json!({"kind": "List", "items": objects});
-        fs::write(self.cluster.folder().join("objects.json"), list.to_string()).unwrap();
+        // A command may be reading the file.
+        let folder = self.cluster.folder();
+        fs::write(folder.join("objects.saved"), list.to_string()).unwrap();
+        fs::rename(folder.join("objects.saved"), folder.join("objects.json")).unwrap();
     }
 
     fn objects(&self) -> Vec<Value> {

@@ -1,10 +1,14 @@
 //! Nothing opens while an agent is silent.
 
+use std::io::{BufRead as _, BufReader};
+
 use quorate_proto::v1;
-use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use serde_json::json;
 
 use super::{TAKEOVER, blue, by_hand, handovers, interrupt, start_until};
-use crate::site::{Site, checker};
+use crate::site::{RANGE, Site, checker, definition};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_remembers_a_silent_node() {
@@ -36,4 +40,32 @@ async fn the_last_step_waits_for_a_node_that_an_earlier_run_did_not_wait_for() {
     let rest = takeover.wait_with_output().unwrap();
     assert!(rest.status.success(), "{rest:?}");
     assert_eq!(site.start("b"), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn at_version_2_the_command_remembers_a_silent_node() {
+    let binaries = Some(Release::V0_2.binaries().unwrap());
+    let config = Config { replicas: 1, binaries, ..Config::default() };
+    let mut cluster = Cluster::start(config).await.unwrap();
+    cluster.use_binaries(&Binaries::find().unwrap());
+    let mut site = Site::on(cluster, &[blue("whereabouts")]).await;
+    let silent = checker(&site.cluster, "silent").await;
+    silent.pause().await;
+    let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "silent");
+    site.while_stopped(|_| ()).await;
+    // The steps start again, and name the nodes again.
+    site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
+    let notes = BufReader::new(takeover.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let mut notes = notes.skip_while(|line| !line.contains("the wait starts again"));
+    let is_named = notes.any(|line| line.contains("silent"));
+    takeover.kill().unwrap();
+    takeover.wait().unwrap();
+    assert!(is_named, "it has forgotten the node");
+    site.expect(&format!("{TAKEOVER} --patch"), 0, "Run `quoratectl cluster upgrade`");
+
+    // The cluster cannot mark a range as given back.
+    site.expect(&format!("{TAKEOVER} --back --patch --whereabouts-namespace shop"), 0, "Step 6");
+    let stored = handovers(&site).await;
+    assert_eq!((stored.handovers, stored.returned), (vec![], vec![]));
 }
