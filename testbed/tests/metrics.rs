@@ -199,11 +199,14 @@ async fn pages_list_nodes_with_and_without_a_status() -> Result<()> {
             .allocate(allocate(&attachment(node, "net", "web"), "blue"), PATIENCE)
             .await?;
     }
-    let before = cluster.agreement().await?;
-    for node in ["b", "c", "e", "f", "g"] {
-        client_of(&cluster, 1)?.publish_status(status_of(node), PATIENCE).await?;
+    let mut states = Vec::new();
+    for _round in 0..2 {
+        for node in ["b", "c", "e", "f", "g"] {
+            client_of(&cluster, 1)?.publish_status(status_of(node), PATIENCE).await?;
+        }
+        states.push(cluster.agreement().await?);
     }
-    assert_eq!(cluster.agreement().await?, before, "a status is not written to the log");
+    assert_eq!(states[0], states[1], "only an agent's first status is written to the log");
     let (mut pages, mut page_token) = (Vec::new(), String::new());
     while pages.is_empty() || !page_token.is_empty() {
         let request = v1::ListAgentsRequest { page_size: 2, page_token, ..Default::default() };

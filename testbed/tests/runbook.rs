@@ -53,6 +53,7 @@ pages! {
     day_to_day
     declare
     diagnose
+    dns
     find
     from_whereabouts
     identities

@@ -59,8 +59,8 @@ pub(crate) struct LeaksArgs {
 
 /// Pack what a maintainer needs into one file
 ///
-/// The file is a tar.gz of JSON files: the findings of doctor, replicas, agents, pools, and up to 5,000 each of
-/// reservations, addresses, changes and calls of operators. It has no keys and no certificates. What cannot be read is
+/// The file is a tar.gz of JSON files: the findings of doctor, replicas, agents, duplicates, pools, and up to 5,000
+/// each of reservations, addresses, changes and calls of operators. It has no keys and no certificates. What cannot be read is
 /// left out, and named.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl support-bundle --anonymize")]
@@ -81,6 +81,9 @@ pub(crate) struct BundleArgs {
 ///
 /// Make sure that the container no longer runs: another pod will get the address. The command shows the holder and what
 /// the agent of its node knows, and asks for the holder's name. It releases all addresses of that interface.
+///
+/// While that agent reports, it must have found that the container runtime no longer has the container. If it has not
+/// checked the container yet, the command waits for that, for up to 150 seconds.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl address release 10.20.0.7 --owner shop/db-0")]
 pub(crate) struct ReleaseArgs {
@@ -93,7 +96,7 @@ pub(crate) struct ReleaseArgs {
     /// The holder, as NAMESPACE/NAME of its pod, or at least 12 characters of its container id. Confirms the release
     #[arg(long, value_name = "HOLDER")]
     pub(crate) owner: Option<String>,
-    /// Release it although the agent has found that it may be in use
+    /// Release it at once, although the agent has not found the container to be gone
     #[arg(long)]
     pub(crate) force: bool,
 }

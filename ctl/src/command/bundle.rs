@@ -19,6 +19,7 @@ use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::view::Reservation;
 use crate::view::bundle::{self, Bundle};
+use crate::view::duplicate::Duplicates;
 use crate::view::event::Event;
 use crate::view::leaks::Leak;
 use crate::view::pool::Pool;
@@ -69,6 +70,7 @@ async fn collect(session: &Session, anonymized: bool) -> Parts {
         ("replicas", survey.statuses().map(bundle::replica).collect()),
         ("agents", json!(agents.map(|all| all.iter().map(bundle::agent).collect::<Value>()))),
         ("leaks", json!(agents.map(Leak::all))),
+        ("duplicates", json!(survey.duplicates.as_ref().map(Duplicates::users))),
     ];
     // If the pools could not be read, each further call would only wait for its time limit.
     let (mut nodes, mut reserved, mut held, mut logs) = (None, None, None, [None, None]);

@@ -1,6 +1,7 @@
 //! `quoratectl doctor`: `survey` reads the cluster, and the other modules judge what it has read. Their limits are
 //! those of the alerts, without the time that an alert waits.
 
+pub(super) mod duplicates;
 mod nodes;
 pub(super) mod pools;
 mod replicas;
@@ -39,6 +40,7 @@ pub(super) fn diagnose(survey: &Survey) -> Diagnosis {
         nodes::ledgers,
         pools::room,
         pools::refusals,
+        duplicates::check,
     ];
     Diagnosis::new(checks.iter().map(|check| check(survey)).collect())
 }

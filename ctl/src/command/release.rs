@@ -2,17 +2,24 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
+use tokio::time::{Instant, sleep};
 
+use super::handovers::WATCHING_VERSION;
 use super::{leaks, print_note, spaces};
 use crate::cli::diagnose::ReleaseArgs;
 use crate::cli::parse::Range;
 use crate::error::{Error, Result};
 use crate::session::Session;
-use crate::view::release::{Holder, Opinion, Released};
+use crate::view::opinion::{Conclusion, Opinion};
+use crate::view::release::{Holder, Released};
 use crate::{confirm, output};
+
+/// Longest wait for an agent. It checks its node, and sends its status, once a minute each.
+const PATIENCE: Duration = Duration::from_secs(150);
 
 /// Why nothing was released.
 #[derive(Debug, thiserror::Error)]
@@ -26,28 +33,38 @@ enum ReleaseError {
     #[error("nothing was released: the address is held by {0}. Choose one with --owner or --space")]
     Several(String),
     #[error(
-        "nothing was released: the agent has found that the address may be in use. Delete the pod instead, or add --force"
+        "nothing was released: the agent has not found the container to be gone, so the address may be in use. Delete the pod instead. If you are sure that the container is gone, add --force"
     )]
-    InUse,
+    MayBeInUse,
+    #[error(
+        "nothing was released: the agent reports, but has not checked the container in time. `quorate-agent status` on the node says why. If you are sure that the container is gone, add --force"
+    )]
+    NotChecked,
+    #[error(
+        "nothing was released: the holder of {0} has ended or changed during the wait. `quoratectl address show {0}` shows its state"
+    )]
+    Changed(IpAddr),
 }
 
 pub(super) async fn run(session: &Session, arguments: ReleaseArgs) -> Result<()> {
     let ReleaseArgs { address, space, owner, force } = arguments;
     let holders = holders(session, address, space).await?;
     let holder = choose(&holders, address, owner.as_deref()).map_err(Error::command)?;
-    let attachment = holder.allocation.attachment.clone().unwrap_or_default();
-    let agents = leaks::agents(session, attachment.node.as_ref()).await?;
-    let opinion =
-        Opinion::of(agents.iter().find(|agent| agent.node == attachment.node), &holder.allocation);
+    let can_confirm = owner.is_some() || confirm::require_terminal().is_ok();
+    let patience = if can_confirm && !force { PATIENCE } else { Duration::ZERO };
+    let opinion = ask_agent(session, address, holder, patience).await?;
     holder.details(&opinion).lines().for_each(print_note);
-    if opinion.may_be_in_use && !force {
-        return Err(Error::command(ReleaseError::InUse));
+    match opinion.conclusion {
+        Conclusion::MayRun if !force => return Err(Error::command(ReleaseError::MayBeInUse)),
+        _ if !can_confirm => {
+            return Err(Error::Usage(
+                "there is no terminal to ask on: confirm the release with --owner and the holder's name",
+            ));
+        }
+        Conclusion::Awaited if !force => return Err(Error::command(ReleaseError::NotChecked)),
+        _ => {}
     }
     if owner.is_none() {
-        let unasked = Error::Usage(
-            "there is no terminal to ask on: confirm the release with --owner and the holder's name",
-        );
-        confirm::require_terminal().or(Err(unasked))?;
         confirm::ask(
             "You confirm that this container is gone. Other pods will get its addresses.",
             &holder.name(),
@@ -57,16 +74,75 @@ pub(super) async fn run(session: &Session, arguments: ReleaseArgs) -> Result<()>
     let request = v1::ReleaseAddressRequest {
         space: holder.space.clone(),
         address: address.to_string(),
-        attachment: Some(attachment),
+        attachment: holder.allocation.attachment.clone(),
         if_revision: holder.allocation.revision,
     };
     let answer = session.client.release_address(request, session.budget()).await;
     let answer = answer.map_err(Error::call(format!("{address} was not released")))?;
     output::write(session.output, &Released::new(holder, answer))?;
-    if holders.iter().filter(|other| other.space == holder.space).count() > 1 {
-        print_note("note: another launcher pod of the virtual machine still has the address");
+    // Read again, because the address can pass to another launcher pod. The release is done in any case.
+    let now = holders_in(session, address, &holder.space).await;
+    let others = now.as_ref().unwrap_or(&holders).iter().filter(|other| {
+        other.space == holder.space && other.allocation.attachment != holder.allocation.attachment
+    });
+    for other in others {
+        let what = if other.is_of_same_vm(holder) {
+            ", another launcher pod of the virtual machine"
+        } else {
+            ""
+        };
+        print_note(&format!("note: {address} is still held by {}{what}", other.name()));
     }
     Ok(())
+}
+
+/// What the agent of the holder's node knows. Waits while a later report may tell more.
+async fn ask_agent(
+    session: &Session,
+    address: IpAddr,
+    holder: &Holder,
+    patience: Duration,
+) -> Result<Opinion> {
+    let node = holder.allocation.attachment.as_ref().and_then(|one| one.node.as_ref());
+    let (start, mut has_waited) = (Instant::now(), false);
+    loop {
+        let waited = start.elapsed();
+        let agents = leaks::agents(session, node).await?;
+        let mut agent = agents.iter().find(|agent| agent.node.as_ref() == node);
+        // After the report, which has nothing about an allocation that has ended.
+        if has_waited {
+            let now = holders_in(session, address, &holder.space).await?;
+            if !now.iter().any(|one| one.allocation == holder.allocation) {
+                return Err(Error::command(ReleaseError::Changed(address)));
+            }
+        }
+        if agent.is_some_and(|agent| agent.status.is_none() && agent.handovers_checked.is_none())
+            && knows_all_agents(session).await
+        {
+            agent = None;
+        }
+        let waited_ms = waited.as_millis().try_into().unwrap_or(u64::MAX);
+        let opinion = Opinion::of(agent, &holder.allocation, waited_ms);
+        if opinion.conclusion != Conclusion::Awaited || waited >= patience {
+            return Ok(opinion);
+        }
+        if !has_waited {
+            print_note(&format!(
+                "Waiting up to {} s for the node's agent to report on {}",
+                patience.as_secs(),
+                holder.name()
+            ));
+        }
+        has_waited = true;
+        sleep((waited / 4).clamp(Duration::from_millis(200), Duration::from_secs(2))).await;
+    }
+}
+
+/// Whether the state has every node that has an agent. Otherwise a new leader cannot tell a node without one from a
+/// node whose agent is about to report.
+async fn knows_all_agents(session: &Session) -> bool {
+    let status = session.client.get_status(v1::GetStatusRequest {}, session.budget()).await;
+    status.is_ok_and(|status| status.cluster_version >= WATCHING_VERSION && !status.recovering)
 }
 
 /// The holders of an address in one space, or in all.
@@ -78,17 +154,21 @@ async fn holders(session: &Session, address: IpAddr, space: Option<String>) -> R
     }
     let mut holders = Vec::new();
     for space in names {
-        let request = v1::GetAddressRequest {
-            space: space.clone(),
-            address: address.to_string(),
-            ..Default::default()
-        };
-        let answer = session.client.get_address(request, session.budget()).await;
-        let answer = answer.map_err(Error::call(format!("{address} was not released")))?;
-        let allocations = answer.allocation.into_iter().chain(answer.shared_with);
-        holders.extend(allocations.map(|allocation| Holder { space: space.clone(), allocation }));
+        holders.extend(holders_in(session, address, &space).await?);
     }
     Ok(holders)
+}
+
+async fn holders_in(session: &Session, address: IpAddr, space: &str) -> Result<Vec<Holder>> {
+    let request = v1::GetAddressRequest {
+        space: space.to_owned(),
+        address: address.to_string(),
+        ..Default::default()
+    };
+    let answer = session.client.get_address(request, session.budget()).await;
+    let answer = answer.map_err(Error::call(format!("{address} was not released")))?;
+    let allocations = answer.allocation.into_iter().chain(answer.shared_with);
+    Ok(allocations.map(|allocation| Holder { space: space.to_owned(), allocation }).collect())
 }
 
 fn choose<'a>(

@@ -4,7 +4,7 @@ use quorate_proto::v1;
 use serde::Serialize;
 
 use super::event::Event;
-use super::parts::{Allocation, Attachment, Pod, Rest, shown, some};
+use super::parts::{Allocation, Attachment, KeptAddress, Pod, Rest, shown, some};
 use super::reservation::Reservation;
 use crate::output::{List, Style, Value, View, fields};
 use crate::text::{escape, or_dash, roughly};
@@ -30,7 +30,7 @@ pub(crate) struct AddressDetail {
     /// For whom it waits, or will wait once it is released.
     identity: Option<String>,
     allocation: Option<Allocation>,
-    /// The other launcher pods that have it.
+    /// Its other owners: launcher pods of the same virtual machine, or pods that have it from another plugin.
     shared_with: Vec<Allocation>,
     rest: Option<Rest>,
     reservation: Option<Reservation>,
@@ -71,6 +71,11 @@ impl AddressDetail {
             reservation: answer.reservation.map(Reservation::from),
             history: Event::all(&answer.history),
         }
+    }
+
+    /// Why an owner keeps the address, unless it has it on its interface.
+    fn purpose(&self, owner: &Allocation) -> Option<&'static str> {
+        owner.kept.iter().find(|kept| kept.is(&self.space, &self.address)).map(KeptAddress::purpose)
     }
 
     fn pools_in_words(&self) -> Value {
@@ -120,6 +125,7 @@ impl View for AddressDetail {
         }
         if let Some(allocation) = &self.allocation {
             rows.extend(self.identity.iter().map(|identity| ("Identity", escape(identity).into())));
+            rows.extend(self.purpose(allocation).map(|purpose| ("Kept", purpose.into())));
             rows.extend(owner_rows(&allocation.pod, &allocation.attachment));
             let revision = allocation.revision.map(|revision| revision.to_string());
             rows.extend([
@@ -128,8 +134,9 @@ impl View for AddressDetail {
                 ("Revision", shown(revision.as_ref()).into()),
             ]);
         }
-        for Allocation { pod, attachment, .. } in &self.shared_with {
+        for other @ Allocation { pod, attachment, .. } in &self.shared_with {
             rows.push(("Shared with", format!("{pod} on {}", attachment.node).into()));
+            rows.extend(self.purpose(other).map(|purpose| ("", format!("kept {purpose}").into())));
         }
         if let Some(rest) = &self.rest {
             if let Some(identity) = &self.identity {

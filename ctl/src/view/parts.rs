@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ipnet::IpNet;
 use quorate_proto::v1;
 use serde::Serialize;
 
@@ -171,6 +172,43 @@ pub(super) struct AllocatedAddress {
     pub(super) pool: String,
 }
 
+/// An address that a launcher pod owns for its virtual machine, and does not have on its interface.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct KeptAddress {
+    pub(super) cidr: String,
+    space: String,
+    /// It was given for a migration. Otherwise the guest may use it.
+    spare: bool,
+}
+
+impl From<v1::KeptAddress> for KeptAddress {
+    fn from(v1::KeptAddress { cidr, space, spare }: v1::KeptAddress) -> KeptAddress {
+        KeptAddress { cidr, space, spare }
+    }
+}
+
+impl KeptAddress {
+    /// The address, if the allocation only keeps it.
+    pub(crate) fn of(allocation: &v1::Allocation, space: &str, address: &str) -> Option<Self> {
+        let mut all = allocation.kept.iter().cloned().map(KeptAddress::from);
+        all.find(|kept| kept.is(space, address))
+    }
+
+    pub(super) fn is(&self, space: &str, address: &str) -> bool {
+        let own = self.cidr.parse::<IpNet>().map(|cidr| cidr.addr());
+        self.space == space && own.is_ok_and(|own| address.parse() == Ok(own))
+    }
+
+    /// Why the pod keeps it. Follows the word "kept".
+    pub(crate) fn purpose(&self) -> &'static str {
+        if self.spare {
+            "for the VM's next migration, not on the pod's interface"
+        } else {
+            "for the VM's guest, not on the pod's interface"
+        }
+    }
+}
+
 /// The addresses of an attachment.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -187,6 +225,8 @@ pub(super) struct Allocation {
     /// Time by the clock of the leader, RFC 3339.
     pub(super) since: Option<String>,
     pub(super) addresses: Vec<AllocatedAddress>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) kept: Vec<KeptAddress>,
 }
 
 impl From<v1::Allocation> for Allocation {
@@ -212,6 +252,7 @@ impl From<v1::Allocation> for Allocation {
             revision: allocation.revision.map(Revision::from),
             since: time::rfc3339(allocation.made_wall_ms),
             addresses: allocation.addresses.into_iter().map(address).collect(),
+            kept: allocation.kept.into_iter().map(KeptAddress::from).collect(),
         }
     }
 }

@@ -1,52 +1,15 @@
 //! The holder of an address that an operator releases.
 
+use quorate_proto::identity::{Identity, Origin};
 use quorate_proto::v1;
-use quorate_shim::reclaim::Keep;
 use serde::Serialize;
 
-use super::leaks::{OUTDATED_MS, because, findings_of, holder_name};
+use super::leaks::holder_name;
+use super::opinion::Opinion;
 use super::parts::{Allocation, Revision};
 use crate::output::{Style, View};
-use crate::text::{escape, roughly, wrap};
+use crate::text::{escape, wrap};
 use crate::time;
-
-/// What the agent of its node knows of an allocation.
-#[derive(Debug)]
-pub(crate) struct Opinion {
-    text: String,
-    /// A recent check has found a sign of life.
-    pub(crate) may_be_in_use: bool,
-}
-
-impl Opinion {
-    pub(crate) fn of(agent: Option<&v1::AgentInfo>, allocation: &v1::Allocation) -> Opinion {
-        let unknown = |why| Opinion {
-            text: format!("{why}, so the container may be running"),
-            may_be_in_use: false,
-        };
-        let Some(agent) = agent.filter(|agent| agent.status.is_some()) else {
-            return unknown("is silent");
-        };
-        let order = |revision: Option<v1::Revision>| revision.map(|at| (at.index, at.position));
-        let checked = findings_of(agent).and_then(|(findings, age_ms)| {
-            let found =
-                findings.attachments.iter().find(|one| one.attachment == allocation.attachment);
-            let is_covered =
-                findings.omitted == 0 && order(allocation.revision) <= order(findings.revision);
-            let listed = is_covered.then_some((false, Keep::Known.name()));
-            Some((found.map(|one| (one.release, one.reason.as_str())).or(listed)?, age_ms))
-        });
-        let Some(((release, reason), age_ms)) = checked else {
-            return unknown("has not reported on it");
-        };
-        let lives = [Keep::Known, Keep::NetnsAlive, Keep::InUse].map(Keep::name).contains(&reason);
-        let verdict = if release { "would release it" } else { "keeps it" };
-        Opinion {
-            text: format!("{verdict} ({reason}, {} ago): {}", roughly(age_ms), because(reason)),
-            may_be_in_use: lives && age_ms < OUTDATED_MS,
-        }
-    }
-}
 
 /// An allocation that has the address.
 #[derive(Debug)]
@@ -83,19 +46,35 @@ impl Holder {
         )
     }
 
+    /// Whether both are launcher pods of one virtual machine.
+    pub(crate) fn is_of_same_vm(&self, other: &Holder) -> bool {
+        self.vm().is_some() && self.vm() == other.vm()
+    }
+
+    /// Cluster, namespace and name of a launcher pod's virtual machine.
+    fn vm(&self) -> Option<(&str, &str, &str)> {
+        let node = self.allocation.attachment.as_ref()?.node.as_ref()?;
+        let pod = self.allocation.pod.as_ref().filter(|pod| !pod.namespace.is_empty())?;
+        let Identity { name, origin } = Identity::of(&pod.name, pod.identity.as_deref());
+        (origin == Origin::VirtualMachine).then_some((&node.cluster, &pod.namespace, name))
+    }
+
     /// What the operator reads before the release.
     pub(crate) fn details(&self, opinion: &Opinion) -> String {
-        let Allocation { attachment, addresses, .. } = self.view();
+        let Allocation { attachment, addresses, kept, .. } = self.view();
         let addresses: Vec<_> = addresses.into_iter().map(|one| one.cidr).collect();
-        let lines = [
+        let mut lines = vec![
             ("Holder     ", self.summary()),
             ("Node       ", attachment.node.to_string()),
             ("Interface  ", format!("{} of network {}", attachment.ifname, attachment.network)),
             ("Addresses  ", addresses.join(", ")),
-            ("Since      ", time::local(self.allocation.made_wall_ms)),
-            ("Agent      ", opinion.text.clone()),
         ];
-        lines.map(|(name, value)| wrap(name, &value, 80)).join("\n")
+        lines.extend(
+            kept.iter().map(|one| ("Keeps      ", format!("{} {}", one.cidr, one.purpose()))),
+        );
+        lines.push(("Since      ", time::local(self.allocation.made_wall_ms)));
+        lines.push(("Agent      ", opinion.text.clone()));
+        Vec::from_iter(lines.iter().map(|(name, value)| wrap(name, value, 80))).join("\n")
     }
 }
 
@@ -116,9 +95,11 @@ impl Released {
 
 impl View for Released {
     fn table(&self, _style: Style) -> String {
+        let kept = self.holder.kept.iter().filter_map(|one| one.cidr.split('/').next());
+        let kept = kept.map(|address| format!("{address} (kept)"));
         escape(&format!(
             "released {} of {}",
-            self.released.join(", "),
+            Vec::from_iter(self.released.iter().cloned().chain(kept)).join(", "),
             holder_name(&self.holder.pod, &self.holder.attachment)
         ))
     }

@@ -1,5 +1,7 @@
 //! `doctor`, `explain`, `leaks` and `address release` against a replica with fixed answers.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_proto::v1;
@@ -72,6 +74,17 @@ fn agents() -> Vec<v1::AgentInfo> {
         .collect()
 }
 
+fn duplicate() -> v1::Duplicate {
+    let user = |name, node| v1::AddressUser {
+        space: "blue".into(),
+        address: "10.20.0.14".into(),
+        attachment: Some(attachment(node, "cafe")),
+        pod: Some(pod(name)),
+        imported: false,
+    };
+    v1::Duplicate { users: vec![user("db-2", "worker-17"), user("web\u{1b}[2J", "silent-1")] }
+}
+
 fn refusal() -> v1::Event {
     v1::Event {
         kind: v1::EventKind::Refused.into(),
@@ -128,11 +141,18 @@ fn sick(call: Call) -> Result<Answer, Status> {
             ..status("leader", "q1")
         }),
         Call::ListMembers(_) => answer(members()),
-        Call::ListAgents(_) => {
-            answer(v1::ListAgentsResponse { agents: agents(), ..Default::default() })
-        }
+        Call::ListAgents(request) => answer(v1::ListAgentsResponse {
+            agents: agents(),
+            duplicates: Vec::from_iter(request.duplicates.then(duplicate)),
+            duplicate_count: if request.duplicates { 3 } else { 0 },
+            ..Default::default()
+        }),
         Call::ListPools(_) => {
-            answer(v1::ListPoolsResponse { pools: pools(), ..Default::default() })
+            // whereabouts was last seen in the first two pools.
+            let mut pools = pools();
+            pools[0].foreign_wall_ms = now_ms() - 47 * HOUR_MS / 2;
+            pools[1].foreign_wall_ms = now_ms() - 49 * HOUR_MS / 2;
+            answer(v1::ListPoolsResponse { pools, ..Default::default() })
         }
         Call::GetPoolTrend(request) => {
             let hour = |i| v1::PoolHour {
@@ -170,8 +190,11 @@ fn sick(call: Call) -> Result<Answer, Status> {
 }
 
 /// Runs a command. Also returns the releases that it has sent.
-async fn run(script: fn(Call) -> Result<Answer, Status>, line: &str) -> (Ended, Vec<Call>) {
-    let server = Server::start(move |call| async move { script(call) });
+async fn run(
+    script: impl Fn(Call) -> Result<Answer, Status> + Send + Sync + 'static,
+    line: &str,
+) -> (Ended, Vec<Call>) {
+    let server = Server::start(move |call| std::future::ready(script(call)));
     let line = format!("--insecure --endpoints q1={} {line}", server.address());
     let ended = quoratectl(&line.split(' ').collect::<Vec<_>>()).await;
     (
@@ -208,6 +231,85 @@ async fn a_release_needs_the_holders_name_and_no_sign_of_life() {
         let (ended, sent) = run(sick, &format!("address release {arguments}")).await;
         assert!(ended.code == code && ended.stderr.contains(text), "{arguments}: {ended:?}");
         assert_eq!(sent.len(), usize::from(code == 0), "{arguments}");
+    }
+}
+
+/// Releases the address of db-0 under a leader that has just been elected, and has no report at first. From the third
+/// question on, it has that of `agents`.
+async fn release_after_election(
+    cluster_version: u32,
+    has_agent: bool,
+    later: fn(Call) -> Result<Answer, Status>,
+    arguments: &str,
+) -> Ended {
+    let questions = Arc::new(AtomicUsize::new(0));
+    let script = move |call| match call {
+        Call::GetStatus(_) => {
+            answer(v1::GetStatusResponse { cluster_version, ..status("leader", "q1") })
+        }
+        Call::ListAgents(_) if questions.fetch_add(1, Ordering::Relaxed) < 2 => {
+            let agent = v1::AgentInfo {
+                node: allocation("", "").attachment.unwrap().node,
+                handovers_checked: has_agent.then(v1::Revision::default),
+                ..Default::default()
+            };
+            answer(v1::ListAgentsResponse { agents: vec![agent], ..Default::default() })
+        }
+        _ if questions.load(Ordering::Relaxed) > 2 => later(call),
+        _ => sick(call),
+    };
+    let (ended, sent) = run(script, &format!("address release {arguments}")).await;
+    assert_eq!(sent.len(), usize::from(ended.code == 0), "{ended:?}");
+    ended
+}
+
+#[tokio::test]
+async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
+    let (gone, running) = ("10.20.0.11 --owner shop/db-0", "10.20.0.12 --owner shop/running");
+    let forced = &format!("{running} --force");
+    for (version, has_agent, arguments, waits, code) in [
+        (3, true, running, true, 1),
+        (3, true, gone, true, 0),
+        (2, false, running, true, 1),
+        (3, false, running, false, 0),
+        (3, true, forced, false, 0),
+        (3, true, "10.20.0.12", false, 2),
+    ] {
+        let ended = release_after_election(version, has_agent, sick, arguments).await;
+        let did = (ended.stderr.contains("Waiting up to 150 s"), ended.code);
+        assert_eq!(did, (waits, code), "{version} {has_agent} {arguments}: {ended:?}");
+    }
+    let stays_silent = |call| match call {
+        Call::ListAgents(_) => {
+            let node = allocation("", "").attachment.unwrap().node;
+            let agents = vec![v1::AgentInfo { node, age_ms: 90_000, ..Default::default() }];
+            answer(v1::ListAgentsResponse { agents, ..Default::default() })
+        }
+        _ => sick(call),
+    };
+    let ended = release_after_election(3, true, stays_silent, running).await;
+    assert!(ended.code == 0 && ended.stderr.contains("is silent"), "{ended:?}");
+    let is_released = |call| match call {
+        Call::GetAddress(_) => answer(v1::GetAddressResponse::default()),
+        _ => sick(call),
+    };
+    let ended = release_after_election(3, true, is_released, gone).await;
+    assert!(ended.code == 1 && ended.stderr.contains("during the wait"), "{ended:?}");
+}
+
+#[tokio::test]
+async fn replicas_that_do_not_look_for_duplicates_do_not_rule_them_out() {
+    for (supports, expected) in [(2, "unknown"), (3, "ok")] {
+        let script = move |call| match call {
+            Call::GetStatus(_) => {
+                answer(v1::GetStatusResponse { supports, ..status("leader", "q1") })
+            }
+            Call::ListAgents(_) => answer(v1::ListAgentsResponse::default()),
+            _ => sick(call),
+        };
+        let (ended, _) = run(script, "doctor").await;
+        let row = ended.stdout.lines().find(|line| line.starts_with("duplicates")).unwrap();
+        assert_eq!(row.split_whitespace().nth(1), Some(expected));
     }
 }
 

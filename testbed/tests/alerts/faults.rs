@@ -4,8 +4,10 @@ use std::fs::{self, File};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
+use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::plugin::{CLUSTER, Call};
+use quorate_testbed::requests::attachment;
 use quorate_testbed::wait::until;
 
 use crate::installation::{CAPACITY, Installation, MACHINE, NODE};
@@ -143,6 +145,43 @@ pub(crate) async fn a_living_node_is_retired(quorate: &mut Installation) -> Resu
     quorate.ctl(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
     quorate.ctl(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))?;
     quorate.record_two_leaders(|now| now.sum("node_ledger_differences") > 0.0).await
+}
+
+/// Only the agent knows the first pod, so each leader has to learn of it.
+pub(crate) async fn the_address_of_a_running_pod_is_given_again(
+    quorate: &mut Installation,
+) -> Result<()> {
+    quorate.ctl(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
+    quorate.ctl(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))?;
+    let args = "IP=10.9.0.1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web";
+    quorate.call_with("ADD", 1, args)?.succeeded()?;
+    quorate.record_two_leaders(|now| names_both(now, "shop/web on worker")).await
+}
+
+/// Both pods are owners. The name of the second one needs escapes in a label.
+pub(crate) async fn another_plugin_gives_an_address_in_use(
+    quorate: &mut Installation,
+) -> Result<()> {
+    let pod = v1::Pod { namespace: "shop".into(), name: "w\"}b".into(), ..Default::default() };
+    let foreign = v1::ForeignAttachment {
+        attachment: Some(attachment(NODE, "blue", "foreign")),
+        pod: Some(pod),
+        addresses: vec!["10.9.0.1/28".into()],
+        spaces: vec![String::new()],
+        ..Default::default()
+    };
+    let handover = Some(v1::Handover { cidr: "10.9.0.0/28".into(), ..Default::default() });
+    let request = v1::SetHandoverRequest { handover, ..Default::default() };
+    quorate.cluster.client().set_handover(request, PATIENCE).await?;
+    let request = v1::ImportRequest { attachments: vec![foreign], dry_run: false };
+    quorate.cluster.client().import(request, PATIENCE).await?;
+    quorate.record_two_leaders(|now| names_both(now, r#"shop/w\"}b on worker"#)).await
+}
+
+/// Whether there is one duplicate: of the installation's pod and this one.
+fn names_both(now: &Scrape, other: &str) -> bool {
+    let names = [r#"address="10.9.0.1""#, "pod-0 on worker", other];
+    now.sum("duplicate_addresses") == 1.0 && now.has_labels("duplicate_address_pods", &names)
 }
 
 pub(crate) async fn the_cluster_is_replaced(quorate: &mut Installation) -> Result<()> {

@@ -92,8 +92,13 @@ impl Installation {
 
     /// Runs the plugin for the pod with that number.
     pub(crate) fn call(&self, verb: &str, pod: usize) -> Result<Outcome> {
+        self.call_with(verb, pod, "")
+    }
+
+    /// The same with `CNI_ARGS`.
+    pub(crate) fn call_with(&self, verb: &str, pod: usize, args: &str) -> Result<Outcome> {
         let (netns, container) = (self.namespace.path(), format!("pod-{pod}"));
-        self.plugin.run(Call { netns: &netns, ..Call::new(verb, &container) })
+        self.plugin.run(Call { netns: &netns, args, ..Call::new(verb, &container) })
     }
 
     /// The plugin of a second node, whose certificate is from another authority.

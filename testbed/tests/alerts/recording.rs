@@ -46,6 +46,13 @@ impl Scrape {
         let wanted = format!("quorate_{metric}");
         self.0.iter().filter(|((name, _), _)| *name == wanted).map(|(_, value)| value).sum()
     }
+
+    /// Whether the labels of one series of a metric contain all these texts.
+    pub(crate) fn has_labels(&self, metric: &str, texts: &[&str]) -> bool {
+        let wanted = format!("quorate_{metric}");
+        let mut series = self.0.keys().filter(|(name, _)| *name == wanted);
+        series.any(|(_, labels)| texts.iter().all(|text| labels.contains(text)))
+    }
 }
 
 /// One scrape for each minute.

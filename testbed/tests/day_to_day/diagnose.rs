@@ -1,14 +1,15 @@
 //! `explain`, `doctor`, `leaks`, `address release` and `support-bundle`.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use quorate_proto::v1;
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::console::Console;
 use quorate_testbed::plugin::{CLUSTER, Call, Outcome, Plugin};
 use quorate_testbed::process::Process;
-use quorate_testbed::requests::{allocate, attachment};
+use quorate_testbed::requests::{self, allocate, attachment};
 use quorate_testbed::wait::until;
 use serde_json::{Value, json};
 
@@ -158,9 +159,161 @@ async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> 
     assert_eq!(ok(&cluster, "leaks --node w2")["leaks"], json!([]));
     assert_eq!(run(&cluster, "leaks --node other/w1").0, 1);
 
-    ok(&cluster, "address release 10.1.0.1 --owner stuck");
+    // The agent cannot see the containers of another machine.
+    assert_eq!(run(&cluster, "address release 10.1.0.1 --owner stuck").0, 1);
+    ok(&cluster, "address release 10.1.0.1 --owner stuck --force");
     assert_eq!(ok(&cluster, "leaks")["leaks"], json!([]));
     assert_eq!(run(&cluster, "address release 10.1.0.1 --owner stuck").0, 1);
+    Ok(())
+}
+
+/// What the agent of a node sends about a container that has an address from whereabouts.
+async fn found_by_agent(cluster: &Cluster, node: &str, pod: &str, cidr: &str) -> Result<()> {
+    let attachment = attachment(node, "secret-net", &format!("id-{node}"));
+    let node = attachment.node.clone();
+    let foreign = v1::ForeignAttachment {
+        attachment: Some(attachment),
+        pod: Some(v1::Pod {
+            namespace: "secret-lab".into(),
+            name: pod.into(),
+            ..Default::default()
+        }),
+        addresses: vec![cidr.into()],
+        spaces: vec![String::new()],
+        ..Default::default()
+    };
+    let request = v1::ConfirmImportsRequest {
+        node,
+        stamp: Some(requests::stamp()),
+        confirmations: vec![v1::Confirmation { replaces: Vec::new(), attachment: Some(foreign) }],
+        ..Default::default()
+    };
+    ensure!(cluster.client().confirm_imports(request, PATIENCE).await?.allocations.len() == 1);
+    Ok(())
+}
+
+/// `quoratectl` with tables as its output.
+fn for_people(cluster: &Cluster, line: &str) -> Command {
+    let mut command = Command::new(cluster.binaries().ctl());
+    command.args(["--insecure", "--timeout=30s", &format!("--endpoints={}", cluster.endpoint(0))]);
+    command.args(line.split(' '));
+    command
+}
+
+/// Standard output and then standard error, as one line.
+fn text(cluster: &Cluster, line: &str) -> Result<String> {
+    let output = for_people(cluster, line).output()?;
+    let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+    Ok(Vec::from_iter(printed.split_whitespace()).join(" "))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_pods_on_one_address_are_named_everywhere() -> Result<()> {
+    let cluster = single().await?;
+    add(&plugin(&cluster, json!({"range": "10.1.0.0/24"}))?, "secret-a")?.succeeded()?;
+    found_by_agent(&cluster, "secret-other", "<b>`secret`", "10.1.0.1/24").await?;
+    let (code, report) = run(&cluster, "doctor");
+    let finding = &report["checks"][9]["findings"][0];
+    assert!(code == 1 && finding["severity"] == "critical", "{report:#}");
+    for pod in ["secret-shop/secret-a on local/secret-node", "secret-lab/<b>`secret` on"] {
+        assert!(finding["subjects"][0].as_str().unwrap().contains(pod), "{finding:#}");
+    }
+
+    let console = Console::start(&cluster, &["--no-browser"]).await?;
+    for (screen, end) in [("", "</div>"), ("address?address=10.1.0.1", "</p>")] {
+        let (_, page) = console.get(screen).await?;
+        let banner = page.split("Several running pods").nth(1).unwrap_or_default();
+        let banner = banner.split(end).next().unwrap_or_default();
+        assert!(banner.contains("/secret-a") && banner.contains("/&lt;b&gt;`secret`"), "{page}");
+    }
+    assert!(!console.get("address?address=10.1.0.2").await?.1.contains("running pods"));
+
+    ok(&cluster, "support-bundle hidden --anonymize");
+    let hidden = unpacked(&cluster, "hidden")?;
+    assert!(hidden.contains(r#""imported": true"#) && !hidden.contains("secret"), "{hidden}");
+
+    let printed = text(&cluster, "address release 10.1.0.1 --owner id-secret-other")?;
+    assert!(printed.ends_with("10.1.0.1 is still held by secret-shop/secret-a"), "{printed}");
+    assert_eq!(run(&cluster, "doctor").1["checks"][9]["status"], "ok");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn addresses_of_whereabouts_in_a_pool_call_for_a_takeover() -> Result<()> {
+    let cluster = single().await?;
+    let pools = || run(&cluster, "doctor").1["checks"][7].take();
+    ok(&cluster, "pool create a --cidr 10.1.0.0/24");
+    ok(&cluster, "reservation create 10.1.0.128-10.1.0.254");
+    found_by_agent(&cluster, "w1", "reserved", "10.1.0.200/24").await?;
+    assert_eq!(pools()["status"], "ok");
+
+    found_by_agent(&cluster, "w2", "stray", "10.1.0.7/24").await?;
+    let finding = pools()["findings"][0].take();
+    assert!(finding["severity"] == "warning" && finding.to_string().contains("default:a"));
+    let console = Console::start(&cluster, &["--no-browser"]).await?;
+    assert!(console.get("").await?.1.contains("<code>quoratectl takeover</code>"));
+
+    let handover =
+        v1::Handover { cidr: "10.1.0.0/24".into(), returned: true, ..Default::default() };
+    let request = v1::SetHandoverRequest { handover: Some(handover), ..Default::default() };
+    cluster.client().set_handover(request, PATIENCE).await?;
+    assert_eq!(pools()["findings"], json!([]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_address_that_a_launcher_pod_only_keeps_is_shown_as_such() -> Result<()> {
+    const KEPT: &str = "for the VM's guest, not on the pod's interface";
+    let cluster = single().await?;
+    let plugin = plugin(&cluster, json!({"range": "10.1.0.0/24"}))?;
+    add(&plugin, "virt-launcher-vm-aaaaa")?.succeeded()?;
+    assert!(!ok(&cluster, "address show 10.1.0.1").to_string().contains("kept"));
+    add(&plugin, "virt-launcher-vm-bbbbb")?.succeeded()?;
+    assert_eq!(text(&cluster, "address show 10.1.0.1")?.matches(KEPT).count(), 1);
+    assert_eq!(run(&cluster, "doctor").1["checks"][9]["status"], "ok");
+
+    let printed = text(&cluster, "address release 10.1.0.1 --owner virt-launcher-vm-aaaaa")?;
+    assert!(printed.contains("vm-bbbbb, another launcher pod of the virtual machine"), "{printed}");
+    assert_eq!(
+        ok(&cluster, "address show 10.1.0.1")["allocation"]["kept"],
+        json!([{"cidr": "10.1.0.1/24", "space": "default", "spare": false}])
+    );
+    let console = Console::start(&cluster, &["--no-browser"]).await?;
+    for (address, is_kept) in [("10.1.0.1", true), ("10.1.0.2", false)] {
+        let (_, page) = console.get(&format!("address?address={address}")).await?;
+        let shown = text(&cluster, &format!("address show {address}"))?;
+        assert_eq!([page.contains(KEPT), shown.contains(KEPT)], [is_kept; 2], "{shown}");
+    }
+    let printed = text(&cluster, "address release 10.1.0.1 --owner virt-launcher-vm-bbbbb")?;
+    assert!(printed.starts_with("released 10.1.0.2, 10.1.0.1 (kept) of"), "{printed}");
+    assert!(printed.contains(KEPT) && !printed.contains("still held"), "{printed}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_that_is_newer_than_the_agents_checks_is_not_released() -> Result<()> {
+    let cluster = single().await?;
+    ok(&cluster, "pool create a --cidr 10.1.0.0/24");
+    let attachment = attachment("w1", "net", "young");
+    cluster.client().allocate(allocate(&attachment, "a"), PATIENCE).await?;
+    // An agent leaves young attachments out of its findings.
+    let status = v1::AgentStatus { findings: Some(v1::Findings::default()), ..Default::default() };
+    let request = v1::PublishStatusRequest { node: attachment.node, status: Some(status) };
+    cluster.client().publish_status(request.clone(), PATIENCE).await?;
+    let mut release = for_people(&cluster, "address release 10.1.0.1 --owner young");
+    let mut release = release.stderr(Stdio::piped()).spawn()?;
+    until("the end of the command", PATIENCE, async || {
+        cluster.client().publish_status(request.clone(), PATIENCE).await?;
+        ensure!(release.try_wait()?.is_some_and(|ended| ended.code() == Some(1)));
+        anyhow::Ok(())
+    })
+    .await?;
+    let printed = String::from_utf8(release.wait_with_output()?.stderr)?;
+    assert!(
+        ["Waiting", "checked its node", "add --force"].iter().all(|text| printed.contains(text)),
+        "{printed}"
+    );
+    ok(&cluster, "address release 10.1.0.1 --owner young --force");
     Ok(())
 }
 

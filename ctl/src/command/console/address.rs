@@ -7,12 +7,14 @@ use super::link::{self, Query};
 use super::page::Page;
 use super::parts::{self, Text, ago, command};
 use super::timeline::{self, Holding};
+use crate::command::doctor::duplicates;
 use crate::command::leaks;
 use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::text::roughly;
 use crate::time;
 use crate::view::leaks::{because, findings_of};
+use crate::view::parts::KeptAddress;
 
 pub(super) async fn read(
     session: &Session,
@@ -39,11 +41,13 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
     let found = read(session, space, address, at_ms).await?;
     let owners = || found.allocation.iter().chain(&found.shared_with);
     let present = owners().map(|owner| Holding::present(space, address, owner)).collect();
-    let kept = why_kept(session, &found).await;
+    let (kept, duplicate) =
+        tokio::join!(why_kept(session, &found), duplicate(session, space, address));
     let body = html! {
         h1 { small { "Address" } span.mono { (Text(address)) } " " span.tag.accent[found.allocation.is_some()] { (state(&found)) } (parts::space(space)) }
         div.columns {
             div {
+                @if let Some(banner) = duplicate { (banner) }
                 @if let Some(why) = kept { p.banner { "Its agent has found no running pod for it: " (why) "." } }
                 @if let Some(past) = &found.past {
                     section.card {
@@ -52,7 +56,7 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
                         @if past.owners.is_empty() { p { "No pod had it." } }
                     }
                 }
-                section.card { h2 { "Now" } dl.facts { @for one in owners() { (owner(one)) } (facts(space, &found)) } }
+                section.card { h2 { "Now" } dl.facts { @for one in owners() { (owner(one, KeptAddress::of(one, space, address))) } (facts(space, &found)) } }
                 (timeline::draw(present, &found.history, |one| html! {
                     (parts::pod(&one.pod, &one.attachment)) small { (parts::node_of(&one.attachment)) }
                 }))
@@ -61,6 +65,28 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
         }
     };
     Ok(Page::new(address, body).every(5))
+}
+
+/// Names the pods, if several running ones have the address. Only a leader knows that.
+async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Markup> {
+    if session.is_stale() {
+        return None;
+    }
+    let found = duplicates::read(session).await.ok()?;
+    let users = found.users_of(space, address);
+    Some(html! {
+        @if !users.is_empty() {
+            p.banner.critical {
+                b { "Several running pods have this address: " }
+                @for (i, user) in users.iter().enumerate() {
+                    @if i > 0 { ", " } (parts::pod(&user.pod, &user.attachment)) " on " (parts::node_of(&user.attachment))
+                }
+                ". " a href=(link::manual(duplicates::PAGE)) { "What to do" }
+            }
+        } @else if found.omitted() > 0 {
+            p.banner { (found.count) " addresses have several running pods. Not all are listed, so this may be one of them." }
+        }
+    })
 }
 
 /// What the agent says, if it has doubts about the owner.
@@ -89,10 +115,11 @@ pub(super) fn state(found: &v1::GetAddressResponse) -> &'static str {
     }
 }
 
-fn owner(owner: &v1::Allocation) -> Markup {
+fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Markup {
     let attachment = owner.attachment.clone().unwrap_or_default();
     html! {
         dt { "Pod" } dd { b { (parts::pod(&owner.pod, &owner.attachment)) } }
+        @if let Some(kept) = kept { dt { "Kept" } dd { (kept.purpose()) } }
         dt { "Node" } dd { (parts::node_of(&owner.attachment)) }
         dt { "Since" } dd { (time::local(owner.made_wall_ms)) ", " (ago(owner.made_wall_ms)) }
         dt { "Interface" } dd { (Text(&attachment.ifname)) " of network " (Text(&attachment.network)) }

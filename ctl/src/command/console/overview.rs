@@ -95,9 +95,18 @@ fn finding(finding: &Finding) -> Markup {
     }
 }
 
-/// A text with commands in backticks.
+/// A text with our commands in backticks. Other backticks are part of a name.
 fn sentence(text: &str) -> Markup {
-    html! { @for (i, part) in text.split('`').enumerate() { @if i % 2 == 1 { code { (Text(part)) } } @else { (Text(part)) } } }
+    let mut pieces = text.split("`quorate");
+    html! {
+        (Text(pieces.next().unwrap_or_default()))
+        @for piece in pieces {
+            @match piece.split_once('`').filter(|(call, _)| call.contains(' ')) {
+                Some((call, rest)) => { code { "quorate" (Text(call)) } (Text(rest)) }
+                None => { "`quorate" (Text(piece)) }
+            }
+        }
+    }
 }
 
 fn replicas(survey: &Survey) -> Markup {

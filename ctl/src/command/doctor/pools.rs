@@ -28,6 +28,15 @@ pub(crate) fn share_taken(pool: &v1::PoolStatus) -> f64 {
     if taken < capacity { taken / capacity } else { 1.0 }
 }
 
+/// The pools of which whereabouts has given an address outside a handover within a day.
+fn used_by_whereabouts(survey: &Survey) -> impl Iterator<Item = String> {
+    let found = survey.pools.iter().flatten().filter(|pool| pool.foreign_wall_ms != 0);
+    found.filter_map(|pool| {
+        let age_ms = survey.now_ms.saturating_sub(pool.foreign_wall_ms);
+        (age_ms < DAY_MS).then(|| format!("{}: last found {} ago", name(pool), roughly(age_ms)))
+    })
+}
+
 pub(super) fn room(survey: &Survey) -> Check {
     const FILLING: &str = "docs/operate/alerts.md#quoratepoolfillingup";
     const TAKEOVER: &str = "docs/operate/takeover.md#if-it-stops";
@@ -53,6 +62,14 @@ pub(super) fn room(survey: &Survey) -> Check {
             .map(|one| format!("{}:{}: unchanged for {}", one.space, one.cidr, roughly(one.age_ms)))
     };
     Check::new("pools", summary)
+        .find(
+            Warning,
+            "whereabouts gives addresses of these pools outside a takeover, so two pods can get the \
+             same one. Run `quoratectl takeover`, or with --back to return the range. If both share a \
+             subnet on purpose, reserve or exclude the part of whereabouts.",
+            "docs/operate/diagnose.md#whereabouts-gives-addresses-of-a-pool",
+            used_by_whereabouts(survey),
+        )
         .find(
             Warning,
             "Ranges give no address until their import is complete.",

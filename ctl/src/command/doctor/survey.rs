@@ -7,6 +7,7 @@ use quorate_client::{Endpoint, Reason};
 use quorate_proto::v1::{self, Consistency};
 use tonic::Code;
 
+use super::duplicates;
 use super::pools::{name, share_taken};
 use crate::command::address::finder::Finder;
 use crate::command::replicas::{Answer, ask_responsive};
@@ -15,6 +16,7 @@ use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::time;
 use crate::view::ClusterStatus;
+use crate::view::duplicate::Duplicates;
 
 /// How far back refused ADDs count.
 pub(super) const RECENT_MS: u64 = 10 * 60_000;
@@ -37,6 +39,7 @@ pub(crate) struct Survey {
     pub(crate) replicas: Vec<(Endpoint, Answer)>,
     pub(crate) members: Option<v1::ListMembersResponse>,
     pub(crate) agents: Option<Vec<v1::AgentInfo>>,
+    pub(crate) duplicates: Option<Duplicates>,
     pub(crate) pools: Option<Vec<v1::PoolStatus>>,
     pub(crate) handovers: Vec<v1::Handover>,
     /// The hourly counts of the fullest pools.
@@ -69,6 +72,12 @@ impl Survey {
         if survey.members.is_some() {
             survey.consistency = session.consistency;
             survey.agents = survey.keep(leaks::agents(session, None).await);
+        }
+        if survey.agents.is_some() {
+            // Replicas that support this version look for duplicates. The empty answer of others must not pass for health.
+            let all_look = survey.statuses().all(|one| one.supports >= handovers::WATCHING_VERSION);
+            let found = survey.keep(duplicates::read(session).await);
+            survey.duplicates = found.filter(|found| all_look || found.count > 0);
         }
         let session = &survey.session(session);
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
