@@ -1,4 +1,4 @@
-//! Replicas that know each other by host name restart while DNS fails (G11, docs/operate/replicas.md#dns-is-down).
+//! Replicas that know each other by host name restart while DNS fails (G11, docs/operate/dns.md).
 //!
 //! The test runs itself again in a network and a mount namespace of its own, with its own `/etc/hosts` and DNS server.
 
