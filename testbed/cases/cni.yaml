@@ -450,7 +450,7 @@ rows:
       - {run: ADD c, ips: [10.3.26.4/29]}
       - {run: ADD d, ips: [10.3.26.5/29]}
       - {run: ADD e, ips: [10.3.26.6/29]}
-      - {run: ADD f, code: 101, msg: ["pool {row}:10.3.26.0/29", 5/6 used]}
+      - {run: ADD f, code: 101, msg: ["pool {row}:10.3.26.0/29", 5/5 used]}
   - id: C26.six
     shows: the last IPv6 address is not assigned either (host-local does), unless wholePrefix is set
     ipam: {subnet: "fd26::/126"}
@@ -532,13 +532,13 @@ rows:
       - {run: ADD a, ips: [10.3.35.2/30]}
       - run: ADD b
         code: 101
-        msg: ["POOL_EXHAUSTED pool {row}:10.3.35.0/30", 1/2 used, widen]
+        msg: ["POOL_EXHAUSTED pool {row}:10.3.35.0/30", 1/1 used, widen]
         held: [10.3.35.2 a]
-      - {run: STATUS, stdout: "", log: [POOL_EXHAUSTED, "1/2 used"]}
+      - {run: STATUS, stdout: "", log: [POOL_EXHAUSTED, "1/1 used"]}
       - run: STATUS
         ipam: {statusOnExhaustion: true}
         code: 50
-        msg: [POOL_EXHAUSTED pool 10.3.35.0/30, 1/2 used, release addresses]
+        msg: [POOL_EXHAUSTED pool 10.3.35.0/30, 1/1 used, release addresses]
       - {run: DEL a, stdout: ""}
   - id: C36
     shows: in sequential order, the address after the last assigned one comes next, and then the first one again
@@ -708,17 +708,14 @@ rows:
       - {run: ADD a, ips: [10.3.47.3/24, 10.3.47.1/24]}
   - id: C47.pool
     shows: >-
-      a request cannot exclude a router's address from a stored pool; only the ADD that gets this address logs the
-      command that excludes it
+      a stored pool does not give a request its own gateway; validate names the command that keeps it from other
+      networks too, while no pod has it as its gateway
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open], gateway: 10.3.47.1}
     steps:
       - run: validate
         log: ["ipam.gateway=10.3.47.1 may be assigned to a pod", "pool open", "reservation create 10.3.47.1 --space {row}`"]
-      - run: ADD a
-        ips: [10.3.47.1/24]
-        log: [ipam.gateway reserves 10.3.47.1, "reservation create 10.3.47.1 --space {row}`", CONFIG_WARNING]
-      - {run: ADD b, ips: [10.3.47.2/24], silent: [CONFIG_WARNING, reserves]}
+      - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING, reserves]}
   - id: C47.right
     shows: a pool that already excludes these addresses causes no warning
     pools: [{name: right, cidr: 10.3.47.0/24, gateway: 10.3.47.1, exclude: [10.3.47.4/30]}]
@@ -738,9 +735,9 @@ rows:
     ipam: {pools: [open], routes: [{dst: 0.0.0.0/0, gw: 10.3.47.1}]}
     steps:
       - {run: validate, log: ["ipam.routes[0].gw=10.3.47.1 may be assigned to a pod"]}
-      - {run: ADD a, ips: [10.3.47.1/24], log: ["ipam.routes[0].gw reserves 10.3.47.1", CONFIG_WARNING]}
+      - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING]}
   - id: C47.poolbridge
-    shows: the same for the address that the bridge plugin gives to the bridge
+    shows: a stored pool can give the address that the bridge plugin gives to the bridge; only that ADD warns of it
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open]}
     config: {type: bridge, isGateway: true}

@@ -560,7 +560,7 @@ rows:
     steps:
       - run: ADD a
         part: {ips: [{address: 192.168.21.102/30, gateway: 192.168.21.101}]}
-      - {run: ADD b, code: 101, msg: [1/2 used]}
+      - {run: ADD b, code: 101, msg: [1/1 used]}
   - id: H20.zero
     shows: an address that ends in 0 is assigned like any other in a large network
     ipam: {range: 192.168.2.0/23, range_start: 192.168.2.255}

@@ -243,7 +243,7 @@ fn messages_that_operators_look_up_are_those_of_the_programs() {
 fn tests_start_agents_only_in_the_shared_way() {
     // What leads around `quorate_testbed::agent`, and the files that may use it.
     let ways: [(&str, &[&str]); 5] = [
-        ("unconfined_agent", &["testbed/src/binaries.rs", "e2e/src/", "deployment/site.rs"]),
+        ("unconfined_agent", &["testbed/src/binaries.rs", "e2e/src/"]),
         ("join(\"quorate-agent\")", &["testbed/src/binaries.rs", "agent/support/node.rs"]),
         ("CARGO_BIN_EXE_quorate-agent", &["agent/support/node.rs", "reconcile/support/node.rs"]),
         ("Sockets::Usual", &["shim/agent/src/"]),
@@ -251,8 +251,11 @@ fn tests_start_agents_only_in_the_shared_way() {
     ];
     for (path, text) in files(&[".rs"]) {
         let path = path.display().to_string();
+        // An agent that runs by means of another program can get the variables alone.
+        let has_variables = text.contains("agent::variables(");
         for (way, allowed) in ways.iter().filter(|_| !path.ends_with(file!())) {
-            let is_allowed = allowed.iter().any(|part| path.contains(part));
+            let is_allowed = allowed.iter().any(|part| path.contains(part))
+                || has_variables && *way == "unconfined_agent";
             assert!(is_allowed || !text.contains(way), "{path} has {way}: use `Binaries::agent`");
         }
     }

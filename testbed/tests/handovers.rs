@@ -1,5 +1,8 @@
 //! The calls for handovers and imports, with real replicas.
 
+#[path = "handovers/watch.rs"]
+mod watch;
+
 use std::fmt::Debug;
 use std::net::Ipv4Addr;
 

@@ -77,7 +77,7 @@ async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<
     for name in ["aaaaa", "bbbbb"] {
         let node = plugin(&cluster, name, json!({"liveMigration": true}))?;
         add(&node, "other", "web")?;
-        assert_eq!(add(&node, "c", &format!("virt-launcher-web-{name}"))?, "10.20.0.1");
+        assert_eq!(add(&node, name, &format!("virt-launcher-web-{name}"))?, "10.20.0.1");
     }
     shows(&cluster, "address list -o wide", &format!("{vm} true default 10.20.0.1"))?;
     shows(&cluster, "address list --node bbbbb", "10.20.0.1 (shared)")?;

@@ -83,10 +83,13 @@ fn args(container: &str, pod: &str) -> String {
 }
 
 /// A node with the released plugin and one with today's, and the pods that the test starts there one by one.
+#[derive(Default)]
 struct Site {
     nodes: Vec<(Node, Binaries)>,
     round: usize,
     running: Running,
+    /// The address that the guest of each running launcher pod had before its migration.
+    guests: Running,
 }
 
 /// Node, container, pod, interface and `ipam` section.
@@ -98,7 +101,7 @@ impl Site {
         let (node, build) = &self.nodes[node];
         let mut ipam = ipam.clone();
         (ipam["type"], ipam["nodeFile"]) = (json!("quorate"), json!(node.node_file()));
-        let container = format!("{container}-r{}", self.round);
+        let container = self.container(container);
         let args = args(&container, pod);
         let call = Call { ifname, args: &args, ..Call::new(verb, &container) };
         let outcome = node.plugin_with(build.plugin(), "red", ipam)?.run(call)?;
@@ -110,6 +113,10 @@ impl Site {
             self.running.insert(container, address);
         }
         Ok(())
+    }
+
+    fn container(&self, name: &str) -> String {
+        format!("{name}-r{}", self.round)
     }
 
     fn range(&self, number: usize, prefix: u8) -> String {
@@ -143,6 +150,8 @@ impl Site {
                 ["aaaaa", "bbbbb"].map(|end| format!("virt-launcher-{vm}{}-{end}", self.round));
             self.run("ADD", (1, &from, &from, "net1", &ipam))?;
             self.run("ADD", (self.round % 2, &to, &to, ifname, &ipam))?;
+            let [source, target] = [&from, &to].map(|pod| self.container(pod));
+            self.guests.insert(target, self.running[&source].clone());
             self.run("DEL", (1, &from, &from, "net1", &ipam))?;
         }
         Ok(())
@@ -220,8 +229,7 @@ async fn upgrade_from(release: Release) -> Result<()> {
     }
     let load = Arc::new(Load::default());
     let stop = Stop(load.clone());
-    let (mut site, mut churning) =
-        (Site { nodes: Vec::new(), round: 0, running: Running::new() }, Vec::new());
+    let (mut site, mut churning) = (Site::default(), Vec::new());
     // Nodes may be upgraded before or after the cluster, so both plugins call replicas of both builds.
     for (name, build) in [("old", &old), ("new", &new)] {
         let node = Node::create(cluster.folder(), name, &cluster.endpoints())?;
@@ -247,6 +255,10 @@ async fn upgrade_from(release: Release) -> Result<()> {
             ensure!(version == release.cluster_version(), "only an operator raises the version");
         }
     }
+    if release == Release::V0_1 {
+        // At version 1 no address waits for a VM, so the upgrade has none to pass to its launcher pod.
+        site.guests.clear();
+    }
     cluster.ctl(&["cluster", "upgrade", "--yes"])?;
     site.round(&cluster, release).await?;
     load.goes_on().await?;
@@ -256,17 +268,17 @@ async fn upgrade_from(release: Release) -> Result<()> {
     }
     cluster.agreement().await?;
     ensure!(cluster.status(0).await?.cluster_version == quorate_state::VERSION);
-    holds_exactly(&cluster, site.running).await
+    holds_exactly(&cluster, site).await
 }
 
-async fn holds_exactly(cluster: &Cluster, running: Running) -> Result<()> {
+async fn holds_exactly(cluster: &Cluster, Site { running, guests, .. }: Site) -> Result<()> {
     let distinct: BTreeSet<&String> = running.values().collect();
     ensure!(distinct.len() == running.len(), "two containers have one address: {running:?}");
     let row = |info: v1::AddressInfo| {
         let owner = info.allocation.unwrap_or_default().attachment.unwrap_or_default();
         (owner.container_id, info.address)
     };
-    let running: BTreeSet<_> = running.into_iter().collect();
+    let running: BTreeSet<_> = running.into_iter().chain(guests).collect();
     // A DEL that met a change of leader may wait in a spool, but the next calls of its node deliver it.
     let held: BTreeSet<_> =
         allocated::addresses(cluster.client()).await?.into_iter().map(row).collect();

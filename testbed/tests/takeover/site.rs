@@ -148,7 +148,13 @@ impl Site {
     pub(crate) async fn allocated(&self) -> Result<Owners> {
         let mut owners = Owners::new();
         for info in allocated::addresses(self.cluster.client()).await? {
-            let pod = info.allocation.and_then(|allocation| allocation.pod).unwrap_or_default();
+            let allocation = info.allocation.unwrap_or_default();
+            // It is not on the interface, and ends with the launcher pod's own address, which is compared.
+            if allocation.kept.iter().any(|kept| kept.cidr.split('/').next() == Some(&info.address))
+            {
+                continue;
+            }
+            let pod = allocation.pod.unwrap_or_default();
             owners.insert((info.address.parse()?, format!("{}/{}", pod.namespace, pod.name)));
         }
         Ok(owners)
