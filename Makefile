@@ -107,7 +107,7 @@ e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on th
 RUN := $(strip $(WORKLOAD)$(NEMESIS)$(TIME)$(RATE))
 SEEDED = $(if $(SEED),--seed $(SEED))
 
-jepsen: ## Check guarantees under real faults; needs root: 12 minutes, or one run (WORKLOAD= NEMESIS= TIME= SEED= RATE=)
+jepsen: ## Check guarantees under real faults; needs root: the suite, or one run (WORKLOAD= NEMESIS= TIME= SEED= RATE=)
 	@scripts/setup.sh jepsen
 	@$(ENV) cargo build --locked $(BINARIES) -p quorate-jepsen
 	@$(ENV) $(BUILT)/debug/quorate-jepsen $(if $(RUN),test $(if $(WORKLOAD),--workload $(WORKLOAD)) \

@@ -171,6 +171,7 @@ fn read_of(call: &Call) -> Option<&Read> {
         | Call::DeletePool { .. }
         | Call::Reserve { .. }
         | Call::Unreserve { .. }
-        | Call::Plugin { .. } => None,
+        | Call::Plugin { .. }
+        | Call::Site(_) => None,
     }
 }

@@ -21,3 +21,6 @@ pub mod report;
 pub mod run;
 pub mod suite;
 pub mod workload;
+
+// The models that `make takeover` shares look for these at the root of their crate.
+use workload::takeover::models::{api, pod};

@@ -16,7 +16,6 @@ use crate::ending::{Ending, Incidents, Replica};
 use crate::history::record::Recorder;
 use crate::history::store::Store;
 use crate::lab::world::World;
-use crate::nemesis;
 use crate::nemesis::schedule::{Schedule, heal};
 use crate::plan::Plan;
 use crate::progress::{self, Progress, Step};
@@ -59,7 +58,7 @@ pub fn folder(base: &Path, plan: &Plan) -> Result<Store> {
 pub async fn run(plan: &Plan, store: &Store, interrupt: &Interrupt) -> Result<Results> {
     store.write_json(PLAN, plan)?;
     let workload = workload::named(&plan.workload)?;
-    let kinds = nemesis::select(&plan.nemesis)?;
+    let kinds = workload.faults(&plan.nemesis)?;
     let stop = Arc::new(AtomicBool::new(false));
     progress::step(Step::Starting);
     let faked_clock = kinds.iter().any(|kind| kind.faked_clock);

@@ -21,8 +21,8 @@ impl Item {
     }
 }
 
-/// Every workload and every kind of fault at least once. It takes about ten minutes.
-pub const FULL: [Item; 15] = [
+/// Every workload and every kind of fault at least once. It takes about fifteen minutes.
+pub const FULL: [Item; 18] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -38,10 +38,13 @@ pub const FULL: [Item; 15] = [
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },
     Item { options: &SMALL, ..Item::new("deployment", &["clock"], 25) },
+    Item::new("takeover", &["kill-leader", "partition-leader", "pause-all"], 40),
+    Item::new("takeover", &["restore-backup"], 30),
+    Item::new("takeover", &["old-volumes"], 30),
 ];
 
 /// A few runs that test every change. They take about three minutes.
-pub const QUICK: [Item; 9] = [
+pub const QUICK: [Item; 10] = [
     Item::new("allocate", &["partition-leader", "kill-leader", "pause-leader"], 30),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring"], 15) },
     Item::new("churn", &["link-lossy", "power-all"], 25),
@@ -51,6 +54,7 @@ pub const QUICK: [Item; 9] = [
     Item::new("names", &["kill-all"], 15),
     Item::new("admin", &["disk-full", "fsync-error"], 25),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader"], 15) },
+    Item::new("takeover", &["kill-leader"], 15),
 ];
 
 /// A small deployment, for runs with faults.
@@ -72,7 +76,7 @@ pub struct Planted {
     pub item: Item,
 }
 
-/// All planted bugs.
+/// The planted bugs that a short run finds.
 pub const PLANTED: [Planted; 11] = [
     Planted {
         bug: "address-on-timeout",
@@ -119,6 +123,35 @@ pub const PLANTED: [Planted; 11] = [
     Planted { bug: "releases-shared", breaks: &["G7"], item: Item::new("names", &["none"], 6) },
 ];
 
+/// The planted bugs whose runs are too long for `planted --quick`.
+pub const PLANTED_SLOW: [Planted; 4] = [
+    Planted {
+        bug: "watches-handovers-only",
+        breaks: &["G13"],
+        item: Item::new("takeover", &["none"], 6),
+    },
+    Planted {
+        bug: "drops-guest-address",
+        breaks: &["G14"],
+        item: Item::new("takeover", &["none"], 20),
+    },
+    Planted {
+        bug: "forgets-silent-nodes",
+        breaks: &["G13"],
+        // The leader changes while the first takeover waits for the silent node.
+        item: Item { options: &[("silence", 20)], ..Item::new("takeover", &["kill-leader"], 15) },
+    },
+    Planted {
+        bug: "lost-imports-start-nothing",
+        breaks: &["G13"],
+        // Quorate gives no address before the loss, since each would start the recovery.
+        item: Item {
+            options: &[("silence", 25), ("delay", 20)],
+            ..Item::new("takeover", &["old-volumes"], 20)
+        },
+    },
+];
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -147,7 +180,7 @@ mod tests {
     #[test]
     fn all_workloads_and_faults_of_the_suites_exist() {
         assert!(!kinds(&QUICK).is_empty());
-        for planted in PLANTED {
+        for planted in PLANTED.into_iter().chain(PLANTED_SLOW) {
             workload::named(planted.item.workload).unwrap();
             kinds(&[planted.item]);
             assert!(!planted.breaks.is_empty());

@@ -26,6 +26,7 @@ mod script;
 mod simulated;
 #[cfg(test)]
 mod simulated_churn;
+pub mod takeover;
 #[cfg(test)]
 mod testing;
 pub mod witness;

@@ -69,7 +69,8 @@ pub(super) fn of(operations: &[Operation]) -> BTreeMap<String, StablePool> {
             | Call::List { .. }
             | Call::Count { .. }
             | Call::Reservations { .. }
-            | Call::Plugin { .. } => {}
+            | Call::Plugin { .. }
+            | Call::Site(_) => {}
         }
     }
     if reserved {

@@ -162,7 +162,7 @@ impl History {
             fault: name.to_owned(),
             number: 0,
             phase: Phase::End,
-            targets: Vec::new(),
+            targets: vec!["quorate-0".to_owned()],
             evidence: String::new(),
             in_force,
         };

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use quorate_jepsen::suite::{self, PLANTED};
+use quorate_jepsen::suite::{self, PLANTED, PLANTED_SLOW};
 use quorate_testbed::program::until_interrupted;
 
 use super::child::{self, Run};
@@ -23,7 +23,7 @@ pub(crate) struct Planted {
     /// Test only this bug. Can be repeated.
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
-    /// Make shorter runs, and none without the bugs.
+    /// Make shorter runs, and none without the bugs. Leave out the bugs that need long runs.
     #[arg(long)]
     quick: bool,
     /// Seed of the random schedules. Without it, a random one is chosen and printed.
@@ -34,8 +34,15 @@ pub(crate) struct Planted {
     store: PathBuf,
 }
 
+impl Planted {
+    /// The bugs that can be tested with these arguments.
+    fn all(&self) -> impl Iterator<Item = &'static suite::Planted> {
+        PLANTED.iter().chain(PLANTED_SLOW.iter().filter(|_| !self.quick))
+    }
+}
+
 pub(crate) async fn run(arguments: &Planted) -> Result<ExitCode> {
-    let names: Vec<&str> = PLANTED.iter().map(|planted| planted.bug).collect();
+    let names: Vec<&str> = arguments.all().map(|planted| planted.bug).collect();
     for bug in &arguments.bugs {
         ensure!(
             names.contains(&bug.as_str()),
@@ -52,7 +59,7 @@ async fn play(arguments: &Planted) -> Result<ExitCode> {
     writeln!(out, "seed {seed}")?;
     let wanted = |bug: &str| arguments.bugs.is_empty() || arguments.bugs.iter().any(|b| b == bug);
     let (mut missed, mut false_alarms) = (Vec::new(), Vec::new());
-    for planted in PLANTED.iter().filter(|planted| wanted(planted.bug)) {
+    for planted in arguments.all().filter(|planted| wanted(planted.bug)) {
         write!(out, "{:<28} ", planted.bug)?;
         out.flush()?;
         let seed = match find_bug(arguments, planted, seed).await {

@@ -19,7 +19,7 @@ use super::{FAILED, random_seed};
 
 #[derive(Args, Debug)]
 pub(crate) struct Suite {
-    /// Make only a few short runs: 3 minutes instead of 10.
+    /// Make only a few short runs: 3 minutes instead of 15.
     #[arg(long)]
     quick: bool,
     /// Seed of the random schedules. Without it, a random one is chosen and printed.

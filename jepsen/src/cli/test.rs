@@ -70,7 +70,7 @@ impl Test {
         let workload = workload::named(&self.workload)?;
         let nemesis: Vec<String> =
             self.nemesis.iter().filter(|name| *name != "none").cloned().collect();
-        nemesis::select(&nemesis)?;
+        workload.faults(&nemesis)?;
         Ok(Plan {
             workload: self.workload.clone(),
             nemesis,

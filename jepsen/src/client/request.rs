@@ -46,7 +46,7 @@ pub(super) async fn send(client: &Client, call: &Call, budget: Duration) -> Sent
         | Call::DeletePool { .. }
         | Call::Reserve { .. }
         | Call::Unreserve { .. } => send_as_operator(client, call, budget).await,
-        Call::Plugin { .. } => Err(Failure::Malformed("a client does not run the plugin")),
+        Call::Plugin { .. } | Call::Site(_) => Err(Failure::Malformed("a client runs no program")),
     }
 }
 

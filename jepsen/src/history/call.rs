@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::listing::Listing;
+use super::site::Act;
 
 /// The owner of addresses, as `node/network/container/interface`. No name in a run contains a slash.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -181,6 +182,8 @@ pub enum Call {
         /// The uid of the pod.
         pod: String,
     },
+    /// An operation of the workload `takeover`.
+    Site(Act),
 }
 
 /// The settings of a pool that runs use. All pools are in the space `default`.
@@ -279,11 +282,20 @@ pub enum Answer {
         /// The first and the last address of each reservation, and the pod that may get them.
         ranges: Vec<(String, String, String)>,
     },
-    /// Answer to [`Call::Plugin`]. The plugin prints no revision.
+    /// Answer to [`Call::Plugin`] and [`Act::Start`]. The plugin prints no revision.
     Plugin {
         /// The addresses that an ADD printed; empty for a DEL.
         addresses: Vec<String>,
     },
+    /// Answer to [`Act::Survey`].
+    Survey {
+        /// Whether the cluster was recovering.
+        recovering: bool,
+        /// The addresses that have an owner.
+        addresses: Vec<String>,
+    },
+    /// Answer to any other [`Call::Site`].
+    Done,
 }
 
 impl Call {
@@ -302,6 +314,7 @@ impl Call {
             Call::Unreserve { .. } => "unreserve",
             Call::Reservations { .. } => "reservations",
             Call::Plugin { .. } => "plugin",
+            Call::Site(act) => act.name(),
         }
     }
 
@@ -312,7 +325,7 @@ impl Call {
 }
 
 impl Answer {
-    /// The position in the log; `None` for the plugin.
+    /// The position in the log; `None` for calls that are not made over gRPC.
     pub fn revision(&self) -> Option<Revision> {
         match self {
             Answer::Allocate { revision, .. }
@@ -326,7 +339,7 @@ impl Answer {
             | Answer::Reserve { revision }
             | Answer::Unreserve { revision }
             | Answer::Reservations { revision, .. } => Some(*revision),
-            Answer::Plugin { .. } => None,
+            Answer::Plugin { .. } | Answer::Survey { .. } | Answer::Done => None,
         }
     }
 }

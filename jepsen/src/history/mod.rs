@@ -3,6 +3,7 @@
 //!
 //! - [`event`]: one event.
 //! - [`call`]: the calls of clients and their answers.
+//! - [`site`]: what kubelets, agents and operators do in the workload `takeover`.
 //! - [`listing`]: a list of addresses with their owners.
 //! - [`record`]: writes a history during the run.
 //! - [`operation`]: pairs of a beginning and an end.
@@ -13,4 +14,5 @@ pub mod event;
 pub mod listing;
 pub mod operation;
 pub mod record;
+pub mod site;
 pub mod store;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
@@ -65,6 +66,8 @@ pub struct Stage {
     pub binaries: Binaries,
     /// A folder for other files. It is on its own disk, which is removed after the run.
     pub folder: PathBuf,
+    /// The folder for logs, which outlives the run.
+    pub logs: PathBuf,
     authority: Arc<Authority>,
     // Kept until this is dropped, in this order.
     _disk: Disk,
@@ -122,6 +125,7 @@ impl World {
             endpoints: cluster.endpoints(),
             binaries,
             folder,
+            logs,
             authority: cluster.authority()?.clone(),
             _disk: disk,
             _network: network,
@@ -226,6 +230,15 @@ impl Stage {
         let mut options = Options::new(self.endpoints.clone());
         options.tls = Some(self.authority.files("admin").client()?);
         Ok(options)
+    }
+
+    /// The command of `quoratectl`, with the replicas' endpoints and an administrator's certificate.
+    pub fn ctl(&self) -> Command {
+        let endpoints: Vec<String> = self.endpoints.iter().map(ToString::to_string).collect();
+        let mut command = Command::new(self.binaries.ctl());
+        command.args(["--endpoints", &endpoints.join(",")]);
+        command.args(self.authority.files("admin").arguments());
+        command
     }
 
     /// Creates a node with its own certificate.

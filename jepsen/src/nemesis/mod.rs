@@ -7,6 +7,7 @@
 //! - [`disk`], [`power`], [`bitrot`]: faults of disks.
 //! - [`members`]: lost disks and changes of membership.
 //! - [`old_disk`]: disks that are put back to an older copy.
+//! - [`loss`]: the whole cluster goes back to a backup, or to older copies of all disks.
 //!
 //! Every run also makes replicas write many snapshots and purge their logs.
 
@@ -24,6 +25,7 @@ pub mod disk;
 pub mod kill;
 pub mod leader;
 pub mod link;
+pub mod loss;
 pub mod members;
 mod network;
 pub mod old_disk;
@@ -78,6 +80,13 @@ pub struct Kind {
     pub new: fn() -> Box<dyn Fault>,
 }
 
+impl Kind {
+    /// Whether the cluster loses acknowledged changes. No other fault is in force at the same time.
+    pub fn is_loss(&self) -> bool {
+        self.groups.contains(&loss::GROUP)
+    }
+}
+
 /// The name for all kinds.
 const ALL: &str = "all";
 /// The name for no fault.
@@ -97,6 +106,7 @@ pub fn all() -> Vec<Kind> {
         leader::kinds(),
         members::kinds(),
         old_disk::kinds(),
+        loss::kinds(),
     ]
     .concat()
 }

@@ -258,7 +258,9 @@ impl Running<'_> {
 
     /// Whether a current fault has to end before this one begins.
     fn is_before(&self, entry: &Entry) -> bool {
-        self.current.iter().any(|current| current.entry.ends_ms() <= entry.at_ms)
+        self.current.iter().any(|Current { entry: current, .. }| {
+            current.ends_ms() <= entry.at_ms || current.kind.is_loss() || entry.kind.is_loss()
+        })
     }
 
     async fn begin(&mut self, entry: Entry, quiet_from: Instant) -> Result<()> {

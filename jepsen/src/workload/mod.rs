@@ -9,12 +9,13 @@ pub mod exhaust;
 pub mod names;
 pub mod pools;
 pub mod reads;
+pub mod takeover;
 #[cfg(test)]
 pub(crate) mod test_answers;
 
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;
 
@@ -23,6 +24,7 @@ use crate::client::Done;
 use crate::history::call::Call;
 use crate::history::record::Recorder;
 use crate::lab::world::Stage;
+use crate::nemesis::{self, Kind};
 use crate::plan::Plan;
 
 /// Decides what one client calls next. Deterministic: depends only on `rng` and on the outcomes of earlier calls.
@@ -53,6 +55,28 @@ pub struct Workload {
     pub checkers: &'static [Checker],
 }
 
+impl Workload {
+    /// Selects faults as [`nemesis::select`] does. Only `takeover` can recover from a loss, so for the other workloads
+    /// `all` leaves these faults out.
+    ///
+    /// # Errors
+    /// A name is unknown, or is that of a loss from which this workload cannot recover.
+    pub fn faults(&self, names: &[String]) -> Result<Vec<Kind>> {
+        let mut kinds = nemesis::select(names)?;
+        if self.name != takeover::WORKLOAD.name {
+            for kind in kinds.extract_if(.., |kind| kind.is_loss()) {
+                ensure!(
+                    !names.iter().any(|name| name == kind.name || name == nemesis::loss::GROUP),
+                    "the workload {} cannot recover from {}. Use --workload takeover",
+                    self.name,
+                    kind.name
+                );
+            }
+        }
+        Ok(kinds)
+    }
+}
+
 /// All workloads.
 pub fn all() -> Vec<Workload> {
     vec![
@@ -63,6 +87,7 @@ pub fn all() -> Vec<Workload> {
         reads::WORKLOAD,
         admin::WORKLOAD,
         deployment::WORKLOAD,
+        takeover::WORKLOAD,
     ]
 }
 
@@ -106,5 +131,22 @@ impl Kept {
     pub fn take<T: 'static>(&self) -> Option<T> {
         let value = self.0.lock().take()?;
         value.downcast().ok().map(|value| *value)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_takeover_has_losses() {
+        let losses = |workload: &str, fault: &str| {
+            let kinds = named(workload).unwrap().faults(&[fault.to_owned()]).ok()?;
+            Some(kinds.iter().filter(|kind| kind.is_loss()).count())
+        };
+        assert_eq!(losses("takeover", "all"), Some(2));
+        assert_eq!(losses("allocate", "all"), Some(0));
+        assert_eq!(losses("allocate", "loss"), None);
+        assert_eq!(losses("allocate", "old-volumes"), None);
     }
 }

@@ -11,7 +11,7 @@
 mod call;
 mod kubelet;
 mod netns;
-mod node;
+pub(super) mod node;
 pub mod result;
 pub mod scale;
 pub mod site;

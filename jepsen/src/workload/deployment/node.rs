@@ -130,7 +130,7 @@ impl Node {
 }
 
 /// Writes the node's identity and certificates to files, and returns the agent's flags for them.
-fn identity(file: &Path, home: &Path) -> Result<Vec<String>> {
+pub(in crate::workload) fn identity(file: &Path, home: &Path) -> Result<Vec<String>> {
     let file: Value = serde_json::from_slice(&std::fs::read(file)?)?;
     let mut arguments = Vec::new();
     let mut put = |flag: &str, name: &str, value: &Value| {

@@ -1,0 +1,124 @@
+//! Watchful (G13), guest (G14) and unique (G1) in the workload `takeover`, from what the sandboxes really had.
+//!
+//! A sandbox certainly runs from the end of its start to the beginning of its stop. `facts` collects these times, and
+//! decides whether an address was in a window of G13. The workload declares its pools at the start, so a range is served
+//! until its way back begins.
+
+mod facts;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use self::facts::{Facts, Sandbox};
+use super::revisions::{answer, finding};
+use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
+use crate::history::call::Answer;
+use crate::history::operation::Operation;
+use crate::history::site::{Ipam, Job};
+
+/// The fault that restores a backup.
+pub const RESTORE: &str = "restore-backup";
+/// The fault that gives all replicas old copies of their disks.
+pub const OLD_VOLUMES: &str = "old-volumes";
+/// Both faults lose at least this time before their beginning.
+pub const LOST_TIME: Duration = Duration::from_secs(5);
+
+/// Checks every two sandboxes that had one address, and every survey.
+pub fn check(subject: Subject<'_>) -> Verdict {
+    let facts = Facts::of(subject);
+    let (mut findings, mut in_windows, mut known) = (Vec::new(), 0, 0);
+    for (first, second) in facts.pairs() {
+        findings.extend(taken_from_guest(&facts, first, second));
+        if second.from < first.until && !facts.is_shared_in_vm(second) {
+            let found = duplicate(&facts, first, second);
+            in_windows += u64::from(found.is_none());
+            findings.extend(found);
+        }
+    }
+    for survey in subject.operations {
+        let Some(Answer::Survey { recovering: false, addresses }) = answer(survey) else {
+            continue;
+        };
+        for sandbox in facts.sandboxes.iter().filter(|one| facts.must_be_listed(one, survey)) {
+            known += 1;
+            if !addresses.iter().any(|listed| listed == sandbox.address) {
+                findings.push(unknown(sandbox, survey));
+            }
+        }
+    }
+    findings.truncate(FINDINGS);
+    let done = |job| facts.jobs(job).filter(|(_, one)| answer(one).is_some()).count() as u64;
+    let counts = counts([
+        ("sandboxes", facts.sandboxes.len() as u64),
+        ("takeovers", done(Job::Takeover)),
+        ("ways back", done(Job::WayBack)),
+        ("migrations", facts.sandboxes.iter().filter(|one| one.is_target()).count() as u64),
+        ("foreign addresses in surveys", known),
+        ("duplicates that no guarantee excludes", in_windows),
+    ]);
+    let mut moves = facts.jobs(Job::Takeover).chain(facts.jobs(Job::WayBack));
+    let gap = if done(Job::Takeover) == 0 {
+        Some("no takeover completed")
+    } else if moves.any(|(_, one)| answer(one).is_none()) {
+        Some("the last takeover or way back did not complete; see logs/quoratectl.log")
+    } else {
+        (known == 0).then_some("no survey had to show an address from whereabouts")
+    };
+    let mut verdict = Verdict::of("takeover", findings, counts);
+    if let Some(gap) = gap {
+        verdict.outcome = verdict.outcome.max(Outcome::Unknown);
+        verdict.note = gap.to_owned();
+    }
+    verdict
+}
+
+/// Judges two sandboxes that ran with one address at the same time.
+fn duplicate(facts: &Facts<'_>, first: &Sandbox<'_>, second: &Sandbox<'_>) -> Option<Finding> {
+    let is_orderly = facts.is_orderly(second.owner.network(), second.from);
+    let (guarantee, is_excluded) = match (first.plugin, second.plugin) {
+        (Ipam::Quorate, Ipam::Quorate) => ("G1", facts.is_protected(first, second.start)),
+        (Ipam::Whereabouts, Ipam::Quorate) => {
+            let is_taken_over = facts.takeovers_of(first, second.start).next().is_some();
+            ("G13", is_orderly || is_taken_over || facts.is_protected(first, second.start))
+        }
+        (Ipam::Quorate, Ipam::Whereabouts) => ("G13", is_orderly),
+        (Ipam::Whereabouts, Ipam::Whereabouts) => return None,
+    };
+    let what = format!(
+        "{} got {} from {:?}, while {} ran with it from {:?}",
+        second.owner, second.address, second.plugin, first.owner, first.plugin
+    );
+    is_excluded.then(|| finding(guarantee, what, &[first.start, second.start]))
+}
+
+/// Judges a sandbox that got an address after a launcher pod.
+fn taken_from_guest(
+    facts: &Facts<'_>,
+    launcher: &Sandbox<'_>,
+    other: &Sandbox<'_>,
+) -> Option<Finding> {
+    let vm_runs = launcher.life.is_some_and(|life| other.from < life.until);
+    if !vm_runs || launcher.owner.is_one_with(other.owner) || facts.is_shared_in_vm(other) {
+        return None;
+    }
+    // A recovery knows what the ledgers have. That includes the address of the guest, but not that of a target pod whose
+    // migration has failed. With old volumes, a migration can come before the recovery.
+    let may_be_lost = facts.losses_before(other.from).any(|loss| match launcher.is_target() {
+        false => loss.is_silent && launcher.start.began < loss.at,
+        true => loss.is_silent || launcher.start.began < loss.at,
+    });
+    let what = format!(
+        "{} got {}, which {} has had, while a launcher pod of that VM ran",
+        other.owner, other.address, launcher.owner
+    );
+    (!may_be_lost).then(|| finding("G14", what, &[launcher.start, other.start]))
+}
+
+fn unknown(sandbox: &Sandbox<'_>, survey: &Operation) -> Finding {
+    let what = format!(
+        "{} runs with {} from whereabouts and its window has closed, but the address is free in the cluster",
+        sandbox.owner, sandbox.address
+    );
+    finding("G13", what, &[sandbox.start, survey])
+}

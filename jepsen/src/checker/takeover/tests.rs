@@ -1,0 +1,161 @@
+//! Histories written by hand. Times are in seconds, and each operation takes half a second unless it says otherwise.
+
+use super::{OLD_VOLUMES, RESTORE, check};
+use crate::checker::Outcome;
+use crate::checker::testing::{History, at};
+use crate::history::call::{Answer, Call, Owner};
+use crate::history::operation::Outcome as Ended;
+use crate::history::site::Ipam::{self, Quorate, Whereabouts};
+use crate::history::site::{Act, Job};
+
+const A: &str = "10.0.0.1";
+const B: &str = "10.0.0.2";
+const NONE: [&str; 0] = [];
+
+struct Site(History);
+
+/// `pod` is `NODE/CONTAINER`.
+fn owner(pod: &str) -> Owner {
+    let (node, container) = pod.split_once('/').unwrap();
+    Owner::new(node, "net", container, "net1")
+}
+
+fn site() -> Site {
+    Site(History::new())
+}
+
+impl Site {
+    fn act(mut self, act: Act, (from, to): (u64, u64), answer: Answer) -> Site {
+        let time = at(from * 1_000, to * 1_000 + 500);
+        self.0.push(Call::Site(act), time.0, Some(time.1), Ended::Ok(answer));
+        self
+    }
+
+    fn start(self, time: u64, pod: &str, plugin: Ipam, address: &str) -> Site {
+        let answer = Answer::Plugin { addresses: vec![address.to_owned()] };
+        self.act(Act::Start { owner: owner(pod), plugin }, (time, time), answer)
+    }
+
+    fn stop(self, time: u64, pod: &str) -> Site {
+        self.act(Act::Stop { owner: owner(pod) }, (time, time), Answer::Done)
+    }
+
+    fn round(self, times: (u64, u64), node: &str) -> Site {
+        self.act(Act::Round { node: node.to_owned() }, times, Answer::Done)
+    }
+
+    fn job(self, times: (u64, u64), job: Job) -> Site {
+        self.act(Act::Operate { job, target: "net".to_owned() }, times, Answer::Done)
+    }
+
+    fn survey(self, time: u64, recovering: bool, addresses: &[&str]) -> Site {
+        let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
+        self.act(Act::Survey, (time, time), Answer::Survey { recovering, addresses })
+    }
+
+    fn lose(mut self, time: u64, fault: &str) -> Site {
+        self.0.fault(fault, at(time * 1_000, time * 1_000 + 500), true);
+        self
+    }
+
+    fn broken(mut self) -> Vec<String> {
+        self.0.guarantees(check)
+    }
+}
+
+#[test]
+fn the_window_closes_with_the_first_whole_round_of_the_own_node() {
+    let old = || site().start(2, "a/old", Whereabouts, A);
+    let new = |site: Site| site.start(6, "b/new", Quorate, A).broken();
+    assert_eq!(new(old().round((3, 5), "a")), ["G13"]);
+    assert_eq!(new(old().round((1, 5), "a")), NONE, "it began before the sandbox");
+    assert_eq!(new(old().round((3, 6), "a")), NONE, "it ended during the ADD");
+    assert_eq!(new(old().round((3, 5), "b")), NONE);
+    assert_eq!(new(old().round((3, 4), "a").stop(5, "a/old")), NONE);
+}
+
+#[test]
+fn a_served_address_is_listed_after_its_window() {
+    let old = || site().start(2, "a/old", Whereabouts, A).round((3, 5), "a");
+    assert_eq!(old().survey(6, false, &[B]).broken(), ["G13"]);
+    assert_eq!(old().survey(6, false, &[A]).broken(), NONE);
+    assert_eq!(old().survey(5, false, &[]).broken(), NONE);
+    assert_eq!(old().survey(6, true, &[]).broken(), NONE, "a recovery gives no address");
+    let back = || old().job((6, 7), Job::WayBack);
+    assert_eq!(back().survey(8, false, &[]).broken(), NONE);
+    assert_eq!(back().job((8, 9), Job::Takeover).survey(10, false, &[]).broken(), ["G13"]);
+}
+
+#[test]
+fn a_takeover_has_no_window() {
+    let moving = || site().job((1, 9), Job::Takeover);
+    for (first, second) in [(Whereabouts, Quorate), (Quorate, Whereabouts)] {
+        let both = |site: Site| site.start(3, "a/x", first, A).start(4, "b/y", second, A).broken();
+        assert_eq!(both(moving()), ["G13"]);
+        assert_eq!(both(site().job((1, 1), Job::SwitchType)), NONE);
+        assert_eq!(both(moving().lose(2, RESTORE)), NONE, "the handover was forgotten");
+    }
+    let hidden = |site: Site| site.start(2, "silent/old", Whereabouts, A);
+    assert_eq!(hidden(moving()).survey(10, false, &[]).broken(), ["G13"]);
+    let after_loss = hidden(site().lose(1, RESTORE)).job((3, 9), Job::Takeover);
+    assert_eq!(after_loss.start(5, "b/new", Quorate, A).broken(), ["G13"]);
+}
+
+#[test]
+fn a_restore_has_no_window() {
+    for (plugin, guarantee) in [(Whereabouts, "G13"), (Quorate, "G1")] {
+        let restored = site().start(2, "a/old", plugin, A).lose(3, RESTORE);
+        assert_eq!(restored.start(9, "b/new", Quorate, A).broken(), [guarantee]);
+    }
+}
+
+#[test]
+fn old_volumes_open_a_window_until_a_node_has_reported_what_was_lost() {
+    for (plugin, guarantee) in [(Whereabouts, "G13"), (Quorate, "G1")] {
+        let lost = || site().start(1, "a/old", plugin, A).round((2, 3), "a").lose(20, OLD_VOLUMES);
+        let new = |site: Site| site.start(30, "b/new", Quorate, A).broken();
+        assert_eq!(new(lost()), NONE);
+        assert_eq!(new(lost().round((21, 22), "a")), [guarantee]);
+        let other = |time| {
+            let running = lost().start(time, "c/other", plugin, B);
+            running.round((18, 19), "c").round((21, 22), "c")
+        };
+        assert_eq!(new(other(17)), [guarantee]);
+        assert_eq!(new(other(14)), NONE, "the old volumes may have it");
+        assert_eq!(new(other(17).stop(22, "c/other")), NONE);
+    }
+}
+
+#[test]
+fn a_guest_keeps_its_addresses_while_a_launcher_pod_runs() {
+    let migrated = || {
+        site().start(1, "a/vm0.1", Quorate, A).start(2, "b/vm0.2", Quorate, B).stop(3, "a/vm0.1")
+    };
+    let new = |site: Site| site.start(9, "c/new", Quorate, A).broken();
+    assert_eq!(new(migrated()), ["G14"]);
+    assert_eq!(new(migrated().lose(5, RESTORE)), ["G14"]);
+    assert_eq!(new(migrated().lose(5, OLD_VOLUMES)), NONE);
+    assert_eq!(new(migrated().start(4, "a/vm0.3", Quorate, B).stop(5, "b/vm0.2")), ["G14"]);
+    assert_eq!(new(migrated().stop(4, "b/vm0.2").start(5, "a/vm0.3", Quorate, B)), NONE);
+    assert_eq!(migrated().start(4, "a/vm0.3", Quorate, A).broken(), NONE);
+    assert_eq!(migrated().start(4, "a/vm1.1", Quorate, A).broken(), ["G14"]);
+    let failed = || {
+        site().start(1, "a/vm0.1", Quorate, B).start(2, "b/vm0.2", Quorate, A).stop(3, "b/vm0.2")
+    };
+    assert_eq!(new(failed()), ["G14"]);
+    assert_eq!(new(failed().lose(5, RESTORE)), NONE, "no ledger has it");
+}
+
+#[test]
+fn a_run_without_a_completed_takeover_proves_nothing() {
+    let watched = || site().start(1, "a/old", Whereabouts, A).round((2, 3), "a");
+    let outcome = |mut site: Site| site.0.check(check).outcome;
+    assert_eq!(outcome(watched().survey(7, false, &[A])), Outcome::Unknown);
+    assert_eq!(outcome(watched().job((4, 6), Job::Takeover)), Outcome::Unknown);
+    let complete = || watched().job((4, 6), Job::Takeover).survey(7, false, &[A]);
+    assert_eq!(outcome(complete()), Outcome::Valid);
+    let mut stuck = complete();
+    let back = Call::Site(Act::Operate { job: Job::WayBack, target: "net".to_owned() });
+    stuck.0.push(back, at(8_000, 8_000).0, None, Ended::Unknown(String::new()));
+    assert_eq!(outcome(stuck), Outcome::Unknown);
+}

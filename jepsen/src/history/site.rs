@@ -1,0 +1,89 @@
+//! What happens in a Kubernetes cluster in which Quorate and whereabouts both give addresses.
+
+use serde::{Deserialize, Serialize};
+
+use super::call::Owner;
+
+/// An operation of a kubelet, an agent or an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Act {
+    /// Starts a sandbox. If that succeeds, the sandbox runs with the address of the answer.
+    Start {
+        /// Its interface.
+        owner: Owner,
+        /// The plugin that gives the address.
+        plugin: Ipam,
+    },
+    /// Stops a sandbox.
+    Stop {
+        /// Its interface.
+        owner: Owner,
+    },
+    /// Waits until an agent has made a whole round without a problem.
+    Round {
+        /// The agent's node.
+        node: String,
+    },
+    /// Asks whether the cluster is recovering, and then lists the addresses in use.
+    Survey,
+    /// Does an operator's job.
+    Operate {
+        /// The job.
+        job: Job,
+        /// The network or address that it is about; may be empty.
+        target: String,
+    },
+}
+
+/// An IPAM plugin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Ipam {
+    /// Quorate.
+    Quorate,
+    /// The model of whereabouts.
+    Whereabouts,
+}
+
+/// What an operator does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Job {
+    /// Repeats `quoratectl takeover` until it succeeds. The network uses whereabouts at the start.
+    Takeover,
+    /// Repeats `quoratectl takeover --back` until it succeeds.
+    WayBack,
+    /// Changes only `type` in the network's definition.
+    SwitchType,
+    /// `quoratectl import`
+    Import,
+    /// `quoratectl address release`, for a pod that has ended without a DEL.
+    Release,
+    /// `quoratectl apply`
+    Apply,
+    /// `quoratectl recovery finish`
+    FinishRecovery,
+}
+
+impl Act {
+    /// The name in reports.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Act::Start { plugin: Ipam::Quorate, .. } => "start-with-quorate",
+            Act::Start { plugin: Ipam::Whereabouts, .. } => "start-with-whereabouts",
+            Act::Stop { .. } => "stop",
+            Act::Round { .. } => "round",
+            Act::Survey => "survey",
+            Act::Operate { job, .. } => match job {
+                Job::Takeover => "takeover",
+                Job::WayBack => "way-back",
+                Job::SwitchType => "switch-type",
+                Job::Import => "import",
+                Job::Release => "address-release",
+                Job::Apply => "apply",
+                Job::FinishRecovery => "finish-recovery",
+            },
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The whole cluster goes back in time: it is restored from a backup, or all replicas get old copies of their volumes.
+//!
+//! Acknowledged changes are lost, so only a workload with agents and an operator can have these faults. The history has
+//! their beginning when the old cluster has ended, and before the new one starts.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use quorate_proto::v1::AddMemberRequest;
+use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::wait::until;
+use rand::rngs::StdRng;
+use tokio::time::sleep;
+
+use super::members::complete_members;
+use super::replicas::{Victims, names, none_free, restore};
+use super::{Evidence, Fault, Kind};
+use crate::checker::takeover::{LOST_TIME, OLD_VOLUMES, RESTORE};
+use crate::lab::world::World;
+
+/// The group of these faults.
+pub const GROUP: &str = "loss";
+/// The time for the recovery before the next fault.
+const CALM: Duration = Duration::from_secs(8);
+const CALL: Duration = Duration::from_secs(5);
+
+/// The kinds of faults in this file.
+pub fn kinds() -> Vec<Kind> {
+    let kind = |name, about, new| Kind {
+        name,
+        groups: &[GROUP],
+        about,
+        lasts_ms: (100, 1_000),
+        faked_clock: false,
+        new,
+    };
+    vec![
+        kind(
+            RESTORE,
+            "All disks are lost, and an older backup is restored. Only for `takeover`.",
+            || Box::new(Loss::of(RESTORE)),
+        ),
+        kind(
+            OLD_VOLUMES,
+            "All replicas get older copies of their disks. Only for `takeover`.",
+            || Box::new(Loss::of(OLD_VOLUMES)),
+        ),
+    ]
+}
+
+struct Loss {
+    name: &'static str,
+    replicas: Vec<usize>,
+    /// The backup, or a copy of each disk. Set when the old cluster has ended.
+    saved: Vec<PathBuf>,
+}
+
+impl Loss {
+    fn of(name: &'static str) -> Loss {
+        Loss { name, replicas: Vec::new(), saved: Vec::new() }
+    }
+}
+
+async fn back_up(world: &World) -> Result<PathBuf> {
+    let file = world.cluster.folder().join("backup");
+    let mut command = tokio::process::Command::from(world.stage.ctl());
+    command.args(["--timeout", "30s", "backup", "--force"]).arg(&file).kill_on_drop(true);
+    let output = command.output().await?;
+    ensure!(output.status.success(), "backup: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(file)
+}
+
+/// Copies all disks at one moment. The replicas are killed for that and started again.
+async fn copy_disks(world: &mut World) -> Result<Vec<PathBuf>> {
+    let all = 0..world.cluster.size();
+    all.clone().try_for_each(|replica| world.cluster.kill(replica))?;
+    let mut copies = Vec::new();
+    for replica in all {
+        copies.push(world.cluster.copy_disk(replica, &format!("{OLD_VOLUMES}-{replica}"))?);
+        world.cluster.restart(replica)?;
+    }
+    world.cluster.ready().await?;
+    Ok(copies)
+}
+
+/// Adds the empty replicas to the first one, which has the backup.
+async fn add_others(world: &World) -> Result<()> {
+    for replica in 1..world.cluster.size() {
+        let name = &world.cluster.endpoint(replica).name;
+        until(&format!("{name} to be added"), PATIENCE, async || {
+            let request = AddMemberRequest { name: name.clone(), learner: false };
+            world.cluster.client().add_member(request, CALL).await.map(drop)
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+impl Fault for Loss {
+    fn begin<'a>(
+        &'a mut self,
+        world: &'a mut World,
+        rng: &'a mut StdRng,
+    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
+        async move {
+            if !world.reserved.is_empty() || complete_members(world).await.is_none() {
+                return Ok(Vec::new());
+            }
+            self.replicas = Victims::All.reserve(world, self.name, rng).await;
+            let saved = match self.name {
+                RESTORE => vec![back_up(world).await?],
+                _ => copy_disks(world).await?,
+            };
+            sleep(LOST_TIME).await;
+            self.replicas.iter().try_for_each(|replica| world.cluster.kill(*replica))?;
+            self.saved = saved;
+            Ok(names(world, &self.replicas))
+        }
+        .boxed_local()
+    }
+
+    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
+        async move {
+            let Some(backup) = self.saved.first() else { return Ok(none_free()) };
+            let text = if self.name == RESTORE {
+                self.replicas.iter().try_for_each(|replica| world.cluster.wipe(*replica))?;
+                world
+                    .cluster
+                    .run_subcommand(0, &["restore", "--from", &backup.to_string_lossy()])?;
+                restore(world, &self.replicas).await?;
+                add_others(world).await?;
+                "the backup was restored, and the other replicas were added"
+            } else {
+                for (replica, copy) in self.saved.iter().enumerate() {
+                    world.cluster.restore_disk(replica, copy)?;
+                    fs::remove_dir_all(copy)?;
+                }
+                restore(world, &self.replicas).await?;
+                "all replicas run on their old disks"
+            };
+            world.cluster.ready().await?;
+            sleep(CALM).await;
+            Ok(Evidence { in_force: true, text: text.to_owned() })
+        }
+        .boxed_local()
+    }
+}

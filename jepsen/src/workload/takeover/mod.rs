@@ -1,0 +1,107 @@
+//! Quorate beside whereabouts, with the real agent, plugin and `quoratectl`.
+//!
+//! | network | what happens to it |
+//! | --- | --- |
+//! | `blue` | takeovers and ways back, in turn |
+//! | `green` | somebody changes only `type`, and sometimes imports |
+//! | `vms` | virtual machines migrate in a pool that other pods keep full |
+//!
+//! The agent of the last node is silent at the start and from time to time. Its node runs a pod that was deleted by
+//! force. The option `silence` is the first silence in seconds. With `delay`, only whereabouts gives addresses for so
+//! many seconds.
+//!
+//! - `site`: all that the tasks share; `node`: one node; `models`: the other programs.
+//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`: which ones come and go.
+//! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
+
+mod kubelet;
+mod machines;
+pub(crate) mod models;
+mod node;
+mod observer;
+mod operator;
+mod pods;
+mod site;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use futures::FutureExt;
+use futures::future::try_join_all;
+use tokio::time::sleep;
+
+use self::site::Site;
+use super::{Setting, Workload};
+use crate::checker;
+
+/// The workload.
+pub const WORKLOAD: Workload = Workload {
+    name: "takeover",
+    about: "ranges move between whereabouts and Quorate, and virtual machines migrate in a full pool",
+    // Not used: each task has its own pace.
+    rate: 20,
+    prepare: |setting| prepare(setting).boxed(),
+    drive: |setting| drive(setting).boxed(),
+    // The checker needs no last calls.
+    finish: |_| async { Ok(()) }.boxed(),
+    checkers: &[checker::takeover::check],
+};
+
+/// The namespace of all pods and definitions.
+const NAMESPACE: &str = "shop";
+/// The `--wait` of a takeover: the longest time that a start can take.
+const WAIT: Duration = Duration::from_secs(1);
+
+/// A network, and its range. A declared pool has the same name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Network {
+    name: &'static str,
+    range: &'static str,
+}
+
+const BLUE: Network = Network { name: "blue", range: "10.70.0.0/23" };
+const GREEN: Network = Network { name: "green", range: "10.71.0.0/25" };
+const VMS: Network = Network { name: "vms", range: "10.72.0.0/28" };
+
+impl Network {
+    /// The key of its definition.
+    fn key(self) -> String {
+        format!("{NAMESPACE}/{}", self.name)
+    }
+}
+
+async fn prepare(setting: &Setting) -> Result<()> {
+    let site = Site::create(setting).await?;
+    operator::declare_pools(&site).await?;
+    site.last_node().pause()?;
+    pods::start_lasting(&site).await?;
+    setting.kept.put(site);
+    Ok(())
+}
+
+async fn drive(setting: &Setting) -> Result<()> {
+    let site = &setting.kept.take::<Site>().context("the nodes were not created")?;
+    let seconds = |name, default| Duration::from_secs(setting.plan.option(name, default));
+    let with_quorate = async {
+        sleep(seconds("delay", 0).min(setting.plan.time())).await;
+        let tasks = vec![
+            operator::move_there_and_back(site).boxed(),
+            operator::switch_and_import(site).boxed(),
+            operator::release_and_apply(site).boxed(),
+            machines::migrate(site, true).boxed(),
+            machines::migrate(site, false).boxed(),
+            machines::fill_pool(site).boxed(),
+        ];
+        try_join_all(tasks).await.map(drop)
+    };
+    let mut tasks = vec![
+        with_quorate.boxed(),
+        operator::limit_overtime(site).boxed(),
+        pods::churn(site, BLUE).boxed(),
+        pods::churn(site, GREEN).boxed(),
+        site.silence_last_node(seconds("silence", 4)).boxed(),
+        observer::survey(site).boxed(),
+    ];
+    tasks.extend(site.nodes.iter().map(|node| observer::rounds(site, node).boxed()));
+    try_join_all(tasks).await.map(drop)
+}

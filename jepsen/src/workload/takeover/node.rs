@@ -1,0 +1,208 @@
+//! A node: the real agent and plugin, and what a container runtime and Multus show them.
+
+use std::fs;
+use std::io::{Seek, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use ipnet::IpNet;
+use parking_lot::Mutex;
+use quorate_cri::v1::PodSandboxMetadata;
+use quorate_proto::v1::ListAgentsRequest;
+use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::cri::Runtime;
+use quorate_testbed::http;
+use quorate_testbed::plugin::{self, CLUSTER, Outcome};
+use quorate_testbed::process::{Process, Signal};
+use quorate_testbed::worker::Namespace;
+use serde_json::{Value, json};
+
+use super::NAMESPACE;
+use super::kubelet::Sandbox;
+use crate::client::drive::on_host;
+use crate::lab::host::Host;
+use crate::lab::world::Stage;
+use crate::workload::deployment::node::identity;
+
+/// A round takes less than a second.
+const INTERVALS: [&str; 7] = [
+    "--reconcile-interval=500ms",
+    "--listings-apart=100ms",
+    "--status-interval=500ms",
+    "--refresh-interval=1s",
+    "--deliver-interval=1s",
+    "--min-age=3s",
+    "--guard-time=1s",
+];
+const HTTP_PORTS_FROM: usize = 7_700;
+
+pub(super) struct Node {
+    agent: Mutex<Process>,
+    pub(super) name: String,
+    /// The address of the agent's HTTP server, on its host.
+    http: String,
+    runtime: Runtime,
+    host: Host,
+    file: PathBuf,
+    folder: PathBuf,
+    /// Each sandbox has a link to this one.
+    namespace: Namespace,
+}
+
+impl Node {
+    /// Starts the agent. All its paths are in folders of the run.
+    pub(super) fn start(stage: &Stage, parent: &Path, number: usize) -> Result<Node> {
+        let name = format!("node-{number}");
+        let (made, folder) = (stage.node(&name)?, parent.join(&name));
+        for part in ["netns", "results"] {
+            fs::create_dir_all(folder.join(part))?;
+        }
+        fs::create_dir_all(made.folder().join("bin"))?;
+        let runtime = Runtime::serve(folder.join("cri.sock"))?;
+        // Every node has a pod of another network. The agent does not trust an empty list.
+        let (namespace, system) = (Namespace::create()?, folder.join("netns/system"));
+        std::os::unix::fs::symlink(namespace.path(), &system)?;
+        runtime.add("system", &system);
+
+        let host = stage.clients[number % stage.clients.len()].clone();
+        let (file, http) = (made.node_file(), format!("127.0.0.1:{}", HTTP_PORTS_FROM + number));
+        let mut agent = host.command(&stage.binaries.unconfined_agent());
+        agent.envs(quorate_testbed::agent::variables(made.folder())?);
+        agent.args(["run", "--cluster", CLUSTER, "--node-name", &name, "--http-listen", &http]);
+        agent.args(INTERVALS).args(identity(&file, &folder)?);
+        agent.arg("--runtime-socket").arg(runtime.socket());
+        agent.arg("--cni-cache-dir").arg(folder.join("results"));
+        agent.arg("--plugin").arg(stage.binaries.plugin());
+        for endpoint in &stage.endpoints {
+            agent.args(["--endpoint", &endpoint.to_string()]);
+        }
+        let agent = Mutex::new(Process::start(agent, &stage.logs.join(format!("{name}.log")))?);
+        Ok(Node { agent, name, http, runtime, host, file, folder, namespace })
+    }
+
+    /// Waits until the agent has pinned the cluster's incarnation and sent a status.
+    pub(super) async fn ready(&self, stage: &Stage) -> Result<()> {
+        let (start, client) = (Instant::now(), stage.client()?);
+        loop {
+            self.check_agent()?;
+            let file: Value = serde_json::from_slice(&fs::read(&self.file)?)?;
+            let agents = client.list_agents(ListAgentsRequest::default(), PATIENCE).await?.agents;
+            let mut heard = agents.into_iter().filter_map(|one| one.status.and(one.node));
+            if file["incarnation"] != "" && heard.any(|node| node.name == self.name) {
+                return Ok(());
+            }
+            ensure!(start.elapsed() < PATIENCE * 2, "the agent of {} is not ready", self.name);
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    }
+
+    /// Fails if the agent has exited.
+    pub(super) fn check_agent(&self) -> Result<()> {
+        let mut agent = self.agent.lock();
+        let ended = agent.exit_status()?;
+        ensure!(ended.is_none(), "the agent of {} ended: {ended:?} {}", self.name, agent.tail(10));
+        Ok(())
+    }
+
+    /// Asks the agent's HTTP server.
+    pub(super) async fn get(&self, path: &'static str) -> Result<String> {
+        let address = self.http.clone();
+        on_host(&self.host, async move || Ok(http::get(&address, path).await?.1)).await
+    }
+
+    pub(super) fn pause(&self) -> Result<()> {
+        self.agent.lock().signal(Signal::STOP)
+    }
+
+    pub(super) fn resume(&self) -> Result<()> {
+        self.agent.lock().signal(Signal::CONT)
+    }
+
+    fn netns(&self, sandbox: &Sandbox<'_>) -> PathBuf {
+        self.folder.join("netns").join(sandbox.id())
+    }
+
+    fn cache(&self, sandbox: &Sandbox<'_>) -> PathBuf {
+        let name = [sandbox.owner.network(), sandbox.id(), sandbox.owner.ifname()].join("-");
+        self.folder.join("results").join(name)
+    }
+
+    pub(super) fn create_netns(&self, sandbox: &Sandbox<'_>) -> Result<()> {
+        Ok(std::os::unix::fs::symlink(self.namespace.path(), self.netns(sandbox))?)
+    }
+
+    /// Writes libcni's cached result, and lets the runtime list the sandbox.
+    pub(super) fn show(&self, sandbox: &Sandbox<'_>, address: IpNet) -> Result<()> {
+        let (netns, owner) = (self.netns(sandbox), &sandbox.owner);
+        let cached = json!({
+            "kind": "cniCacheV1", "containerId": sandbox.id(), "ifName": owner.ifname(),
+            "networkName": owner.network(), "netns": netns, "cniArgs": cni_args(sandbox),
+            "config": BASE64_STANDARD.encode(sandbox.config.to_string()),
+            "result": {"cniVersion": "1.0.0", "ips": [{"address": address}]},
+        });
+        fs::write(self.cache(sandbox), cached.to_string())?;
+        let (name, uid) = (sandbox.name.clone(), sandbox.id().to_owned());
+        let pod = PodSandboxMetadata { name, uid, namespace: NAMESPACE.into(), attempt: 0 };
+        self.runtime.add_for(Some(pod), sandbox.id(), &netns);
+        Ok(())
+    }
+
+    /// Lets the runtime list the sandbox as not ready.
+    pub(super) fn stop(&self, sandbox: &Sandbox<'_>) {
+        self.runtime.stop(sandbox.id());
+    }
+
+    /// Removes the sandbox. Only a DEL removes its cached result.
+    pub(super) fn remove(&self, sandbox: &Sandbox<'_>, had_del: bool) -> Result<()> {
+        if had_del && self.cache(sandbox).exists() {
+            fs::remove_file(self.cache(sandbox))?;
+        }
+        self.runtime.remove(sandbox.id());
+        Ok(fs::remove_file(self.netns(sandbox))?)
+    }
+
+    /// Runs Quorate's plugin.
+    pub(super) async fn call(
+        &self,
+        stage: &Stage,
+        verb: &str,
+        sandbox: &Sandbox<'_>,
+    ) -> Result<Outcome> {
+        let mut config = sandbox.config.clone();
+        config["ipam"]["nodeFile"] = json!(self.file);
+        config["ipam"]["addTimeoutMs"] = json!(2_000);
+        config["ipam"]["delTimeoutMs"] = json!(1_000);
+        let mut input = tempfile::tempfile_in(&self.folder)?;
+        input.write_all(config.to_string().as_bytes())?;
+        input.rewind()?;
+        let args = cni_args(sandbox).map(|pair| pair.join("=")).join(";");
+        let netns = self.netns(sandbox);
+        let variables = [
+            ("CNI_COMMAND", verb),
+            ("CNI_CONTAINERID", sandbox.id()),
+            ("CNI_IFNAME", sandbox.owner.ifname()),
+            ("CNI_NETNS", netns.to_str().context("the path is not UTF-8")?),
+            ("CNI_ARGS", args.as_str()),
+            ("CNI_PATH", "/opt/cni/bin"),
+            ("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
+        ];
+        let variables = variables.into_iter().chain(stage.binaries.environment());
+        let mut all = self.host.environment();
+        all.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let command = self.host.command(&stage.binaries.plugin());
+        tokio::task::spawn_blocking(move || {
+            plugin::execute(command, input, all.iter().map(|(name, value)| (&**name, &**value)))
+        })
+        .await?
+    }
+}
+
+fn cni_args<'a>(sandbox: &'a Sandbox<'_>) -> [[&'a str; 2]; 3] {
+    [
+        ["K8S_POD_NAMESPACE", NAMESPACE],
+        ["K8S_POD_NAME", &sandbox.name],
+        ["K8S_POD_UID", sandbox.id()],
+    ]
+}

@@ -1,0 +1,82 @@
+//! Records what the checker needs beside the pods: the rounds of the agents, and what the cluster knows.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use quorate_client::Client;
+use quorate_proto::v1::{ListAddressesRequest, ListNodesRequest};
+use serde_json::Value;
+
+use super::node::Node;
+use super::operator;
+use super::site::Site;
+use crate::history::call::Answer;
+use crate::history::site::Act;
+
+const CALL: Duration = Duration::from_secs(2);
+/// The largest page. It has all addresses of a run.
+const PAGE: u32 = 1_000;
+
+/// Records one whole round of an agent after another.
+pub(super) async fn rounds(site: &Site, node: &Node) -> Result<()> {
+    let mut task = site.task();
+    while !site.is_done() {
+        task.begin(Act::Round { node: node.name.clone() });
+        let mut first = None;
+        loop {
+            node.check_agent()?;
+            // The pass that ends next may have begun before. A silent agent does not answer.
+            if let Ok(count) = passes(node).await
+                && count >= *first.get_or_insert(count) + 2
+                && is_content(node).await.unwrap_or(false)
+            {
+                task.succeed(Answer::Done);
+                break;
+            }
+            if !site.pause(&mut task, 150..250).await {
+                task.give_up("the run has ended".to_owned());
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The number of passes that the agent has ended.
+async fn passes(node: &Node) -> Result<u64> {
+    let text = node.get("/metrics").await?;
+    let lines = text.lines().filter(|line| line.starts_with("quorate_agent_reconciliations_total"));
+    lines.map(|line| anyhow::Ok(line.rsplit(' ').next().context("no value")?.parse::<u64>()?)).sum()
+}
+
+/// Whether the agent's last pass reached the runtime and the cluster, and had no other problem.
+async fn is_content(node: &Node) -> Result<bool> {
+    let status: Value = serde_json::from_str(&node.get("/status").await?)?;
+    Ok(status["parts"]["reconciliation"]["ok"] == true)
+}
+
+/// Records what the cluster knows, and calls the operator if it is recovering.
+pub(super) async fn survey(site: &Site) -> Result<()> {
+    let (mut task, client) = (site.task(), site.stage.client()?);
+    while site.pause(&mut task, 300..700).await {
+        task.begin(Act::Survey);
+        match ask(&client).await {
+            Ok((recovering, addresses)) => {
+                task.succeed(Answer::Survey { recovering, addresses });
+                if recovering {
+                    operator::finish_recovery(site, &mut task).await?;
+                }
+            }
+            Err(error) => task.fail(error.to_string()),
+        }
+    }
+    Ok(())
+}
+
+async fn ask(client: &Client) -> Result<(bool, Vec<String>)> {
+    let recovering = client.list_nodes(ListNodesRequest::default(), CALL).await?.recovering;
+    let request = ListAddressesRequest { page_size: PAGE, ..ListAddressesRequest::default() };
+    let page = client.list_addresses(request, CALL).await?;
+    anyhow::ensure!(page.next_page_token.is_empty(), "there are more than {PAGE} addresses");
+    Ok((recovering, page.addresses.into_iter().map(|info| info.address).collect()))
+}
