@@ -55,6 +55,46 @@ pub enum RunEvent {
         /// Owner of the addresses.
         attachment: Attachment,
     },
+    /// The answer to the ADD of a launcher pod names addresses that it keeps for its guest.
+    LauncherKeeps {
+        /// Its interface.
+        attachment: Attachment,
+        /// The addresses, which are on no interface of this pod.
+        addresses: BTreeSet<IpAddr>,
+    },
+    /// A container's interface is set up with an address from whereabouts. It uses that until `InterfaceDown`.
+    ForeignUp {
+        /// The interface.
+        attachment: Attachment,
+        /// Its address.
+        address: IpAddr,
+    },
+    /// whereabouts has a range, which ADDs of Quorate can name too.
+    RangeDefined(Pool),
+    /// Somebody else than `quoratectl` changes which plugin gives the addresses of that range.
+    DefinitionChanged,
+    /// An agent ends a round in which it looked for addresses from whereabouts, and every call was answered.
+    RoundEnded {
+        /// Its node.
+        node: String,
+        /// When the round began.
+        began: Moment,
+    },
+    /// A node has reported an imported address of a running container. The incarnation that had confirmed it answers
+    /// that the address has no owner, and begins no recovery.
+    ClaimIgnored {
+        /// The container's interface.
+        attachment: Attachment,
+        /// When the report began.
+        began: Moment,
+    },
+    /// A linearizable listing ends. It shows every address with an owner, also imported and kept ones.
+    AddressesListed {
+        /// When it began.
+        began: Moment,
+        /// The addresses.
+        addresses: BTreeSet<IpAddr>,
+    },
     /// A node boots, with a new boot id.
     NodeBooted {
         /// Its name.
@@ -83,14 +123,14 @@ pub enum RunEvent {
         /// For people: what it affects.
         detail: String,
     },
-    /// Kubernetes does something with a pod that has a lasting name.
+    /// Kubernetes, an agent or an operator does something that no judge needs to know.
     Controller {
-        /// That name.
+        /// Who does it, or the lasting name of the pod that it affects.
         name: String,
         /// What happens, for people and for coverage.
         step: &'static str,
     },
-    /// All disks are lost, and the cluster's data with them. Another cluster follows.
+    /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
     /// Faults have ended. From here on, everything must recover.
     FaultsOver,
@@ -105,6 +145,8 @@ pub enum RunEvent {
     },
     /// The state of a replica, read from its memory.
     ReplicaHolds(ReplicaState),
+    /// What the state of the leader says about the cluster, read from its memory.
+    LeaderHolds(LeaderState),
 }
 
 /// What happens to the process of a replica.
@@ -196,6 +238,8 @@ pub enum Action {
         pod_uid: String,
         /// The lasting name of its pod, if it has one.
         identity: Option<Identity>,
+        /// Its network lets launcher pods share addresses.
+        live_migration: bool,
         /// Stamp of the invocation.
         stamp: Stamp,
         /// The pools of each slot, in order of preference.
@@ -219,11 +263,11 @@ pub enum Action {
         /// Delivered later, from the spool.
         spooled: bool,
     },
-    /// Release of attachments that the agent found to be gone.
+    /// Release of attachments that the agent or an operator found to be gone.
     Collect {
-        /// The agent's node.
+        /// Their node.
         node: String,
-        /// Attachments, with the revision at which the agent saw them.
+        /// Attachments, with the revision at which the caller saw them.
         victims: Vec<(Attachment, Revision)>,
     },
     /// Linearizable listing of all allocations, or of those of one node.
@@ -235,11 +279,24 @@ pub enum Action {
     CreatePool(Pool),
     /// Change of a pool, to this.
     UpdatePool(Pool),
+    /// Change of the handover of the range that whereabouts has.
+    SetHandover(HandoverStep),
     /// Retirement of a dead node, which releases its addresses.
     RetireNode {
         /// Its name.
         node: String,
     },
+}
+
+/// What an operator does with a handover.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum HandoverStep {
+    /// Begins or changes it.
+    Divide,
+    /// Ends it, which gives the whole range to Quorate.
+    End,
+    /// Marks it as returned, which gives the whole range to whereabouts.
+    Return,
 }
 
 /// A pool, as an operator asked for it.
@@ -283,7 +340,7 @@ pub enum Answer {
     },
     /// A listing. The judge checks that no address is in it twice.
     Listed {
-        /// Addresses and their owners.
+        /// Addresses that Quorate has given to interfaces, and their owners.
         rows: Vec<(IpAddr, Attachment)>,
         /// Revision of the state that was read.
         revision: Revision,
@@ -323,6 +380,37 @@ pub struct ReplicaState {
     pub applied: u64,
     /// Digest of its whole state.
     pub digest: u128,
-    /// Its allocations: addresses and their owners.
+    /// Addresses that Quorate has given to interfaces, and their owners.
     pub rows: Vec<(IpAddr, Attachment)>,
+}
+
+/// What the state of the leader says about the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LeaderState {
+    /// Last log index that it applied.
+    pub applied: u64,
+    /// The cluster's version.
+    pub version: u32,
+    /// The cluster waits for the reports of its nodes.
+    pub is_recovering: bool,
+    /// What it has for the range of whereabouts.
+    pub range: RangeService,
+}
+
+impl LeaderState {
+    /// Is the version high enough for G13 and G14?
+    pub fn keeps_promises(&self) -> bool {
+        self.version >= 3
+    }
+}
+
+/// Whether Quorate serves a range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RangeService {
+    /// It has neither a pool nor a handover for it.
+    Unserved,
+    /// It has one of them.
+    Served,
+    /// Its handover is marked as returned.
+    Returned,
 }

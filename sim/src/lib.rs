@@ -4,6 +4,7 @@
 //!
 //! - [`plan`], [`run`]: what a run does, drawn from its seed.
 //! - [`cluster`], [`client`]: replicas, and the nodes whose plugins and agents call them.
+//! - [`whereabouts`]: a second allocator, from which an operator takes a network over.
 //! - [`faults`]: what goes wrong.
 //! - [`event`], [`event_log`], [`judge`]: what happens, and whether it is correct.
 //! - [`runtime`], [`network`], [`disk`]: the simulated machine below the replicas.
@@ -25,3 +26,4 @@ pub mod runtime;
 pub mod shrink;
 pub mod summary;
 pub mod timeline;
+pub mod whereabouts;

@@ -28,6 +28,12 @@ pub struct Plan {
     /// Number of virtual machines that migrate between the nodes.
     #[serde(default)]
     pub vms: u32,
+    /// Their network does not set `liveMigration`, so each launcher pod gets addresses of its own.
+    #[serde(default)]
+    pub no_live_migration: bool,
+    /// Their launcher pods have different names for the interface.
+    #[serde(default)]
+    pub renames: bool,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.
@@ -51,6 +57,25 @@ pub struct Plan {
     /// If set, all disks are lost at once after that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disaster: Option<Disaster>,
+    /// If set, a second network begins with whereabouts, and an operator moves it to Quorate and back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whereabouts: Option<Whereabouts>,
+}
+
+/// The network of whereabouts. It comes with a spare node, which runs only one pod of this network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Whereabouts {
+    /// Number of addresses for pods.
+    pub addresses: u8,
+    /// Number of pods that each of the other nodes runs in it at a time.
+    pub pods: usize,
+    /// When the first takeover begins, in milliseconds since clients began to call.
+    pub start_ms: u64,
+    /// From when on the operator declares a pool for the range.
+    pub apply_ms: u64,
+    /// People and tools also change the definition without `quoratectl`.
+    pub is_careless: bool,
 }
 
 /// How the next cluster begins when all disks of the last one are lost.
@@ -64,6 +89,11 @@ pub enum Disaster {
     Restored {
         /// When the backup was made, in milliseconds since clients began to call.
         backup_ms: u64,
+    },
+    /// From copies of all disks. The cluster does not know that it has lost anything.
+    OldVolumes {
+        /// When the copies were made, in milliseconds since clients began to call.
+        copy_ms: u64,
     },
 }
 
@@ -104,6 +134,10 @@ impl Plan {
             self.addresses
         );
         ensure!(
+            self.whereabouts.is_none_or(|network| (2..=250).contains(&network.addresses)),
+            "whereabouts.addresses must be 2 to 250"
+        );
+        ensure!(
             ranges.iter().all(|(low, high)| low <= high),
             "syncUs and delayUs need the lower value first"
         );
@@ -139,6 +173,8 @@ impl Plan {
             pods,
             services: 0,
             vms: 0,
+            no_live_migration: false,
+            renames: false,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -152,6 +188,7 @@ impl Plan {
             drift_ppm: (0..replicas).map(|_| *drifts.choose(rng).unwrap_or(&0)).collect(),
             faults: faults(rng, load_ms),
             disaster: None,
+            whereabouts: None,
         };
         // New draws go to the end, so that a seed keeps everything that it drew before they were added.
         plan.disaster = match rng.random_range(0..16) {
@@ -164,14 +201,17 @@ impl Plan {
                 plan.faults.push(fault(rng, kind, load_ms));
             }
         }
+        if rng.random_bool(0.5) {
+            plan.add_names(rng);
+        }
+        if rng.random_bool(0.25) {
+            plan.add_whereabouts(rng);
+        }
         plan.faults.sort_by_key(|fault| fault.at_ms);
         if plan.disaster.is_some() {
             // A node that has lost its ledger too could not report its containers, and their addresses would be
             // assigned twice.
             plan.faults.retain(|fault| fault.kind != FaultKind::NodeFiles);
-        }
-        if rng.random_bool(0.5) {
-            plan.add_names(rng);
         }
         plan
     }
@@ -183,6 +223,37 @@ impl Plan {
         self.addresses += more;
         if self.addresses_v6 > 0 {
             self.addresses_v6 += more;
+        }
+        (self.no_live_migration, self.renames) = (rng.random_bool(0.5), rng.random_bool(0.5));
+    }
+
+    /// Adds the network of whereabouts, and the faults that matter most to a takeover.
+    fn add_whereabouts(&mut self, rng: &mut SmallRng) {
+        self.load_ms = self.load_ms.max(4_000);
+        let (pods, start_ms) = (rng.random_range(1..=2), rng.random_range(500..1_200));
+        let wanted = u8::try_from(self.nodes * pods).unwrap_or(u8::MAX);
+        self.whereabouts = Some(Whereabouts {
+            addresses: wanted * rng.random_range(1..=3) + 3,
+            pods,
+            start_ms,
+            apply_ms: rng.random_range(0..self.load_ms),
+            is_careless: rng.random_bool(0.5),
+        });
+        for _ in 0..rng.random_range(0..=2) {
+            self.faults.push(fault(rng, FaultKind::AgentHangs, self.load_ms));
+        }
+        // The agent of the spare node hangs when the takeover begins, and a new leader has never heard from it.
+        if rng.random_bool(0.4) {
+            let (at_ms, pick) = (start_ms - 100, self.nodes as u64);
+            let hangs = Fault { kind: FaultKind::AgentHangs, at_ms, lasts_ms: 1_800, pick };
+            self.faults.extend([hangs, Fault { kind: FaultKind::Transfer, lasts_ms: 20, ..hangs }]);
+        }
+        let at_ms = rng.random_range(100..self.load_ms);
+        match rng.random_range(0..10) {
+            0 => self.disaster = Some(Disaster::Initialized),
+            1 | 2 => self.disaster = Some(Disaster::Restored { backup_ms: at_ms }),
+            3 | 4 => self.disaster = Some(Disaster::OldVolumes { copy_ms: at_ms }),
+            _ => {}
         }
     }
 }

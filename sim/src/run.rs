@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_state::FORCED_REUSE_AFTER_MS;
 
+use crate::client::Network;
 use crate::client::node::Node;
 use crate::cluster::Cluster;
 use crate::cluster::operator::GaveUp;
@@ -14,7 +15,7 @@ use crate::event::{Event, RunEvent};
 use crate::event_log::EventLog;
 use crate::faults;
 use crate::judge::Finding;
-use crate::plan::{Disaster, Plan};
+use crate::plan::Plan;
 use crate::runtime::{self, RunLimits, world};
 
 /// Time between two listings of all addresses while clients call.
@@ -107,16 +108,13 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     }
     cluster.initialize(true).await?;
     cluster.make_pools().await?;
+    cluster.record_leader();
     crate::client::start(&cluster);
+    cluster.start_takeovers();
     let disaster = cluster.plan().disaster;
-    let backup = async {
-        let Some(Disaster::Restored { backup_ms }) = disaster else { return None };
-        world::sleep(Duration::from_millis(backup_ms)).await;
-        cluster.take_backup().await
-    };
-    let ((), backup) = futures::future::join(load(&cluster), backup).await;
-    if let Some(disaster) = disaster {
-        cluster.replace_cluster(disaster, backup).await?;
+    let ((), saved) = futures::future::join(load(&cluster), cluster.save(disaster)).await;
+    if disaster.is_some() {
+        cluster.replace_cluster(saved).await?;
         observe(&cluster, AFTER_DISASTER).await;
     }
     recover(&cluster).await;
@@ -157,7 +155,7 @@ async fn recover(cluster: &Cluster) {
     cluster.record(RunEvent::FaultsOver);
     let settled = async {
         let nodes = cluster.nodes();
-        while !nodes.iter().all(|node| node.is_dead() || node.is_quiet()) {
+        while cluster.is_moving() || !nodes.iter().all(|node| node.is_dead() || node.is_quiet()) {
             cluster.replace_old_disks();
             cluster.admit_waiting().await;
             world::sleep(CHECK_EVERY).await;
@@ -171,6 +169,7 @@ async fn recover(cluster: &Cluster) {
             world::sleep(CHECK_EVERY).await;
         }
         cluster.record(RunEvent::Settled);
+        cluster.abandon_takeover().await;
         refill(cluster).await;
         for seat in 0..cluster.size() {
             cluster.list_all(seat).await;
@@ -205,7 +204,7 @@ async fn refill(cluster: &Cluster) {
     // After a disaster, a node's report may have created the pool, with the longest possible cool-down. Addresses that
     // wait for a name take as long.
     let some_wait = plan.services + plan.vms > 0 && plan.cool_down_ms > 0;
-    let rest = if plan.disaster.is_some() || some_wait {
+    let rest = if plan.disaster.is_some() || some_wait || plan.whereabouts.is_some() {
         FORCED_REUSE_AFTER_MS
     } else {
         plan.cool_down_ms
@@ -215,8 +214,11 @@ async fn refill(cluster: &Cluster) {
     let wanted =
         if plan.addresses_v6 > 0 { plan.addresses.min(plan.addresses_v6) } else { plan.addresses };
     let Some(node) = cluster.nodes().into_iter().find(Node::lives) else { return };
-    let given = node.refill(wanted).await;
-    cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
+    let blue = plan.whereabouts.map(|network| (Network::Blue, network.addresses.into()));
+    for (network, wanted) in [(Network::Storage, wanted)].into_iter().chain(blue) {
+        let given = node.refill(network, wanted).await;
+        cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
+    }
 }
 
 /// The term of the leader, once it has applied an entry of that term.

@@ -61,6 +61,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
         });
     }
     add(&|plan| plan.disaster = None);
+    add(&|plan| plan.whereabouts = None);
     add(&|plan| plan.load_ms = (plan.load_ms / 2).max(500));
     add(&|plan| plan.nodes = plan.nodes.div_ceil(2));
     add(&|plan| plan.pods = plan.pods.div_ceil(2));
@@ -88,7 +89,8 @@ mod tests {
         let weight = |plan: &Plan| {
             let lasts: u64 = plan.faults.iter().map(|fault| fault.lasts_ms).sum();
             let drifts = plan.drift_ppm.iter().filter(|drift| **drift != 0).count();
-            let disaster = usize::from(plan.disaster.is_some());
+            let disaster =
+                usize::from(plan.disaster.is_some()) + usize::from(plan.whereabouts.is_some());
             (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + disaster) as u64
                 + u64::from(plan.addresses_v6 + plan.services + plan.vms)
                 + lasts

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, Revision, RunEvent};
+use crate::event::{
+    Action, Answer, Attachment, CallId, Event, FaultStage, LeaderState, ReplicaState, Revision,
+    RunEvent,
+};
 use crate::judge::Finding;
 use crate::run::RunReport;
 
@@ -101,34 +104,63 @@ fn describe<'a>(
         RunEvent::InterfaceDown { attachment } => {
             (&attachment.node, format!("{} is down", short(attachment)))
         }
+        RunEvent::ForeignUp { attachment, address } => (
+            &attachment.node,
+            format!("{} is up with {address} from whereabouts", short(attachment)),
+        ),
+        RunEvent::LauncherKeeps { attachment, addresses } => {
+            (&attachment.node, format!("{} keeps {addresses:?}", short(attachment)))
+        }
+        RunEvent::RangeDefined(pool) => ("whereabouts", format!("has the range {}", pool.name)),
+        RunEvent::DefinitionChanged => ("** FAULT", "somebody changes the definition".to_owned()),
+        RunEvent::RoundEnded { node, began } => {
+            (node, format!("ends the round that began at {}", clock(*began).trim_start()))
+        }
+        RunEvent::ClaimIgnored { attachment, .. } => (
+            &attachment.node,
+            format!("the reported address of {} has no owner", short(attachment)),
+        ),
+        RunEvent::AddressesListed { addresses, .. } => ("operator", format!("sees {addresses:?}")),
+        RunEvent::LeaderHolds(state) => ("leader", leader(state)),
         RunEvent::NodeBooted { node } => (node, "boots".to_owned()),
         RunEvent::NodeDied { node, for_good: false } => (node, "loses its power".to_owned()),
         RunEvent::NodeDied { node, for_good: true } => (node, "dies for good".to_owned()),
         RunEvent::Replica { name, change } => (name, change.to_string()),
-        RunEvent::Fault { kind, stage, detail } => {
-            let stage = match stage {
-                FaultStage::Began => "begins",
-                FaultStage::TookEffect => "takes effect",
-                FaultStage::Ended => "ends",
-            };
-            let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
-            ("** FAULT", format!("{kind} {stage}{detail}"))
-        }
+        RunEvent::Fault { kind, stage, detail } => ("** FAULT", fault(kind, *stage, detail)),
         RunEvent::Controller { name, step } => (name, (*step).to_owned()),
-        RunEvent::AllDisksLost => ("** FAULT", "all disks are lost".to_owned()),
+        RunEvent::AllDisksLost => {
+            ("** FAULT", "all disks are lost, or go back to old copies".to_owned())
+        }
         RunEvent::FaultsOver => ("== PHASE", "all faults are over".to_owned()),
         RunEvent::Settled => ("== PHASE", "replicas and nodes have finished their work".to_owned()),
         RunEvent::Refilled { wanted, given } => {
             ("== PHASE", format!("{given} of {wanted} new containers got an address"))
         }
-        RunEvent::ReplicaHolds(holding) => {
-            let (applied, rows) = (holding.applied, holding.rows.len());
-            let digest = holding.digest >> 96;
-            let text =
-                format!("has {rows} allocations at log index {applied}, digest {digest:08x}");
-            (&holding.replica, text)
-        }
+        RunEvent::ReplicaHolds(holding) => (&holding.replica, replica(holding)),
     }
+}
+
+fn fault(kind: &str, stage: FaultStage, detail: &str) -> String {
+    let stage = match stage {
+        FaultStage::Began => "begins",
+        FaultStage::TookEffect => "takes effect",
+        FaultStage::Ended => "ends",
+    };
+    let detail = if detail.is_empty() { String::new() } else { format!(": {detail}") };
+    format!("{kind} {stage}{detail}")
+}
+
+fn replica(holding: &ReplicaState) -> String {
+    let (applied, rows, digest) = (holding.applied, holding.rows.len(), holding.digest >> 96);
+    format!("has {rows} allocations at log index {applied}, digest {digest:08x}")
+}
+
+fn leader(state: &LeaderState) -> String {
+    let LeaderState { applied, version, is_recovering, range } = state;
+    let recovering = if *is_recovering { ", recovering" } else { "" };
+    format!(
+        "has version {version} at log index {applied}{recovering}; range of whereabouts: {range:?}"
+    )
 }
 
 fn verb(action: &Action) -> &'static str {
@@ -141,6 +173,7 @@ fn verb(action: &Action) -> &'static str {
         Action::CreatePool(_) => "create pool",
         Action::UpdatePool(_) => "update pool",
         Action::RetireNode { .. } => "retire",
+        Action::SetHandover(_) => "set handover",
     }
 }
 
@@ -163,6 +196,7 @@ fn details(action: &Action) -> String {
         Action::List { node } => format!(" {}", node.as_deref().unwrap_or("all")),
         Action::CreatePool(pool) | Action::UpdatePool(pool) => format!(" {}", pool.name),
         Action::RetireNode { node } => format!(" {node}"),
+        Action::SetHandover(step) => format!(" ({step:?})"),
     }
 }
 

@@ -3,6 +3,7 @@
 //!
 //! A replica is cut off, and the test hands it real messages of its leader, as if the network had delayed them.
 
+use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -45,7 +46,7 @@ fn a_snapshot_that_ends_inside_the_log_does_not_move_progress_back() {
 
 #[test]
 fn entries_that_arrive_together_with_a_snapshot_do_not_move_progress_back() {
-    for polls in 0..12 {
+    for turns in 0..12 {
         in_a_cluster(async move |cluster| {
             let (leader, seat) = (leader(&cluster).await?, follower(&cluster)?);
             let late = cut_off(&cluster, seat)?;
@@ -54,7 +55,9 @@ fn entries_that_arrive_together_with_a_snapshot_do_not_move_progress_back() {
             let snapshot = snapshot(&leader, &late).await?;
             let end = write(&leader, 3).await?;
             let entries = async {
-                world::polls(polls).await;
+                for _ in 0..turns {
+                    yield_now().await;
+                }
                 append(&leader, &late, had, end, None).await
             };
             let (installed, appended) = join(install(&leader, &late, snapshot), entries).await;
@@ -287,6 +290,16 @@ async fn append(
     let answer = world::timeout(SOON, answers.next()).await?.context("there is no answer")??;
     ensure!(answer == Ok(Some(end)), "the entries were refused: {answer:?}");
     Ok(())
+}
+
+/// Lets other tasks run, without any time passing.
+async fn yield_now() {
+    let mut has_yielded = false;
+    let turn = std::future::poll_fn(|context| {
+        context.waker().wake_by_ref();
+        if std::mem::replace(&mut has_yielded, true) { Poll::Ready(()) } else { Poll::Pending }
+    });
+    turn.await;
 }
 
 async fn after<T>(time: Duration, work: impl Future<Output = T>) -> T {

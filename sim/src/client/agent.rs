@@ -8,9 +8,11 @@ use quorate_proto::v1;
 use super::call::{self, CallError};
 use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
 use super::node::Node;
-use super::plugin::{MOST_RAISES, answer_of, from_wire, released, revision, to_wire};
-use super::{ADD_BUDGET, CLUSTER, rewind};
-use crate::event::{Action, Answer, Attachment, Moment, Revision};
+use super::plugin::{
+    MOST_RAISES, answer_of, from_wire, given_rows, netns, released, revision, to_wire,
+};
+use super::{ADD_BUDGET, rewind, watch};
+use crate::event::{Action, Answer, Attachment, Moment, Revision, RunEvent};
 use crate::runtime::world;
 
 /// Pause between two rounds.
@@ -31,14 +33,21 @@ pub(super) async fn run(node: Node) {
     let mut known = false;
     for round in 0_u32.. {
         world::sleep(ROUND_EVERY).await;
+        node.until_agent_runs().await;
         // While pods still call, one may get an address after the listing of this round.
         let (quiet, began) = (node.is_quiet(), world::now());
         deliver(&node, &mut known).await;
         // Agents report at other times too, and the cluster must not confuse that with a report of its recovery.
-        if node.is_recovery_running() || round.is_multiple_of(ROUNDS_PER_REPORT) {
-            report(&node).await;
+        let is_due = round.is_multiple_of(ROUNDS_PER_REPORT);
+        let is_reported = !(node.is_recovery_running() || is_due) || report(&node).await;
+        let mut checked = None;
+        let watches = node.cluster().plan().whereabouts.is_some();
+        // Only the report can tell the cluster that it has lost an imported address, so it comes first.
+        let clean = (is_reported || !watches) && reconcile(&node, &mut known, &mut checked).await;
+        if watches && (is_due || checked.is_some()) {
+            node.until_agent_runs().await;
+            watch::publish(&node, checked).await;
         }
-        let clean = reconcile(&node, &mut known).await;
         let clean = quiet && clean && node.files().spool.is_empty();
         node.set_clean(clean.then_some(began));
     }
@@ -114,42 +123,71 @@ async fn send(node: &Node, entry: &SpoolEntry, spooled: bool) -> Result<(), Call
     }
 }
 
-/// Reports the ledger, each record in a part of its own, so that any part may be lost.
-async fn report(node: &Node) {
+/// Reports the ledger, each record in a part of its own, so that any part may be lost. False if one was.
+async fn report(node: &Node) -> bool {
+    let began = world::now();
     let opening = v1::ReportRequest {
-        node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: node.name() }),
+        node: Some(node.identity()),
         machine_id: node.machine_id(),
         boot_id: node.boot_id(),
         more: true,
         ..v1::ReportRequest::default()
     };
-    let Ok(answer) = send_part(node, opening.clone()).await else { return };
-    let incarnation = answer.header.unwrap_or_default().incarnation;
+    let Ok(answer) = send_part(node, opening.clone()).await else { return false };
+    let v1::Header { incarnation, revision, .. } = answer.header.unwrap_or_default();
+    let found = if answer.wants_foreign { watch::foreign_claims(node) } else { Vec::new() };
     let ledger: Vec<(Attachment, LedgerRecord)> = node.files().ledger.clone().into_iter().collect();
-    let parts = ledger.len().max(1);
+    let parts = ledger.len().max(found.len()).max(1);
     let mut waits = false;
     for part in 0..parts {
-        let claims = ledger.get(part).map(|(attachment, record)| v1::Claim {
-            attachment: Some(to_wire(attachment)),
-            addresses: record.cidrs.clone(),
-            spaces: vec![String::new(); record.cidrs.len()],
-            stamp: Some(v1::Stamp { epoch: record.stamp.epoch, boot_ns: record.stamp.ns }),
-            boot_id: record.boot_id.clone(),
-            pod: Some(record.pod.clone()),
-            gone: record.boot_id != node.boot_id() || !node.has_netns(&attachment.container),
-            incarnation: record.incarnation.clone(),
-            ..v1::Claim::default()
-        });
         let request = v1::ReportRequest {
-            claims: claims.into_iter().collect(),
+            claims: ledger
+                .get(part)
+                .map(|(of, record)| claim(node, of, record))
+                .into_iter()
+                .collect(),
+            foreign: found.get(part).cloned().into_iter().collect(),
+            opened: revision.filter(|_| !found.is_empty()),
             more: part + 1 < parts,
             waits,
             incarnation: incarnation.clone(),
             ..opening.clone()
         };
-        let Ok(answer) = send_part(node, request).await else { return };
+        let Ok(answer) = send_part(node, request).await else { return false };
         waits |= answer.waits;
+        if let Some((attachment, record)) = ledger.get(part)
+            && is_ignored(record, &answer)
+        {
+            node.cluster().record_leader();
+            node.record(RunEvent::ClaimIgnored { attachment: attachment.clone(), began });
+        }
     }
+    node.set_reported(began);
+    true
+}
+
+fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Claim {
+    v1::Claim {
+        attachment: Some(to_wire(attachment)),
+        addresses: record.cidrs.clone(),
+        spaces: vec![String::new(); record.cidrs.len()],
+        stamp: Some(v1::Stamp { epoch: record.stamp.epoch, boot_ns: record.stamp.ns }),
+        netns: Some(netns(attachment)),
+        boot_id: record.boot_id.clone(),
+        pod: Some(record.pod.clone()),
+        gone: record.boot_id != node.boot_id() || !node.has_netns(&attachment.container),
+        incarnation: record.incarnation.clone(),
+        imported: record.imported,
+        kept: record.kept.clone(),
+        routers: record.routers.clone(),
+    }
+}
+
+/// Does the incarnation that confirmed an imported address go on without an owner for it?
+fn is_ignored(record: &LedgerRecord, answer: &v1::ReportResponse) -> bool {
+    record.imported
+        && answer.header.as_ref().is_some_and(|header| header.incarnation == record.incarnation)
+        && answer.differences.iter().any(|difference| difference.holder.is_none())
 }
 
 async fn send_part(node: &Node, part: v1::ReportRequest) -> Result<v1::ReportResponse, CallError> {
@@ -157,13 +195,23 @@ async fn send_part(node: &Node, part: v1::ReportRequest) -> Result<v1::ReportRes
         .await
 }
 
-/// Releases the addresses of containers that are gone. True if the node has no allocations.
-async fn reconcile(node: &Node, known: &mut bool) -> bool {
-    let ns = node.boot_ns();
+/// Releases the addresses of containers that are gone. True if the node has no allocations. Sets `checked` if
+/// it has checked the handovers.
+async fn reconcile(node: &Node, known: &mut bool, checked: &mut Option<v1::Header>) -> bool {
+    let (ns, began) = (node.boot_ns(), world::now());
+    let watches = node.cluster().plan().whereabouts.is_some();
+    if watches {
+        node.cluster().record_leader();
+    }
     let before = node.listed();
-    let Some(held) = list(node).await else { return false };
+    let Some(mut listed) = list(node).await else { return false };
     world::sleep(BETWEEN).await;
     let after = node.listed();
+    if watches && let Some(watched) = Box::pin(watch::pass(node, ns, &mut listed)).await {
+        node.record(RunEvent::RoundEnded { node: node.name(), began });
+        *checked = watched.checked;
+    }
+    let held = listed.allocations;
     // Newer than the boot clock: that went back, so a release would be older than these allocations.
     let is_ahead = |allocation: &v1::Allocation| {
         let latest = allocation.latest.as_ref().map_or(0, |stamp| stamp.boot_ns);
@@ -174,7 +222,9 @@ async fn reconcile(node: &Node, known: &mut bool) -> bool {
         .filter(|allocation| {
             let container = |a: &v1::Attachment| a.container_id.clone();
             let container = allocation.attachment.as_ref().map(container).unwrap_or_default();
-            if allocation.machine_id != node.machine_id() {
+            if allocation.machine_id != node.machine_id()
+                || watch::is_in_use(node, allocation, &held)
+            {
                 return false;
             }
             if allocation.boot_id != node.boot_id() {
@@ -208,10 +258,10 @@ async fn reconcile(node: &Node, known: &mut bool) -> bool {
 }
 
 /// All allocations of this node.
-async fn list(node: &Node) -> Option<Vec<v1::Allocation>> {
+pub(super) async fn list(node: &Node) -> Option<v1::ListAttachmentsResponse> {
     let call = node.begin(Action::List { node: Some(node.name()) }, PATIENCE * 2);
     let request = v1::ListAttachmentsRequest {
-        node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: node.name() }),
+        node: Some(node.identity()),
         ..v1::ListAttachmentsRequest::default()
     };
     let answer: Result<v1::ListAttachmentsResponse, CallError> =
@@ -221,16 +271,11 @@ async fn list(node: &Node) -> Option<Vec<v1::Allocation>> {
         .await;
     match answer {
         Ok(answer) => {
-            let rows = answer.allocations.iter().flat_map(|allocation| {
-                let owner = from_wire(&allocation.attachment.clone().unwrap_or_default());
-                let address = |held: &v1::Address| held.cidr.split('/').next()?.parse().ok();
-                let addresses = allocation.addresses.iter().filter_map(address);
-                addresses.map(move |address| (address, owner.clone()))
-            });
+            let rows = answer.allocations.iter().flat_map(given_rows);
             let header = answer.header.as_ref().and_then(|header| header.revision);
             let listed = Answer::Listed { rows: rows.collect(), revision: revision(header) };
             node.end(call, listed);
-            Some(answer.allocations)
+            Some(answer)
         }
         Err(failed) => {
             node.end(call, answer_of(&failed));
@@ -251,7 +296,7 @@ async fn collect(
     let stamp = node.stamp(ns);
     let request = v1::CollectRequest {
         caller: None,
-        node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: node.name() }),
+        node: Some(node.identity()),
         stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
         machine_id: node.machine_id(),
         boot_id: node.boot_id(),
@@ -287,6 +332,6 @@ async fn collect(
     }
 }
 
-fn deadline() -> Moment {
+pub(super) fn deadline() -> Moment {
     world::now() + u64::try_from(PATIENCE.as_nanos()).unwrap_or(u64::MAX)
 }

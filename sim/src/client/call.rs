@@ -66,6 +66,8 @@ headed!(
     ReleaseResponse,
     AbortResponse,
     CollectResponse,
+    ConfirmImportsResponse,
+    PublishStatusResponse,
     GetAttachmentResponse,
     ListAttachmentsResponse,
     ReportResponse

@@ -17,10 +17,22 @@ const MIGRATED: &str = "VM: migrated";
 const MIGRATED_BACK: &str = "VM: migrated back";
 const FAILED: &str = "VM: failed to migrate";
 const SOURCE_LOST: &str = "VM: lost its source node in a migration";
+const RENAMED_SHARING: &str = "VM: interface renamed, with liveMigration";
+const RENAMED_APART: &str = "VM: interface renamed, without liveMigration";
 
 /// What controllers do. A campaign must have seen all of it.
-pub const STEPS: [&str; 8] =
-    [RESTARTED, SCALED_TO_ZERO, FORCED, NODE_LOST, MIGRATED, MIGRATED_BACK, FAILED, SOURCE_LOST];
+pub const STEPS: [&str; 10] = [
+    RESTARTED,
+    SCALED_TO_ZERO,
+    FORCED,
+    NODE_LOST,
+    MIGRATED,
+    MIGRATED_BACK,
+    FAILED,
+    SOURCE_LOST,
+    RENAMED_SHARING,
+    RENAMED_APART,
+];
 
 /// Starts a controller for each name of the plan.
 pub(super) fn start(cluster: &Cluster) {
@@ -83,6 +95,10 @@ impl Controller {
         while !source.is_lost() && chance(80) {
             pause(20, 300).await;
             let Some(mut target) = self.start_pod(Some(&source.node)).await else { return };
+            if target.is_renamed != source.is_renamed {
+                let is_shared = !self.cluster.plan().no_live_migration;
+                self.record(if is_shared { RENAMED_SHARING } else { RENAMED_APART });
+            }
             pause(20, 500).await;
             drop(terminating.take());
             if source.is_lost() {
@@ -107,7 +123,7 @@ impl Controller {
             if nodes.iter().any(Node::is_winding_down) {
                 return None;
             }
-            nodes.retain(Node::lives);
+            nodes.retain(|node| node.lives() && !node.is_spare());
             if let Some(avoid) = avoid.filter(|_| nodes.len() > 1) {
                 nodes.retain(|node| node.name() != avoid.name());
             }
@@ -132,7 +148,9 @@ impl Controller {
         };
         let uid = format!("uid-{}-{}", self.name(), self.pods);
         let names = v1::Pod { namespace: "shop".to_owned(), name, uid, identity };
-        Pod { names, identity: Some(self.identity.clone()) }
+        let is_vm = matches!(self.identity, Identity::Vm(_));
+        let is_renamed = is_vm && self.cluster.plan().renames && chance(50);
+        Pod { names, identity: Some(self.identity.clone()), is_renamed, ..Pod::default() }
     }
 
     fn name(&self) -> &str {

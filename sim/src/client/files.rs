@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_proto::v1;
 
+use super::watch::CachedResult;
 use crate::event::{Attachment, Moment, Stamp};
 
 /// The files of a node.
@@ -17,14 +18,18 @@ pub(super) struct NodeFiles {
     pub spool: Vec<SpoolEntry>,
     /// Attachments with addresses that the plugin printed, until their DEL.
     pub ledger: BTreeMap<Attachment, LedgerRecord>,
+    /// Results of whereabouts that libcni has cached, until their DEL.
+    pub results: BTreeMap<Attachment, CachedResult>,
+    /// Confirmed allocations whose cached result the agent has seen.
+    pub watched: BTreeMap<Attachment, v1::Allocation>,
     /// No majority answered: calls have short budgets until this time.
     pub breaker: Option<Moment>,
     /// Address of the last known leader.
     pub hint: Option<String>,
 }
 
-/// The addresses that the plugin printed for an attachment.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The addresses that the plugin printed for an attachment, or that the agent has confirmed for it.
+#[derive(Clone, Debug)]
 pub(super) struct LedgerRecord {
     /// Addresses with the prefix lengths of their networks.
     pub cidrs: Vec<String>,
@@ -33,6 +38,32 @@ pub(super) struct LedgerRecord {
     pub pod: v1::Pod,
     /// Incarnation of the cluster that allocated them.
     pub incarnation: String,
+    /// whereabouts gave them.
+    pub imported: bool,
+    /// What a launcher pod keeps for its guest.
+    pub kept: Vec<v1::KeptAddress>,
+    pub routers: Vec<String>,
+}
+
+impl LedgerRecord {
+    pub(super) fn of(
+        allocation: &v1::Allocation,
+        stamp: Stamp,
+        boot_id: String,
+        incarnation: String,
+        routers: Vec<String>,
+    ) -> LedgerRecord {
+        LedgerRecord {
+            cidrs: allocation.addresses.iter().map(|held| held.cidr.clone()).collect(),
+            stamp,
+            boot_id,
+            pod: allocation.pod.clone().unwrap_or_default(),
+            incarnation,
+            imported: allocation.origin() != v1::Origin::Unspecified,
+            kept: allocation.kept.clone(),
+            routers,
+        }
+    }
 }
 
 /// A call that waits for delivery.

@@ -14,14 +14,15 @@ use rand::Rng;
 
 use super::node::Node;
 use super::plugin::{self, PluginProcess};
-use super::{IFNAME, NETWORK};
+use super::{IFNAME, NETWORK, RENAMED};
 use crate::event::{Attachment, Identity};
 use crate::runtime::world;
+use crate::whereabouts;
 
 /// Percentage of successful ADDs after which the next plugin in the chain fails, so that the pod is not set up.
 const CHAINED_FAILS: u32 = 10;
 /// Percentage of DELs that never reach the plugin.
-const DEL_DROPPED: u32 = 15;
+pub(super) const DEL_DROPPED: u32 = 15;
 /// Percentage of plugin processes that are killed while they run.
 const KILLED: u32 = 5;
 /// Percentage that decides, drawn twice, whether an ADD is repeated while its pod runs.
@@ -38,11 +39,35 @@ pub(super) struct Pod {
     pub names: v1::Pod,
     /// What the judge expects the cluster to make of that.
     pub identity: Option<Identity>,
+    pub network: Network,
+    /// Its interface has the other name.
+    pub is_renamed: bool,
+}
+
+/// A CNI network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Network {
+    /// Its pods name the pools of the plan.
+    #[default]
+    Storage,
+    /// Its pods name the range that whereabouts has at first.
+    Blue,
+}
+
+impl Network {
+    /// The next hops of its routes.
+    pub(super) fn routers(self) -> Vec<String> {
+        match self {
+            Network::Storage => Vec::new(),
+            Network::Blue => vec![whereabouts::ROUTER.to_string()],
+        }
+    }
 }
 
 /// A pod that runs until its controller drops this, or its node goes down.
 pub(super) struct RunningPod {
     pub node: Node,
+    pub is_renamed: bool,
     wanted: oneshot::Sender<()>,
     ended: oneshot::Receiver<()>,
 }
@@ -53,7 +78,7 @@ impl RunningPod {
         let (wanted, deleted) = oneshot::channel();
         let (up, is_up) = oneshot::channel();
         let (running, ended) = oneshot::channel();
-        let own = node.clone();
+        let (own, is_renamed) = (node.clone(), pod.is_renamed);
         node.add_place(async move {
             if let Some(attachment) = set_up(&own, &pod).await {
                 up.send(()).unwrap_or_default();
@@ -63,7 +88,7 @@ impl RunningPod {
             own.pod_ended();
             drop(running);
         });
-        is_up.await.ok().map(|()| RunningPod { node, wanted, ended })
+        is_up.await.ok().map(|()| RunningPod { node, is_renamed, wanted, ended })
     }
 
     /// Has it gone down with its node?
@@ -90,7 +115,7 @@ pub(super) async fn run(node: Node, place: usize) {
 
 async fn pod(node: &Node, name: &str) {
     let uid = if chance(NO_UID) { String::new() } else { format!("uid-{name}") };
-    let pod = Pod { names: v1::Pod { uid, ..v1::Pod::default() }, identity: None };
+    let pod = Pod { names: v1::Pod { uid, ..v1::Pod::default() }, ..Pod::default() };
     let Some(attachment) = set_up(node, &pod).await else { return };
     let stays = chance(STAYS);
     let until = world::now() + world::rng(|rng| rng.random_range(10_000_000..1_500_000_000));
@@ -107,15 +132,9 @@ async fn pod(node: &Node, name: &str) {
 async fn set_up(node: &Node, pod: &Pod) -> Option<Attachment> {
     let mut back_off = 20;
     loop {
-        let attachment = sandbox(node);
-        let added = add(node, &attachment, pod).await;
-        if let Some(addresses) = added
-            && !chance(CHAINED_FAILS)
-        {
-            node.up(&attachment, addresses);
+        if let Some(attachment) = try_sandbox(node, pod).await {
             return Some(attachment);
         }
-        tear_down(node, &attachment).await;
         if node.is_winding_down() {
             return None;
         }
@@ -124,19 +143,35 @@ async fn set_up(node: &Node, pod: &Pod) -> Option<Attachment> {
     }
 }
 
+/// Sets up one sandbox, and ends it if that fails.
+pub(super) async fn try_sandbox(node: &Node, pod: &Pod) -> Option<Attachment> {
+    let attachment = sandbox(node, pod);
+    let added = add(node, &attachment, pod).await;
+    if let Some(addresses) = added
+        && !chance(CHAINED_FAILS)
+    {
+        node.up(&attachment, addresses);
+        return Some(attachment);
+    }
+    tear_down(node, &attachment).await;
+    None
+}
+
 /// A new sandbox with its network namespace.
-fn sandbox(node: &Node) -> Attachment {
+pub(super) fn sandbox(node: &Node, pod: &Pod) -> Attachment {
     let container = node.new_container();
     node.make_netns(&container);
-    let (network, ifname) = (NETWORK.to_owned(), IFNAME.to_owned());
+    let network =
+        if pod.network == Network::Blue { whereabouts::NETWORK } else { NETWORK }.to_owned();
+    let ifname = if pod.is_renamed { RENAMED } else { IFNAME }.to_owned();
     Attachment { node: node.name(), network, container, ifname }
 }
 
 /// Starts containers at the same time, and ends them when all ADDs have ended. Returns how many got their addresses.
-pub(super) async fn refill(node: &Node, containers: u32) -> u64 {
-    let all: Vec<Attachment> = (0..containers).map(|_| sandbox(node)).collect();
+pub(super) async fn refill(node: &Node, network: Network, containers: u32) -> u64 {
+    let nameless = Pod { network, ..Pod::default() };
+    let all: Vec<Attachment> = (0..containers).map(|_| sandbox(node, &nameless)).collect();
     let process = PluginProcess::new(node);
-    let nameless = Pod::default();
     let added = join_all(all.iter().map(|one| plugin::add(&process, one, &nameless))).await;
     join_all(all.iter().map(|one| async {
         node.take_down(one);
@@ -153,12 +188,13 @@ pub(super) async fn end_copied(copy: &Node, sandboxes: &[Attachment]) {
     for found in sandboxes {
         plugin::del(&process, found).await;
     }
-    plugin::add(&process, &sandbox(copy), &Pod::default()).await;
+    let pod = Pod::default();
+    plugin::add(&process, &sandbox(copy, &pod), &pod).await;
 }
 
 /// Removes the interface, then sends the DEL: a second time if its process is killed, never if the main plugin does
 /// not pass it on.
-async fn tear_down(node: &Node, attachment: &Attachment) {
+pub(super) async fn tear_down(node: &Node, attachment: &Attachment) {
     node.take_down(attachment);
     if !chance(DEL_DROPPED) {
         for _ in 0..2 {
@@ -193,11 +229,11 @@ async fn killable<T>(process: &PluginProcess, work: impl Future<Output = T>) -> 
     }
 }
 
-pub(super) async fn pause(least_ms: u64, most_ms: u64) {
+pub(crate) async fn pause(least_ms: u64, most_ms: u64) {
     let ms = world::rng(|rng| rng.random_range(least_ms..=most_ms));
     world::sleep(Duration::from_millis(ms)).await;
 }
 
-pub(super) fn chance(percentage: u32) -> bool {
+pub(crate) fn chance(percentage: u32) -> bool {
     world::rng(|rng| rng.random_range(0..100) < percentage)
 }

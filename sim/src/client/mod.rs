@@ -8,13 +8,16 @@
 //! - `files`: the files of plugin and agent.
 //! - `plugin`: ADD and DEL; `rewind`: how it handles a boot clock that went back.
 //! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
-//! - `agent`: delivers the spool, and releases the addresses of containers that are gone.
+//! - `blue`: pods of the network that begins with whereabouts.
+//! - `agent`: delivers the spool, and releases the addresses of containers that are gone; `watch`: records the addresses
+//!   from whereabouts.
 
 use std::time::Duration;
 
 use crate::cluster::Cluster;
 
 mod agent;
+pub(crate) mod blue;
 mod call;
 pub mod controller;
 mod files;
@@ -22,13 +25,21 @@ mod kubelet;
 pub mod node;
 mod plugin;
 mod rewind;
+pub(crate) mod watch;
+
+pub(crate) use blue::LONGEST_ADD_MS;
+pub use kubelet::Network;
+pub(crate) use kubelet::{chance, pause};
+pub(crate) use plugin::{from_wire, given_rows, revision, to_wire};
 
 /// Name of the Kubernetes cluster of all nodes.
 pub const CLUSTER: &str = "sim";
-/// The CNI network of every interface.
+/// The CNI network that only Quorate serves.
 const NETWORK: &str = "storage";
-/// The interface of every pod.
+/// The interface of a pod.
 const IFNAME: &str = "net1";
+/// The other name that KubeVirt has for it.
+const RENAMED: &str = "pod7e0055a6880";
 /// Budget of an ADD, with all its attempts. All times are shorter than the defaults, so that more happens in a run.
 const ADD_BUDGET: Duration = Duration::from_millis(1_500);
 /// Budget of a DEL.
@@ -42,7 +53,8 @@ const BREAKER: Duration = Duration::from_secs(1);
 
 /// Creates the nodes of the plan, and boots them.
 pub fn start(cluster: &Cluster) {
-    for at in 0..cluster.plan().nodes {
+    let spare = usize::from(cluster.plan().whereabouts.is_some());
+    for at in 0..cluster.plan().nodes + spare {
         let node = node::Node::new(cluster, at);
         cluster.add_node(node.clone());
         node.boot();

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
 
 use super::files::NodeFiles;
-use super::{agent, kubelet};
+use super::watch::{self, CachedResult};
+use super::{CLUSTER, Network, agent, blue, kubelet};
 use crate::cluster::Cluster;
 use crate::event::{Action, Answer, Attachment, CallId, Moment, RunEvent, Stamp};
 use crate::network::Wire;
@@ -21,6 +23,8 @@ pub struct Node(Arc<Shared>);
 
 struct Shared {
     name: String,
+    /// It runs only one pod of the network of whereabouts, so the cluster may know nothing but its agent.
+    is_spare: bool,
     cluster: Cluster,
     state: Mutex<State>,
 }
@@ -38,6 +42,10 @@ struct State {
     retired: bool,
     /// It starts no new pods.
     winding_down: bool,
+    /// Its agent does nothing until this time.
+    agent_hangs: Moment,
+    /// When its agent began the last report of which every part was answered.
+    reported: Moment,
 }
 
 /// One boot of a node.
@@ -110,8 +118,8 @@ impl Boot {
 impl Node {
     /// A node that has not booted yet.
     pub fn new(cluster: &Cluster, at: usize) -> Node {
-        let name = format!("node-{at}");
-        Node(Arc::new(Shared { name, cluster: cluster.clone(), state: Mutex::default() }))
+        let (name, is_spare) = (format!("node-{at}"), at >= cluster.plan().nodes);
+        Node(Arc::new(Shared { name, is_spare, cluster: cluster.clone(), state: Mutex::default() }))
     }
 
     /// Its name, also in the network.
@@ -119,12 +127,27 @@ impl Node {
         self.0.name.clone()
     }
 
+    /// Its name as a message.
+    pub(super) fn identity(&self) -> v1::Node {
+        v1::Node { cluster: CLUSTER.to_owned(), name: self.name() }
+    }
+
+    pub(super) fn is_spare(&self) -> bool {
+        self.0.is_spare
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster {
+        &self.0.cluster
+    }
+
     /// Boots the node, and starts its pods and its agent.
     pub fn boot(&self) {
-        let pods = self.0.cluster.plan().pods;
+        let pods = if self.is_spare() { 0 } else { self.0.cluster.plan().pods };
         {
             let mut state = self.0.state.lock();
             state.boots += 1;
+            // The agent writes it, also if the plugin never runs.
+            state.files.machine_id = Some(self.machine_id());
             let id = format!("{}-boot-{}", self.0.name, state.boots);
             state.boot = Some(Boot::new(id, self.0.cluster.new_process(), pods));
         }
@@ -139,6 +162,43 @@ impl Node {
             world::spawn(process, kubelet::run(self.clone(), pod));
         }
         world::spawn(process, agent::run(self.clone()));
+        let Some(network) = self.0.cluster.plan().whereabouts else { return };
+        world::spawn(process, watch::release_deleted(self.clone()));
+        for _ in 0..if self.is_spare() { 1 } else { network.pods } {
+            self.add_place(blue::run(self.clone()));
+        }
+    }
+
+    /// Makes the agent hang for a while. False if the node was not up.
+    pub async fn hang_agent(&self, lasts: Duration) -> bool {
+        let until = world::now() + u64::try_from(lasts.as_nanos()).unwrap_or_default();
+        let lives = {
+            let mut state = self.0.state.lock();
+            state.agent_hangs = state.agent_hangs.max(until);
+            state.boot.is_some()
+        };
+        world::sleep(lasts).await;
+        lives
+    }
+
+    /// Waits while the agent hangs.
+    pub(super) async fn until_agent_runs(&self) {
+        loop {
+            let left = self.0.state.lock().agent_hangs.saturating_sub(world::now());
+            if left == 0 {
+                return;
+            }
+            world::sleep(Duration::from_nanos(left)).await;
+        }
+    }
+
+    /// Has the agent made a whole report that began at `since` or later?
+    pub fn has_reported(&self, since: Moment) -> bool {
+        self.0.state.lock().reported >= since
+    }
+
+    pub(super) fn set_reported(&self, began: Moment) {
+        self.0.state.lock().reported = began;
     }
 
     /// Puts the machine back to a snapshot with its memory. After the snapshot it is suspended for a day and then
@@ -182,12 +242,15 @@ impl Node {
     /// disk, and starts one. Returns how many of those sandboxes still run on this node.
     pub async fn clone_disk(&self) -> usize {
         let (name, files) = (format!("{}-copy", self.0.name), self.files().clone());
-        let sandboxes: Vec<Attachment> = files.ledger.keys().cloned().collect();
+        // The DELs of imported sandboxes go to whereabouts.
+        let given = files.ledger.iter().filter(|(_, record)| !record.imported);
+        let sandboxes: Vec<Attachment> = given.map(|(attachment, _)| attachment.clone()).collect();
         let alive = sandboxes.iter().filter(|one| self.has_netns(&one.container)).count();
         let boot = Boot::new(format!("{name}-boot"), self.0.cluster.new_process(), 0);
         let state = State { files, boot: Some(boot), ..State::default() };
         let cluster = self.0.cluster.clone();
-        let copy = Node(Arc::new(Shared { name, cluster, state: Mutex::new(state) }));
+        let copy =
+            Node(Arc::new(Shared { name, is_spare: false, cluster, state: Mutex::new(state) }));
         kubelet::end_copied(&copy, &sandboxes).await;
         alive
     }
@@ -283,7 +346,7 @@ impl Node {
         self.0.state.lock().winding_down = true;
     }
 
-    pub(super) fn is_winding_down(&self) -> bool {
+    pub(crate) fn is_winding_down(&self) -> bool {
         self.0.state.lock().winding_down
     }
 
@@ -310,9 +373,9 @@ impl Node {
     }
 
     /// Starts this many containers at the same time, and ends them again. Returns how many got an address.
-    pub async fn refill(&self, containers: u32) -> u64 {
+    pub async fn refill(&self, network: Network, containers: u32) -> u64 {
         self.files().breaker = None;
-        kubelet::refill(self, containers).await
+        kubelet::refill(self, network, containers).await
     }
 
     /// The machine id, which stays the same after a reboot.
@@ -353,11 +416,6 @@ impl Node {
     /// A client for the replica at an address.
     pub(super) fn client(&self, address: &str) -> IpamClient<Wire> {
         IpamClient::new(self.0.cluster.net().channel(world::current(), &self.0.name, address))
-    }
-
-    /// Pools from which each pod asks for an address.
-    pub(super) fn pools(&self) -> &'static [&'static str] {
-        self.0.cluster.pools()
     }
 
     /// A new container id. Other nodes use the same ids.
@@ -411,6 +469,17 @@ impl Node {
         self.record(RunEvent::InterfaceUp { attachment: attachment.clone(), addresses });
     }
 
+    /// The same with an address from whereabouts.
+    pub(super) fn up_foreign(&self, attachment: &Attachment, result: CachedResult) {
+        let address = result.address;
+        self.files().results.insert(attachment.clone(), result);
+        self.with_boot(|boot| {
+            boot.listed.insert(attachment.container.clone());
+            boot.up.insert(attachment.clone(), BTreeSet::from([address]));
+        });
+        self.record(RunEvent::ForeignUp { attachment: attachment.clone(), address });
+    }
+
     /// An interface is removed with its network namespace.
     pub(super) fn take_down(&self, attachment: &Attachment) {
         let was = self.with_boot(|boot| {
@@ -433,7 +502,7 @@ impl Node {
     }
 
     /// Does the network namespace of a container exist?
-    pub(super) fn has_netns(&self, container: &str) -> bool {
+    pub(crate) fn has_netns(&self, container: &str) -> bool {
         self.with_boot(|boot| boot.netns.contains(container)).unwrap_or(false)
     }
 

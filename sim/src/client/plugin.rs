@@ -8,15 +8,18 @@ use parking_lot::Mutex;
 use quorate_proto::reason::Effect;
 use quorate_proto::v1;
 use quorate_state::planted::{self, Bug};
+use tonic::Status;
 
 use super::call::{self, CallError};
 use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
-use super::kubelet::Pod;
+use super::kubelet::{Network, Pod};
 use super::node::Node;
 use super::rewind::{self, clock_went_back};
 use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET};
-use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, Stamp};
+use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, RunEvent, Stamp};
+use crate::faults::FaultKind;
 use crate::runtime::world;
+use crate::whereabouts;
 
 /// How often one invocation raises a stale epoch.
 pub(super) const MOST_RAISES: usize = 3;
@@ -76,8 +79,9 @@ pub(super) async fn add(
             attachment: attachment.clone(),
             pod_uid: pod.names.uid.clone(),
             identity: pod.identity.clone(),
+            live_migration: !node.cluster().plan().no_live_migration,
             stamp,
-            slots: node.pools().iter().map(|pool| vec![(*pool).to_owned()]).collect(),
+            slots: pools(node, pod).iter().map(|pool| vec![(*pool).to_owned()]).collect(),
         };
         let call = process.begin(action, budget + SLACK);
         let request = allocate(node, attachment, pod, stamp);
@@ -88,6 +92,7 @@ pub(super) async fn add(
                 let addresses = addresses(&answer);
                 // The ledger is written before the result is printed.
                 let record = record(node, pod, stamp, &answer);
+                note_kept(node, attachment, &record);
                 node.files().ledger.insert(attachment.clone(), record);
                 let revision = revision(answer.allocation.as_ref().and_then(|a| a.revision));
                 let fresh = answer.fresh;
@@ -141,6 +146,9 @@ async fn send_add(
     let send = |older: String| {
         let request = v1::AllocateRequest { replaces: Some(older), ..request.clone() };
         call::call(node, request, deadline, |mut client, request| async move {
+            if node.cluster().holds_adds() {
+                return Err(Status::unavailable("ADDs are held back"));
+            }
             client.allocate(request).await
         })
     };
@@ -158,13 +166,19 @@ async fn send_add(
 }
 
 fn record(node: &Node, pod: &Pod, stamp: Stamp, answer: &v1::AllocateResponse) -> LedgerRecord {
-    let held = answer.allocation.iter().flat_map(|allocation| &allocation.addresses);
-    LedgerRecord {
-        cidrs: held.map(|held| held.cidr.clone()).collect(),
-        stamp,
-        boot_id: node.boot_id(),
-        pod: pod.names.clone(),
-        incarnation: answer.header.clone().unwrap_or_default().incarnation,
+    let allocation = v1::Allocation {
+        pod: Some(pod.names.clone()),
+        ..answer.allocation.clone().unwrap_or_default()
+    };
+    let incarnation = answer.header.clone().unwrap_or_default().incarnation;
+    LedgerRecord::of(&allocation, stamp, node.boot_id(), incarnation, pod.network.routers())
+}
+
+fn note_kept(node: &Node, attachment: &Attachment, record: &LedgerRecord) {
+    let addresses: BTreeSet<_> =
+        record.kept.iter().filter_map(|kept| without_prefix(&kept.cidr)).collect();
+    if !addresses.is_empty() {
+        node.record(RunEvent::LauncherKeeps { attachment: attachment.clone(), addresses });
     }
 }
 
@@ -221,31 +235,57 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
     }
 }
 
+/// The pools from which a pod asks for an address.
+fn pools(node: &Node, pod: &Pod) -> &'static [&'static str] {
+    match pod.network {
+        Network::Storage => node.cluster().pools(),
+        Network::Blue => &[whereabouts::CIDR],
+    }
+}
+
+/// The range of whereabouts. It has the router in it, unless the run begins at a cluster version that ignores routers.
+fn blue_range(node: &Node) -> v1::InlineRange {
+    let is_older =
+        node.cluster().plan().faults.iter().any(|fault| fault.kind == FaultKind::Upgrade);
+    let last = node.cluster().objects().addresses.last().map(ToString::to_string);
+    v1::InlineRange {
+        cidr: whereabouts::CIDR.to_owned(),
+        last: last.unwrap_or_default(),
+        exclude: is_older.then(|| whereabouts::ROUTER.to_string()).into_iter().collect(),
+        ..v1::InlineRange::default()
+    }
+}
+
 fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1::AllocateRequest {
     let slot = |pool: &&str| {
-        let choice = v1::pool_choice::Choice::Pool((*pool).to_owned());
+        let choice = match pod.network {
+            Network::Storage => v1::pool_choice::Choice::Pool((*pool).to_owned()),
+            Network::Blue => v1::pool_choice::Choice::Range(blue_range(node)),
+        };
         let choices = vec![v1::PoolChoice { choice: Some(choice) }];
         v1::Slot { choices, ..v1::Slot::default() }
     };
     v1::AllocateRequest {
         attachment: Some(to_wire(attachment)),
         stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
-        slots: node.pools().iter().map(slot).collect(),
+        slots: pools(node, pod).iter().map(slot).collect(),
         pod: Some(pod.names.clone()),
-        live_migration: true,
-        netns: Some(v1::Netns {
-            path: format!("/run/netns/{}", attachment.container),
-            device: 4,
-            inode: 1,
-        }),
+        live_migration: !node.cluster().plan().no_live_migration,
+        routers: pod.network.routers(),
+        netns: Some(netns(attachment)),
         boot_id: node.boot_id(),
         machine_id: node.machine_id(),
         ..v1::AllocateRequest::default()
     }
 }
 
+/// The network namespace of a container.
+pub(super) fn netns(attachment: &Attachment) -> v1::Netns {
+    v1::Netns { path: format!("/run/netns/{}", attachment.container), device: 4, inode: 1 }
+}
+
 /// An attachment as a message.
-pub(super) fn to_wire(attachment: &Attachment) -> v1::Attachment {
+pub(crate) fn to_wire(attachment: &Attachment) -> v1::Attachment {
     v1::Attachment {
         node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: attachment.node.clone() }),
         network: attachment.network.clone(),
@@ -255,7 +295,7 @@ pub(super) fn to_wire(attachment: &Attachment) -> v1::Attachment {
 }
 
 /// An attachment from a message.
-pub(super) fn from_wire(key: &v1::Attachment) -> Attachment {
+pub(crate) fn from_wire(key: &v1::Attachment) -> Attachment {
     Attachment {
         node: key.node.as_ref().map(|node| node.name.clone()).unwrap_or_default(),
         network: key.network.clone(),
@@ -281,14 +321,33 @@ pub(super) fn released(addresses: &[String], header: Option<&v1::Header>) -> Ans
 }
 
 /// A revision from a message.
-pub(super) fn revision(revision: Option<v1::Revision>) -> Revision {
+pub(crate) fn revision(revision: Option<v1::Revision>) -> Revision {
     let revision = revision.unwrap_or_default();
     Revision { index: revision.index, position: revision.position }
 }
 
 fn addresses(answer: &v1::AllocateResponse) -> Vec<IpAddr> {
     let held = answer.allocation.iter().flat_map(|allocation| &allocation.addresses);
-    held.filter_map(|held| held.cidr.split('/').next()?.parse().ok()).collect()
+    held.filter_map(address_of).collect()
+}
+
+/// An address without its prefix length.
+pub(super) fn address_of(held: &v1::Address) -> Option<IpAddr> {
+    without_prefix(&held.cidr)
+}
+
+fn without_prefix(cidr: &str) -> Option<IpAddr> {
+    cidr.split('/').next()?.parse().ok()
+}
+
+/// The addresses that Quorate has given to the interface of an allocation, each with that interface.
+pub(crate) fn given_rows(
+    allocation: &v1::Allocation,
+) -> impl Iterator<Item = (IpAddr, Attachment)> {
+    let owner = from_wire(&allocation.attachment.clone().unwrap_or_default());
+    let given =
+        allocation.addresses.iter().filter(|_| allocation.origin() == v1::Origin::Unspecified);
+    given.filter_map(address_of).map(move |address| (address, owner.clone()))
 }
 
 fn spool(node: &Node, call: SpooledCall, attachment: &Attachment, stamp: Stamp) {

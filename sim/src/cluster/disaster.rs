@@ -1,7 +1,11 @@
 //! All disks are lost at once while containers live on. Another cluster replaces the lost one, with or without a
 //! backup, and the nodes report which addresses their containers have.
+//!
+//! Or all disks go back to old copies. No guarantee holds then until a node has reported what was lost, so ADDs are kept
+//! from the cluster until it recovers or all nodes have reported.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::channel::oneshot;
@@ -14,6 +18,7 @@ use quorate_server::storage::Disk;
 use super::Cluster;
 use super::operator::{GaveUp, timed};
 use crate::client::CLUSTER;
+use crate::disk::DiskSnapshot;
 use crate::event::{ReplicaChange, RunEvent};
 use crate::plan::Disaster;
 use crate::runtime::{SimRuntime, world};
@@ -25,7 +30,42 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// Number of those attempts. An agent reports several times a second.
 const TRIES: usize = 600;
 
+/// The step of a cluster that has noticed by itself what its old disks lack.
+pub(crate) const NOTICED: &str = "old volumes: a report started a recovery";
+
+/// What is left of a cluster when its disks are lost.
+#[derive(Debug)]
+pub enum Saved {
+    /// The file of a backup.
+    Backup(Vec<u8>),
+    /// Copies of all disks, made at the same instant.
+    Volumes(Vec<DiskSnapshot>),
+}
+
 impl Cluster {
+    /// Waits for the time that a disaster names, and saves what it needs. `None` if that is nothing, or impossible then.
+    pub async fn save(&self, disaster: Option<Disaster>) -> Option<Saved> {
+        match disaster? {
+            Disaster::Initialized => None,
+            Disaster::Restored { backup_ms } => {
+                world::sleep(Duration::from_millis(backup_ms)).await;
+                self.take_backup().await.map(Saved::Backup)
+            }
+            Disaster::OldVolumes { copy_ms } => {
+                world::sleep(Duration::from_millis(copy_ms)).await;
+                for _ in 0..TRIES {
+                    if self.lock_membership().is_some() {
+                        let all = self.0.seats.iter().map(|seat| seat.disk.snapshot());
+                        return Some(Saved::Volumes(all.collect()));
+                    }
+                    self.admit_waiting().await;
+                    world::sleep(RETRY_EVERY / 10).await;
+                }
+                None
+            }
+        }
+    }
+
     /// Takes a backup, in the format of the file. `None` if no replica can make one now.
     pub async fn take_backup(&self) -> Option<Vec<u8>> {
         for seat in 0..self.size() {
@@ -51,22 +91,19 @@ impl Cluster {
     ///
     /// # Errors
     /// The new cluster cannot be started, or its nodes do not report.
-    pub async fn replace_cluster(
-        &self,
-        disaster: Disaster,
-        file: Option<Vec<u8>>,
-    ) -> Result<(), GaveUp> {
+    pub async fn replace_cluster(&self, saved: Option<Saved>) -> Result<(), GaveUp> {
         self.wipe_all();
         // No request to the lost cluster, nor a late copy of one, may reach the new one.
         self.net().drain().await;
         self.record(RunEvent::AllDisksLost);
         self.set_recovering(true);
-        match (disaster, file) {
-            (Disaster::Restored { .. }, Some(file)) => {
+        match saved {
+            Some(Saved::Volumes(copies)) => self.start_from(copies).await?,
+            Some(Saved::Backup(file)) => {
                 self.restore(file).await?;
                 self.start_all();
             }
-            (Disaster::Restored { .. } | Disaster::Initialized, _) => {
+            None => {
                 self.start_all();
                 self.initialize(false).await?;
                 self.make_pools().await?;
@@ -75,6 +112,32 @@ impl Cluster {
         self.finish_recovery().await?;
         self.set_recovering(false);
         Ok(())
+    }
+
+    /// Starts the replicas from old disks, and waits until a recovery has begun or all nodes have reported.
+    async fn start_from(&self, copies: Vec<DiskSnapshot>) -> Result<(), GaveUp> {
+        for (seat, copy) in self.0.seats.iter().zip(copies) {
+            seat.disk.restore(copy);
+        }
+        self.0.holds_adds.store(true, Relaxed);
+        self.start_all();
+        let since = world::now();
+        for _ in 0..TRIES {
+            world::sleep(RETRY_EVERY).await;
+            let is_noticed = self.leader_state().is_some_and(|state| state.is_recovering);
+            if is_noticed {
+                self.record_step(NOTICED);
+            }
+            if is_noticed
+                || self.nodes().iter().all(|node| node.is_dead() || node.has_reported(since))
+            {
+                self.record_leader();
+                self.0.holds_adds.store(false, Relaxed);
+                return Ok(());
+            }
+        }
+        let last = "some nodes have not reported".to_owned();
+        Err(GaveUp { doing: "start the replicas from old disks", tries: TRIES, last })
     }
 
     fn start_all(&self) {
@@ -131,7 +194,7 @@ impl Cluster {
     }
 
     /// The operator retires dead nodes, and waits for the reports of all others.
-    async fn finish_recovery(&self) -> Result<(), GaveUp> {
+    pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
         for node in self.nodes().iter().filter(|node| node.is_dead()) {
             self.retire(&node.name()).await?;
         }
@@ -142,6 +205,7 @@ impl Cluster {
         let mut last = String::new();
         for at in 0..TRIES {
             self.admit_waiting().await;
+            self.record_leader();
             let request = timed(v1::FinishRecoveryRequest { nodes: nodes.clone() }, PATIENCE);
             match self.admin(at % self.size()).finish_recovery(request).await {
                 Ok(_) => return Ok(()),

@@ -2,8 +2,11 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use quorate_state::record::Origin;
+
 use super::Cluster;
-use crate::event::{Attachment, ReplicaState, RunEvent};
+use crate::event::{Attachment, LeaderState, RangeService, ReplicaState, RunEvent};
+use crate::whereabouts::ROUTER;
 
 /// The address space of all pools.
 const SPACE: &str = "default";
@@ -26,6 +29,28 @@ impl Cluster {
                 self.record(RunEvent::ReplicaHolds(holding));
             }
         }
+        self.record_leader();
+    }
+
+    /// Records what the state of the leader says about the cluster, if there is one.
+    pub fn record_leader(&self) {
+        if let Some(state) = self.leader_state() {
+            self.record(RunEvent::LeaderHolds(state));
+        }
+    }
+
+    pub(super) fn leader_state(&self) -> Option<LeaderState> {
+        let leader = self.replica(self.leader()?)?;
+        Some(leader.machine.read_applied(|applied, state| LeaderState {
+            applied: applied.map_or(0, |id| id.index),
+            version: state.cluster().version,
+            is_recovering: state.cluster().recovering.is_some(),
+            range: match state.handovers().next() {
+                Some(handover) if handover.spec.returned => RangeService::Returned,
+                None if state.pools_of_address(SPACE, ROUTER).is_empty() => RangeService::Unserved,
+                _ => RangeService::Served,
+            },
+        }))
     }
 
     fn holding(&self, seat: usize) -> Option<ReplicaState> {
@@ -37,6 +62,10 @@ impl Cluster {
                 digest: state.digest(),
                 rows: state
                     .owners_from(SPACE, IpAddr::V4(Ipv4Addr::UNSPECIFIED))
+                    .filter(|(address, owner)| {
+                        owner.origin == Origin::Given
+                            && owner.own().any(|held| held.address.addr() == *address)
+                    })
                     .map(|(address, allocation)| {
                         let key = &allocation.attachment;
                         let attachment = Attachment {

@@ -3,6 +3,7 @@
 //!
 //! - `seat`: one process of a replica, from its start to its end; `dial`: its connections to the others.
 //! - `members`: changes of the membership; `operator`: everything else that an operator does.
+//! - `takeover`, `upkeep`: the operator of a run with whereabouts.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `holdings`: the state of the replicas, for the judge.
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use quorate_server::raft::replica::{Leading, Replica};
 use quorate_server::types::Durable;
 
@@ -23,14 +24,17 @@ use crate::event_log::EventLog;
 use crate::network::{Net, Quality};
 use crate::plan::Plan;
 use crate::runtime::{ProcessId, SimRuntime, world};
+use crate::whereabouts::Objects;
 
 mod dial;
-mod disaster;
+pub mod disaster;
 mod holdings;
 mod members;
 pub mod operator;
 mod rollback;
 mod seat;
+pub(crate) mod takeover;
+pub(crate) mod upkeep;
 
 use rollback::ConsultAnswers;
 
@@ -55,6 +59,12 @@ struct Shared {
     nodes: Mutex<Vec<Node>>,
     /// The cluster is recovering, and waits for the nodes' reports.
     recovering: AtomicBool,
+    /// No ADD reaches the cluster: see `disaster`.
+    holds_adds: AtomicBool,
+    /// What whereabouts reads and writes.
+    objects: Mutex<Objects>,
+    /// The operator of the takeovers is at work.
+    is_moving: AtomicBool,
     /// A fault is taking away a disk or a member: see [`Cluster::lock_membership`].
     membership_locked: Mutex<bool>,
     /// Number of the next process; 0 is the simulation itself.
@@ -107,6 +117,9 @@ impl Cluster {
             seats: seats.collect(),
             nodes: Mutex::default(),
             recovering: AtomicBool::default(),
+            holds_adds: AtomicBool::default(),
+            objects: Mutex::new(Objects::new(plan.whereabouts.map_or(0, |one| one.addresses))),
+            is_moving: AtomicBool::default(),
             membership_locked: Mutex::default(),
             next_process: AtomicU32::new(1),
         }));
@@ -179,6 +192,16 @@ impl Cluster {
 
     fn set_recovering(&self, recovering: bool) {
         self.0.recovering.store(recovering, Relaxed);
+    }
+
+    /// Are ADDs kept from the cluster, because it may have lost allocations and not know that yet?
+    pub fn holds_adds(&self) -> bool {
+        self.0.holds_adds.load(Relaxed)
+    }
+
+    /// The objects of whereabouts in the Kubernetes API.
+    pub fn objects(&self) -> MutexGuard<'_, Objects> {
+        self.0.objects.lock()
     }
 
     /// All nodes with pods.

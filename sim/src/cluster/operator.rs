@@ -10,6 +10,7 @@ use quorate_proto::v1::{self, ListAddressesRequest};
 use tonic::{Code, Request, Status};
 
 use super::Cluster;
+use crate::client;
 use crate::event::{Action, Answer, Attachment, Pool, Revision, RunEvent};
 use crate::network::Wire;
 use crate::runtime::world;
@@ -17,7 +18,7 @@ use crate::runtime::world;
 /// Names of the IPv4 and the IPv6 pool.
 const POOLS: [&str; 2] = ["pods", "pods-v6"];
 /// Name of the operator in the network and in events.
-const NAME: &str = "operator";
+pub(super) const NAME: &str = "operator";
 /// Deadline of a call.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between two attempts.
@@ -116,7 +117,7 @@ impl Cluster {
     pub async fn retire(&self, node: &str) -> Result<(), GaveUp> {
         let action = Action::RetireNode { node: node.to_owned() };
         self.retry("retire a node", action, async |mut admin| {
-            let (cluster, name) = (crate::client::CLUSTER.to_owned(), node.to_owned());
+            let (cluster, name) = (client::CLUSTER.to_owned(), node.to_owned());
             let node = Some(v1::Node { cluster, name });
             let message = v1::RetireNodeRequest { node, ..v1::RetireNodeRequest::default() };
             match admin.retire_node(timed(message, PATIENCE)).await {
@@ -158,11 +159,15 @@ impl Cluster {
 
     /// Lists all addresses with a linearizable read.
     pub async fn list_all(&self, seat: usize) {
-        let call = self.begin(Action::List { node: None });
+        let (call, began) = (self.begin(Action::List { node: None }), world::now());
         let message = ListAddressesRequest { page_size: PAGE, ..ListAddressesRequest::default() };
         let answer = match self.admin(seat).list_addresses(timed(message, PATIENCE)).await {
             Ok(answer) => {
                 let answer = answer.into_inner();
+                if self.plan().whereabouts.is_some() {
+                    let all = answer.addresses.iter().filter_map(|info| info.address.parse().ok());
+                    self.record(RunEvent::AddressesListed { began, addresses: all.collect() });
+                }
                 let revision = revision(answer.header);
                 Answer::Listed { rows: answer.addresses.iter().filter_map(row).collect(), revision }
             }
@@ -171,7 +176,7 @@ impl Cluster {
         self.record(RunEvent::CallEnded { call, answer });
     }
 
-    fn begin(&self, action: Action) -> u64 {
+    pub(super) fn begin(&self, action: Action) -> u64 {
         let call = self.event_log().next_call();
         let within = u64::try_from((PATIENCE * 2).as_nanos()).unwrap_or(u64::MAX);
         self.record(RunEvent::CallBegan { call, by: NAME.to_owned(), action, within });
@@ -185,18 +190,13 @@ pub(super) fn timed<T>(message: T, time: Duration) -> Request<T> {
     request
 }
 
-fn revision(header: Option<v1::Header>) -> Revision {
+pub(super) fn revision(header: Option<v1::Header>) -> Revision {
     let revision = header.and_then(|header| header.revision).unwrap_or_default();
     Revision { index: revision.index, position: revision.position }
 }
 
+/// `None` for an address that is imported, or only kept for a guest.
 fn row(info: &v1::AddressInfo) -> Option<(IpAddr, Attachment)> {
-    let key = info.allocation.as_ref()?.attachment.as_ref()?;
-    let attachment = Attachment {
-        node: key.node.as_ref()?.name.clone(),
-        network: key.network.clone(),
-        container: key.container_id.clone(),
-        ifname: key.ifname.clone(),
-    };
-    Some((info.address.parse().ok()?, attachment))
+    let address: IpAddr = info.address.parse().ok()?;
+    client::given_rows(info.allocation.as_ref()?).find(|(given, _)| *given == address)
 }

@@ -96,11 +96,13 @@ pub enum FaultKind {
     NodeInThePast,
     /// The disk of a node is copied to another machine, whose runtime ends the sandboxes that it finds there.
     NodeClone,
+    /// The agent of a node does nothing for a while. Only runs with whereabouts have this.
+    AgentHangs,
 }
 
 impl FaultKind {
     /// All of them.
-    pub const ALL: [FaultKind; 35] = [
+    pub const ALL: [FaultKind; 36] = [
         FaultKind::PartitionMinority,
         FaultKind::PartitionLeader,
         FaultKind::PartitionOneWay,
@@ -136,6 +138,7 @@ impl FaultKind {
         FaultKind::ReplicaInThePast,
         FaultKind::NodeInThePast,
         FaultKind::NodeClone,
+        FaultKind::AgentHangs,
     ];
 
     /// Kinds that a run has at most once. They are drawn after all others, so that a new one does not change what
@@ -148,9 +151,9 @@ impl FaultKind {
         FaultKind::NodeClone,
     ];
 
-    /// Kinds that a run may have several times.
+    /// Kinds that any run may have several times: all but the single ones and [`FaultKind::AgentHangs`].
     pub fn repeated() -> &'static [FaultKind] {
-        &FaultKind::ALL[..FaultKind::ALL.len() - FaultKind::SINGLE.len()]
+        &FaultKind::ALL[..FaultKind::ALL.len() - FaultKind::SINGLE.len() - 1]
     }
 
     /// The name in output and in JSON plans.
@@ -191,6 +194,7 @@ impl FaultKind {
             FaultKind::ReplicaInThePast => "replica-in-the-past",
             FaultKind::NodeInThePast => "node-in-the-past",
             FaultKind::NodeClone => "node-clone",
+            FaultKind::AgentHangs => "agent-hangs",
         }
     }
 }
@@ -280,7 +284,8 @@ pub async fn inject(cluster: Cluster, fault: Fault) {
         | FaultKind::NodeFiles
         | FaultKind::NodeDies
         | FaultKind::NodeInThePast
-        | FaultKind::NodeClone => nodes::inject(&injection).await,
+        | FaultKind::NodeClone
+        | FaultKind::AgentHangs => nodes::inject(&injection).await,
         FaultKind::Upgrade => upgrade::inject(&injection).await,
         FaultKind::OldVolume | FaultKind::ReplicaInThePast => rollback::inject(&injection).await,
     }

@@ -1,4 +1,4 @@
-//! Nodes that reboot, die, lose files, go back to a snapshot, or are copied.
+//! Nodes that reboot, die, lose files, go back to a snapshot, or are copied; and agents that hang.
 
 use super::{FaultKind, Injection};
 
@@ -11,6 +11,7 @@ pub(super) async fn inject(injection: &Injection) {
         FaultKind::NodeFiles => node.lose_files(injection.fault.pick),
         FaultKind::NodeInThePast => node.return_to_snapshot(injection.lasts()).await,
         FaultKind::NodeClone => node.clone_disk().await > 0,
+        FaultKind::AgentHangs => node.hang_agent(injection.lasts()).await,
         // The last node must live, since nothing would call the cluster otherwise.
         _ if nodes.iter().filter(|node| node.lives()).count() < 2 => false,
         _ => node.die(injection.lasts()).await,

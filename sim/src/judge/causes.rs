@@ -20,7 +20,10 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
     let survived = match &change.after {
         Some(owner) => history.survivors.contains_key(owner),
         // A listing of the old owner's node does not show the new owner.
-        None => history.survivors.values().any(|addresses| addresses.contains(&change.address)),
+        None => history.survivors.iter().any(|(owner, addresses)| {
+            let mut claimed = history.kept.get(owner).into_iter().flatten().chain(addresses);
+            claimed.any(|address| *address == change.address)
+        }),
     };
     survived && !history.survivors.contains_key(&owned.owner)
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::client::controller;
+use crate::client::{blue, controller, watch};
+use crate::cluster::{disaster, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
 
@@ -71,6 +72,10 @@ impl Coverage {
         let answers = REQUIRED
             .into_iter()
             .chain(controller::STEPS)
+            .chain(watch::STEPS)
+            .chain(takeover::STEPS)
+            .chain(upkeep::STEPS)
+            .chain([blue::DELETED_BY_FORCE, disaster::NOTICED])
             .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()
     }

@@ -12,7 +12,9 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let alive = victims.iter().filter(|(victim, _)| history.up.contains_key(victim));
+    let alive = victims.iter().filter(|(victim, _)| {
+        history.up.contains_key(victim) || history.range.running.contains_key(victim)
+    });
     alive
         .map(|(victim, _)| Finding {
             guarantee: "G7",

@@ -1,5 +1,5 @@
 //! G12: a pod whose identity returns gets the addresses that it released last, and a virtual machine keeps its
-//! addresses when it migrates.
+//! addresses when it migrates in a network with `liveMigration`.
 
 use super::Finding;
 use super::cool_down::{FASTEST, FORCED_MS};
@@ -9,6 +9,15 @@ use crate::event::{Action, Answer, Attachment, Event, Revision, RunEvent};
 /// Finds launcher pods that come up with other addresses than their virtual machine has.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let RunEvent::InterfaceUp { attachment, addresses } = &event.kind else { return Vec::new() };
+    let is_asked = history
+        .adds_of(attachment)
+        .any(|call| matches!(call.action, Action::Add { live_migration: true, .. }));
+    // Below cluster version 3, only interfaces of the same name share their addresses.
+    let is_renamed =
+        || history.namesakes_of(attachment).iter().any(|other| other.ifname != attachment.ifname);
+    if !is_asked || (history.was_older && is_renamed()) {
+        return Vec::new();
+    }
     let others = history
         .up
         .iter()
@@ -29,8 +38,8 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
 
 /// Finds pods that did not get the addresses that certainly waited for them.
 pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
-    // Without a cool-down nothing waits, and a backup brings back pods that have ended.
-    if history.cluster_began > 0 || history.pools.iter().any(|pool| pool.cool_down_ms == 0) {
+    // A backup brings back pods that have ended.
+    if history.cluster_began > 0 {
         return Vec::new();
     }
     history.observations.iter().filter_map(|seen| got_others(history, seen)).collect()
@@ -38,6 +47,14 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
 
 fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
     let Shows::Allocated { owner, addresses, fresh: true, .. } = &add.shows else { return None };
+    // Without a cool-down nothing waits.
+    let mut pools = history
+        .pools
+        .iter()
+        .filter(|pool| addresses.iter().any(|one| pool.addresses.contains(one)));
+    if pools.any(|pool| pool.cool_down_ms == 0) {
+        return None;
+    }
     let mut earlier = history.namesakes_of(owner);
     earlier.retain(|other| history.adds_of(other).any(|call| call.began <= add.at));
     let releases = earlier.iter().flat_map(|other| {
@@ -55,7 +72,7 @@ fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
     let are_kept = (add.at - release.began) * FASTEST < FORCED_MS * 1_000_000;
     let was_last =
         || earlier.iter().all(|other| *other == last || ended_before(history, other, revision));
-    (had != addresses && are_kept && was_last()).then(|| Finding {
+    (had != addresses && last.ifname == owner.ifname && are_kept && was_last()).then(|| Finding {
         guarantee: "G12",
         at: add.at,
         calls: add.call.into_iter().chain([release.id]).collect(),

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use super::foreign::SharedRange;
+use super::guests::Guests;
 use crate::event::{
-    Action, Answer, Attachment, CallId, Event, FaultStage, Identity, Moment, Pool, ReplicaChange,
-    ReplicaState, Revision, RunEvent, Stamp,
+    Action, Answer, Attachment, CallId, Event, FaultStage, Identity, LeaderState, Moment, Pool,
+    ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
 };
 
 /// A call, with its answer if it has one.
@@ -74,6 +76,8 @@ pub(super) struct RunHistory {
     /// Containers that were running when the previous cluster lost all disks, with their addresses. Their nodes
     /// report them to the new cluster.
     pub survivors: BTreeMap<Attachment, BTreeSet<IpAddr>>,
+    /// The addresses that launcher pods keep for their guests, as their ledgers have them.
+    pub kept: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// Periods in which interfaces were up that are down now.
     were_up: BTreeMap<Attachment, Vec<(Moment, Moment)>>,
     pub pools: Vec<Pool>,
@@ -97,6 +101,12 @@ pub(super) struct RunHistory {
     /// When this cluster began: at 0, or when the previous one lost all disks.
     pub cluster_began: Moment,
     pub now: Moment,
+    pub range: SharedRange,
+    pub guests: Guests,
+    /// The leader was last seen with a cluster version that has G13 and G14.
+    pub keeps_promises: bool,
+    /// It was once seen with a lower one.
+    pub was_older: bool,
 }
 
 impl RunHistory {
@@ -116,8 +126,25 @@ impl RunHistory {
                     self.users.entry(*address).or_default().insert(attachment.clone());
                 }
                 self.up.insert(attachment.clone(), (event.at, addresses.clone()));
+                if let Some(Identity::Vm(vm)) = self.identities.get(attachment)
+                    && self.keeps_promises
+                {
+                    self.guests.launcher_starts(vm, attachment, addresses);
+                }
             }
+            RunEvent::ForeignUp { attachment, address } => {
+                self.range.starts(attachment, *address, event.at)
+            }
+            RunEvent::LauncherKeeps { attachment, addresses } => {
+                self.kept.insert(attachment.clone(), addresses.clone());
+            }
+            RunEvent::RangeDefined(pool) => self.pools.push(pool.clone()),
+            RunEvent::DefinitionChanged => self.range.is_disturbed = true,
+            RunEvent::RoundEnded { node, began } => self.range.round_ends(node, *began, event.at),
+            RunEvent::LeaderHolds(state) => self.leader_holds(state, event.at),
             RunEvent::InterfaceDown { attachment } => {
+                self.range.running.remove(attachment);
+                self.guests.pod_ends(attachment);
                 let Some((since, addresses)) = self.up.remove(attachment) else { return };
                 for address in addresses {
                     self.users.entry(address).or_default().remove(attachment);
@@ -141,6 +168,8 @@ impl RunHistory {
             | RunEvent::Replica { .. }
             | RunEvent::Fault { .. }
             | RunEvent::Controller { .. }
+            | RunEvent::ClaimIgnored { .. }
+            | RunEvent::AddressesListed { .. }
             | RunEvent::Refilled { .. } => {}
         }
     }
@@ -155,7 +184,13 @@ impl RunHistory {
         let open = |ids: &Vec<CallId>| -> Vec<CallId> {
             ids.iter().copied().filter(|id| calls[id].ended.is_none()).collect()
         };
+        self.range.cluster_is_lost();
+        self.guests.cluster_is_lost();
         let next = RunHistory {
+            range: self.range.clone(),
+            guests: self.guests.clone(),
+            was_older: self.was_older,
+            kept: self.kept.clone(),
             adds: self.adds.clone(),
             releases: self.releases.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
             retirements: self.retirements.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
@@ -200,6 +235,7 @@ impl RunHistory {
                 self.retirements.entry(node.clone()).or_default().push(id);
             }
             Action::CreatePool(pool) | Action::UpdatePool(pool) => self.pools.push(pool.clone()),
+            Action::SetHandover(step) => self.range.handover_begins(*step),
             Action::List { .. } => {}
         }
         let (action, known_before) = (action.clone(), self.newest);
@@ -211,6 +247,9 @@ impl RunHistory {
         call.ended = Some((at, answer.clone()));
         let Some(revision) = revision(answer) else { return };
         self.newest = self.newest.max(revision);
+        if let Action::SetHandover(step) = call.action {
+            self.range.handover_is_done(step, at);
+        }
         let shows = match (&call.action, answer) {
             (Action::Add { attachment, stamp, .. }, Answer::Allocated { addresses, fresh, .. }) => {
                 let (owner, addresses) = (attachment.clone(), addresses.clone());
@@ -229,6 +268,19 @@ impl RunHistory {
             self.changes.entry(revision).or_insert(id);
         }
         self.observations.push(Observation { revision, at, call: Some(id), shows });
+    }
+
+    fn leader_holds(&mut self, state: &LeaderState, at: Moment) {
+        // It has been replaced, or has not applied the entries of earlier terms yet.
+        if state.applied < self.newest.index || state.version == 0 {
+            return;
+        }
+        self.keeps_promises = state.keeps_promises();
+        if !self.keeps_promises {
+            self.was_older = true;
+            self.guests = Guests::default();
+        }
+        self.range.leader_holds(state, self.cluster_began, at);
     }
 
     fn holds(&mut self, holding: &ReplicaState, at: Moment) {

@@ -7,8 +7,9 @@
 //!
 //! - `history`: calls with their answers, interfaces, pools and replicas.
 //! - `ownership`: who owned an address, in the order of revisions.
+//! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_unique` to `g12_steady`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_unique` to `g14_guest`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -16,6 +17,7 @@ use crate::event::{CallId, Event, Moment, RunEvent};
 mod causes;
 mod cool_down;
 pub mod coverage;
+mod foreign;
 mod g01_unique;
 mod g02_committed;
 mod g03_idempotent;
@@ -27,6 +29,9 @@ mod g08_linearizable;
 mod g09_durable;
 mod g10_bounded;
 mod g12_steady;
+mod g13_watchful;
+mod g14_guest;
+mod guests;
 mod history;
 mod liveness;
 mod one_sandbox;
@@ -39,7 +44,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G12`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G14`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -63,6 +68,10 @@ pub fn promise(guarantee: &str) -> &'static str {
         "G9" => "an acknowledged change is never lost",
         "G10" => "every call ends within its deadline",
         "G12" => "an address stays with a name that returns",
+        "G13" => {
+            "the cluster learns the addresses that whereabouts has given, and gives them to no new pod"
+        }
+        "G14" => "no other pod gets an address that a running virtual machine has had",
         "cool-down" => "a released address rests for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
@@ -85,7 +94,7 @@ impl Judge {
     /// Takes the next event. Returns a finding if the event shows that a guarantee is broken.
     pub fn observe(&mut self, event: &Event) -> Option<Finding> {
         type Check = fn(&RunHistory, &Event) -> Vec<Finding>;
-        const CHECKS: [Check; 11] = [
+        const CHECKS: [Check; 13] = [
             g01_unique::on_event,
             g02_committed::on_event,
             g03_idempotent::on_event,
@@ -96,6 +105,8 @@ impl Judge {
             g09_durable::on_event,
             g10_bounded::on_event,
             g12_steady::on_event,
+            g13_watchful::on_event,
+            g14_guest::on_event,
             liveness::on_event,
         ];
         if event.kind == RunEvent::AllDisksLost {

@@ -6,7 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::{Finding, Judge};
 use crate::event::{
-    Action, Answer, Attachment, Event, Pool, ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
+    Action, Answer, Attachment, Event, LeaderState, Pool, RangeService, ReplicaChange,
+    ReplicaState, Revision, RunEvent, Stamp,
 };
 
 mod coverage;
@@ -16,6 +17,7 @@ mod liveness;
 mod ownership;
 mod release;
 mod requests;
+mod watching;
 
 const MS: u64 = 1_000_000;
 
@@ -112,6 +114,15 @@ impl ScriptedRun {
         self.record(RunEvent::ReplicaHolds(ReplicaState { replica, applied, digest, rows }));
     }
 
+    fn leader_holds(&mut self, version: u32, range: RangeService, is_recovering: bool) {
+        self.record(RunEvent::LeaderHolds(LeaderState {
+            applied: 2,
+            version,
+            is_recovering,
+            range,
+        }));
+    }
+
     fn settle(&mut self) {
         self.record(RunEvent::FaultsOver);
         self.record(RunEvent::Settled);
@@ -169,7 +180,14 @@ fn add(owner: &Attachment, uid: &str, ns: u64) -> Action {
 fn add_from(owner: &Attachment, uid: &str, ns: u64, pools: &[&str]) -> Action {
     let slots = pools.iter().map(|pool| vec![(*pool).to_owned()]).collect();
     let (attachment, pod_uid) = (owner.clone(), uid.to_owned());
-    Action::Add { attachment, pod_uid, identity: None, stamp: stamp(ns), slots }
+    Action::Add {
+        attachment,
+        pod_uid,
+        identity: None,
+        live_migration: true,
+        stamp: stamp(ns),
+        slots,
+    }
 }
 
 fn del(owner: &Attachment, ns: u64) -> Action {
@@ -230,7 +248,7 @@ fn the_same_run_has_the_same_findings_each_time() {
 #[test]
 fn every_finding_has_a_promise_that_explains_it() {
     let others = ["cool-down", "one-sandbox", "liveness", "panicked"].map(str::to_owned);
-    for guarantee in (1..=10).map(|n| format!("G{n}")).chain(others) {
+    for guarantee in (1..=10).chain(12..=14).map(|n| format!("G{n}")).chain(others) {
         assert_ne!(super::promise(&guarantee), super::promise("?"), "{guarantee}");
     }
 }

@@ -1,0 +1,74 @@
+//! G13: an address that a running sandbox has from whereabouts, in a range that Quorate serves, is known to the cluster
+//! within one round of its node's agent, and from then on no new pod gets it. A takeover has no such window.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use super::Finding;
+use super::history::{RunHistory, name};
+use crate::event::{Attachment, Event, Moment, RunEvent};
+
+/// Finds addresses that both plugins have given, and addresses of whereabouts that the cluster does not know.
+pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
+    let finding = |pod: Option<&Attachment>, message| {
+        let calls = pod.into_iter().flat_map(|pod| history.adds_of(pod)).map(|call| call.id);
+        Finding { guarantee: "G13", at: event.at, calls: calls.collect(), message }
+    };
+    match &event.kind {
+        RunEvent::InterfaceUp { attachment, addresses } => {
+            let began = history.adds_of(attachment).map(|call| call.began).min();
+            let is_covered = |other: &Attachment| {
+                !history.range.is_disturbed || began.is_some_and(|at| is_known(history, other, at))
+            };
+            let both = history.range.running.iter();
+            both.filter(|(other, one)| addresses.contains(&one.address) && is_covered(other))
+                .map(|(other, one)| {
+                    let (new, address, old) = (name(attachment), one.address, name(other));
+                    let text = format!("{new} got {address}, which {old} has from whereabouts");
+                    finding(Some(attachment), text)
+                })
+                .collect()
+        }
+        RunEvent::ForeignUp { attachment, address } if !history.range.is_disturbed => {
+            let users = history.users.get(address).into_iter().flatten();
+            users
+                .map(|other| {
+                    let (new, old) = (name(attachment), name(other));
+                    let text = format!(
+                        "whereabouts gave {address} to {new} in a takeover, but {old} has it"
+                    );
+                    finding(Some(other), text)
+                })
+                .collect()
+        }
+        RunEvent::AddressesListed { began, addresses } => unknown(history, *began, addresses)
+            .map(|text| finding(None, text))
+            .into_iter()
+            .collect(),
+        RunEvent::ClaimIgnored { attachment, began } if is_known(history, attachment, *began) => {
+            let text = format!(
+                "the node of {} reported an imported address that the cluster has lost, but no recovery began",
+                name(attachment)
+            );
+            vec![finding(None, text)]
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Had the window of a sandbox closed before that time?
+fn is_known(history: &RunHistory, sandbox: &Attachment, before: Moment) -> bool {
+    let known = history.range.running.get(sandbox).and_then(|one| one.known);
+    history.keeps_promises && known.is_some_and(|at| at <= before)
+}
+
+fn unknown(history: &RunHistory, began: Moment, listed: &BTreeSet<IpAddr>) -> Option<String> {
+    let mut all = history.range.running.iter();
+    let (attachment, sandbox) =
+        all.find(|(of, one)| is_known(history, of, began) && !listed.contains(&one.address))?;
+    Some(format!(
+        "{} has {} from whereabouts and its window has closed, but the cluster does not know the address",
+        name(attachment),
+        sandbox.address
+    ))
+}
