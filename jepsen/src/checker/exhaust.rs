@@ -167,7 +167,7 @@ impl<'a> PoolChanges<'a> {
             let what = format!("{after}, while {unused} others had never been used");
             return Some(finding("cool-down", what, &shown));
         }
-        let older = self.free_for_longer(subject, before, assignment)?;
+        let older = self.free_for_longer(subject, range, before, assignment)?;
         let what = format!("{after}, while {} had been free for longer", older.address);
         Some(finding("cool-down", what, &[older.operation, before.operation, assignment.operation]))
     }
@@ -207,6 +207,7 @@ impl<'a> PoolChanges<'a> {
     fn free_for_longer(
         &self,
         subject: Subject<'_>,
+        range: &StablePool,
         released: &Change<'a>,
         assignment: &Change<'a>,
     ) -> Option<&Change<'a>> {
@@ -239,7 +240,9 @@ impl<'a> PoolChanges<'a> {
             let first = number(release.address) < number(released.address);
             release.ended + 2 * CLOCK_TOLERANCE < released.operation.began && (calm || first)
         };
-        self.releases.iter().filter(released_earlier).find(free)
+        // A DEL names no pool, so these are the releases of all pools.
+        let releases = self.releases.iter().filter(|release| range.contains(release.address));
+        releases.filter(released_earlier).find(free)
     }
 }
 
@@ -381,6 +384,14 @@ mod tests {
         let mut history = full();
         history.add("g", 1, at(6_000, 6_001), "10.0.0.2", true);
         assert_eq!(history.guarantees(super::check), ["cool-down"]);
+    }
+
+    #[test]
+    fn an_earlier_release_in_another_pool_does_not_count() {
+        let mut history = full();
+        history.release("other", 2, at(50, 51), &["9.0.0.1"]);
+        history.add("g", 1, at(6_000, 6_001), "10.0.0.1", true);
+        assert_eq!(history.check(super::check).outcome, Outcome::Valid);
     }
 
     #[test]
