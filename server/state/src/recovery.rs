@@ -16,8 +16,8 @@ use crate::version::Rule;
 pub enum ReportStatus {
     /// The node has reported all its addresses, or an operator has decided in its place.
     Done,
-    /// The node has to report again: one of its addresses may belong to another node, which has to
-    /// report first, or its foreign addresses may be in a pool that is newer than its report.
+    /// The node has to report again: one of its addresses may belong to another node, or its
+    /// foreign addresses may be in a pool that is newer than its report.
     Waiting,
     /// The node has not reported.
     Missing,

@@ -20,7 +20,7 @@ use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Kept};
 use crate::recovery::is_same_address;
 use crate::state::State;
-use crate::types::{AttachmentKey, Dns, Pod, PoolKey};
+use crate::types::{AttachmentKey, Dns, NodeKey, Pod, PoolKey};
 use crate::version::Rule;
 
 /// Most allocations of one virtual machine that count: the newest ones.
@@ -152,21 +152,24 @@ impl Apply<'_> {
         self.keep(heirs, as_kept(ended, held))
     }
 
-    /// Takes an address from the other virtual machines that only keep it. They have it from an
-    /// allocation that was out of date: the cluster has given it to the claimant since.
-    pub(super) fn stop_keeping(&mut self, claimed: &Claimed, claim: &Claim) {
+    /// Takes an address from the other virtual machines that only keep it, and returns their nodes.
+    /// They may have it from an allocation that was out of date.
+    pub(super) fn stop_keeping(&mut self, claimed: &Claimed, claim: &Claim) -> Vec<NodeKey> {
         let is_it = |held: &Assigned| is_same_address(held, claimed);
         let owners =
             self.state.owners_of(&claimed.space, claimed.address.addr()).map(Packed::unpack);
         let keepers = owners.filter(|owner| {
             owner.kept().any(is_it) && !self.state.is_same_vm(&claim.attachment, &claim.pod, owner)
         });
+        let mut nodes = Vec::new();
         for mut keeper in keepers.map(Arc::unwrap_or_clone).collect::<Vec<_>>() {
             for held in keeper.addresses.extract_if(.., |held| is_it(held)).collect::<Vec<_>>() {
                 self.event(EventKind::Collected, &held.pool, held.address.addr(), &keeper);
             }
             self.store(&keeper);
+            nodes.push(keeper.attachment.node);
         }
+        nodes
     }
 
     /// Gives an address to the first of these allocations that has room, if possible to one in the

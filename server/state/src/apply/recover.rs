@@ -238,7 +238,11 @@ impl Apply<'_> {
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
                 || {
-                    self.stop_keeping(claimed, claim);
+                    for node in self.stop_keeping(claimed, claim) {
+                        // Its ledger says whether a guest has the address too.
+                        self.ask_again(&node);
+                        waits |= node == report.node;
+                    }
                     self.claim_address(claimed, claim)
                 },
                 |held| ClaimResult::Granted(Box::new(Assigned { kept: None, ..held.clone() })),
@@ -282,6 +286,14 @@ impl Apply<'_> {
             }
         }
         waits
+    }
+
+    /// Lets the recovery wait for another report of a node that has reported.
+    fn ask_again(&mut self, node: &NodeKey) {
+        if self.state.report_status(node) == Some(ReportStatus::Done) {
+            let known = self.state.nodes.get(node).cloned().unwrap_or_default();
+            self.write(Write::Node(node.clone(), Some(Node { waits: true, ..known })));
+        }
     }
 
     /// The stored allocation of the attachment, if all its addresses are claimed. Otherwise it is
