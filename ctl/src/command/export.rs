@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use quorate_proto::v1;
-use serde_json::{Map, json};
+use serde_json::json;
 
 use super::{handovers, print_note, spaces};
 use crate::cli::takeover::ExportArgs;
@@ -18,8 +18,6 @@ use crate::output;
 use crate::session::Session;
 use crate::view::takeover::{ObjectList, some_of};
 
-/// So many entries with the longest names fit into one argument of a program, which has at most 128 KiB.
-const PATCH_ENTRIES: usize = 200;
 const DRY_RUN: &str = "--dry-run=server";
 
 pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ExportArgs) -> Result<()> {
@@ -126,24 +124,21 @@ pub(super) async fn check_spaces(
     Ok(())
 }
 
-/// Writes the objects with kubectl. Patches entries where it can: a busy pool changes faster than it can be replaced.
+/// Writes the objects with kubectl.
 pub(super) fn write(kubectl: &Kubectl, export: &Export<'_>) -> Result<()> {
-    let (mut create, mut replace) = (Vec::new(), Vec::new());
+    let mut create = Vec::new();
     for (name, update) in &export.pools {
         if update.present.is_none() {
             create.push(export.whole_pool(name, update));
-        } else if update.contested {
-            replace.push(export.whole_pool(name, update));
-        } else {
-            for entries in Vec::from_iter(update.entries.clone()).chunks(PATCH_ENTRIES) {
-                let patch = json!({"spec": {"allocations": Map::from_iter(entries.to_vec())}});
-                let words = edit::patch(Kind::Pools.resource(), &export.namespace, name, &patch);
-                kubectl.run(&words.each_ref().map(String::as_str), b"")?;
-            }
+            continue;
+        }
+        for patch in update.patches() {
+            let words = edit::patch(Kind::Pools.resource(), &export.namespace, name, &patch);
+            kubectl.run(&words.each_ref().map(String::as_str), b"")?;
         }
     }
     create.extend_from_slice(&export.new_reservations);
-    replace.extend_from_slice(&export.changed_reservations);
+    let replace = export.changed_reservations.clone();
     for (verb, items) in [("replace", replace), ("create", create)] {
         if !items.is_empty() {
             kubectl.run(&[verb, "-f", "-"], &serde_json::to_vec(&ObjectList::new(items))?)?;

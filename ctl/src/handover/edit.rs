@@ -161,8 +161,9 @@ fn spelling(object: &Map<String, Value>, key: &str) -> String {
     spelling_in(object, key).unwrap_or(key).to_owned()
 }
 
-/// The arguments of kubectl for a merge patch.
+/// The arguments of kubectl for a merge patch, or for a list of operations.
 pub(crate) fn patch(kind: &str, namespace: &str, name: &str, patch: &Value) -> [String; 9] {
+    let form = if patch.is_array() { "json" } else { "merge" };
     let patch = crate::text::escape_json(&patch.to_string());
-    ["patch", kind, name, "-n", namespace, "--type", "merge", "-p", &patch].map(str::to_owned)
+    ["patch", kind, name, "-n", namespace, "--type", form, "-p", &patch].map(str::to_owned)
 }

@@ -17,6 +17,8 @@ use crate::foreign::{
 
 const API_VERSION: &str = "whereabouts.cni.cncf.io/v1alpha1";
 const RESERVATION: &str = "OverlappingRangeIPReservation";
+/// So many entries with the longest names fit into one argument of a program, which has at most 128 KiB.
+const PATCH_ENTRIES: usize = 200;
 
 /// The fields that the CRDs of whereabouts take. They changed in its release 0.8.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,8 +61,37 @@ pub(crate) struct PoolUpdate<'a> {
     range: IpNet,
     /// By offset.
     pub(crate) entries: Map<String, Value>,
-    /// whereabouts could give one of the addresses meanwhile, so the pool must still be as it was read.
-    pub(crate) contested: bool,
+    /// The offsets that whereabouts could give meanwhile, with the entries that were read there.
+    contested: BTreeMap<String, Option<&'a Entry>>,
+}
+
+impl PoolUpdate<'_> {
+    /// The patches that add the entries to the present pool. A busy pool changes faster than it can be replaced, so
+    /// each fails only if one of its own entries has changed.
+    pub(crate) fn patches(&self) -> Vec<Value> {
+        let (contested, safe): (Vec<_>, Vec<_>) =
+            self.entries.clone().into_iter().partition(|(at, _)| self.contested.contains_key(at));
+        let merges = safe
+            .chunks(PATCH_ENTRIES)
+            .map(|entries| json!({"spec": {"allocations": Map::from_iter(entries.to_vec())}}));
+        let guarded = contested.chunks(PATCH_ENTRIES / 2).map(|entries| {
+            entries.iter().flat_map(|(offset, new)| self.replace_unchanged(offset, new)).collect()
+        });
+        guarded.chain(merges).collect()
+    }
+
+    /// The operations of a JSON patch that write an entry, unless whereabouts has given its address since it was read.
+    fn replace_unchanged(&self, offset: &str, new: &Value) -> [Value; 2] {
+        let path = format!("/spec/allocations/{offset}");
+        // Kubernetes takes a missing key for null.
+        let test = match self.contested.get(offset).copied().flatten() {
+            Some(old) => {
+                json!({"op": "test", "path": format!("{path}/id"), "value": old.container_id})
+            }
+            None => json!({"op": "test", "path": path, "value": null}),
+        };
+        [test, json!({"op": "add", "path": path, "value": new})]
+    }
 }
 
 /// What whereabouts lacks.
@@ -167,7 +198,7 @@ impl<'a> Export<'a> {
                 update
                     .entries
                     .insert(offset.to_string(), schema.entry(container_id, &holding.pod, ifname));
-                update.contested |= contested;
+                update.contested.extend(contested.then(|| (offset.to_string(), entry)));
             } else if holding.imported || entry.is_none_or(|entry| entry.pod != holding.pod) {
                 continue;
             }
@@ -184,7 +215,7 @@ impl<'a> Export<'a> {
             let present =
                 pools.find(|pool| pool.meta.name == *name && pool.meta.namespace == self.namespace);
             let range = present.map_or(net, |pool| pool.range);
-            PoolUpdate { present, range, entries: Map::new(), contested: false }
+            PoolUpdate { present, range, entries: Map::new(), contested: BTreeMap::new() }
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
 
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +77,22 @@ impl Api {
         self.version += 1;
         object["metadata"]["resourceVersion"] = json!(self.version.to_string());
         Ok(())
+    }
+
+    /// Applies a JSON patch, whole or not at all. A missing key passes a test for null.
+    pub(crate) fn operate(&mut self, kind: Kind, key: &str, operations: &[Value]) -> Result<()> {
+        let mut object = self.get(kind, key).clone();
+        for operation in operations {
+            let (path, value) = (text(&operation["path"]), &operation["value"]);
+            let (parent, name) = path.rsplit_once('/').context("(Invalid): not a path")?;
+            let parent = object.pointer_mut(parent).context("(Invalid): the path is missing")?;
+            match text(&operation["op"]) {
+                "test" => ensure!(parent[name] == *value, "(Invalid): the test of {path} failed"),
+                "add" => parent[name].clone_from(value),
+                other => bail!("(BadRequest): the model does not know {other:?}"),
+            }
+        }
+        self.replace(kind, key, &object)
     }
 
     pub(crate) fn replace(&mut self, kind: Kind, key: &str, object: &Value) -> Result<()> {

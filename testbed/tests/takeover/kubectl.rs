@@ -74,6 +74,10 @@ fn run(api: &Mutex<Api>, arguments: &[&str], input: &str) -> Result<String> {
             let patch = serde_json::from_str(patch)?;
             api.lock().patch(kind(of)?, &format!("{namespace}/{name}"), &patch)?;
         }
+        ["patch", of, name, "-n", namespace, "--type", "json", "-p", patch] => {
+            let operations: Vec<Value> = serde_json::from_str(patch)?;
+            api.lock().operate(kind(of)?, &format!("{namespace}/{name}"), &operations)?;
+        }
         [verb @ ("create" | "replace"), "-f", "-"] => {
             let input: Value = serde_json::from_str(input)?;
             let objects =

@@ -12,8 +12,8 @@ use crate::handover::claims::Claims;
 use crate::handover::export::Export;
 use crate::handover::spans::Spans;
 
-/// An export fails if whereabouts changes the same object meanwhile, which in a busy pool it mostly does.
-const EXPORT_ATTEMPTS: usize = 100;
+/// An export fails if whereabouts changes one of the same entries or reservations meanwhile.
+const EXPORT_ATTEMPTS: usize = 20;
 
 impl Takeover<'_> {
     /// Returns whether the copy is complete, and the definitions are unchanged.

@@ -160,3 +160,35 @@ async fn too_many_ranges_are_refused_before_one_is_closed() {
     site.expect("takeover shop/dual --yes --patch", 1, "would make 257 handovers");
     assert_eq!(handovers(&site).await.handovers[0].revision, before);
 }
+
+/// A way back before its last export, in which whereabouts has an old entry for the address of pod `a`. `change` is a
+/// filter of jq for the objects, and runs between each reading and writing of that entry.
+async fn before_a_contested_export(change: &str) -> Site {
+    let site = Site::with(&[blue("quorate"), pool(&[])]).await;
+    assert_eq!(site.start("a"), Some(1));
+    by_hand(&site, "--back", "Step 4");
+    site.put(pool(&[(1, "stale")]));
+    let hook = site.cluster.folder().join("before-json-patch");
+    std::fs::write(hook, format!("change '{change}'")).unwrap();
+    site
+}
+
+const POOL: &str = r#"(.items[] | select(.kind == "IPPool"))"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_gets_into_a_pool_that_changes_all_the_time() {
+    let busy = r#".spec.allocations["9"] = {id: "x", podref: "shop/x"} | .metadata.resourceVersion += "1""#;
+    let site = before_a_contested_export(&format!("{POOL} |= ({busy})")).await;
+    by_hand(&site, "--back", "Step 6");
+    let entries = &site.spec("10.5.0.0-24")["allocations"];
+    assert_eq!([&entries["1"]["podref"], &entries["9"]["podref"]], ["shop/a", "shop/x"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_leaves_an_entry_that_whereabouts_has_just_given() {
+    let given = r#".spec.allocations["1"] = {id: "new", podref: "shop/new"}"#;
+    let ended = r#"del(.items[] | select(.kind == "Pod"))"#;
+    let site = before_a_contested_export(&format!("{POOL}{given} | {ended}")).await;
+    by_hand(&site, "--back", "Trying again");
+    assert_eq!(site.spec("10.5.0.0-24")["allocations"]["1"]["podref"], "shop/new");
+}
