@@ -61,6 +61,10 @@ nodes:
   # -- Folder of the CNI plugins on the nodes, if it is not that of the layout.
   # @ {pattern: "^(/.+)?$"}
   cniBinDir: ""
+  # -- The `cniDir` of Multus, if it is not `/var/lib/cni/multus`. Its cached results show the agents which pods have
+  # addresses from whereabouts.
+  # @ {type: [string, "null"], pattern: "^(/[^,]+)?$"}
+  multusCniDir: ""
 
 agent:
   # -- Port for probes and metrics, on the loopback address of each node.

@@ -24,6 +24,10 @@ VARIANTS = {
     # `pods_get_the_certificates_of_cert_manager` stands in for it: the files are not those of `certs init`.
     "tls.method=certManager": {"binaries_accept_their_settings"},
     "agent.uninstall=true": set(),
+    "nodes.multusCniDir=/var/lib/multus/": set(),
+    "nodes.multusCniDir=/var/lib/cni": set(),
+    # As after `helm upgrade --reuse-values` from 0.2.0.
+    "nodes.multusCniDir=null": set(),
     # The agent that answers the probes runs on the default port.
     "agent.port=7702": {"probes_use_existing_paths"},
     "server.spread=false,server.nodeSelector=null": {"replicas_are_on_different_nodes"},

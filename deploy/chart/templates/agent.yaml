@@ -1,4 +1,5 @@
 {{- $layout := include "quorate.layout" . | fromYaml }}
+{{- $multusResults := print (.Values.nodes.multusCniDir | default "/var/lib/cni/multus") "/results" | clean }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -69,6 +70,9 @@ spec:
             {{- if ne (int .Values.agent.port) 7602 }}
             - --http-listen=127.0.0.1:{{ .Values.agent.port }}
             {{- end }}
+            {{- if ne $multusResults "/var/lib/cni/multus/results" }}
+            - {{ print "--cni-cache-dir=/var/lib/cni/results," $multusResults | quote }}
+            {{- end }}
             {{- if .Values.agent.uninstall }}
             - --uninstall-when-empty
             {{- end }}
@@ -114,7 +118,9 @@ spec:
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
             # Cached CNI results show which containers have addresses from the plugin that Quorate takes over from.
             - { name: cni-results, mountPath: /var/lib/cni/results, readOnly: true }
-            - { name: multus-results, mountPath: /var/lib/cni/multus/results, readOnly: true }
+            {{- if ne $multusResults "/var/lib/cni/results" }}
+            - { name: multus-results, mountPath: {{ quote $multusResults }}, readOnly: true }
+            {{- end }}
             # HostToContainer makes network namespaces visible that are created later. Without it, the agent cannot see which
             # containers are gone, and releases nothing for them.
             - { name: netns, mountPath: /run/netns, readOnly: true, mountPropagation: HostToContainer }
@@ -126,7 +132,9 @@ spec:
       volumes:
         {{- include "quorate.pluginVolumes" . | nindent 8 }}
         - { name: cni-results, hostPath: { path: /var/lib/cni/results, type: DirectoryOrCreate } }
-        - { name: multus-results, hostPath: { path: /var/lib/cni/multus/results, type: DirectoryOrCreate } }
+        {{- if ne $multusResults "/var/lib/cni/results" }}
+        - { name: multus-results, hostPath: { path: {{ quote $multusResults }}, type: DirectoryOrCreate } }
+        {{- end }}
         - { name: netns, hostPath: { path: /run/netns, type: DirectoryOrCreate } }
         {{- range $name, $path := $layout.runtimes }}
         - { name: {{ $name }}, hostPath: { path: {{ $path }}, type: DirectoryOrCreate } }

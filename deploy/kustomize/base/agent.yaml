@@ -103,7 +103,7 @@ spec:
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
             # Cached CNI results show which containers have addresses from the plugin that Quorate takes over from.
             - { name: cni-results, mountPath: /var/lib/cni/results, readOnly: true }
-            - { name: multus-results, mountPath: /var/lib/cni/multus/results, readOnly: true }
+            - { name: multus-results, mountPath: "/var/lib/cni/multus/results", readOnly: true }
             # HostToContainer makes network namespaces visible that are created later. Without it, the agent cannot see which
             # containers are gone, and releases nothing for them.
             - { name: netns, mountPath: /run/netns, readOnly: true, mountPropagation: HostToContainer }
@@ -118,7 +118,7 @@ spec:
         # Nodes of k3d have no machine id. An empty file means the same.
         - { name: machine-id, hostPath: { path: /etc/machine-id, type: FileOrCreate } }
         - { name: cni-results, hostPath: { path: /var/lib/cni/results, type: DirectoryOrCreate } }
-        - { name: multus-results, hostPath: { path: /var/lib/cni/multus/results, type: DirectoryOrCreate } }
+        - { name: multus-results, hostPath: { path: "/var/lib/cni/multus/results", type: DirectoryOrCreate } }
         - { name: netns, hostPath: { path: /run/netns, type: DirectoryOrCreate } }
         - { name: containerd, hostPath: { path: /run/containerd, type: DirectoryOrCreate } }
         - { name: crio, hostPath: { path: /run/crio, type: DirectoryOrCreate } }

@@ -181,7 +181,8 @@ impl Reconciler {
             .unwrap_or_default();
         Some(format!(
             "pod {}/{} runs with an imported address, but has no cached CNI result in {:?}. If Multus has another \
-             cniDir, set --cni-cache-dir to its folder `results`. If the file was removed, delete the pod",
+             cniDir, set the chart's nodes.multusCniDir, or --cni-cache-dir to its folder `results`. If the file was \
+             removed, delete the pod",
             pod.namespace, pod.name, self.settings.cache_dirs
         ))
     }
