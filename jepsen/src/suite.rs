@@ -21,8 +21,8 @@ impl Item {
     }
 }
 
-/// Every workload and every kind of fault at least once. It takes about fifteen minutes.
-pub const FULL: [Item; 18] = [
+/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 25 minutes.
+pub const FULL: [Item; 23] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -38,7 +38,12 @@ pub const FULL: [Item; 18] = [
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },
     Item { options: &SMALL, ..Item::new("deployment", &["clock"], 25) },
-    Item::new("takeover", &["kill-leader", "partition-leader", "pause-all"], 40),
+    Item::new("takeover", &["partition"], 70),
+    Item::new("takeover", &["link", "leader"], 70),
+    Item::new("takeover", &["kill", "pause", "power"], 70),
+    Item::new("takeover", &["disk", "clock"], 70),
+    Item::new("takeover", &["bitrot", "rollback"], 70),
+    Item::new("takeover", &["wipe", "membership"], 70),
     Item::new("takeover", &["restore-backup"], 30),
     Item::new("takeover", &["old-volumes"], 30),
 ];
@@ -171,7 +176,8 @@ mod tests {
     #[test]
     fn the_suite_has_every_workload_and_every_kind_of_fault() {
         let known: BTreeSet<&str> = nemesis::all().iter().map(|kind| kind.name).collect();
-        assert_eq!(kinds(&FULL), known);
+        let takeovers = Vec::from_iter(FULL.into_iter().filter(|item| item.workload == "takeover"));
+        assert_eq!(kinds(&takeovers), known);
         let used: BTreeSet<&str> = FULL.iter().map(|item| item.workload).collect();
         let known: BTreeSet<&str> = workload::all().iter().map(|workload| workload.name).collect();
         assert_eq!(used, known);

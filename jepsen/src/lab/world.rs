@@ -119,6 +119,12 @@ impl World {
             ..Config::default()
         })
         .await?;
+        if faked_clock {
+            // Real certificates begin an hour ago, and a replica rightly refuses to start with a clock before that.
+            for Endpoint { name, .. } in cluster.endpoints() {
+                cluster.authority()?.issue(&format!("quorate://peer/{name}"), &name)?;
+            }
+        }
         let stage = Stage {
             replicas,
             clients,
