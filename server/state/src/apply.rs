@@ -137,6 +137,10 @@ impl Apply<'_> {
         let before = self.state.cluster.version;
         self.state.cluster.version = before.max(version);
         let begins = |rule: Rule| before < rule.since() && rule.since() <= version;
+        if begins(Rule::WatchesForeign) {
+            // Earlier reports lack the foreign and the kept addresses.
+            self.ask_all_again();
+        }
         if begins(Rule::KeepsGuestAddresses) {
             self.keep_resting_addresses();
         }

@@ -232,7 +232,7 @@ pub(super) fn of_other_launcher<'a>(
     let shared = |launcher: &Allocation| {
         state.is_confirmed(launcher).then(|| movable(state, request, slots, launcher))?
     };
-    if !state.follows(Rule::KeepsGuestAddresses) || planted::is(Bug::DropsGuestAddress) {
+    if !state.keeps_guest_addresses() {
         return state.launchers(attachment, pod).find_map(|launcher| shared(&launcher));
     }
     // In a recovery, such a launcher pod may not have got back yet what it keeps for the guest.

@@ -166,7 +166,9 @@ impl Apply<'_> {
         }
         let written = (size > 0).then(|| self.store_foreign(new, &added, routers));
         replaced.iter().for_each(|old| self.rest_unowned(old, None));
-        written
+        let written = written?;
+        self.keep_for_found(&written.attachment, &written.pod);
+        self.state.allocations.get(&written.attachment).map(Arc::unwrap_or_clone)
     }
 
     /// The addresses that an allocation does not have yet and can get, each once, with their pools.

@@ -39,11 +39,13 @@ impl Apply<'_> {
     }
 
     /// Lets an address rest that was just released. One that was only kept waits for no pod: a
-    /// virtual machine starts again with the address of its last launcher pod.
+    /// virtual machine starts again with the address of its last launcher pod. But in a recovery,
+    /// that machine may have a launcher pod which is not known yet.
     pub(super) fn cool_down(&mut self, held: &Assigned, owner: &Allocation) {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
-        let identity = identity.filter(|_| held.kept.is_none());
+        let identity =
+            identity.filter(|_| held.kept.is_none() || self.state.cluster.recovering.is_some());
         let rest_ms = self.rest_ms(space, address, identity.is_some());
         if self.now().plus_ms(rest_ms) <= self.now() {
             return;
@@ -51,6 +53,9 @@ impl Apply<'_> {
         let after =
             |name: &String| self.after_last_release(space, address, name, &owner.attachment);
         let released = identity.as_ref().and_then(after).unwrap_or_default().max(self.now());
+        // The pod's own address counts as the last one.
+        let is_before = identity.is_some() && held.kept.is_some();
+        let released = ClusterTime(released.0.saturating_sub(u64::from(is_before)));
         let cooling = Cooling {
             released,
             until: released.plus_ms(rest_ms),

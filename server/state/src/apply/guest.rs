@@ -12,15 +12,14 @@ use quorate_proto::limits::MAX_KEPT;
 
 use crate::apply::Apply;
 use crate::apply::choice::Choice;
-use crate::command::{Allocate, Claim, Claimed};
-use crate::identity::is_same_interface;
+use crate::command::Allocate;
+use crate::identity::{Vm, is_same_interface};
 use crate::outcome::EventKind;
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Kept};
-use crate::recovery::is_same_address;
 use crate::state::State;
-use crate::types::{AttachmentKey, Dns, NodeKey, Pod, PoolKey};
+use crate::types::{AttachmentKey, Dns, Pod, PoolKey};
 use crate::version::Rule;
 
 /// Most allocations of one virtual machine that count: the newest ones.
@@ -36,10 +35,15 @@ pub(super) struct Launchers {
 }
 
 impl State {
+    /// Whether launcher pods keep the addresses of the earlier ones.
+    pub(super) fn keeps_guest_addresses(&self) -> bool {
+        self.follows(Rule::KeepsGuestAddresses) && !planted::is(Bug::DropsGuestAddress)
+    }
+
     /// Empty for other pods than launcher pods, and below cluster version 3.
     pub(super) fn launchers_around(&self, attachment: &AttachmentKey, pod: &Pod) -> Launchers {
         let mut found = Launchers::default();
-        if !self.follows(Rule::KeepsGuestAddresses) || planted::is(Bug::DropsGuestAddress) {
+        if !self.keeps_guest_addresses() {
             return found;
         }
         for launcher in self.all_launchers(attachment, pod).take(MAX_LAUNCHERS) {
@@ -128,7 +132,9 @@ impl Launchers {
 impl Apply<'_> {
     /// Adds the addresses of the other launcher pods to a new allocation.
     pub(super) fn inherit(&self, new: &mut Allocation, slots: &[Vec<Choice>]) {
-        let launchers = self.state.launchers_around(&new.attachment, &new.pod);
+        let mut launchers = self.state.launchers_around(&new.attachment, &new.pod);
+        // In a recovery, the addresses of the others may belong to other pods by now.
+        launchers.others.retain(|other| self.state.is_confirmed(other));
         for held in launchers.inheritance(&new.attachment, slots) {
             if has_room(new, &held) && self.state.may_keep(new, &held) {
                 new.addresses.push(held);
@@ -152,26 +158,6 @@ impl Apply<'_> {
         self.keep(heirs, as_kept(ended, held))
     }
 
-    /// Takes an address from the other virtual machines that only keep it, and returns their nodes.
-    /// They may have it from an allocation that was out of date.
-    pub(super) fn stop_keeping(&mut self, claimed: &Claimed, claim: &Claim) -> Vec<NodeKey> {
-        let is_it = |held: &Assigned| is_same_address(held, claimed);
-        let owners =
-            self.state.owners_of(&claimed.space, claimed.address.addr()).map(Packed::unpack);
-        let keepers = owners.filter(|owner| {
-            owner.kept().any(is_it) && !self.state.is_same_vm(&claim.attachment, &claim.pod, owner)
-        });
-        let mut nodes = Vec::new();
-        for mut keeper in keepers.map(Arc::unwrap_or_clone).collect::<Vec<_>>() {
-            for held in keeper.addresses.extract_if(.., |held| is_it(held)).collect::<Vec<_>>() {
-                self.event(EventKind::Collected, &held.pool, held.address.addr(), &keeper);
-            }
-            self.store(&keeper);
-            nodes.push(keeper.attachment.node);
-        }
-        nodes
-    }
-
     /// Gives an address to the first of these allocations that has room, if possible to one in the
     /// same network. Its revision stays: that says what its node has confirmed.
     fn keep(&mut self, mut heirs: Vec<Arc<Allocation>>, held: Assigned) -> bool {
@@ -185,30 +171,45 @@ impl Apply<'_> {
         true
     }
 
-    /// Below cluster version 3, the address of a guest that has migrated only rests. Gives such
-    /// addresses to the launcher pods that run.
+    /// Gives the addresses that wait for virtual machines to the launcher pods that run. They began
+    /// to wait below cluster version 3, or during a recovery.
     pub(super) fn keep_resting_addresses(&mut self) {
         let vms: Vec<_> = self.state.allocations.vms().cloned().collect();
-        for vm in vms {
-            let identity = vm.identity();
-            let resting: Vec<(String, IpAddr)> = (self.state.sides())
-                .flat_map(|(space, family, side)| {
-                    let all = side.all_resting_for(&identity);
-                    let all = all.filter(|number| !side.gateways.contains_key(number));
-                    all.map(move |number| (space.to_owned(), family.address(number)))
-                })
-                .collect();
-            for (space, address) in resting {
-                let pools = self.state.pools_of_address(&space, address);
-                let Some(pool) = pools.first().and_then(|key| self.state.pool(key)) else {
-                    continue;
-                };
-                let Ok(net) = IpNet::new(address, pool.spec.cidr.prefix_len()) else { continue };
-                let held = kept(net, pool.spec.key.clone(), Kept::Guest);
-                let heirs =
-                    self.state.allocations.of_vm(&vm).take(MAX_LAUNCHERS).map(Packed::unpack);
-                self.keep(heirs.collect(), held);
-            }
+        vms.iter().for_each(|vm| self.keep_resting_addresses_of(vm));
+    }
+
+    /// The same for a pod with addresses of another plugin. It may be the target of a migration
+    /// whose source has ended before this one was found.
+    pub(super) fn keep_for_found(&mut self, attachment: &AttachmentKey, pod: &Pod) {
+        if let Some(vm) = self.state.vm(attachment, pod) {
+            self.keep_resting_addresses_of(&vm);
+        }
+    }
+
+    /// Does nothing during a recovery, in which the addresses may turn out to be those of other pods.
+    fn keep_resting_addresses_of(&mut self, vm: &Vm) {
+        if !self.state.keeps_guest_addresses() || self.state.cluster.recovering.is_some() {
+            return;
+        }
+        let identity = vm.identity();
+        let resting: Vec<(String, IpAddr)> = (self.state.sides())
+            .flat_map(|(space, family, side)| {
+                let all = side.all_resting_for(&identity);
+                let all = all.filter(|number| !side.gateways.contains_key(number));
+                all.map(move |number| (space.to_owned(), family.address(number)))
+            })
+            .collect();
+        for (space, address) in resting {
+            let pools = self.state.pools_of_address(&space, address);
+            let Some(pool) = pools.first().and_then(|key| self.state.pool(key)) else { continue };
+            let Ok(net) = IpNet::new(address, pool.spec.cidr.prefix_len()) else { continue };
+            let heirs = self.state.allocations.of_vm(vm).take(MAX_LAUNCHERS).map(Packed::unpack);
+            let heirs: Vec<_> = heirs.collect();
+            // Another plugin also gives another address after a restart, and may give this one to
+            // any pod. That must not look like a duplicate.
+            let is_unsure = heirs.iter().all(|heir| heir.is_foreign());
+            let why = if is_unsure { Kept::Spare } else { Kept::Guest };
+            self.keep(heirs, kept(net, pool.spec.key.clone(), why));
         }
     }
 }

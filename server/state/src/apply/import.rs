@@ -160,6 +160,8 @@ impl Apply<'_> {
             }
             self.store_foreign(allocation, &added, &foreign.routers);
         }
+        // Afterwards, since the plan has decided on some of these addresses.
+        all.iter().for_each(|foreign| self.keep_for_found(&foreign.attachment, &foreign.pod));
         Ok(Done::Imported(results))
     }
 

@@ -110,6 +110,17 @@ impl Apply<'_> {
         Ok(Done::Excused)
     }
 
+    /// Lets a recovery wait for another report of each node that has reported.
+    pub(super) fn ask_all_again(&mut self) {
+        let has_reported =
+            |key: &NodeKey| self.state.report_status(key) == Some(ReportStatus::Done);
+        let nodes = self.state.nodes.iter().filter(|(key, _)| has_reported(key));
+        let waiting: Vec<_> = nodes
+            .map(|(key, node)| Write::Node(key.clone(), Some(Node { waits: true, ..node.clone() })))
+            .collect();
+        waiting.into_iter().for_each(|write| self.write(write));
+    }
+
     /// Ends the recovery if every node has reported. `nodes` is the complete list of nodes.
     pub(super) fn finish_recovery(&mut self, nodes: &[NodeKey]) -> Outcome {
         if self.state.cluster.recovering.is_none() {
@@ -144,6 +155,7 @@ impl Apply<'_> {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
         }
         self.state.cluster.recovering = None;
+        self.keep_resting_addresses();
         Ok(Done::Recovered)
     }
 
@@ -237,14 +249,7 @@ impl Apply<'_> {
             }
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
-                || {
-                    for node in self.stop_keeping(claimed, claim) {
-                        // Its ledger says whether a guest has the address too.
-                        self.ask_again(&node);
-                        waits |= node == report.node;
-                    }
-                    self.claim_address(claimed, claim)
-                },
+                || self.claim_address(claimed, claim),
                 |held| ClaimResult::Granted(Box::new(Assigned { kept: None, ..held.clone() })),
             ) {
                 ClaimResult::Granted(assigned) => addresses.push(*assigned),
@@ -288,14 +293,6 @@ impl Apply<'_> {
         waits
     }
 
-    /// Lets the recovery wait for another report of a node that has reported.
-    fn ask_again(&mut self, node: &NodeKey) {
-        if self.state.report_status(node) == Some(ReportStatus::Done) {
-            let known = self.state.nodes.get(node).cloned().unwrap_or_default();
-            self.write(Write::Node(node.clone(), Some(Node { waits: true, ..known })));
-        }
-    }
-
     /// The stored allocation of the attachment, if all its addresses are claimed. Otherwise it is
     /// out of date and ends.
     fn known_as_claimed(&mut self, claim: &Claim) -> Option<Arc<Allocation>> {
@@ -316,7 +313,7 @@ impl Apply<'_> {
         let (space, address) = (&claimed.space, claimed.address.addr());
         // An imported owner may be alive without a ledger record, so it stays beside the claimant.
         let owners = self.state.owners_of(space, address).map(Packed::unpack);
-        let owners = owners.filter(|owner| !owner.is_foreign());
+        let owners = owners.filter(|owner| !owner.is_foreign() && owner.attachment != *claimant);
         // The others are of one virtual machine, so the first one decides for all.
         let rivals: Vec<_> =
             owners.take_while(|owner| !self.state.is_same_vm(claimant, pod, owner)).collect();

@@ -68,7 +68,7 @@ impl Shortage {
         let text = match self {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
-            Shortage::Handover { .. } => "the range is in a handover: finish `quoratectl takeover`",
+            Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
             Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { node, .. } => {
@@ -107,7 +107,7 @@ impl fmt::Display for Shortage {
             Shortage::Handover { cidr, importing: false } => write!(
                 f,
                 "the handover of {cidr} leaves the other addresses to another plugin: finish it with `quoratectl \
-                 takeover`"
+                 takeover`, and add --back if it is a way back"
             ),
             Shortage::Returned(cidr) => write!(
                 f,

@@ -113,7 +113,10 @@ fn judge(scene: &Scene<'_>) {
         (Command::Import(all), Ok(Done::Imported(results))) => {
             assert!(owned(scene.before).is_subset(&by_events));
             let added = results.iter().filter(|result| result.is_added).count();
-            assert_eq!(owned(scene.before).len() + added, by_events.len());
+            // A launcher pod also gets the addresses that wait for its machine.
+            let own =
+                |state| allocations(state).iter().map(|(_, one)| one.own().count()).sum::<usize>();
+            assert_eq!(own(scene.before) + added, own(scene.after));
             assert!(scene.after.plan_import(all).iter().all(|again| !again.is_added));
         }
         _ => {}
