@@ -176,15 +176,18 @@ fn progress(arguments: &Arguments) -> impl Fn(&CampaignReport) + Sync {
         if last.swap(now, Relaxed) == now {
             return;
         }
-        let (runs, failed) = (report.runs, report.failed.len());
+        // With the last seed that failed, so that it can be looked at while a long campaign goes on.
+        let last = report.failed.last().map(|one| format!(", last seed {}", one.seed));
+        let failed = format!("{} failed{}", report.failed.len(), last.unwrap_or_default());
+        let runs = report.runs;
         let mut err = std::io::stderr();
         // The campaign goes on without anybody who reads this.
         drop(if !terminal {
-            writeln!(err, "{runs} of {seeds} in {} s, {failed} failed", report.took.as_secs())
+            writeln!(err, "{runs} of {seeds} in {} s, {failed}", report.took.as_secs())
         } else if runs == seeds {
-            writeln!(err, "\r{runs} of {seeds}, {failed} failed ")
+            writeln!(err, "\r{runs} of {seeds}, {failed} ")
         } else {
-            write!(err, "\r{runs} of {seeds}, {failed} failed ")
+            write!(err, "\r{runs} of {seeds}, {failed} ")
         });
     }
 }
