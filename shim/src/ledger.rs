@@ -55,6 +55,9 @@ pub struct Record {
     /// Whether another plugin gave the addresses. The agent writes these records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
+    /// For those: the version of the cluster that has recorded them, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_version: Option<u32>,
     /// The addresses that a launcher pod keeps for its guest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<Kept>,
@@ -76,6 +79,7 @@ impl Record {
         let kept = |v1::KeptAddress { cidr, space, spare }| Kept { cidr, space, spare };
         Record {
             routers: routers.filter(|router| !router.is_empty()).cloned().collect(),
+            cluster_version: None,
             kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),
@@ -336,6 +340,7 @@ mod tests {
             incarnation: "i".into(),
             is_of_ledger: true,
             imported: false,
+            cluster_version: None,
             kept: Vec::new(),
             routers: Default::default(),
         }

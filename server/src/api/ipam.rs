@@ -273,12 +273,15 @@ impl<RT: Runtime> Edge<RT> {
         call: Call<RT>,
     ) -> Result<(), Status> {
         let (incarnation, lost) = self.replica.machine.read(|state| {
-            let incarnation = state.cluster().incarnation.clone();
+            let cluster = state.cluster();
             let mut claims = request.claims.iter().zip(&report.claims);
-            let lost = claims
-                .find(|(sent, claim)| sent.incarnation == incarnation && state.has_forgotten(claim))
-                .map(|(_, claim)| claim.attachment.clone());
-            (incarnation, lost)
+            let lost = claims.find(|(sent, claim)| {
+                // Such an old state cannot tell a lost imported address from one that has ended.
+                let is_before_upgrade = sent.cluster_version > cluster.version;
+                sent.incarnation == cluster.incarnation
+                    && (is_before_upgrade || state.has_forgotten(claim))
+            });
+            (cluster.incarnation.clone(), lost.map(|(_, claim)| claim.attachment.clone()))
         });
         let Some(attachment) = lost else { return Ok(()) };
         tracing::error!(

@@ -281,6 +281,7 @@ impl<RT: Runtime> Edge<RT> {
             Leading::Unknown => Default::default(),
         };
         v1::Header {
+            cluster_version: cluster.version,
             revision: Some(codec::view::revision(revision)),
             cluster_id: cluster.cluster_id.clone(),
             incarnation: cluster.incarnation.clone(),

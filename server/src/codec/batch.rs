@@ -82,7 +82,9 @@ fn drop_fields_of_third(command: &mut storage::command::Command) {
         Command::Report(request) => {
             (request.foreign, request.opened) = (Vec::new(), None);
             for claim in &mut request.claims {
-                (claim.kept, claim.routers) = (Vec::new(), Vec::new());
+                // The state is from before an upgrade, and would give the addresses of guests away.
+                request.unclear |= !claim.gone && !claim.kept.is_empty();
+                (claim.kept, claim.routers, claim.cluster_version) = Default::default();
             }
         }
         Command::SetHandover(request) => request.checked_by = None,
@@ -224,7 +226,10 @@ mod tests {
                 Allocate(v1::AllocateRequest { routers, ..Default::default() }),
                 Allocate(Default::default()),
             ),
-            (Report(full), Report(report(Default::default()))),
+            (
+                Report(full),
+                Report(v1::ReportRequest { unclear: true, ..report(Default::default()) }),
+            ),
             (SetHandover(checked), SetHandover(Default::default())),
         ] {
             for (version, expected) in [(SECOND, &old), (THIRD, &new)] {

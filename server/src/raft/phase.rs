@@ -74,7 +74,7 @@ impl<RT: Runtime> Replica<RT> {
         {
             return Phase::Joining(format!(
                 "DNS, without which it cannot reach a majority: {failed}. Repair DNS, or restart this replica with IP \
-                 addresses in --peer"
+                 addresses in --peer and --advertise"
             ));
         }
         match metrics.state {

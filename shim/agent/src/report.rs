@@ -180,8 +180,10 @@ async fn once(
         (Vec::new(), true)
     };
     let ledger = records::read(&session.dir).map_err(Error::Ledger)?;
-    let (records, foreign): (Vec<Record>, Vec<Record>) =
+    let (mut records, foreign): (Vec<Record>, Vec<Record>) =
         ledger.records.into_iter().partition(|record| record.attachment.is_of(&node));
+    // Below cluster version 3, kept addresses make a report unclear, which counts only in its last part.
+    records.sort_by_key(|record| !record.kept.is_empty());
     let mut report = LedgerReport {
         claims: records.len(),
         damaged: ledger.damaged.into_iter().map(|(name, _why)| name).collect(),
@@ -290,6 +292,7 @@ fn claim(record: &Record, gone: bool) -> v1::Claim {
         gone,
         incarnation: record.incarnation.clone(),
         imported: record.imported,
+        cluster_version: record.cluster_version.unwrap_or(0),
         kept: record
             .kept
             .iter()

@@ -178,6 +178,7 @@ fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Cla
         gone: record.boot_id != node.boot_id() || !node.has_netns(&attachment.container),
         incarnation: record.incarnation.clone(),
         imported: record.imported,
+        cluster_version: record.cluster_version,
         kept: record.kept.clone(),
         routers: record.routers.clone(),
     }

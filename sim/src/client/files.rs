@@ -40,6 +40,8 @@ pub(super) struct LedgerRecord {
     pub incarnation: String,
     /// whereabouts gave them.
     pub imported: bool,
+    /// For those: the version of the cluster that has recorded them.
+    pub cluster_version: u32,
     /// What a launcher pod keeps for its guest.
     pub kept: Vec<v1::KeptAddress>,
     pub routers: Vec<String>,
@@ -60,6 +62,7 @@ impl LedgerRecord {
             pod: allocation.pod.clone().unwrap_or_default(),
             incarnation,
             imported: allocation.origin() != v1::Origin::Unspecified,
+            cluster_version: 0,
             kept: allocation.kept.clone(),
             routers,
         }

@@ -204,7 +204,8 @@ fn update_ledger(
             let (stamp, boot_id) = (Stamp { epoch, ns }, allocation.boot_id.clone());
             let routers = Network::Blue.routers();
             let record = LedgerRecord::of(allocation, stamp, boot_id, incarnation.clone(), routers);
-            files.ledger.insert(attachment.clone(), record);
+            let cluster_version = listed.header.as_ref().map_or(0, |it| it.cluster_version);
+            files.ledger.insert(attachment.clone(), LedgerRecord { cluster_version, ..record });
         } else if seen.is_none() {
             continue;
         }

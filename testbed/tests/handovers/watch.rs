@@ -9,6 +9,7 @@ use quorate_client::Reason;
 use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1;
 use quorate_testbed::allocated;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{CLUSTER, Call};
@@ -81,6 +82,21 @@ async fn one_replica() -> Result<Cluster> {
     Cluster::start(Config { replicas: 1, ..Config::default() }).await
 }
 
+/// A replica of this build, in a cluster that release 0.2.0 has made.
+async fn at_version_2() -> Result<Cluster> {
+    let binaries = Some(Release::V0_2.binaries()?);
+    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
+    cluster.use_binaries(&Binaries::find()?);
+    cluster.kill(0)?;
+    cluster.restart(0)?;
+    cluster.ready().await?;
+    Ok(cluster)
+}
+
+async fn upgrade(cluster: &Cluster) -> Result<String> {
+    until("the upgrade", PATIENCE, async || cluster.ctl(&["cluster", "upgrade", "--yes"])).await
+}
+
 fn serve(cluster: &Cluster) -> Result<String> {
     cluster.ctl(&["pool", "create", "blue", "--cidr", RANGE])
 }
@@ -147,12 +163,22 @@ async fn a_recovery_learns_what_whereabouts_gave_while_the_cluster_was_lost() ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_imported_address_that_an_old_disk_lacks_starts_a_recovery() -> Result<()> {
-    let mut cluster = one_replica().await?;
+    lose_an_import(one_replica().await?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn so_does_one_that_a_disk_from_before_the_upgrade_lacks() -> Result<()> {
+    lose_an_import(at_version_2().await?).await
+}
+
+async fn lose_an_import(mut cluster: Cluster) -> Result<()> {
     let node = Node::start(&cluster, "a", "300ms").await?;
     cluster.kill(0)?;
     let copy = cluster.copy_disk(0, "before-the-pool")?;
     cluster.restart(0)?;
     cluster.ready().await?;
+    upgrade(&cluster).await?;
     serve(&cluster)?;
     node.run_foreign("old", "10.5.0.1")?;
     node.wait_for_record().await?;
@@ -219,5 +245,35 @@ async fn an_imported_pod_that_is_made_again_at_once_gets_its_address_back() -> R
     node.runtime.remove("db-0");
     fs::remove_file(node.result("db-0"))?;
     assert_eq!(node.run("db-0", "second")?, "10.5.0.7");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn a_backup_from_before_the_upgrade_does_not_lose_the_address_of_a_guest() -> Result<()> {
+    let mut cluster = at_version_2().await?;
+    let node = Node::start(&cluster, "a", "300ms").await?;
+    let backup = cluster.folder().join("before.backup");
+    let backup = backup.to_str().context("a path")?;
+    cluster.ctl(&["backup", backup])?;
+    upgrade(&cluster).await?;
+    assert_eq!(node.run("virt-launcher-erp-aaaaa", "source")?, "10.5.0.1");
+    node.run("virt-launcher-erp-bbbbb", "target")?;
+    node.worker.plugin.run(Call { ifname: "net1", ..Call::new("DEL", "source") })?;
+    node.runtime.remove("source");
+
+    cluster.kill(0)?;
+    cluster.wipe(0)?;
+    cluster.run_subcommand(0, &["restore", "--from", backup])?;
+    cluster.restart(0)?;
+    until("a report that cannot count yet", PATIENCE, async || {
+        let nodes = cluster.client().list_nodes(Default::default(), PATIENCE).await?.nodes;
+        ensure!(nodes.iter().any(|one| one.standing() == v1::ReportStanding::Waits), "{nodes:?}");
+        anyhow::Ok(())
+    })
+    .await?;
+    upgrade(&cluster).await?;
+    finish_recovery(&cluster, "a").await?;
+    assert_eq!(in_use(&cluster).await?, ["10.5.0.1", "10.5.0.2"]);
     Ok(())
 }

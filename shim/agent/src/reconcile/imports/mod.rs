@@ -255,7 +255,8 @@ fn record(
         let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
         let stamp = Stamp { epoch, boot_ns };
         let record = Record::of(allocation.clone(), stamp, listed.header.incarnation.clone());
-        let record = record
+        let cluster_version = Some(listed.header.cluster_version).filter(|version| *version > 0);
+        let record = Record { cluster_version, ..record }
             .with_routers(containers.result_of(&attachment).map_or(&[], |result| &result.routers));
         if written.get(&attachment).is_none_or(|old| **old != record) {
             ledger::write(&session.dir, &record)?;

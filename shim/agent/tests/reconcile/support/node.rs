@@ -153,6 +153,7 @@ impl Node {
             incarnation: "one".into(),
             is_of_ledger: true,
             imported: false,
+            cluster_version: None,
             kept: Vec::new(),
             routers: Default::default(),
         }
