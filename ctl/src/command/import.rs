@@ -35,6 +35,7 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportA
     let claims = Claims::of(&scope);
     let mut agents = Agents::new(session, &cluster, &arguments.skip_node).await?;
     agents.expect(&claims);
+    Agents::warn_if_old(session).await?;
     let plan = plan(session, &cluster, &scope, &claims).await?;
     let possible = async {
         handovers::check_room(session, &handovers::of(session, &scope.ranges).await?).await

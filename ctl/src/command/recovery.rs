@@ -5,6 +5,7 @@ use std::path::Path;
 
 use quorate_proto::v1;
 
+use super::handovers::WATCHING_VERSION;
 use super::{node, print_note};
 use crate::cli::{RecoveryCommand, parse};
 use crate::confirm;
@@ -70,14 +71,27 @@ pub(super) async fn run(session: &Session, command: RecoveryCommand) -> Result<(
 }
 
 async fn read(session: &Session) -> Result<Recovery> {
-    Ok(Recovery { recovering: is_recovering(session).await?, nodes: node::list(session).await? })
+    let (recovering, version) = standing(session).await?;
+    if recovering && (1..WATCHING_VERSION).contains(&version) {
+        print_note(&format!(
+            "note: the cluster is at version {version}. If it had a later one before it lost its data, run `quoratectl \
+             cluster upgrade` before you finish the recovery. Until then, nodes with migrated VMs keep waiting"
+        ));
+    }
+    Ok(Recovery { recovering, nodes: node::list(session).await? })
 }
 
 /// Asks the leader: a replica that is joining does not know it yet.
 pub(super) async fn is_recovering(session: &Session) -> Result<bool> {
+    Ok(standing(session).await?.0)
+}
+
+/// Whether the cluster recovers, and its version; 0 if the replica does not say.
+async fn standing(session: &Session) -> Result<(bool, u32)> {
     let one = v1::ListNodesRequest { page_size: 1, ..v1::ListNodesRequest::default() };
     let asked = session.client.list_nodes(one, session.budget()).await;
-    Ok(asked.map_err(Error::call("the state of the recovery was not read"))?.recovering)
+    let answer = asked.map_err(Error::call("the state of the recovery was not read"))?;
+    Ok((answer.recovering, answer.header.unwrap_or_default().cluster_version))
 }
 
 /// Reads a list with one node on each line. `#` begins a comment.

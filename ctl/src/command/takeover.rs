@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
+pub(super) use self::progress::is_way_back;
 use self::progress::{MovingRange, Stage};
 use self::verify::Copied;
 use super::import::agents::Agents;
@@ -70,6 +71,9 @@ pub(super) async fn run(
         ranges: Vec::new(),
         setbacks: 0,
     };
+    if !arguments.back {
+        Agents::warn_if_old(session).await?;
+    }
     takeover.begin().await?;
     while !takeover.ranges.is_empty() && !arguments.consent.dry_run {
         takeover.step().await?;

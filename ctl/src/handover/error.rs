@@ -53,6 +53,11 @@ pub(crate) enum HandoverError {
     )]
     Duplicates(String),
     #[error(
+        "the definitions are switched, but several pods may run with {0}, and their agents have not checked that in \
+         time. `quoratectl doctor` names the pods. Then run this command again"
+    )]
+    MayBeDuplicates(String),
+    #[error(
         "nothing was changed: the cluster is at version {0}, and this needs version 2. Run `quoratectl cluster upgrade`"
     )]
     VersionTooLow(u32),

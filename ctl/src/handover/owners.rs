@@ -85,26 +85,37 @@ impl Holding {
     }
 
     /// Whether it is known to use the address. Of a pod that is starting or that Kubernetes does not list, only its
-    /// agent knows that: it must have seen the sandbox after `since`.
+    /// agent knows that: it must have seen the sandbox after `since`, or during the wait.
     fn runs(&self, scope: &Scope<'_>, seen: &Sightings, since: (u64, u32)) -> bool {
         if let Some(pod) = self.started(scope) {
             let is_silent = pod.interfaces.is_empty() && self.is_confirmed;
             return may_run(pod) && !pod.terminating && (pod.has(self.address) || is_silent);
         }
-        let mut sharing = seen.duplicates.iter().flat_map(|duplicate| &duplicate.users);
-        if !sharing.any(|user| user.attachment.as_ref() == Some(&self.attachment)) {
-            return false;
-        }
-        let agent = seen.agents.iter().find(|agent| agent.node == self.attachment.node);
-        let findings = agent.and_then(|agent| agent.status.as_ref()?.findings.as_ref());
-        findings.is_some_and(|found| {
+        self.findings(seen).is_some_and(|(found, age_ms)| {
             let is_doubted = |one: &v1::Finding| one.attachment.as_ref() == Some(&self.attachment);
             self.is_confirmed
-                && order(found.revision) >= since
+                && (order(found.revision) >= since || age_ms < seen.waited_ms)
                 && found.omitted == 0
                 && !found.runtime_missing
                 && !found.attachments.iter().any(is_doubted)
         })
+    }
+
+    /// Whether the next check of its agent will tell if it shares the address.
+    fn is_awaited(&self, scope: &Scope<'_>, seen: &Sightings) -> bool {
+        self.is_confirmed
+            && self.started(scope).is_none()
+            && self.findings(seen).is_some_and(|(_, age_ms)| age_ms >= seen.waited_ms)
+    }
+
+    /// If the cluster counts it as one of several users: the last check of its agent, and the most that its age can be.
+    fn findings<'a>(&self, seen: &'a Sightings) -> Option<(&'a v1::Findings, u64)> {
+        let mut sharing = seen.duplicates.iter().flat_map(|duplicate| &duplicate.users);
+        sharing.find(|user| user.attachment.as_ref() == Some(&self.attachment))?;
+        let agent = seen.agents.iter().find(|agent| agent.node == self.attachment.node)?;
+        let found = agent.status.as_ref()?.findings.as_ref()?;
+        let age_ms = found.age_s.saturating_add(1).saturating_mul(1_000);
+        Some((found, age_ms.saturating_add(agent.age_ms)))
     }
 
     fn describe(&self) -> String {
@@ -127,6 +138,8 @@ pub(crate) struct Sightings {
     pub(crate) agents: Vec<v1::AgentInfo>,
     /// Owners that share an address, without those whose sandboxes have stopped.
     pub(crate) duplicates: Vec<v1::Duplicate>,
+    /// The time since the first reading.
+    pub(crate) waited_ms: u64,
 }
 
 /// Makes revisions comparable. A missing one comes first.
@@ -161,8 +174,8 @@ impl<'a> Owners<'a> {
     }
 
     /// Each address that several running pods have, with those pods.
-    pub(crate) fn duplicates(&self, seen: &Sightings) -> Vec<String> {
-        let mut duplicates = Vec::new();
+    pub(crate) fn duplicates(&self, seen: &Sightings) -> BTreeMap<IpAddr, String> {
+        let mut duplicates = BTreeMap::new();
         for (address, (pods, holdings)) in &self.by_address {
             let since = holdings.iter().map(|one| one.revision).max().unwrap_or_default();
             let shown = pods.iter().filter(|pod| has_started(pod) && !pod.terminating);
@@ -177,10 +190,18 @@ impl<'a> Owners<'a> {
             let running: BTreeMap<_, _> = held.chain(shown).collect();
             if running.len() > 1 {
                 let names = Vec::from_iter(running.into_values().collect::<BTreeSet<_>>());
-                duplicates.push(format!("{address} ({})", names.join(" and ")));
+                duplicates.insert(*address, format!("{address} ({})", names.join(" and ")));
             }
         }
         duplicates
+    }
+
+    /// The addresses about which an agent has to check again.
+    pub(crate) fn awaited(&self, seen: &Sightings) -> impl Iterator<Item = IpAddr> {
+        let all = self.by_address.iter();
+        let awaited =
+            all.filter(|(_, (_, held))| held.iter().any(|one| one.is_awaited(self.scope, seen)));
+        awaited.map(|(address, _)| *address)
     }
 
     /// The addresses that Quorate does not have for the pod that uses them. Another owner does not help: the address is

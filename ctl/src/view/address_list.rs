@@ -47,7 +47,14 @@ impl Row for AddressEntry {
     const COLUMNS: &'static [Column<Self>] = &[
         Column::new("SPACE", |row| Cell::Name(row.space.clone())),
         Column::narrow("ADDRESS", |row| {
-            Cell::Whole(row.name() + if row.shared { " (shared)" } else { "" })
+            let kept = row.held.kept.iter().find(|kept| kept.is(&row.space, &row.address));
+            let mark = match (kept, row.shared) {
+                (Some(kept), _) if kept.spare => " (spare)",
+                (Some(_), _) => " (kept)",
+                (None, true) => " (shared)",
+                (None, false) => "",
+            };
+            Cell::Whole(row.name() + mark)
         }),
         Column::wide("ADDRESS", |row| Cell::whole(&row.address)),
         Column::new("POOL", |row: &Self| Cell::Name(row.pool.clone().unwrap_or_default()))

@@ -286,6 +286,7 @@ impl View for Explanation {
             for Allocation {
                 attachment: Attachment { node, network, ifname, .. },
                 addresses,
+                kept,
                 ..
             } in &self.holds
             {
@@ -294,6 +295,9 @@ impl View for Explanation {
                     addresses.iter().map(|one| {
                         ("Holds", format!("{} of pool {} ({place})", one.cidr, one.pool))
                     }),
+                );
+                lines.extend(
+                    kept.iter().map(|one| ("Keeps", format!("{} {}", one.cidr, one.purpose()))),
                 );
             }
             lines.extend(self.holds.is_empty().then(|| ("Holds", "no address".to_owned())));

@@ -178,7 +178,7 @@ pub(crate) struct KeptAddress {
     pub(super) cidr: String,
     space: String,
     /// It was given for a migration. Otherwise the guest may use it.
-    spare: bool,
+    pub(super) spare: bool,
 }
 
 impl From<v1::KeptAddress> for KeptAddress {

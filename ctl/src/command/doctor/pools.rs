@@ -6,6 +6,7 @@ use quorate_proto::v1;
 
 use super::survey::{MAX_REFUSALS, RECENT_MS, Survey};
 use crate::command::map::full_at;
+use crate::command::takeover::is_way_back;
 use crate::text::roughly;
 use crate::view::doctor::Check;
 use crate::view::doctor::Severity::{Note, Warning};
@@ -58,8 +59,10 @@ pub(super) fn room(survey: &Survey) -> Check {
         });
     let handovers = |importing: bool| {
         let found = survey.handovers.iter().filter(move |one| one.importing == importing);
-        found
-            .map(|one| format!("{}:{}: unchanged for {}", one.space, one.cidr, roughly(one.age_ms)))
+        found.map(|one| {
+            let back = if is_way_back(one) { "; a way back, so go on with --back" } else { "" };
+            format!("{}:{}: unchanged for {}{back}", one.space, one.cidr, roughly(one.age_ms))
+        })
     };
     Check::new("pools", summary)
         .find(

@@ -76,6 +76,11 @@ impl Survey {
         if survey.agents.is_some() {
             // Replicas that support this version look for duplicates. The empty answer of others must not pass for health.
             let all_look = survey.statuses().all(|one| one.supports >= handovers::WATCHING_VERSION);
+            // An agent of an earlier release counts the containers that lack their addresses, and does not name them.
+            let mut statuses = survey.agents.iter().flatten().filter_map(|one| one.status.as_ref());
+            let all_look = all_look
+                && !statuses
+                    .any(|one| one.ledger_differences > 0 && one.checked_incarnation.is_empty());
             let found = survey.keep(duplicates::read(session).await);
             survey.duplicates = found.filter(|found| all_look || found.count > 0);
         }

@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use tokio::time::Instant;
 
 use crate::command::handovers::{self, WATCHING_VERSION};
-use crate::command::{leaks, print_note};
+use crate::command::{leaks, node, print_note};
 use crate::error::{Error, Result};
 use crate::handover::HandoverError;
 use crate::handover::claims::Claims;
@@ -28,7 +28,6 @@ pub(crate) struct Agents<'a> {
     with_pods: BTreeSet<String>,
     /// Every node that this run has seen, with its last check. Below cluster version 3, a new leader forgets both.
     seen: BTreeMap<String, Option<v1::Revision>>,
-    has_warned: bool,
     refusals: usize,
 }
 
@@ -43,11 +42,22 @@ impl<'a> Agents<'a> {
             skipped,
             with_pods: BTreeSet::new(),
             seen: BTreeMap::new(),
-            has_warned: false,
             refusals: 0,
         };
         agents.read(session, false).await?;
         Ok(agents)
+    }
+
+    /// Warns if the cluster cannot remember the nodes.
+    pub(crate) async fn warn_if_old(session: &Session) -> Result<()> {
+        let version = handovers::cluster_version(session).await?;
+        if version < WATCHING_VERSION {
+            print_note(&format!(
+                "warning: at cluster version {version}, only this command remembers which agents it waits for. A node \
+                 that was silent before it started can be missed. Run `quoratectl cluster upgrade`"
+            ));
+        }
+        Ok(())
     }
 
     /// Also waits for the nodes of these pods, which may have no agent yet.
@@ -62,12 +72,6 @@ impl<'a> Agents<'a> {
         wait: &Wait,
     ) -> Result<Vec<String>> {
         let version = handovers::cluster_version(session).await?;
-        if version < WATCHING_VERSION && !std::mem::replace(&mut self.has_warned, true) {
-            print_note(&format!(
-                "warning: at cluster version {version}, only this command remembers which agents it waits for. A node \
-                 that was silent before it started can be missed. Run `quoratectl cluster upgrade`"
-            ));
-        }
         self.read(session, version >= WATCHING_VERSION).await?;
         let nodes: BTreeSet<_> = self.with_pods.iter().chain(self.seen.keys()).collect();
         let has_checked =
@@ -79,17 +83,23 @@ impl<'a> Agents<'a> {
 
     async fn read(&mut self, session: &Session, is_replicated: bool) -> Result<()> {
         let agents = leaks::agents(session, None).await?;
-        if is_replicated {
-            // A node that the cluster no longer lists was retired.
-            self.seen.clear();
-        }
+        let mut unlisted: BTreeSet<_> = self.seen.keys().cloned().collect();
         for agent in agents {
             let Some(node) = agent.node.filter(|node| node.cluster == self.cluster) else {
                 continue;
             };
             let sent = agent.status.filter(|_| !is_replicated).and_then(|it| it.handovers_checked);
+            unlisted.remove(&node.name);
             let last = self.seen.entry(node.name).or_default();
-            *last = agent.handovers_checked.or(sent).or(*last);
+            *last = agent.handovers_checked.or(sent).or(last.filter(|_| !is_replicated));
+        }
+        if is_replicated && !unlisted.is_empty() {
+            // Those that the state knows were retired. The others were silent since before the upgrade or a restore.
+            for node in node::infos(session).await?.into_iter().filter_map(|info| info.node) {
+                if node.cluster == self.cluster && unlisted.contains(&node.name) {
+                    self.seen.remove(&node.name);
+                }
+            }
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ impl Takeover<'_> {
     /// Marks the ranges as returned, so that Quorate gives none of their addresses. An older cluster cannot store that,
     /// and their handovers end.
     pub(super) async fn give_back(&self, ranges: &[MovingRange]) -> Result<()> {
-        let can_mark = handovers::cluster_version(self.session).await? >= WATCHING_VERSION;
+        let can_mark = self.can_mark().await?;
         for moving in ranges {
             if can_mark && (moving.is_stored() || moving.returned != Returned::Wholly) {
                 handovers::save(self.session, &mut moving.as_returned()).await?;
@@ -36,22 +36,38 @@ impl Takeover<'_> {
         Ok(())
     }
 
-    /// Marks ranges that whereabouts has already: after a way back of release 0.2.0, or after a restore.
+    /// Whether the cluster can mark a range as returned. Warns if it cannot.
+    async fn can_mark(&self) -> Result<bool> {
+        let version = handovers::cluster_version(self.session).await?;
+        if version < WATCHING_VERSION {
+            print_note(&format!(
+                "warning: at cluster version {version}, Quorate still gives addresses of the range to any definition that \
+                 asks. Run `quoratectl cluster upgrade`, then this command again"
+            ));
+        }
+        Ok(version >= WATCHING_VERSION)
+    }
+
+    /// Marks ranges that whereabouts has already: after a way back below cluster version 3, or after a restore.
     pub(super) async fn mark_returned(
         &self,
         scope: &Scope<'_>,
         mut ranges: Vec<MovingRange>,
     ) -> Result<()> {
         ranges.retain(|moving| moving.returned != Returned::Wholly);
-        if ranges.is_empty() || handovers::cluster_version(self.session).await? < WATCHING_VERSION {
+        if ranges.is_empty() || !self.can_mark().await? {
             return Ok(());
         }
         self.check_way_back(scope).await?;
         let planned: Vec<_> = ranges.iter().map(MovingRange::as_returned).collect();
         handovers::check_room(self.session, &planned).await?;
         let nets = some_of(ranges.iter().map(|moving| moving.range.net));
-        if self.arguments.consent.dry_run {
-            print_note(&format!("Without --dry-run, Quorate stops giving addresses of {nets}."));
+        // Not an error, since scripts of release 0.2.0 run the command to see that a move is done.
+        if self.arguments.consent.dry_run || !self.arguments.consent.yes {
+            print_note(&format!(
+                "warning: Quorate still gives addresses of {nets} to any definition that asks. To stop that, run this \
+                 command with --yes and without --dry-run"
+            ));
             return Ok(());
         }
         self.give_back(&ranges).await?;

@@ -3,11 +3,11 @@
 use super::Takeover;
 use super::progress::{MovingRange, Returned, Stage};
 use super::verify::Copied;
-use crate::command::{export, handovers, import, print_note};
+use crate::command::{export, handovers, import, print_note, spaces};
 use crate::error::Result;
 use crate::handover::claims::Claims;
 use crate::handover::edit::{self, Division, Form};
-use crate::handover::scope::Scope;
+use crate::handover::scope::{Scope, overlap};
 use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, part};
 
@@ -38,8 +38,10 @@ impl Takeover<'_> {
             if scope.ranges.iter().all(|range| scope.added(range).is_empty()) {
                 if back {
                     self.mark_returned(&scope, ranges).await?;
+                    return self.verify(Copied::Unknown).await;
                 }
-                return self.verify(Copied::Unknown).await;
+                self.verify(Copied::Unknown).await?;
+                return self.end_warning(ranges).await;
             }
         }
         scope.check_movable()?;
@@ -57,6 +59,13 @@ impl Takeover<'_> {
         if self.ranges.iter().all(is_ours) {
             return Ok(());
         }
+        if self.ranges.iter().any(|moving| moving.has_begun() && !is_ours(moving)) {
+            let (to, flag) = if back { ("Quorate", "without") } else { ("whereabouts", "with") };
+            print_note(&format!(
+                "warning: a move to {to} is not finished, and this turns it around. To finish it instead, run this \
+                 command {flag} --back"
+            ));
+        }
         for moving in &mut self.ranges {
             (moving.progress.back, moving.progress.stage) = (back, Stage::Exclude);
         }
@@ -68,6 +77,27 @@ impl Takeover<'_> {
         let statement = "Nothing but these definitions may give addresses of these ranges.";
         handovers::ask(&arguments.consent, statement, self.network)?;
         self.go_to(Stage::Exclude).await
+    }
+
+    /// Ends the warning of `doctor` that whereabouts gives addresses of these ranges. Any handover does that, and one
+    /// whose part is the whole range closes nothing.
+    async fn end_warning(&self, ranges: Vec<MovingRange>) -> Result<()> {
+        if self.arguments.consent.dry_run {
+            return Ok(());
+        }
+        let pools = spaces::pools(self.session, "", self.session.budget()).await?;
+        let found =
+            pools.into_iter().filter(|pool| pool.foreign_wall_ms != 0).filter_map(|pool| pool.spec);
+        let found: Vec<_> =
+            found.filter_map(|one| Some((one.cidr.parse().ok()?, one.space))).collect();
+        for MovingRange { range, mut handover, .. } in ranges {
+            if found.iter().any(|(net, space)| *space == range.space && overlap(*net, range.net)) {
+                handover.part = vec![range.net.to_string()];
+                handovers::save(self.session, &mut handover).await?;
+                handovers::end(self.session, &mut handover).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Sets Quorate's part of a range. Definitions may exclude it already, so it never changes afterwards, and

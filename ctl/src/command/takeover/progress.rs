@@ -46,7 +46,8 @@ impl Stage {
             (Stage::WaitAgain, _) => (5, "wait for running ADDs"),
             (Stage::CopyAgain, false) => (5, "import the difference"),
             (Stage::CopyAgain, true) => (5, "export the difference"),
-            (Stage::Open, _) => (6, "open the whole range"),
+            (Stage::Open, false) => (6, "open the whole range"),
+            (Stage::Open, true) => (6, "leave the whole range to whereabouts"),
         }
     }
 }
@@ -62,6 +63,11 @@ pub(super) struct Progress {
     /// The revision after the last import, as index and position. The agents must have checked since then.
     #[serde(default)]
     pub(super) imported: Option<(u64, u32)>,
+}
+
+/// Whether a handover is that of a way back.
+pub(in crate::command) fn is_way_back(handover: &v1::Handover) -> bool {
+    serde_json::from_str::<Progress>(&handover.progress).is_ok_and(|progress| progress.back)
 }
 
 /// How much of a range is marked as given back to whereabouts.

@@ -1,9 +1,11 @@
 //! The last check, before a move is called done.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::time::Duration;
 
 use quorate_proto::v1;
+use tokio::time::{Instant, sleep};
 
 use super::Takeover;
 use crate::command::{handovers, import, leaks, print_note};
@@ -13,6 +15,9 @@ use crate::handover::claims::Claims;
 use crate::handover::owners::{Holding, Owners, Sightings};
 use crate::handover::scope::{Scope, SharedRange};
 use crate::view::takeover::some_of;
+
+/// Longest wait for an agent. It checks its node, and sends its status, once a minute each.
+const PATIENCE: Duration = Duration::from_secs(150);
 
 /// What is known about the copy of the addresses.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,7 +31,10 @@ pub(super) enum Copied {
 /// What one reading shows.
 #[derive(Default)]
 struct Faults {
-    duplicates: BTreeSet<String>,
+    /// Each with its pods.
+    duplicates: BTreeMap<IpAddr, String>,
+    /// The cluster lists these as duplicates, but an owner may have stopped since its agent's last check.
+    awaited: BTreeSet<IpAddr>,
     /// Pods that the new plugin does not know, each with its address.
     not_copied: BTreeSet<String>,
 }
@@ -34,12 +42,12 @@ struct Faults {
 impl Takeover<'_> {
     /// Fails if two running pods have one address, or if the new plugin does not know the owner of one.
     pub(super) async fn verify(&self, copied: Copied) -> Result<()> {
-        let first = self.faults(copied).await?;
-        if first.duplicates.is_empty() && first.not_copied.is_empty() {
+        let first = self.faults(copied, Duration::ZERO).await?;
+        if first.duplicates.is_empty() && first.awaited.is_empty() && first.not_copied.is_empty() {
             return Ok(());
         }
         // Kubernetes and Quorate are not read at one moment, so a pod that ends meanwhile looks like a fault.
-        let second = self.faults(copied).await?;
+        let second = self.faults_once_checked(copied, &first.awaited).await?;
         let not_copied = first.not_copied.intersection(&second.not_copied).next().map(|what| {
             let error = if self.arguments.back {
                 HandoverError::NotExported
@@ -48,34 +56,70 @@ impl Takeover<'_> {
             };
             error(self.network.to_owned(), what.clone())
         });
-        if first.duplicates.is_disjoint(&second.duplicates) {
+        let lasts = |(address, pods): &(&IpAddr, &String)| {
+            first.awaited.contains(address) || first.duplicates.get(address) == Some(pods)
+        };
+        let duplicates: Vec<_> =
+            second.duplicates.iter().filter(lasts).map(|(_, pods)| pods).collect();
+        if duplicates.is_empty() {
             return not_copied.map_or(Ok(()), |error| Err(error.into()));
         }
         if let Some(error) = not_copied {
             print_note(&format!("warning: {error}"));
         }
-        let duplicates = some_of(first.duplicates.intersection(&second.duplicates));
-        Err(HandoverError::Duplicates(duplicates).into())
+        Err(HandoverError::Duplicates(some_of(duplicates)).into())
     }
 
-    async fn sightings(&self) -> Result<Sightings> {
+    /// A reading after the agents have checked the owners of these addresses.
+    async fn faults_once_checked(
+        &self,
+        copied: Copied,
+        awaited: &BTreeSet<IpAddr>,
+    ) -> Result<Faults> {
+        let (start, mut has_waited) = (Instant::now(), false);
+        loop {
+            let waited = start.elapsed();
+            let faults = self.faults(copied, waited).await?;
+            let mut open = awaited.intersection(&faults.awaited).peekable();
+            if open.peek().is_none() {
+                return Ok(faults);
+            }
+            let open = some_of(open);
+            if waited > PATIENCE {
+                return Err(HandoverError::MayBeDuplicates(open).into());
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                print_note(&format!(
+                    "Waiting for agents to check whether several pods run with {open}"
+                ));
+            }
+            sleep((waited / 4).clamp(Duration::from_millis(200), Duration::from_secs(5))).await;
+        }
+    }
+
+    async fn sightings(&self, waited: Duration) -> Result<Sightings> {
         let agents = leaks::agents(self.session, None).await?;
         let request =
             v1::ListAgentsRequest { page_size: 1, duplicates: true, ..Default::default() };
         let answer = self.session.client.list_agents(request, self.session.budget()).await;
         let duplicates = answer.map_err(Error::call("duplicates were not listed"))?.duplicates;
-        Ok(Sightings { agents, duplicates })
+        let waited_ms = waited.as_millis().try_into().unwrap_or(u64::MAX);
+        Ok(Sightings { agents, duplicates, waited_ms })
     }
 
-    async fn faults(&self, copied: Copied) -> Result<Faults> {
+    async fn faults(&self, copied: Copied, waited: Duration) -> Result<Faults> {
         let inventory = self.read(&import::KINDS)?;
         let scope = Scope::of(&inventory, self.network)?;
-        let (claims, seen) = (Claims::of(&scope), self.sightings().await?);
+        let (claims, seen) = (Claims::of(&scope), self.sightings(waited).await?);
         let mut faults = Faults::default();
         for range in &scope.ranges {
             let holdings = handovers::holdings(self.session, range, &self.cluster).await?;
             let owners = Owners::new(&scope, range, &claims.owned, &holdings);
-            faults.duplicates.extend(owners.duplicates(&seen));
+            let duplicates = owners.duplicates(&seen);
+            faults
+                .awaited
+                .extend(owners.awaited(&seen).filter(|one| !duplicates.contains_key(one)));
+            faults.duplicates.extend(duplicates);
             if copied == Copied::Yes {
                 continue;
             }

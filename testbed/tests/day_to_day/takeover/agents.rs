@@ -5,6 +5,7 @@ use std::io::{BufRead as _, BufReader};
 use quorate_proto::v1;
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::CLUSTER;
 use serde_json::json;
 
 use super::{TAKEOVER, blue, by_hand, handovers, interrupt, start_until};
@@ -42,17 +43,39 @@ async fn the_last_step_waits_for_a_node_that_an_earlier_run_did_not_wait_for() {
     assert_eq!(site.start("b"), Some(1));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released binaries"]
-async fn at_version_2_the_command_remembers_a_silent_node() {
+/// A replica of release 0.2.0, which has this build after its next start.
+async fn at_version_2() -> Site {
     let binaries = Some(Release::V0_2.binaries().unwrap());
     let config = Config { replicas: 1, binaries, ..Config::default() };
     let mut cluster = Cluster::start(config).await.unwrap();
     cluster.use_binaries(&Binaries::find().unwrap());
-    let mut site = Site::on(cluster, &[blue("whereabouts")]).await;
+    Site::on(cluster, &[blue("whereabouts")]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn an_upgrade_does_not_make_the_command_forget_a_silent_node() {
+    let mut site = at_version_2().await;
+    checker(&site.cluster, "silent").await.pause().await;
+    let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "containers: silent");
+    site.while_stopped(|_| ()).await;
+    site.expect("cluster upgrade --yes", 0, "");
+    site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
+    let notes = BufReader::new(takeover.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let mut notes = notes.skip_while(|line| !line.contains("the wait starts again"));
+    assert!(notes.any(|line| line.contains("silent")), "it has forgotten the node");
+    site.expect(&format!("node retire {CLUSTER}/silent --yes --force"), 0, "");
+    assert!(notes.any(|line| line.contains("Step 6")));
+    assert!(takeover.wait().unwrap().success());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn at_version_2_the_command_remembers_a_silent_node() {
+    let mut site = at_version_2().await;
     let silent = checker(&site.cluster, "silent").await;
     silent.pause().await;
-    let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "silent");
+    let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "containers: silent");
     site.while_stopped(|_| ()).await;
     // The steps start again, and name the nodes again.
     site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
@@ -65,7 +88,11 @@ async fn at_version_2_the_command_remembers_a_silent_node() {
     site.expect(&format!("{TAKEOVER} --patch"), 0, "Run `quoratectl cluster upgrade`");
 
     // The cluster cannot mark a range as given back.
-    site.expect(&format!("{TAKEOVER} --back --patch --whereabouts-namespace shop"), 0, "Step 6");
+    site.expect(
+        &format!("{TAKEOVER} --back --patch --whereabouts-namespace shop"),
+        0,
+        "Quorate still gives",
+    );
     let stored = handovers(&site).await;
     assert_eq!((stored.handovers, stored.returned), (vec![], vec![]));
 }

@@ -1,11 +1,13 @@
 //! Takeovers that meet duplicates, lost handovers and limits.
 
+use anyhow::Context as _;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::plugin::CLUSTER;
+use quorate_testbed::wait::until;
 use serde_json::{Value, json};
 
-use super::{TAKEOVER, blue, by_hand, handovers};
+use super::{TAKEOVER, blue, by_hand, handovers, start_until};
 use crate::site::{RANGE, Site, definition, pod, pool};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -49,17 +51,31 @@ async fn only_pods_that_run_count_as_owners() {
     site.agent.pause().await;
     let node = Some(v1::Node { cluster: CLUSTER.into(), name: "n".into() });
     let revision = handovers(&site).await.header.unwrap().revision;
-    let publish = async |stopped| {
+    let publish = async |revision, stopped| {
         let findings = Some(v1::Findings { revision, stopped, ..Default::default() });
         let status = Some(v1::AgentStatus { findings, ..Default::default() });
         let request = v1::PublishStatusRequest { node: node.clone(), status };
         site.cluster.client().publish_status(request, PATIENCE).await.unwrap();
     };
     let (network, container_id, ifname) = ("blue".into(), "forced".into(), "net1".into());
-    publish(vec![v1::Attachment { node: node.clone(), network, container_id, ifname }]).await;
+    publish(revision, vec![v1::Attachment { node: node.clone(), network, container_id, ifname }])
+        .await;
     site.expect(TAKEOVER, 0, "");
-    publish(Vec::new()).await;
-    site.expect(TAKEOVER, 1, "address: 10.5.0.3 (shop/forced on n and shop/heir on n).");
+    publish(revision, Vec::new()).await;
+    let both = "address: 10.5.0.3 (shop/forced on n and shop/heir on n).";
+    site.expect(TAKEOVER, 1, both);
+
+    // On a quiet node, no revision shows that the check came after the other owner. The next check does.
+    publish(None, Vec::new()).await;
+    let mut takeover = start_until(&site, TAKEOVER, "whether several pods run with 10.5.0.3");
+    until("the command to end", PATIENCE, async || {
+        publish(None, Vec::new()).await;
+        takeover.try_wait()?.context("it runs")
+    })
+    .await
+    .unwrap();
+    let output = takeover.wait_with_output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains(both), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -132,7 +148,7 @@ fn many(count: usize, plugin: &str) -> Vec<Value> {
 async fn one_check_of_the_agents_opens_all_ranges() {
     let site = Site::with(&many(3, "quorate")).await;
     site.agent.pause().await;
-    let import = super::start_until(&site, "import shop/n0 shop/n1 shop/n2 --yes", "containers: n");
+    let import = start_until(&site, "import shop/n0 shop/n1 shop/n2 --yes", "containers: n");
     let closed = handovers(&site).await;
     assert_eq!(closed.handovers.len(), 3);
     site.agent.check().await.unwrap();
@@ -191,4 +207,38 @@ async fn an_export_leaves_an_entry_that_whereabouts_has_just_given() {
     let site = before_a_contested_export(&format!("{POOL}{given} | {ended}")).await;
     by_hand(&site, "--back", "Trying again");
     assert_eq!(site.spec("10.5.0.0-24")["allocations"]["1"]["podref"], "shop/new");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_way_back_is_not_taken_for_a_takeover() {
+    let site = Site::with(&[blue("quorate"), pool(&[])]).await;
+    by_hand(&site, "--back", "Step 4");
+    site.expect("doctor | grep -e --back", 0, "");
+    site.expect(&format!("{TAKEOVER} --dry-run"), 0, "a move to whereabouts is not finished");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_takeover_that_is_found_done_ends_the_warning_of_doctor() {
+    let site = Site::with(&[blue("quorate"), pool(&[])]).await;
+    assert_eq!(site.start("a"), Some(1));
+    let node = Some(v1::Node { cluster: CLUSTER.into(), name: "other".into() });
+    let (network, container_id, ifname) = ("blue".into(), "old".into(), "net1".into());
+    let attachment = Some(v1::ForeignAttachment {
+        attachment: Some(v1::Attachment { node: node.clone(), network, container_id, ifname }),
+        addresses: vec!["10.5.0.9/24".into()],
+        spaces: vec![String::new()],
+        ..Default::default()
+    });
+    let request = v1::ConfirmImportsRequest {
+        node,
+        stamp: Some(v1::Stamp { epoch: 1, boot_ns: 1 }),
+        confirmations: vec![v1::Confirmation { attachment, replaces: Vec::new() }],
+        ..Default::default()
+    };
+    site.cluster.client().confirm_imports(request, PATIENCE).await.unwrap();
+    let warning = "doctor | grep last.found";
+    site.expect(warning, 0, "");
+    site.expect(TAKEOVER, 0, "");
+    site.expect(warning, 1, "");
+    assert_eq!((handovers(&site).await.handovers, site.start("b")), (vec![], Some(2)));
 }

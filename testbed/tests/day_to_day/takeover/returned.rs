@@ -28,7 +28,8 @@ async fn a_range_that_was_given_back_opens_only_after_an_import() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_way_back_that_is_found_done_is_marked_and_can_be_abandoned() {
     let site = Site::with(&[blue("whereabouts"), pool(&[])]).await;
-    site.expect(&format!("{TAKEOVER} --back --dry-run"), 0, "Without --dry-run");
+    site.expect(&format!("{TAKEOVER} --back --dry-run"), 0, "without --dry-run");
+    site.expect("takeover shop/blue --back", 0, "with --yes");
     assert_eq!(handovers(&site).await.returned, []);
     site.expect(&format!("{TAKEOVER} --back"), 0, "no longer gives addresses of 10.5.0.0/24");
     assert_eq!(site.start("early"), None);
