@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures::channel::oneshot;
 use quorate_proto::backup::{self, Reader};
 use quorate_proto::v1;
+use quorate_server::codec::batch::VERSION;
 use quorate_server::restore;
 use quorate_server::runtime::Runtime;
 use quorate_server::storage::Disk;
@@ -29,6 +30,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// Number of those attempts. An agent reports several times a second.
 const TRIES: usize = 600;
+/// After so many of them, the operator also tries to upgrade the cluster.
+const UPGRADE_EVERY: usize = 10;
 
 /// The step of a cluster that has noticed by itself what its old disks lack.
 pub(crate) const NOTICED: &str = "old volumes: a report started a recovery";
@@ -210,6 +213,12 @@ impl Cluster {
             match self.admin(at % self.size()).finish_recovery(request).await {
                 Ok(_) => return Ok(()),
                 Err(status) => status.message().clone_into(&mut last),
+            }
+            // The state may be from before an upgrade. Nodes with migrated VMs then wait until that is repeated.
+            let leader = self.leader().and_then(|seat| self.replica(seat));
+            let version = leader.map(|leader| leader.machine.read(|state| state.cluster().version));
+            if at % UPGRADE_EVERY == UPGRADE_EVERY - 1 && version.is_some_and(|it| it < VERSION) {
+                self.raise_version(at % self.size()).await;
             }
             world::sleep(RETRY_EVERY).await;
         }
