@@ -56,7 +56,8 @@ async fn at_version_2() -> Site {
 #[ignore = "needs the released binaries"]
 async fn an_upgrade_does_not_make_the_command_forget_a_silent_node() {
     let mut site = at_version_2().await;
-    checker(&site.cluster, "silent").await.pause().await;
+    let silent = checker(&site.cluster, "silent").await;
+    silent.pause().await;
     let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "containers: silent");
     site.while_stopped(|_| ()).await;
     site.expect("cluster upgrade --yes", 0, "");
@@ -64,6 +65,8 @@ async fn an_upgrade_does_not_make_the_command_forget_a_silent_node() {
     let notes = BufReader::new(takeover.stderr.take().unwrap()).lines().map(Result::unwrap);
     let mut notes = notes.skip_while(|line| !line.contains("the wait starts again"));
     assert!(notes.any(|line| line.contains("silent")), "it has forgotten the node");
+    // Now the cluster knows it, and an operator can retire it.
+    silent.check().await.unwrap();
     site.expect(&format!("node retire {CLUSTER}/silent --yes --force"), 0, "");
     assert!(notes.any(|line| line.contains("Step 6")));
     assert!(takeover.wait().unwrap().success());
