@@ -89,12 +89,25 @@ impl Launchers {
             })
         };
         let mut open: Vec<_> = self.others.iter().map(Arc::as_ref).filter(is_open).collect();
-        open.sort_by_key(|other| {
+        open.sort_by_cached_key(|other| {
             let theirs = &other.attachment;
             let pod = self.others.iter().position(|one| is_same_container(&one.attachment, theirs));
-            (theirs.ifname != of.ifname, theirs.network != of.network, pod, other.made)
+            let names = (theirs.ifname != of.ifname, theirs.network != of.network);
+            (!self.is_current(theirs), names, pod, other.made)
         });
         open
+    }
+
+    /// Whether a container has an address in common with the one that changed last. If not, it is
+    /// left from an earlier start of the virtual machine, by a lost DEL or by a backup.
+    fn is_current(&self, container: &AttachmentKey) -> bool {
+        let addresses = |of| {
+            let all = self.others.iter().filter(move |one| is_same_container(&one.attachment, of));
+            all.flat_map(|one| one.own())
+        };
+        self.others.first().is_some_and(|last| {
+            addresses(container).any(|held| has(addresses(&last.attachment), held))
+        })
     }
 
     /// The addresses that the other pods keep for this reason.

@@ -86,9 +86,21 @@ impl Model {
                 && self.siblings(ask).iter().any(|sibling| sibling.ifname == key.ifname);
             !has_its_own && !self.holdings[*key].own().any(|given| self.is_on_sibling(ask, given))
         });
+        let addresses = |of: &AttachmentKey| -> BTreeSet<_> {
+            let interfaces = others.iter().filter(|key| is_one_container(key, of));
+            let all = interfaces.flat_map(|key| self.holdings[*key].own());
+            all.map(|given| (&given.pool.space, given.address)).collect()
+        };
         open.sort_by_key(|key| {
             let pod = others.iter().position(|other| is_one_container(other, key));
-            (key.ifname != new.ifname, key.network != new.network, pod, self.holdings[*key].made)
+            let is_old = addresses(key).is_disjoint(&addresses(others[0]));
+            (
+                is_old,
+                key.ifname != new.ifname,
+                key.network != new.network,
+                pod,
+                self.holdings[*key].made,
+            )
         });
         open
     }
