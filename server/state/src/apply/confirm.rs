@@ -167,6 +167,7 @@ impl Apply<'_> {
         let written = (size > 0).then(|| self.store_foreign(new, &added, routers));
         replaced.iter().for_each(|old| self.rest_unowned(old, None));
         let written = written?;
+        self.take_from_spares(&written);
         self.keep_for_found(&written.attachment, &written.pod);
         self.state.allocations.get(&written.attachment).map(Arc::unwrap_or_clone)
     }

@@ -53,14 +53,14 @@ impl Apply<'_> {
         let after =
             |name: &String| self.after_last_release(space, address, name, &owner.attachment);
         let released = identity.as_ref().and_then(after).unwrap_or_default().max(self.now());
-        // The pod's own address counts as the last one.
-        let is_before = identity.is_some() && held.kept.is_some();
-        let released = ClusterTime(released.0.saturating_sub(u64::from(is_before)));
         let cooling = Cooling {
             released,
             until: released.plus_ms(rest_ms),
             attachment: owner.attachment.clone(),
-            rank: if identity.is_some() { self.state.rank(owner) } else { Rank::Unproven },
+            rank: match (&identity, held.kept) {
+                (Some(_), None) => self.state.rank(owner),
+                _ => Rank::Unproven,
+            },
             pod_uid: identity.unwrap_or_else(|| self.state.usable_uid(&owner.pod).to_owned()),
         };
         let key = AddressKey { space: space.to_owned(), address };
@@ -124,6 +124,32 @@ impl Apply<'_> {
             }
         }
         ranked.into_iter().for_each(|write| self.write(write));
+    }
+
+    /// At the end of a recovery, lets the kept addresses that no launcher pod has got only cool down.
+    /// Of all that wait for a virtual machine, they alone have the lowest rank.
+    pub(super) fn end_waits_of_kept_addresses(&mut self) {
+        if !self.state.keeps_guest_addresses() {
+            return;
+        }
+        let mut ended = Vec::new();
+        for (space, family, side) in self.state.sides() {
+            for (number, old) in side.cooling.iter().filter(|(_, old)| old.rank == Rank::Unproven) {
+                if self.state.waits_for(old).is_some_and(|name| rank_by_name(name) == Rank::Named) {
+                    let key =
+                        AddressKey { space: space.to_owned(), address: family.address(*number) };
+                    let until = old.released.plus_ms(self.rest_ms(space, key.address, false));
+                    let new = Cooling { until, pod_uid: String::new(), ..Cooling::clone(old) };
+                    ended.push(Write::Cooling(key, (until > self.now()).then(|| Arc::new(new))));
+                }
+            }
+        }
+        ended.into_iter().for_each(|write| self.write(write));
+    }
+
+    /// Whether an address can wait for an identity. In a pool without a cool-down it cannot.
+    pub(super) fn can_wait(&self, held: &Assigned) -> bool {
+        self.rest_ms(&held.pool.space, held.address.addr(), true) > 0
     }
 
     /// Recomputes the cool-downs in a network after one of its pools has changed.

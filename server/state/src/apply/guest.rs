@@ -199,6 +199,30 @@ impl Apply<'_> {
         }
     }
 
+    /// Takes the addresses that another plugin gave to a launcher pod from the other virtual machines
+    /// that have them as spare. An address can stay with only one machine, and this one uses it.
+    pub(super) fn take_from_spares(&mut self, found: &Allocation) {
+        if self.state.vm(&found.attachment, &found.pod).is_none() {
+            return;
+        }
+        for own in found.own() {
+            let (space, address) = (&own.pool.space, own.address.addr());
+            let is_it = |held: &Assigned| held.kept == Some(Kept::Spare) && held.is(space, address);
+            let keepers =
+                self.state.owners_of(space, address).map(Packed::unpack).filter(|owner| {
+                    owner.kept().any(is_it)
+                        && !self.state.is_same_vm(&found.attachment, &found.pod, owner)
+                });
+            for mut keeper in keepers.map(Arc::unwrap_or_clone).collect::<Vec<_>>() {
+                for held in keeper.addresses.extract_if(.., |held| is_it(held)).collect::<Vec<_>>()
+                {
+                    self.event(EventKind::Collected, &held.pool, address, &keeper);
+                }
+                self.store(&keeper);
+            }
+        }
+    }
+
     /// Does nothing during a recovery, in which the addresses may turn out to be those of other pods.
     fn keep_resting_addresses_of(&mut self, vm: &Vm) {
         if !self.state.keeps_guest_addresses() || self.state.cluster.recovering.is_some() {

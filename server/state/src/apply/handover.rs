@@ -8,7 +8,6 @@ use quorate_proto::limits::{MAX_HANDOVER_BYTES, MAX_HANDOVERS};
 use crate::apply::Apply;
 use crate::apply::recover::names;
 use crate::command::{CheckedBy, HandoverSpec};
-use crate::number::number;
 use crate::outcome::{Done, Outcome, Refusal};
 use crate::record::{Handover, Node, Pool};
 use crate::types::{NodeKey, PoolKey, Revision};
@@ -109,10 +108,8 @@ impl Apply<'_> {
         {
             return;
         }
-        let mut pools = state.pools_of_address(space, address);
-        pools.retain(|key| {
-            state.pools.get(key).is_some_and(|entry| entry.withholds(number(address)).is_none())
-        });
+        // Bounds and exclusions of a pool do not count: a range in a configuration has its own.
+        let pools = state.pools_of_address(space, address);
         pools.into_iter().for_each(|key| self.set_foreign_wall_ms(key, self.at.wall_ms));
     }
 

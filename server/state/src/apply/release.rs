@@ -135,8 +135,9 @@ impl Apply<'_> {
                 self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some();
             let is_claimed = claimed.is_some_and(|claimed| is_same_address(held, claimed));
             // In a recovery it waits instead, if it can: another pod may still claim it.
-            let may_pass = !is_claimed && (has_owner || self.state.cluster.recovering.is_none());
-            let has_passed = may_pass && self.bequeath(allocation, held);
+            let waits =
+                self.state.cluster.recovering.is_some() && !has_owner && self.can_wait(held);
+            let has_passed = !is_claimed && !waits && self.bequeath(allocation, held);
             if !has_owner && !has_passed {
                 self.cool_down(held, allocation);
             }

@@ -10,6 +10,7 @@ use quorate_state::command::{
     NodeReport, PoolChoice, Release, Slot,
 };
 use quorate_state::outcome::EventKind;
+use quorate_state::record::{Allocation, Kept};
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, State, VERSION};
 
@@ -125,6 +126,10 @@ fn judge(scene: &Scene<'_>) {
         let given = |state| allocations(state).into_iter().filter(|(_, one)| !one.is_foreign());
         assert_eq!(given(scene.before).count(), given(scene.after).count());
         for ((_, was), (_, is)) in given(scene.before).zip(given(scene.after)) {
+            // Another machine can take a spare address.
+            let mut was = Allocation::clone(&was);
+            was.addresses
+                .retain(|held| held.kept != Some(Kept::Spare) || is.addresses.contains(held));
             assert!(has_only_inherited(&was, &is), "{was:?} became {is:?}");
         }
     }

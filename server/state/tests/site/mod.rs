@@ -171,7 +171,6 @@ impl Site {
             (site.added, site.was_full) = (Vec::new(), false);
             site.act(step.action);
             site.reached.extend(judge(&site));
-            site.drop_addresses_of_two_guests();
         }
         site.reached
     }
@@ -213,6 +212,7 @@ impl Site {
         let clock = self.state.clock().plus_ms(std::mem::take(&mut self.pause_ms));
         let (outcome, _) = self.state.apply(command, At { revision, clock, wall_ms: self.serial });
         assert_eq!(self.state.check_invariants(), Ok(()), "after {command:?}");
+        self.drop_addresses_of_two_guests();
         outcome
     }
 
