@@ -18,7 +18,11 @@ pub(super) fn is_explained(history: &RunHistory, change: &OwnerChange) -> bool {
 /// new cluster may have learnt the old owner from an outdated backup.
 pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &OwnerChange) -> bool {
     let survived = match &change.after {
-        Some(owner) => history.survivors.contains_key(owner),
+        // The target of a migration can share it before a listing has shown the survivor.
+        Some(owner) => history.survivors.iter().any(|(survivor, addresses)| {
+            survivor == owner
+                || history.may_share(survivor, owner) && addresses.contains(&change.address)
+        }),
         // A listing of the old owner's node does not show the new owner.
         None => history.survivors.iter().any(|(owner, addresses)| {
             let mut claimed = history.kept.get(owner).into_iter().flatten().chain(addresses);

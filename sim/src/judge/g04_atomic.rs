@@ -44,7 +44,11 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
                 _ => None,
             });
             let Some(first) = asked.next() else { continue };
-            if first != count && asked.all(|slots| slots != count) {
+            // In a recovery, one claimed address can wait for another report while the other is back already.
+            let may_wait = count < first
+                && history.survivors.contains_key(owner)
+                && history.recovered.is_none_or(|index| observation.revision.index < index);
+            if first != count && !may_wait && asked.all(|slots| slots != count) {
                 let message =
                     format!("{} asked for {first} addresses and owns {count}", name(owner));
                 let calls = observation.call.into_iter().collect();

@@ -107,6 +107,10 @@ pub(super) struct RunHistory {
     pub keeps_promises: bool,
     /// It was once seen with a lower one.
     pub was_older: bool,
+    /// It was last seen in a recovery.
+    is_recovering: bool,
+    /// The log index at which it was first seen after that recovery.
+    pub recovered: Option<u64>,
 }
 
 impl RunHistory {
@@ -274,6 +278,9 @@ impl RunHistory {
         // It has been replaced, or has not applied the entries of earlier terms yet.
         if state.applied < self.newest.index || state.version == 0 {
             return;
+        }
+        if std::mem::replace(&mut self.is_recovering, state.is_recovering) {
+            self.recovered = (!state.is_recovering).then_some(state.applied);
         }
         self.keeps_promises = state.keeps_promises();
         if !self.keeps_promises {
