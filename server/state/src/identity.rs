@@ -57,6 +57,11 @@ pub(crate) fn is_same_interface(one: &AttachmentKey, other: &AttachmentKey) -> b
     (&one.network, &one.ifname) == (&other.network, &other.ifname)
 }
 
+/// Whether `CLUSTER/NAMESPACE/NAME` is the identity of a virtual machine.
+pub(crate) fn is_of_vm(identity: &str) -> bool {
+    identity.rsplit('/').next().is_some_and(|name| name.starts_with(LAUNCHER_PREFIX))
+}
+
 /// The rank of an address that waits for `CLUSTER/NAMESPACE/NAME`, if nothing else is known.
 pub(crate) fn rank_by_name(identity: &str) -> Rank {
     let name = identity.rsplit('/').next().unwrap_or_default();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::apply::Apply;
 use crate::command::PoolSpec;
-use crate::identity::rank_by_name;
+use crate::identity::{is_of_vm, rank_by_name};
 use crate::number::{Family, Span, number};
 use crate::outcome::EventKind;
 use crate::planted::{self, Bug};
@@ -46,7 +46,7 @@ impl Apply<'_> {
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
         let identity =
             identity.filter(|_| held.kept.is_none() || self.state.cluster.recovering.is_some());
-        let rest_ms = self.rest_ms(space, address, identity.is_some());
+        let rest_ms = self.rest_ms(space, address, identity.as_deref());
         if self.now().plus_ms(rest_ms) <= self.now() {
             return;
         }
@@ -93,7 +93,7 @@ impl Apply<'_> {
         let side =
             self.state.side(space, family).filter(|_| self.state.follows(Rule::Identities))?;
         let is_cool = |(released, oldest): &(ClusterTime, IpAddr)| {
-            released.plus_ms(self.rest_ms(space, *oldest, false)) <= self.now()
+            released.plus_ms(self.rest_ms(space, *oldest, None)) <= self.now()
         };
         let networks = side.cidrs.over(family, number(address));
         networks
@@ -126,30 +126,31 @@ impl Apply<'_> {
         ranked.into_iter().for_each(|write| self.write(write));
     }
 
-    /// At the end of a recovery, lets the kept addresses that no launcher pod has got only cool down.
-    /// Of all that wait for a virtual machine, they alone have the lowest rank.
-    pub(super) fn end_waits_of_kept_addresses(&mut self) {
+    /// At the end of a recovery, the addresses that no launcher pod has got rest as at other times.
+    /// Kept ones only cool down: of all that wait for a virtual machine, they alone have the lowest rank.
+    pub(super) fn end_waits_of_recovery(&mut self) {
         if !self.state.keeps_guest_addresses() {
             return;
         }
-        let mut ended = Vec::new();
+        let mut changed = Vec::new();
         for (space, family, side) in self.state.sides() {
-            for (number, old) in side.cooling.iter().filter(|(_, old)| old.rank == Rank::Unproven) {
-                if self.state.waits_for(old).is_some_and(|name| rank_by_name(name) == Rank::Named) {
-                    let key =
-                        AddressKey { space: space.to_owned(), address: family.address(*number) };
-                    let until = old.released.plus_ms(self.rest_ms(space, key.address, false));
-                    let new = Cooling { until, pod_uid: String::new(), ..Cooling::clone(old) };
-                    ended.push(Write::Cooling(key, (until > self.now()).then(|| Arc::new(new))));
+            for (number, old) in &side.cooling {
+                let Some(identity) = self.state.waits_for(old).filter(|name| is_of_vm(name)) else {
+                    continue;
+                };
+                let identity = Some(identity).filter(|_| old.rank != Rank::Unproven);
+                let key = AddressKey { space: space.to_owned(), address: family.address(*number) };
+                let rest_ms = self.rest_ms(space, key.address, identity);
+                let until = old.released.plus_ms(rest_ms);
+                let pod_uid = identity.unwrap_or_default().to_owned();
+                let new = Cooling { until, pod_uid, ..Cooling::clone(old) };
+                if new != **old {
+                    let rests = rest_ms > 0 && until > self.now();
+                    changed.push(Write::Cooling(key, rests.then(|| Arc::new(new))));
                 }
             }
         }
-        ended.into_iter().for_each(|write| self.write(write));
-    }
-
-    /// Whether an address can wait for an identity. In a pool without a cool-down it cannot.
-    pub(super) fn can_wait(&self, held: &Assigned) -> bool {
-        self.rest_ms(&held.pool.space, held.address.addr(), true) > 0
+        changed.into_iter().for_each(|write| self.write(write));
     }
 
     /// Recomputes the cool-downs in a network after one of its pools has changed.
@@ -161,8 +162,7 @@ impl Apply<'_> {
         let resting: Vec<_> = resting.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
         for (number, old) in resting {
             let address = family.address(number);
-            let waits = self.state.waits_for(&old).is_some();
-            let rest_ms = self.rest_ms(space, address, waits);
+            let rest_ms = self.rest_ms(space, address, self.state.waits_for(&old));
             let until = old.released.plus_ms(rest_ms);
             let key = AddressKey { space: space.to_owned(), address };
             if rest_ms == 0 || until <= self.now() {
@@ -209,12 +209,15 @@ impl Apply<'_> {
     }
 
     /// How long an address rests: the longest cool-down of the pools that contain it, or longer if it
-    /// `waits` for an identity. Without a cool-down nothing rests.
-    fn rest_ms(&self, space: &str, address: IpAddr, waits: bool) -> u64 {
+    /// waits for an identity. Without a cool-down nothing rests, except for a virtual machine in a recovery.
+    fn rest_ms(&self, space: &str, address: IpAddr, identity: Option<&str>) -> u64 {
         let family = Family::of(address);
         let side = self.state.side(space, family);
         let cool_down_ms = side.map_or(0, |side| side.cidrs.cool_down_ms(family, number(address)));
-        let waits = waits && cool_down_ms > 0 && !planted::is(Bug::WaitsBriefly);
+        let may_pass =
+            self.state.cluster.recovering.is_some() && self.state.keeps_guest_addresses();
+        let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name))
+            && !planted::is(Bug::WaitsBriefly);
         if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }
     }
 }

@@ -156,7 +156,7 @@ impl Apply<'_> {
         }
         self.state.cluster.recovering = None;
         self.keep_resting_addresses();
-        self.end_waits_of_kept_addresses();
+        self.end_waits_of_recovery();
         Ok(Done::Recovered)
     }
 

@@ -134,9 +134,8 @@ impl Apply<'_> {
             let has_owner =
                 self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some();
             let is_claimed = claimed.is_some_and(|claimed| is_same_address(held, claimed));
-            // In a recovery it waits instead, if it can: another pod may still claim it.
-            let waits =
-                self.state.cluster.recovering.is_some() && !has_owner && self.can_wait(held);
+            // In a recovery it waits instead, unless it has an owner: another pod may still claim it.
+            let waits = self.state.cluster.recovering.is_some() && !has_owner;
             let has_passed = !is_claimed && !waits && self.bequeath(allocation, held);
             if !has_owner && !has_passed {
                 self.cool_down(held, allocation);
