@@ -276,10 +276,7 @@ impl<RT: Runtime> Edge<RT> {
             let cluster = state.cluster();
             let mut claims = request.claims.iter().zip(&report.claims);
             let lost = claims.find(|(sent, claim)| {
-                // Such an old state cannot tell a lost imported address from one that has ended.
-                let is_before_upgrade = sent.cluster_version > cluster.version;
-                sent.incarnation == cluster.incarnation
-                    && (is_before_upgrade || state.has_forgotten(claim))
+                sent.incarnation == cluster.incarnation && state.has_forgotten(claim)
             });
             (cluster.incarnation.clone(), lost.map(|(_, claim)| claim.attachment.clone()))
         });

@@ -433,6 +433,7 @@ fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Cl
         netns: netns(claim.netns.as_ref())?,
         gone: claim.gone,
         imported: claim.imported,
+        cluster_version: claim.cluster_version,
         addresses,
         kept: parse::each(format_args!("{field}.kept"), &claim.kept, MAX_KEPT, |field, one| {
             let why = if one.spare { Kept::Spare } else { Kept::Guest };

@@ -297,6 +297,8 @@ pub struct Claim {
     pub gone: bool,
     /// Another plugin gave the addresses.
     pub imported: bool,
+    /// The cluster version at which its node last saw it confirmed; 0 if that is not known.
+    pub cluster_version: u32,
     /// Its addresses.
     pub addresses: Vec<Claimed>,
     /// The addresses that it keeps for a guest.

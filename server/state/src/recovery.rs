@@ -71,8 +71,13 @@ impl State {
     /// end sets a fence or raises the node's floor.)
     ///
     /// Only claims of the last seen boot, or of a boot that the cluster does not know, can prove
-    /// it: times of different boots cannot be compared. Always false during a recovery.
+    /// it: times of different boots cannot be compared. Always false during a recovery,
+    /// unless the state has lost an upgrade that the claim has seen.
     pub fn has_forgotten(&self, claim: &Claim) -> bool {
+        // Such an old state cannot tell a lost imported address from one that has ended.
+        if claim.cluster_version > self.cluster.version {
+            return true;
+        }
         let Claim { attachment, stamp, boot_id, addresses, gone, .. } = claim;
         let has_not_ended = match self.nodes.get(&attachment.node) {
             None => true,

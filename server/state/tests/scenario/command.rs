@@ -235,7 +235,7 @@ impl Runner {
             &WHO[..],
             &[
                 "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun",
-                "imported", "foreign", "opened", "kept", "spare", "routers",
+                "imported", "foreign", "opened", "kept", "spare", "routers", "version",
             ],
         ]
         .concat();
@@ -260,6 +260,7 @@ impl Runner {
                     netns: Netns::default(),
                     gone: words.has("gone"),
                     imported: words.has("imported"),
+                    cluster_version: parse(&words.text_or("version", "0"))?,
                     addresses: claimed(container)?,
                     kept: kept.clone(),
                     routers: words.list("routers")?,
