@@ -89,6 +89,23 @@ async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_operator_sees_which_addresses_a_launcher_pod_only_keeps() -> Result<()> {
+    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let node = plugin(&cluster, "n1", json!({}))?;
+    for (name, source) in [("aaaaa", None), ("bbbbb", Some("aaaaa")), ("ccccc", Some("bbbbb"))] {
+        add(&node, name, &format!("virt-launcher-web-{name}"))?;
+        source.map_or(Ok(()), |source| delete(&node, source))?;
+    }
+    let pod = "shop/virt-launcher-web-ccccc";
+    for address in ["10.20.0.1 (kept)", "10.20.0.2 (spare)", "10.20.0.3"] {
+        shows(&cluster, "address list", &format!("{address} {RANGE} {pod}"))?;
+    }
+    let explain = format!("explain {pod}");
+    shows(&cluster, &explain, "Keeps 10.20.0.1/24 for the VM's guest")?;
+    shows(&cluster, &explain, "Keeps 10.20.0.2/24 for the VM's next migration")
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_lost_its_disks_learns_identities_from_its_nodes() -> Result<()> {
     let mut cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
     let netns = Namespace::create()?;

@@ -25,10 +25,10 @@ pub(crate) struct AddressEntry {
 
 impl From<v1::AddressInfo> for AddressEntry {
     fn from(info: v1::AddressInfo) -> AddressEntry {
-        let v1::AddressInfo { address, space, allocation, identity, shared, .. } = info;
+        let v1::AddressInfo { address, space, allocation, identity, shared, pool, .. } = info;
         let allocation = allocation.unwrap_or_default();
         let (since_ms, held) = (allocation.made_wall_ms, Allocation::from(allocation));
-        let pool = held.pool_of(&space, &address).map(str::to_owned);
+        let pool = held.pool_of(&space, &address).map(str::to_owned).or(some(pool));
         AddressEntry { address, space, pool, identity: some(identity), shared, held, since_ms }
     }
 }

@@ -182,6 +182,9 @@ fn line(
     match hit {
         Hit::Owned(owner) => {
             let allocation = owner.unpack();
+            if let Some(kept) = allocation.kept().find(|held| held.is(space, address)) {
+                line.pool.clone_from(&kept.pool.name);
+            }
             line.allocation = Some(view::allocation(&allocation));
             line.identity = identity_of(state, &allocation);
             line.shared = state.is_shared(space, address);
