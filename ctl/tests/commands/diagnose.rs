@@ -298,13 +298,25 @@ async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
 }
 
 #[tokio::test]
-async fn replicas_that_do_not_look_for_duplicates_do_not_rule_them_out() {
-    for (supports, expected) in [(2, "unknown"), (3, "ok")] {
+async fn replicas_and_agents_that_do_not_look_for_duplicates_do_not_rule_them_out() {
+    // An agent of an earlier release names no incarnation.
+    for (supports, ledger_differences, incarnation, expected) in
+        [(2, 0, "i", "unknown"), (3, 0, "", "ok"), (3, 1, "", "unknown"), (3, 1, "i", "ok")]
+    {
         let script = move |call| match call {
             Call::GetStatus(_) => {
                 answer(v1::GetStatusResponse { supports, ..status("leader", "q1") })
             }
-            Call::ListAgents(_) => answer(v1::ListAgentsResponse::default()),
+            Call::ListAgents(_) => {
+                let status = Some(v1::AgentStatus {
+                    ledger_differences,
+                    checked_incarnation: incarnation.to_owned(),
+                    ..Default::default()
+                });
+                let node = attachment("worker-17", "").node;
+                let agents = vec![v1::AgentInfo { node, status, ..Default::default() }];
+                answer(v1::ListAgentsResponse { agents, ..Default::default() })
+            }
             _ => sick(call),
         };
         let (ended, _) = run(script, "doctor").await;

@@ -47,7 +47,8 @@ impl Takeover<'_> {
             return Ok(());
         }
         // Kubernetes and Quorate are not read at one moment, so a pod that ends meanwhile looks like a fault.
-        let second = self.faults_once_checked(copied, &first.awaited).await?;
+        let read = async |waited| self.faults(copied, waited).await;
+        let second = once_checked(read, &first.awaited, PATIENCE).await?;
         let not_copied = first.not_copied.intersection(&second.not_copied).next().map(|what| {
             let error = if self.arguments.back {
                 HandoverError::NotExported
@@ -68,33 +69,6 @@ impl Takeover<'_> {
             print_note(&format!("warning: {error}"));
         }
         Err(HandoverError::Duplicates(some_of(duplicates)).into())
-    }
-
-    /// A reading after the agents have checked the owners of these addresses.
-    async fn faults_once_checked(
-        &self,
-        copied: Copied,
-        awaited: &BTreeSet<IpAddr>,
-    ) -> Result<Faults> {
-        let (start, mut has_waited) = (Instant::now(), false);
-        loop {
-            let waited = start.elapsed();
-            let faults = self.faults(copied, waited).await?;
-            let mut open = awaited.intersection(&faults.awaited).peekable();
-            if open.peek().is_none() {
-                return Ok(faults);
-            }
-            let open = some_of(open);
-            if waited > PATIENCE {
-                return Err(HandoverError::MayBeDuplicates(open).into());
-            }
-            if !std::mem::replace(&mut has_waited, true) {
-                print_note(&format!(
-                    "Waiting for agents to check whether several pods run with {open}"
-                ));
-            }
-            sleep((waited / 4).clamp(Duration::from_millis(200), Duration::from_secs(5))).await;
-        }
     }
 
     async fn sightings(&self, waited: Duration) -> Result<Sightings> {
@@ -138,6 +112,33 @@ impl Takeover<'_> {
     }
 }
 
+/// A reading after the agents have checked the owners of these addresses.
+async fn once_checked(
+    read: impl AsyncFn(Duration) -> Result<Faults>,
+    awaited: &BTreeSet<IpAddr>,
+    patience: Duration,
+) -> Result<Faults> {
+    let (start, mut has_waited) = (Instant::now(), false);
+    loop {
+        let waited = start.elapsed();
+        let faults = read(waited).await?;
+        let mut open = awaited.intersection(&faults.awaited).peekable();
+        if open.peek().is_none() {
+            return Ok(faults);
+        }
+        let open = some_of(open);
+        if waited > patience {
+            return Err(HandoverError::MayBeDuplicates(open).into());
+        }
+        if !std::mem::replace(&mut has_waited, true) {
+            print_note(&format!(
+                "Waiting for agents to check whether several pods run with {open}"
+            ));
+        }
+        sleep((waited / 4).clamp(Duration::from_millis(200), Duration::from_secs(5))).await;
+    }
+}
+
 /// The address and pod of each entry of whereabouts.
 fn entries(scope: &Scope<'_>, range: &SharedRange) -> BTreeSet<(IpAddr, String)> {
     let entries = scope.pools(range).flat_map(|pool| &pool.entries);
@@ -155,4 +156,29 @@ fn not_exported(scope: &Scope<'_>, range: &SharedRange, holdings: &[Holding]) ->
     let missing =
         holdings.iter().filter(|one| !one.imported && one.stays(scope) && !is_recorded(one));
     missing.map(|one| format!("{} has {}", one.pod, one.address)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_wait_for_an_agent_has_an_end_and_then_names_the_address() {
+        let awaited = BTreeSet::from([IpAddr::from([10, 5, 0, 3])]);
+        let wait = async |patience| {
+            // The agent has checked by the third reading.
+            let readings = std::cell::Cell::new(0);
+            let read = async |_waited| {
+                let is_open = readings.replace(readings.get() + 1) < 2;
+                let awaited = awaited.iter().filter(|_| is_open).copied().collect();
+                Ok(Faults { awaited, ..Faults::default() })
+            };
+            once_checked(read, &awaited, patience)
+                .await
+                .map(drop)
+                .map_err(|error| error.to_string())
+        };
+        assert_eq!(wait(PATIENCE).await, Ok(()));
+        assert!(wait(Duration::ZERO).await.unwrap_err().contains("may run with 10.5.0.3"));
+    }
 }
