@@ -68,6 +68,8 @@ pub enum RunEvent {
         attachment: Attachment,
         /// Its address.
         address: IpAddr,
+        /// The lasting name of its pod.
+        identity: Option<Identity>,
     },
     /// whereabouts has a range, which ADDs of Quorate can name too.
     RangeDefined(Pool),
@@ -94,6 +96,8 @@ pub enum RunEvent {
         began: Moment,
         /// The addresses.
         addresses: BTreeSet<IpAddr>,
+        /// Those of them that a launcher pod owns, and that Quorate has given to no other kind of pod.
+        of_guests: BTreeSet<IpAddr>,
     },
     /// A node boots, with a new boot id.
     NodeBooted {

@@ -76,6 +76,9 @@ pub struct Whereabouts {
     pub apply_ms: u64,
     /// People and tools also change the definition without `quoratectl`.
     pub is_careless: bool,
+    /// A virtual machine migrates in it.
+    #[serde(default)]
+    pub has_vm: bool,
 }
 
 /// How the next cluster begins when all disks of the last one are lost.
@@ -238,6 +241,7 @@ impl Plan {
             start_ms,
             apply_ms: rng.random_range(0..self.load_ms),
             is_careless: rng.random_bool(0.5),
+            has_vm: false,
         });
         for _ in 0..rng.random_range(0..=2) {
             self.faults.push(fault(rng, FaultKind::AgentHangs, self.load_ms));
@@ -254,6 +258,11 @@ impl Plan {
             1 | 2 => self.disaster = Some(Disaster::Restored { backup_ms: at_ms }),
             3 | 4 => self.disaster = Some(Disaster::OldVolumes { copy_ms: at_ms }),
             _ => {}
+        }
+        if let Some(network) = self.whereabouts.as_mut().filter(|_| rng.random_bool(0.6)) {
+            network.has_vm = true;
+            network.addresses += rng.random_range(2..=6);
+            (self.no_live_migration, self.renames) = (rng.random_bool(0.5), rng.random_bool(0.5));
         }
     }
 }

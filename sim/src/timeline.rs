@@ -104,7 +104,7 @@ fn describe<'a>(
         RunEvent::InterfaceDown { attachment } => {
             (&attachment.node, format!("{} is down", short(attachment)))
         }
-        RunEvent::ForeignUp { attachment, address } => (
+        RunEvent::ForeignUp { attachment, address, .. } => (
             &attachment.node,
             format!("{} is up with {address} from whereabouts", short(attachment)),
         ),

@@ -2,7 +2,8 @@
 //!
 //! It serves a network of its own, `blue`. It gives the lowest address that has no entry and is not excluded, and it
 //! never calls Quorate. Its reconciler deletes the entry of a pod that the API no longer has, even if that pod runs.
-//! It does not pass an address on by the name of a pod, since all pods of `blue` have different names.
+//! It does not pass an address on by the name of a pod, since all pods of `blue` have different names. So
+//! each launcher pod of a virtual machine gets an address of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};

@@ -6,7 +6,6 @@ use rand::Rng;
 
 use super::kubelet::{self, DEL_DROPPED, Network, Pod, chance, pause};
 use super::node::Node;
-use super::watch::CachedResult;
 use crate::cluster::Cluster;
 use crate::event::{Attachment, RunEvent};
 use crate::runtime::world;
@@ -21,6 +20,15 @@ pub(crate) const LONGEST_ADD_MS: u64 = 60;
 
 /// The step of a pod that only its node knows.
 pub(crate) const DELETED_BY_FORCE: &str = "whereabouts: pod deleted by force";
+
+/// The sandbox of a pod that runs.
+pub(super) struct Sandbox {
+    attachment: Attachment,
+    /// whereabouts gave its address.
+    pub is_foreign: bool,
+    /// `None` if the pod was deleted by force.
+    listed: Option<ListedPod>,
+}
 
 /// A pod in the API. It is deleted there when this is dropped, as when its node goes down.
 struct ListedPod(Cluster, String);
@@ -43,27 +51,53 @@ pub(super) async fn run(node: Node) {
 async fn pod(node: &Node) {
     let name = format!("web-{}-{}", node.name(), node.new_container());
     let uid = format!("uid-{name}");
-    node.cluster().objects().pods.insert(uid.clone());
-    let listed = ListedPod(node.cluster().clone(), uid.clone());
     let names = v1::Pod { namespace: "shop".to_owned(), name, uid, identity: None };
     let pod = Pod { names, network: Network::Blue, ..Pod::default() };
-    while !node.is_winding_down() {
-        let definition = node.cluster().objects().definition;
-        if definition == Definition::Quorate {
-            if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
-                live(node, chance(STAYS)).await;
-                return kubelet::tear_down(node, &attachment).await;
+    let Some(mut sandbox) = Sandbox::set_up(node, &pod).await else { return };
+    // The only pod of a spare node is one that no import sees.
+    let is_lasting = sandbox.is_foreign && node.is_spare();
+    if sandbox.is_foreign && (is_lasting || chance(FORCED)) {
+        sandbox.listed = None;
+        node.record(RunEvent::Controller { name: node.name(), step: DELETED_BY_FORCE });
+    }
+    live(node, is_lasting || chance(STAYS)).await;
+    sandbox.tear_down(node).await;
+}
+
+impl Sandbox {
+    /// Tries new sandboxes until one is set up. `None` if the node winds down first.
+    pub(super) async fn set_up(node: &Node, pod: &Pod) -> Option<Sandbox> {
+        node.cluster().objects().pods.insert(pod.names.uid.clone());
+        let listed = Some(ListedPod(node.cluster().clone(), pod.names.uid.clone()));
+        while !node.is_winding_down() {
+            let definition = node.cluster().objects().definition;
+            let is_foreign = definition != Definition::Quorate;
+            let attachment = if is_foreign {
+                try_whereabouts(node, pod, definition).await
+            } else {
+                kubelet::try_sandbox(node, pod).await
+            };
+            if let Some(attachment) = attachment {
+                return Some(Sandbox { attachment, is_foreign, listed });
             }
-        } else if let Some(attachment) = try_whereabouts(node, &pod, definition).await {
-            // The only pod of a spare node is one that no import sees.
-            if node.is_spare() || chance(FORCED) {
-                drop(listed);
-                node.record(RunEvent::Controller { name: node.name(), step: DELETED_BY_FORCE });
-            }
-            live(node, node.is_spare() || chance(STAYS)).await;
-            return tear_down(node, &attachment).await;
+            pause(50, 300).await;
         }
-        pause(50, 300).await;
+        None
+    }
+
+    /// After a DEL of whereabouts, libcni removes the cached result. A lost DEL leaves that and the entry.
+    pub(super) async fn tear_down(self, node: &Node) {
+        let attachment = &self.attachment;
+        if !self.is_foreign {
+            return kubelet::tear_down(node, attachment).await;
+        }
+        node.take_down(attachment);
+        pause(1, 20).await;
+        if !chance(DEL_DROPPED) {
+            node.cluster().objects().del(attachment);
+            node.files().results.remove(attachment);
+        }
+        node.unlist(&attachment.container);
     }
 }
 
@@ -75,7 +109,7 @@ async fn try_whereabouts(node: &Node, pod: &Pod, read: Definition) -> Option<Att
         node.take_down(&attachment);
         return None;
     };
-    node.up_foreign(&attachment, CachedResult { address, pod: pod.names.clone() });
+    node.up_foreign(&attachment, pod, address);
     Some(attachment)
 }
 
@@ -84,15 +118,4 @@ async fn live(node: &Node, stays: bool) {
     while !node.is_winding_down() && (stays || world::now() < until) {
         pause(20, 100).await;
     }
-}
-
-/// The DEL goes to whereabouts, and libcni then removes the cached result. A lost DEL leaves both.
-async fn tear_down(node: &Node, attachment: &Attachment) {
-    node.take_down(attachment);
-    pause(1, 20).await;
-    if !chance(DEL_DROPPED) {
-        node.cluster().objects().del(attachment);
-        node.files().results.remove(attachment);
-    }
-    node.unlist(&attachment.container);
 }

@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 use rand::seq::IndexedRandom;
 
-use super::kubelet::{Pod, RunningPod, chance, pause};
+use super::kubelet::{Network, Pod, RunningPod, chance, pause};
 use super::node::Node;
 use crate::cluster::Cluster;
 use crate::event::{Identity, RunEvent};
@@ -19,9 +19,12 @@ const FAILED: &str = "VM: failed to migrate";
 const SOURCE_LOST: &str = "VM: lost its source node in a migration";
 const RENAMED_SHARING: &str = "VM: interface renamed, with liveMigration";
 const RENAMED_APART: &str = "VM: interface renamed, without liveMigration";
+const UNDER_WHEREABOUTS: &str = "VM: source and target from whereabouts";
+const TO_QUORATE: &str = "VM: source from whereabouts, target from Quorate";
+const TO_WHEREABOUTS: &str = "VM: source from Quorate, target from whereabouts";
 
 /// What controllers do. A campaign must have seen all of it.
-pub const STEPS: [&str; 10] = [
+pub const STEPS: [&str; 13] = [
     RESTARTED,
     SCALED_TO_ZERO,
     FORCED,
@@ -32,17 +35,29 @@ pub const STEPS: [&str; 10] = [
     SOURCE_LOST,
     RENAMED_SHARING,
     RENAMED_APART,
+    UNDER_WHEREABOUTS,
+    TO_QUORATE,
+    TO_WHEREABOUTS,
 ];
+
+/// How the names of launcher pods begin.
+pub(crate) const LAUNCHER: &str = "virt-launcher-";
 
 /// Starts a controller for each name of the plan.
 pub(super) fn start(cluster: &Cluster) {
-    let controller = |identity| Controller { cluster: cluster.clone(), identity, pods: 0 };
+    let network = Network::Storage;
+    let controller = |identity| Controller { cluster: cluster.clone(), identity, network, pods: 0 };
     for number in 0..cluster.plan().services {
         let name = if number == 1 { CONFIGURED.to_owned() } else { format!("db-{number}") };
         world::spawn(0, controller(Identity::Service(name)).run_service());
     }
     for number in 0..cluster.plan().vms {
         world::spawn(0, controller(Identity::Vm(format!("vm{number}"))).run_vm());
+    }
+    // Only one: an address that whereabouts gives to two machines is kept for one of them.
+    if cluster.plan().whereabouts.is_some_and(|network| network.has_vm) {
+        let vm = controller(Identity::Vm("bluevm".to_owned()));
+        world::spawn(0, Controller { network: Network::Blue, ..vm }.run_vm());
     }
 }
 
@@ -53,6 +68,7 @@ const CONFIGURED: &str = "mail";
 struct Controller {
     cluster: Cluster,
     identity: Identity,
+    network: Network,
     /// Number of pods that it has made.
     pods: u32,
 }
@@ -99,7 +115,14 @@ impl Controller {
                 let is_shared = !self.cluster.plan().no_live_migration;
                 self.record(if is_shared { RENAMED_SHARING } else { RENAMED_APART });
             }
-            pause(20, 500).await;
+            match (source.is_foreign, target.is_foreign) {
+                (true, true) => self.record(UNDER_WHEREABOUTS),
+                (true, false) => self.record(TO_QUORATE),
+                (false, true) => self.record(TO_WHEREABOUTS),
+                (false, false) => {}
+            }
+            // Often long enough for an agent to find the target.
+            pause(20, if target.is_foreign { 1_000 } else { 500 }).await;
             drop(terminating.take());
             if source.is_lost() {
                 self.record(SOURCE_LOST);
@@ -140,7 +163,7 @@ impl Controller {
         self.pods += 1;
         let end = format!("x{:04}", self.pods);
         let (name, identity) = match &self.identity {
-            Identity::Vm(vm) => (format!("virt-launcher-{vm}-{end}"), None),
+            Identity::Vm(vm) => (format!("{LAUNCHER}{vm}-{end}"), None),
             Identity::Service(name) if name == CONFIGURED => {
                 (format!("smtp-{end}"), Some(name.clone()))
             }
@@ -150,7 +173,7 @@ impl Controller {
         let names = v1::Pod { namespace: "shop".to_owned(), name, uid, identity };
         let is_vm = matches!(self.identity, Identity::Vm(_));
         let is_renamed = is_vm && self.cluster.plan().renames && chance(50);
-        Pod { names, identity: Some(self.identity.clone()), is_renamed, ..Pod::default() }
+        Pod { names, identity: Some(self.identity.clone()), is_renamed, network: self.network }
     }
 
     fn name(&self) -> &str {

@@ -14,7 +14,7 @@ use rand::Rng;
 
 use super::node::Node;
 use super::plugin::{self, PluginProcess};
-use super::{IFNAME, NETWORK, RENAMED};
+use super::{IFNAME, NETWORK, RENAMED, blue};
 use crate::event::{Attachment, Identity};
 use crate::runtime::world;
 use crate::whereabouts;
@@ -68,6 +68,8 @@ impl Network {
 pub(super) struct RunningPod {
     pub node: Node,
     pub is_renamed: bool,
+    /// whereabouts gave its address.
+    pub is_foreign: bool,
     wanted: oneshot::Sender<()>,
     ended: oneshot::Receiver<()>,
 }
@@ -80,15 +82,29 @@ impl RunningPod {
         let (running, ended) = oneshot::channel();
         let (own, is_renamed) = (node.clone(), pod.is_renamed);
         node.add_place(async move {
-            if let Some(attachment) = set_up(&own, &pod).await {
-                up.send(()).unwrap_or_default();
+            let live = async |is_foreign| {
+                up.send(is_foreign).unwrap_or_default();
                 deleted.await.unwrap_or_default();
+            };
+            if pod.network == Network::Blue {
+                if let Some(sandbox) = blue::Sandbox::set_up(&own, &pod).await {
+                    live(sandbox.is_foreign).await;
+                    sandbox.tear_down(&own).await;
+                }
+            } else if let Some(attachment) = set_up(&own, &pod).await {
+                live(false).await;
                 tear_down(&own, &attachment).await;
             }
             own.pod_ended();
             drop(running);
         });
-        is_up.await.ok().map(|()| RunningPod { node, is_renamed, wanted, ended })
+        is_up.await.ok().map(|is_foreign| RunningPod {
+            node,
+            is_renamed,
+            is_foreign,
+            wanted,
+            ended,
+        })
     }
 
     /// Has it gone down with its node?

@@ -10,6 +10,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
 
 use super::files::NodeFiles;
+use super::kubelet::Pod;
 use super::watch::{self, CachedResult};
 use super::{CLUSTER, Network, agent, blue, kubelet};
 use crate::cluster::Cluster;
@@ -470,14 +471,15 @@ impl Node {
     }
 
     /// The same with an address from whereabouts.
-    pub(super) fn up_foreign(&self, attachment: &Attachment, result: CachedResult) {
-        let address = result.address;
+    pub(super) fn up_foreign(&self, attachment: &Attachment, pod: &Pod, address: IpAddr) {
+        let result = CachedResult { address, pod: pod.names.clone() };
         self.files().results.insert(attachment.clone(), result);
         self.with_boot(|boot| {
             boot.listed.insert(attachment.container.clone());
             boot.up.insert(attachment.clone(), BTreeSet::from([address]));
         });
-        self.record(RunEvent::ForeignUp { attachment: attachment.clone(), address });
+        let (attachment, identity) = (attachment.clone(), pod.identity.clone());
+        self.record(RunEvent::ForeignUp { attachment, address, identity });
     }
 
     /// An interface is removed with its network namespace.

@@ -174,7 +174,7 @@ fn record(node: &Node, pod: &Pod, stamp: Stamp, answer: &v1::AllocateResponse) -
     LedgerRecord::of(&allocation, stamp, node.boot_id(), incarnation, pod.network.routers())
 }
 
-fn note_kept(node: &Node, attachment: &Attachment, record: &LedgerRecord) {
+pub(super) fn note_kept(node: &Node, attachment: &Attachment, record: &LedgerRecord) {
     let addresses: BTreeSet<_> =
         record.kept.iter().filter_map(|kept| without_prefix(&kept.cidr)).collect();
     if !addresses.is_empty() {

@@ -12,7 +12,7 @@ use super::call;
 use super::files::LedgerRecord;
 use super::kubelet::Network;
 use super::node::Node;
-use super::plugin::{MOST_RAISES, address_of, from_wire, netns, to_wire};
+use super::plugin::{MOST_RAISES, address_of, from_wire, netns, note_kept, to_wire};
 use crate::event::{Attachment, RunEvent, Stamp};
 use crate::runtime::world;
 use crate::whereabouts::with_prefix;
@@ -205,6 +205,9 @@ fn update_ledger(
             let routers = Network::Blue.routers();
             let record = LedgerRecord::of(allocation, stamp, boot_id, incarnation.clone(), routers);
             let cluster_version = listed.header.as_ref().map_or(0, |it| it.cluster_version);
+            if files.ledger.get(&attachment).is_none_or(|old| old.kept != record.kept) {
+                note_kept(node, &attachment, &record);
+            }
             files.ledger.insert(attachment.clone(), LedgerRecord { cluster_version, ..record });
         } else if seen.is_none() {
             continue;

@@ -10,8 +10,8 @@ use quorate_proto::v1::{self, ListAddressesRequest};
 use tonic::{Code, Request, Status};
 
 use super::Cluster;
-use crate::client;
-use crate::event::{Action, Answer, Attachment, Pool, Revision, RunEvent};
+use crate::client::{self, controller::LAUNCHER};
+use crate::event::{Action, Answer, Attachment, Moment, Pool, Revision, RunEvent};
 use crate::network::Wire;
 use crate::runtime::world;
 
@@ -164,10 +164,7 @@ impl Cluster {
         let answer = match self.admin(seat).list_addresses(timed(message, PATIENCE)).await {
             Ok(answer) => {
                 let answer = answer.into_inner();
-                if self.plan().whereabouts.is_some() {
-                    let all = answer.addresses.iter().filter_map(|info| info.address.parse().ok());
-                    self.record(RunEvent::AddressesListed { began, addresses: all.collect() });
-                }
+                self.record(listed(began, &answer.addresses));
                 let revision = revision(answer.header);
                 Answer::Listed { rows: answer.addresses.iter().filter_map(row).collect(), revision }
             }
@@ -196,6 +193,20 @@ pub(super) fn revision(header: Option<v1::Header>) -> Revision {
 }
 
 /// `None` for an address that is imported, or only kept for a guest.
+fn listed(began: Moment, all: &[v1::AddressInfo]) -> RunEvent {
+    let [mut addresses, mut of_guests, mut of_others] = <[BTreeSet<IpAddr>; 3]>::default();
+    for info in all {
+        let (Ok(address), Some(owner)) = (info.address.parse(), &info.allocation) else { continue };
+        addresses.insert(address);
+        if owner.pod.as_ref().is_some_and(|pod| pod.name.starts_with(LAUNCHER)) {
+            of_guests.insert(address);
+        } else if owner.origin() == v1::Origin::Unspecified {
+            of_others.insert(address);
+        }
+    }
+    RunEvent::AddressesListed { began, addresses, of_guests: &of_guests - &of_others }
+}
+
 fn row(info: &v1::AddressInfo) -> Option<(IpAddr, Attachment)> {
     let address: IpAddr = info.address.parse().ok()?;
     client::given_rows(info.allocation.as_ref()?).find(|(given, _)| *given == address)

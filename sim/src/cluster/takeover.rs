@@ -235,7 +235,12 @@ impl Move<'_> {
     /// Writes entries for the addresses that Quorate has given and no longer gives.
     async fn export(&self) -> Option<()> {
         let cluster = self.cluster;
-        let holdings = cluster.persist(async || cluster.addresses(CIDR).await).await?;
+        let mut holdings = cluster.persist(async || cluster.addresses(CIDR).await).await?;
+        // An entry has one owner, and the last one wins: a launcher pod that has the address on its interface.
+        holdings.sort_by_key(|one| {
+            let mut own = one.allocation.iter().flat_map(|owner| &owner.addresses);
+            own.any(|held| held.cidr.split('/').next() == Some(&one.address))
+        });
         for v1::AddressInfo { address, allocation, .. } in holdings {
             let is_open = self.handover.part.contains(&format!("{address}/32"));
             let given =

@@ -47,7 +47,7 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
             // In a recovery, one claimed address can wait for another report while the other is back already.
             let may_wait = count < first
                 && history.survivors.contains_key(owner)
-                && history.recovered.is_none_or(|index| observation.revision.index < index);
+                && history.recovered.is_none_or(|(index, _)| observation.revision.index < index);
             if first != count && !may_wait && asked.all(|slots| slots != count) {
                 let message =
                     format!("{} asked for {first} addresses and owns {count}", name(owner));

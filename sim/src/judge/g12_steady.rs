@@ -5,17 +5,17 @@ use super::Finding;
 use super::cool_down::{FASTEST, FORCED_MS};
 use super::history::{Observation, RunHistory, Shows, name};
 use crate::event::{Action, Answer, Attachment, Event, Revision, RunEvent};
+use crate::whereabouts;
 
 /// Finds launcher pods that come up with other addresses than their virtual machine has.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let RunEvent::InterfaceUp { attachment, addresses } = &event.kind else { return Vec::new() };
-    let is_asked = history
-        .adds_of(attachment)
-        .any(|call| matches!(call.action, Action::Add { live_migration: true, .. }));
     // Below cluster version 3, only interfaces of the same name share their addresses.
     let is_renamed =
         || history.namesakes_of(attachment).iter().any(|other| other.ifname != attachment.ifname);
-    if !is_asked || (history.was_older && is_renamed()) {
+    // A handover can close the source's address, and whereabouts gives each launcher pod its own.
+    let may_move = attachment.network == whereabouts::NETWORK;
+    if !history.asks_to_share(attachment) || may_move || (history.was_older && is_renamed()) {
         return Vec::new();
     }
     let others = history

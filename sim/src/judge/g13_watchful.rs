@@ -22,6 +22,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
             };
             let both = history.range.running.iter();
             both.filter(|(other, one)| addresses.contains(&one.address) && is_covered(other))
+                .filter(|(other, _)| !history.may_share(other, attachment))
                 .map(|(other, one)| {
                     let (new, address, old) = (name(attachment), one.address, name(other));
                     let text = format!("{new} got {address}, which {old} has from whereabouts");
@@ -29,9 +30,11 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
                 })
                 .collect()
         }
-        RunEvent::ForeignUp { attachment, address } if !history.range.is_disturbed => {
+        RunEvent::ForeignUp { attachment, address, .. } if !history.range.is_disturbed => {
             let users = history.users.get(address).into_iter().flatten();
+            // The entry of an address that two launcher pods share ends with one of them.
             users
+                .filter(|other| !history.asks_to_share(other))
                 .map(|other| {
                     let (new, old) = (name(attachment), name(other));
                     let text = format!(
@@ -41,7 +44,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
                 })
                 .collect()
         }
-        RunEvent::AddressesListed { began, addresses } => unknown(history, *began, addresses)
+        RunEvent::AddressesListed { began, addresses, .. } => unknown(history, *began, addresses)
             .map(|text| finding(None, text))
             .into_iter()
             .collect(),

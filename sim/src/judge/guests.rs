@@ -1,15 +1,18 @@
 //! Which addresses each running virtual machine has had since it started. It judges nothing.
+//!
+//! A launcher pod with an address from whereabouts counts from the first listing after its window has closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::event::Attachment;
+use crate::event::{Attachment, Moment};
 
 /// A virtual machine, from its first launcher pod until none is left.
 #[derive(Clone, Debug, Default)]
 struct Guest {
-    had: BTreeSet<IpAddr>,
-    /// Its launcher pods, each with the addresses that the machine had when that started.
+    /// Each address, and since when it counts.
+    had: BTreeMap<IpAddr, Moment>,
+    /// Its launcher pods, each with those of its addresses that the ledger has.
     launchers: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// The cluster has lost data, so only what the ledgers of these pods have is certain.
     is_recovered: bool,
@@ -19,11 +22,52 @@ struct Guest {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Guests(BTreeMap<String, Guest>);
 
+/// An address that a running virtual machine has had.
+pub(super) struct Had<'a> {
+    pub address: IpAddr,
+    pub since: Moment,
+    pub vm: &'a str,
+    /// One of its launcher pods.
+    pub launcher: &'a Attachment,
+}
+
 impl Guests {
-    pub(super) fn launcher_starts(&mut self, vm: &str, pod: &Attachment, has: &BTreeSet<IpAddr>) {
+    pub(super) fn launcher_starts(
+        &mut self,
+        (vm, pod): (&str, &Attachment),
+        has: &BTreeSet<IpAddr>,
+        (began, at): (Moment, Moment),
+    ) {
         let guest = self.0.entry(vm.to_owned()).or_default();
-        guest.had.extend(has);
-        guest.launchers.insert(pod.clone(), guest.had.clone());
+        let earlier = guest.had.iter().filter(|(_, since)| **since <= began);
+        let ledger = earlier.map(|(address, _)| address).chain(has).copied().collect();
+        guest.launchers.insert(pod.clone(), ledger);
+        for address in has {
+            guest.had.entry(*address).or_insert(at);
+        }
+    }
+
+    /// `address` is `None` if Quorate has given it to another pod too. Then no later launcher pod can keep it.
+    pub(super) fn launcher_is_found(
+        &mut self,
+        (vm, pod): (&str, &Attachment),
+        address: Option<IpAddr>,
+        at: Moment,
+    ) {
+        let guest = self.0.entry(vm.to_owned()).or_default();
+        guest.launchers.entry(pod.clone()).or_default().extend(address);
+        if let Some(address) = address {
+            guest.had.entry(address).or_insert(at);
+        }
+    }
+
+    /// An agent writes the record of a launcher pod again.
+    pub(super) fn ledger_gets(&mut self, pod: &Attachment, kept: &BTreeSet<IpAddr>) {
+        for Guest { had, launchers, .. } in self.0.values_mut() {
+            if let Some(ledger) = launchers.get_mut(pod) {
+                ledger.extend(kept.iter().filter(|address| had.contains_key(address)));
+            }
+        }
     }
 
     pub(super) fn pod_ends(&mut self, pod: &Attachment) {
@@ -35,6 +79,11 @@ impl Guests {
         self.0.retain(|_, guest| !guest.launchers.is_empty());
     }
 
+    /// Forgets the machines that have such a launcher pod.
+    pub(super) fn forget(&mut self, is_it: impl Fn(&Attachment) -> bool) {
+        self.0.retain(|_, guest| !guest.launchers.keys().any(&is_it));
+    }
+
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
     pub(super) fn cluster_is_lost(&mut self) {
         for guest in self.0.values_mut() {
@@ -43,15 +92,17 @@ impl Guests {
         }
     }
 
-    /// The machines that have had an address, each with one of its launcher pods.
-    pub(super) fn with(&self, address: IpAddr) -> impl Iterator<Item = (&String, &Attachment)> {
-        let all = self.0.iter().filter(move |(_, guest)| guest.had.contains(&address));
-        all.filter_map(|(vm, guest)| Some((vm, guest.launchers.keys().next()?)))
+    pub(super) fn addresses(&self) -> impl Iterator<Item = Had<'_>> {
+        self.0.iter().flat_map(|(vm, guest)| {
+            guest.had.iter().filter_map(move |(&address, &since)| {
+                Some(Had { address, since, vm, launcher: guest.launchers.keys().next()? })
+            })
+        })
     }
 }
 
 impl Guest {
     fn keep_only_ledgers(&mut self) {
-        self.had = self.launchers.values().flatten().copied().collect();
+        self.had.retain(|address, _| self.launchers.values().any(|has| has.contains(address)));
     }
 }

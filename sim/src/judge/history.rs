@@ -109,8 +109,8 @@ pub(super) struct RunHistory {
     pub was_older: bool,
     /// It was last seen in a recovery.
     is_recovering: bool,
-    /// The log index at which it was first seen after that recovery.
-    pub recovered: Option<u64>,
+    /// The log index and the time at which it was first seen after that recovery.
+    pub recovered: Option<(u64, Moment)>,
 }
 
 impl RunHistory {
@@ -133,14 +133,21 @@ impl RunHistory {
                 if let Some(Identity::Vm(vm)) = self.identities.get(attachment)
                     && self.keeps_promises
                 {
-                    self.guests.launcher_starts(vm, attachment, addresses);
+                    let began = self.adds_of(attachment).map(|call| call.began).min();
+                    let times = (began.unwrap_or_default(), event.at);
+                    self.guests.launcher_starts((vm, attachment), addresses, times);
                 }
             }
-            RunEvent::ForeignUp { attachment, address } => {
+            RunEvent::ForeignUp { attachment, address, identity } => {
+                self.identities.extend(identity.clone().map(|name| (attachment.clone(), name)));
                 self.range.starts(attachment, *address, event.at)
             }
             RunEvent::LauncherKeeps { attachment, addresses } => {
                 self.kept.insert(attachment.clone(), addresses.clone());
+                self.guests.ledger_gets(attachment, addresses);
+            }
+            RunEvent::AddressesListed { began, of_guests, .. } => {
+                self.find_launchers(*began, of_guests)
             }
             RunEvent::RangeDefined(pool) => self.pools.push(pool.clone()),
             RunEvent::DefinitionChanged => self.range.is_disturbed = true,
@@ -173,9 +180,31 @@ impl RunHistory {
             | RunEvent::Fault { .. }
             | RunEvent::Controller { .. }
             | RunEvent::ClaimIgnored { .. }
-            | RunEvent::AddressesListed { .. }
             | RunEvent::Refilled { .. } => {}
         }
+        // The range was given back.
+        let running = &self.range.running;
+        self.guests.forget(|pod| running.get(pod).is_some_and(|one| one.known.is_none()));
+    }
+
+    /// Notes the launcher pods with addresses from whereabouts that a listing had to show.
+    fn find_launchers(&mut self, began: Moment, of_guests: &BTreeSet<IpAddr>) {
+        if !self.keeps_promises || !self.is_whole_since(began) {
+            return;
+        }
+        for (pod, sandbox) in &self.range.running {
+            if let Some(Identity::Vm(vm)) = self.identities.get(pod)
+                && sandbox.known.is_some_and(|at| at <= began)
+            {
+                let address = of_guests.get(&sandbox.address).copied();
+                self.guests.launcher_is_found((vm, pod), address, self.now);
+            }
+        }
+    }
+
+    /// Has the cluster lost no data, or had it recovered before that time?
+    pub(super) fn is_whole_since(&self, time: Moment) -> bool {
+        self.cluster_began == 0 || self.recovered.is_some_and(|(_, at)| at <= time)
     }
 
     /// Splits the history when a cluster loses all disks. Returns the part of the lost cluster. Nodes, containers and
@@ -280,7 +309,7 @@ impl RunHistory {
             return;
         }
         if std::mem::replace(&mut self.is_recovering, state.is_recovering) {
-            self.recovered = (!state.is_recovering).then_some(state.applied);
+            self.recovered = (!state.is_recovering).then_some((state.applied, at));
         }
         self.keeps_promises = state.keeps_promises();
         if !self.keeps_promises {
@@ -342,6 +371,16 @@ impl RunHistory {
     pub(super) fn may_share(&self, one: &Attachment, other: &Attachment) -> bool {
         let vm = || self.identities.get(one).filter(|name| matches!(name, Identity::Vm(_)));
         one != other && vm().is_some_and(|vm| Some(vm) == self.identities.get(other))
+    }
+
+    /// Is it a launcher pod in a network with `liveMigration`?
+    pub(super) fn asks_to_share(&self, attachment: &Attachment) -> bool {
+        self.adds_of(attachment).any(|call| {
+            matches!(
+                call.action,
+                Action::Add { live_migration: true, identity: Some(Identity::Vm(_)), .. }
+            )
+        })
     }
 
     /// Was its interface up at that time?

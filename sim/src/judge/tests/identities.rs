@@ -88,3 +88,39 @@ fn the_address_of_a_guest_is_safe_until_its_last_launcher_pod_ends() {
     after_a_migration(3, true, &db).is_fine();
     after_a_migration(2, false, &db).is_fine();
 }
+
+#[test]
+fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher_pods() {
+    let launcher = |run: &mut ScriptedRun, name, address| {
+        let (attachment, identity) = (container(name), Some(Identity::Vm("web".into())));
+        run.record(RunEvent::ForeignUp { attachment, address: ip(address), identity });
+    };
+    let look = |run: &mut ScriptedRun, of_guests: &[u8]| {
+        run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });
+        let addresses = [1, 2].map(ip).into();
+        let of_guests = of_guests.iter().copied().map(ip).collect();
+        run.record(RunEvent::AddressesListed { began: run.now, addresses, of_guests });
+    };
+    let migrate = |at_first: &[u8], is_target_found, is_returned, at_last: &[u8]| {
+        let mut run = ScriptedRun::new();
+        run.leader_holds(3, RangeService::Served, false);
+        launcher(&mut run, "a", 1);
+        look(&mut run, at_first);
+        launcher(&mut run, "b", 2);
+        if is_target_found {
+            look(&mut run, &[at_first, &[2]].concat());
+        }
+        run.down(&container("a"));
+        if is_returned {
+            run.leader_holds(3, RangeService::Returned, false);
+        }
+        look(&mut run, at_last);
+        run
+    };
+    migrate(&[1], true, false, &[1, 2]).is_fine();
+    migrate(&[1], true, false, &[2]).breaks("G14", "no launcher pod owns");
+    migrate(&[1], false, false, &[2]).is_fine();
+    migrate(&[1], true, true, &[2]).is_fine();
+    // Quorate had given the address to another pod too.
+    migrate(&[], true, false, &[2]).is_fine();
+}

@@ -9,7 +9,7 @@ use crate::event::HandoverStep;
 fn with_a_foreign_pod() -> ScriptedRun {
     let mut run = ScriptedRun::new();
     run.leader_holds(3, RangeService::Served, false);
-    run.record(RunEvent::ForeignUp { attachment: container("w"), address: ip(1) });
+    run.record(RunEvent::ForeignUp { attachment: container("w"), address: ip(1), identity: None });
     run
 }
 
@@ -37,7 +37,8 @@ fn with_a_duplicate(mut run: ScriptedRun) -> ScriptedRun {
 }
 
 fn with_an_empty_listing(mut run: ScriptedRun) -> ScriptedRun {
-    run.record(RunEvent::AddressesListed { began: run.now, addresses: BTreeSet::new() });
+    let (addresses, of_guests) = (BTreeSet::new(), BTreeSet::new());
+    run.record(RunEvent::AddressesListed { began: run.now, addresses, of_guests });
     run
 }
 
@@ -70,7 +71,7 @@ fn a_takeover_has_no_window() {
     opened.call(Action::SetHandover(HandoverStep::End), Answer::Done { revision: revision(3) });
     with_an_empty_listing(opened).breaks("G13", "does not know");
     let mut run = with_a_duplicate(ScriptedRun::new());
-    run.record(RunEvent::ForeignUp { attachment: container("w"), address: ip(1) });
+    run.record(RunEvent::ForeignUp { attachment: container("w"), address: ip(1), identity: None });
     run.breaks("G13", "in a takeover");
 }
 
