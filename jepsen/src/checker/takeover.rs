@@ -5,6 +5,7 @@
 //! until its way back begins.
 
 mod facts;
+mod guests;
 #[cfg(test)]
 mod tests;
 
@@ -36,15 +37,24 @@ pub fn check(subject: Subject<'_>) -> Verdict {
             findings.extend(found);
         }
     }
+    let (mut surveys, mut kept) = (Vec::new(), 0);
     for survey in subject.operations {
-        let Some(Answer::Survey { recovering: false, addresses }) = answer(survey) else {
+        let Some(Answer::Survey { recovering: false, addresses, of_guests }) = answer(survey)
+        else {
             continue;
         };
+        surveys.push((survey, of_guests.as_slice()));
         for sandbox in facts.sandboxes.iter().filter(|one| facts.must_be_listed(one, survey)) {
             known += 1;
             if !addresses.iter().any(|listed| listed == sandbox.address) {
                 findings.push(unknown(sandbox, survey));
             }
+        }
+    }
+    for sandbox in &facts.sandboxes {
+        match guests::is_kept(&facts, sandbox, &surveys) {
+            Ok(is_kept) => kept += u64::from(is_kept && sandbox.plugin == Ipam::Whereabouts),
+            Err(lost) => findings.push(lost),
         }
     }
     findings.truncate(FINDINGS);
@@ -55,6 +65,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         ("ways back", done(Job::WayBack)),
         ("migrations", facts.sandboxes.iter().filter(|one| one.is_target()).count() as u64),
         ("foreign addresses in surveys", known),
+        ("foreign addresses kept for guests", kept),
         ("duplicates that no guarantee excludes", in_windows),
     ]);
     let mut moves = facts.jobs(Job::Takeover).chain(facts.jobs(Job::WayBack));
@@ -98,8 +109,13 @@ fn taken_from_guest(
     launcher: &Sandbox<'_>,
     other: &Sandbox<'_>,
 ) -> Option<Finding> {
-    let vm_runs = launcher.life.is_some_and(|life| other.from < life.until);
-    if !vm_runs || launcher.owner.is_one_with(other.owner) || facts.is_shared_in_vm(other) {
+    // What whereabouts takes part in is left to the surveys.
+    let vm_runs = launcher.life.is_some_and(|life| other.from < life.until && !life.has_foreign);
+    if !vm_runs
+        || other.plugin != Ipam::Quorate
+        || launcher.owner.is_one_with(other.owner)
+        || facts.is_shared_in_vm(other)
+    {
         return None;
     }
     // A recovery knows what the ledgers have. That includes the address of the guest, but not that of a target pod whose

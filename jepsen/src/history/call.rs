@@ -293,6 +293,8 @@ pub enum Answer {
         recovering: bool,
         /// The addresses that have an owner.
         addresses: Vec<String>,
+        /// Those of them that a launcher pod owns, and that Quorate has given to no other kind of pod.
+        of_guests: Vec<String>,
     },
     /// Answer to any other [`Call::Site`].
     Done,

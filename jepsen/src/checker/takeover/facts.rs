@@ -29,12 +29,16 @@ pub(super) struct Sandbox<'a> {
 pub(super) struct Life {
     from: Nanos,
     pub(super) until: Nanos,
+    /// whereabouts gave the address of one of them.
+    pub(super) has_foreign: bool,
 }
 
 /// A restore, or the return of old volumes.
 #[derive(Clone, Copy)]
 pub(super) struct Loss {
     pub(super) at: Nanos,
+    /// Until this time, the cluster from before may still answer.
+    over: Nanos,
     /// The cluster does not know that it has lost something.
     pub(super) is_silent: bool,
     /// By this time a recovery has certainly begun.
@@ -57,7 +61,7 @@ impl Sandbox<'_> {
     }
 }
 
-fn end_of(operation: &Operation) -> Nanos {
+pub(super) fn end_of(operation: &Operation) -> Nanos {
     operation.ended.unwrap_or(NEVER)
 }
 
@@ -107,7 +111,7 @@ impl<'a> Facts<'a> {
                 OLD_VOLUMES => (true, facts.first_report_of_loss(at)),
                 _ => continue,
             };
-            facts.losses.push(Loss { at, is_silent, recovers_by });
+            facts.losses.push(Loss { at, over: window.ended, is_silent, recovers_by });
         }
         facts.losses.sort_by_key(|loss| loss.at);
         facts
@@ -115,12 +119,16 @@ impl<'a> Facts<'a> {
 
     fn find_lives(&mut self) {
         let mut lives: BTreeMap<&str, Vec<Life>> = BTreeMap::new();
-        for &Sandbox { owner, from, until, .. } in &self.sandboxes {
+        for &Sandbox { owner, plugin, from, until, .. } in &self.sandboxes {
             let Some(vm) = owner.vm() else { continue };
             let lives = lives.entry(vm).or_default();
+            let has_foreign = plugin == Ipam::Whereabouts;
             match lives.last_mut().filter(|life| from < life.until) {
-                Some(life) => life.until = life.until.max(until),
-                None => lives.push(Life { from, until }),
+                Some(life) => {
+                    life.until = life.until.max(until);
+                    life.has_foreign |= has_foreign;
+                }
+                None => lives.push(Life { from, until, has_foreign }),
             }
         }
         for sandbox in &mut self.sandboxes {
@@ -174,6 +182,14 @@ impl<'a> Facts<'a> {
 
     pub(super) fn losses_before(&self, time: Nanos) -> impl Iterator<Item = &Loss> {
         self.losses.iter().filter(move |loss| loss.at < time)
+    }
+
+    /// Whether the cluster may have forgotten addresses of a network between two times, or before them without a
+    /// recovery.
+    pub(super) fn may_forget(&self, network: &str, from: Nanos, to: Nanos) -> bool {
+        let mut ways_back = self.jobs(Job::WayBack).filter(|(target, _)| *target == network);
+        ways_back.any(|(_, one)| one.began <= to && from <= end_of(one))
+            || self.losses_before(to).any(|loss| from <= loss.over.max(loss.recovers_by))
     }
 
     /// The end of the first round on the sandbox's node that began after a time.

@@ -49,8 +49,9 @@ impl Site {
     }
 
     fn survey(self, time: u64, recovering: bool, addresses: &[&str]) -> Site {
-        let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
-        self.act(Act::Survey, (time, time), Answer::Survey { recovering, addresses })
+        let addresses: Vec<_> = addresses.iter().map(|address| (*address).to_owned()).collect();
+        let of_guests = addresses.clone();
+        self.act(Act::Survey, (time, time), Answer::Survey { recovering, addresses, of_guests })
     }
 
     fn lose(mut self, time: u64, fault: &str) -> Site {
@@ -144,6 +145,23 @@ fn a_guest_keeps_its_addresses_while_a_launcher_pod_runs() {
     };
     assert_eq!(new(failed()), ["G14"]);
     assert_eq!(new(failed().lose(5, RESTORE)), NONE, "no ledger has it");
+}
+
+#[test]
+fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher_pods() {
+    let source = || site().start(1, "a/vm0.1", Whereabouts, A).round((2, 3), "a");
+    let target = |plugin| source().survey(4, false, &[A]).start(5, "b/vm0.2", plugin, B);
+    let found = || target(Whereabouts).round((6, 7), "b").survey(8, false, &[A, B]);
+    let later = |site: Site, shown| site.stop(9, "a/vm0.1").survey(15, false, shown).broken();
+    assert_eq!(later(found(), &[A, B]), NONE);
+    assert_eq!(later(found(), &[B]), ["G14"]);
+    assert_eq!(later(target(Quorate), &[B]), ["G14"]);
+    assert_eq!(later(target(Whereabouts), &[]), NONE, "no agent has found the target");
+    assert_eq!(later(found().stop(9, "b/vm0.2"), &[]), NONE);
+    assert_eq!(later(found().job((10, 11), Job::WayBack), &[]), NONE);
+    assert_eq!(later(found().lose(10, RESTORE), &[B]), NONE);
+    let unseen = source().start(5, "b/vm0.2", Quorate, B);
+    assert_eq!(later(unseen, &[B]), NONE, "Quorate may have given it to another pod too");
 }
 
 #[test]

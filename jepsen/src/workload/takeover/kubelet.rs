@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
+use super::machines::LAUNCHER;
 use super::models::api::Kind;
 use super::models::pod::{INTERFACE, NETWORK_STATUS};
 use super::models::whereabouts;
@@ -59,12 +60,26 @@ impl Sandbox<'_> {
 }
 
 impl Site {
+    /// The container id and the name of a new pod, which may be a launcher pod of the VM with that number.
+    pub(super) fn names(&self, vm: Option<u8>) -> (String, String) {
+        let serial = self.serial();
+        match vm {
+            Some(vm) => (format!("vm{vm}.{serial}"), format!("{LAUNCHER}vm{vm}-{serial:x>5}")),
+            None => (format!("p{serial}"), format!("p{serial}")),
+        }
+    }
+
     /// Creates the object of a pod, and reads the definition of its network.
-    pub(super) fn new_pod<'a>(&self, network: Network, node: &'a Node) -> Result<Sandbox<'a>> {
-        let (name, mut api) = (format!("p{}", self.serial()), self.api.lock());
+    pub(super) fn new_pod<'a>(
+        &self,
+        network: Network,
+        node: &'a Node,
+        vm: Option<u8>,
+    ) -> Result<Sandbox<'a>> {
+        let ((id, name), mut api) = (self.names(vm), self.api.lock());
         let sandbox = Sandbox {
             node,
-            owner: Owner::new(&node.name, network.name, &name, INTERFACE),
+            owner: Owner::new(&node.name, network.name, &id, INTERFACE),
             name,
             config: api.config(&network.key())?,
             defined: Some((network, Instant::now())),

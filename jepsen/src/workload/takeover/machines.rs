@@ -6,29 +6,31 @@ use anyhow::Result;
 use rand::Rng;
 use serde_json::json;
 
-use super::VMS;
-use super::kubelet::{Del, Running, Sandbox};
+use super::kubelet::{Del, Sandbox};
 use super::models::pod::INTERFACE;
 use super::site::{Site, Task};
+use super::{BLUE, GREEN, Network, VMS};
 use crate::history::call::Owner;
 
 /// How long the pool stays full before pods end. In this time it gives away every address that only rests.
 const FULL_FOR: Duration = Duration::from_secs(7);
 
-/// Starts a pod in the pool. `vm` says whether it is a launcher pod, and whether that has `liveMigration`.
-async fn start<'a>(
-    site: &'a Site,
-    task: &mut Task,
-    vm: Option<bool>,
-) -> Result<Option<Running<'a>>> {
-    let (node, serial) = (site.schedule(task), site.serial());
+/// How the names of launcher pods begin.
+pub(super) const LAUNCHER: &str = "virt-launcher-";
+
+/// The network of each VM, by its number. A network of whereabouts has only one: an address that whereabouts gives to
+/// two VMs is kept for one of them.
+pub(super) const NETWORKS: [Network; 4] = [VMS, VMS, BLUE, GREEN];
+/// The VM in the full pool that has `liveMigration`.
+const SHARES: u8 = 1;
+
+/// A pod in the full pool.
+fn in_pool<'a>(site: &'a Site, task: &mut Task, vm: Option<u8>) -> Sandbox<'a> {
+    let (node, (id, name)) = (site.schedule(task), site.names(vm));
     let (mut network, mut interface) = (VMS.name.to_owned(), INTERFACE.to_owned());
-    let (mut id, mut name) = (format!("p{serial}"), format!("p{serial}"));
-    if let Some(number) = vm.map(u8::from) {
-        id = format!("vm{number}.{serial}");
-        name = format!("virt-launcher-vm{number}-{serial:x>5}");
+    if vm.is_some() {
         if task.rng.random_bool(0.7) {
-            interface = format!("pod{serial:011x}");
+            interface = format!("pod{:011x}", site.serial());
         }
         if task.rng.random_bool(0.25) {
             network.push_str("-renamed");
@@ -36,21 +38,27 @@ async fn start<'a>(
     }
     let config = json!({
         "cniVersion": "1.0.0", "name": network, "type": "bridge",
-        "ipam": {"type": "quorate", "pools": [VMS.name], "liveMigration": vm == Some(true)},
+        "ipam": {"type": "quorate", "pools": [VMS.name], "liveMigration": vm == Some(SHARES)},
     });
     let owner = Owner::new(&node.name, &network, &id, &interface);
-    site.start(task, Sandbox { node, owner, name, config, defined: None }, Duration::ZERO).await
+    Sandbox { node, owner, name, config, defined: None }
 }
 
 /// Starts, migrates and stops one VM. Some migrations fail.
-pub(super) async fn migrate(site: &Site, shares: bool) -> Result<()> {
+pub(super) async fn migrate(site: &Site, vm: u8, network: Network) -> Result<()> {
     let (mut task, mut guest) = (site.task(), None);
     while site.pause(&mut task, 300..1_200).await {
         if let Some(source) = guest.take_if(|_| task.rng.random_bool(0.04)) {
             site.stop(&mut task, source, Del::Runs).await?;
         }
-        let Some(target) = start(site, &mut task, Some(shares)).await? else { continue };
-        site.pause(&mut task, 0..500).await;
+        // Under whereabouts, a migration is often long enough for an agent to find the target.
+        let (pod, longest_ms) = if network == VMS {
+            (in_pool(site, &mut task, Some(vm)), 500)
+        } else {
+            (site.new_pod(network, site.schedule(&mut task), Some(vm))?, 5_000)
+        };
+        let Some(target) = site.start(&mut task, pod, Duration::ZERO).await? else { continue };
+        site.pause(&mut task, 0..longest_ms).await;
         let fails = guest.is_some() && task.rng.random_bool(0.2);
         let left = if fails { Some(target) } else { guest.replace(target) };
         if let Some(left) = left {
@@ -64,7 +72,8 @@ pub(super) async fn migrate(site: &Site, shares: bool) -> Result<()> {
 pub(super) async fn fill_pool(site: &Site) -> Result<()> {
     let (mut task, mut pods, mut changed) = (site.task(), Vec::new(), Instant::now());
     while site.pause(&mut task, 200..500).await {
-        if let Some(running) = start(site, &mut task, None).await? {
+        let pod = in_pool(site, &mut task, None);
+        if let Some(running) = site.start(&mut task, pod, Duration::ZERO).await? {
             pods.push(running);
             changed = Instant::now();
         } else if changed.elapsed() > FULL_FOR {

@@ -6,6 +6,8 @@
 //! | `green` | somebody changes only `type`, and sometimes imports |
 //! | `vms` | virtual machines migrate in a pool that other pods keep full |
 //!
+//! In `blue` and `green` one virtual machine migrates too. Under Quorate, `green` has `liveMigration`.
+//!
 //! The agent of the last node is silent at the start and from time to time. Its node runs a pod that was deleted by
 //! force. The option `silence` is the first silence in seconds. With `delay`, only whereabouts gives addresses for so
 //! many seconds.
@@ -84,14 +86,14 @@ async fn drive(setting: &Setting) -> Result<()> {
     let seconds = |name, default| Duration::from_secs(setting.plan.option(name, default));
     let with_quorate = async {
         sleep(seconds("delay", 0).min(setting.plan.time())).await;
-        let tasks = vec![
+        let mut tasks = vec![
             operator::move_there_and_back(site).boxed(),
             operator::switch_and_import(site).boxed(),
             operator::release_and_apply(site).boxed(),
-            machines::migrate(site, true).boxed(),
-            machines::migrate(site, false).boxed(),
             machines::fill_pool(site).boxed(),
         ];
+        let vms = (0..).zip(machines::NETWORKS);
+        tasks.extend(vms.map(|(vm, network)| machines::migrate(site, vm, network).boxed()));
         try_join_all(tasks).await.map(drop)
     };
     let mut tasks = vec![

@@ -1,12 +1,14 @@
 //! Records what the checker needs beside the pods: the rounds of the agents, and what the cluster knows.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_client::Client;
-use quorate_proto::v1::{ListAddressesRequest, ListNodesRequest};
+use quorate_proto::v1::{AddressInfo, ListAddressesRequest, ListNodesRequest, Origin};
 use serde_json::Value;
 
+use super::machines::LAUNCHER;
 use super::node::Node;
 use super::operator;
 use super::site::Site;
@@ -61,8 +63,10 @@ pub(super) async fn survey(site: &Site) -> Result<()> {
     while site.pause(&mut task, 300..700).await {
         task.begin(Act::Survey);
         match ask(&client).await {
-            Ok((recovering, addresses)) => {
-                task.succeed(Answer::Survey { recovering, addresses });
+            Ok((recovering, all)) => {
+                let of_guests = of_guests(&all);
+                let addresses = all.into_iter().map(|info| info.address).collect();
+                task.succeed(Answer::Survey { recovering, addresses, of_guests });
                 if recovering {
                     operator::finish_recovery(site, &mut task).await?;
                 }
@@ -73,10 +77,23 @@ pub(super) async fn survey(site: &Site) -> Result<()> {
     Ok(())
 }
 
-async fn ask(client: &Client) -> Result<(bool, Vec<String>)> {
+async fn ask(client: &Client) -> Result<(bool, Vec<AddressInfo>)> {
     let recovering = client.list_nodes(ListNodesRequest::default(), CALL).await?.recovering;
     let request = ListAddressesRequest { page_size: PAGE, ..ListAddressesRequest::default() };
     let page = client.list_addresses(request, CALL).await?;
     anyhow::ensure!(page.next_page_token.is_empty(), "there are more than {PAGE} addresses");
-    Ok((recovering, page.addresses.into_iter().map(|info| info.address).collect()))
+    Ok((recovering, page.addresses))
+}
+
+fn of_guests(all: &[AddressInfo]) -> Vec<String> {
+    let (mut guests, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for AddressInfo { address, allocation, .. } in all {
+        let Some(owner) = allocation else { continue };
+        if owner.pod.as_ref().is_some_and(|pod| pod.name.starts_with(LAUNCHER)) {
+            guests.insert(address);
+        } else if owner.origin() == Origin::Unspecified {
+            others.insert(address);
+        }
+    }
+    guests.difference(&others).copied().cloned().collect()
 }

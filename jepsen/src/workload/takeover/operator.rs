@@ -140,7 +140,11 @@ pub(super) async fn switch_and_import(site: &Site) -> Result<()> {
             break;
         }
         task.begin(Act::Operate { job: Job::SwitchType, target: GREEN.name.to_owned() });
-        let patch = json!({"spec": {"config": config(GREEN, plugin).to_string()}});
+        let mut config = config(GREEN, plugin);
+        if plugin == "quorate" {
+            config["ipam"]["liveMigration"] = json!(true);
+        }
+        let patch = json!({"spec": {"config": config.to_string()}});
         site.api.lock().patch(Kind::Definition, &network, &patch)?;
         task.succeed(Answer::Done);
         if plugin == "quorate" && task.rng.random_bool(0.4) {

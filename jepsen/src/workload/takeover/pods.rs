@@ -17,7 +17,7 @@ pub(super) async fn start_lasting(site: &Site) -> Result<()> {
     let mut task = site.task();
     for network in [BLUE, GREEN] {
         for node in &site.nodes {
-            let pod = site.new_pod(network, node)?;
+            let pod = site.new_pod(network, node, None)?;
             let running = site.start(&mut task, pod, Duration::ZERO).await?;
             let running = running.context("whereabouts gave no address")?;
             if node.name == site.last_node().name {
@@ -41,7 +41,7 @@ pub(super) async fn churn(site: &Site, network: Network) -> Result<()> {
         if pods.len() == MAX_PODS {
             continue;
         }
-        let pod = site.new_pod(network, site.schedule(&mut task))?;
+        let pod = site.new_pod(network, site.schedule(&mut task), None)?;
         let delay = Duration::from_millis(task.rng.random_range(0..300));
         let Some(running) = site.start(&mut task, pod, delay).await? else { continue };
         if task.rng.random_bool(0.15) {
