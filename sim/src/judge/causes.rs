@@ -1,8 +1,10 @@
 //! Whether a request explains why an owner lost an address.
 
+use std::net::IpAddr;
+
 use super::history::{Call, RunHistory};
 use super::ownership::{OwnerChange, Ownership};
-use crate::event::{Action, Answer, Moment};
+use crate::event::{Action, Answer, Attachment, Moment};
 
 /// Did any request, sent before the change showed, possibly end the previous ownership?
 pub(super) fn is_explained(history: &RunHistory, change: &OwnerChange) -> bool {
@@ -29,7 +31,27 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
             claimed.any(|address| *address == change.address)
         }),
     };
-    survived && !history.survivors.contains_key(&owned.owner)
+    (survived || may_keep_a_survivors_address(history, &owned.owner))
+        && !history.survivors.contains_key(&owned.owner)
+}
+
+/// Could a backup have a launcher pod with a kept address that another pod has got since? The claim of that pod ends
+/// the whole allocation.
+fn may_keep_a_survivors_address(history: &RunHistory, launcher: &Attachment) -> bool {
+    let is_in_backup = history.adds_of(launcher).any(|call| call.began < history.cluster_began);
+    let of_vm = || {
+        history.namesakes_of(launcher).into_iter().filter(|one| history.may_share(one, launcher))
+    };
+    let had = |address: &IpAddr| {
+        let mut adds = of_vm().flat_map(|one| history.adds_of(one));
+        history.kept.get(launcher).is_some_and(|kept| kept.contains(address))
+            || adds.any(|call| {
+                matches!(call.answer(), Some(Answer::Allocated { addresses, .. }) if addresses.contains(address))
+            })
+    };
+    let mut others = history.survivors.iter().filter(|(one, _)| !history.may_share(one, launcher));
+    is_in_backup
+        && others.any(|(one, has)| history.kept.get(one).into_iter().flatten().chain(has).any(had))
 }
 
 /// When the first request began that may have ended an ownership: a DEL, an abort, a collection, the retirement of

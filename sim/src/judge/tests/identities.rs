@@ -124,3 +124,25 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     // Quorate had given the address to another pod too.
     migrate(&[], true, false, &[2]).is_fine();
 }
+
+#[test]
+fn a_launcher_pod_in_a_backup_ends_if_a_survivor_has_an_address_that_it_keeps() {
+    let (vm, db) = (Identity::Vm("web".into()), Identity::Service("db-0".into()));
+    let with_a_survivor_at = |address| {
+        let mut run = ScriptedRun::new();
+        start_in(&mut run, ("a", &vm), false, 101, 3);
+        start_in(&mut run, ("b", &vm), false, 102, 4);
+        for (name, address, index) in [("a", 101, 5), ("b", 102, 6)] {
+            run.down(&container(name));
+            run.del(&container(name), index, &[address], index);
+        }
+        run.now += 5_000 * MS;
+        start(&mut run, "c", &db, address, 7);
+        run.record(RunEvent::AllDisksLost);
+        run.list(&[(102, &container("b"))], 5);
+        run.list(&[(address, &container("c"))], 6);
+        run
+    };
+    with_a_survivor_at(101).is_fine();
+    with_a_survivor_at(103).breaks("G9", "was lost");
+}
