@@ -28,7 +28,9 @@ impl From<v1::AddressInfo> for AddressEntry {
         let v1::AddressInfo { address, space, allocation, identity, shared, pool, .. } = info;
         let allocation = allocation.unwrap_or_default();
         let (since_ms, held) = (allocation.made_wall_ms, Allocation::from(allocation));
-        let pool = held.pool_of(&space, &address).map(str::to_owned).or(some(pool));
+        let is_kept = held.kept.iter().any(|kept| kept.is(&space, &address));
+        let pool =
+            if is_kept { some(pool) } else { held.pool_of(&space, &address).map(str::to_owned) };
         AddressEntry { address, space, pool, identity: some(identity), shared, held, since_ms }
     }
 }
