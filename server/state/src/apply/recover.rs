@@ -110,10 +110,11 @@ impl Apply<'_> {
         Ok(Done::Excused)
     }
 
-    /// Lets a recovery wait for another report of each node that has reported.
+    /// Lets a recovery wait for another report of each node that has reported. A retired one cannot.
     pub(super) fn ask_all_again(&mut self) {
-        let has_reported =
-            |key: &NodeKey| self.state.report_status(key) == Some(ReportStatus::Done);
+        let has_reported = |key: &NodeKey| {
+            self.state.report_status(key) == Some(ReportStatus::Done) && !self.state.is_retired(key)
+        };
         let nodes = self.state.nodes.iter().filter(|(key, _)| has_reported(key));
         let waiting: Vec<_> = nodes
             .map(|(key, node)| Write::Node(key.clone(), Some(Node { waits: true, ..node.clone() })))
