@@ -69,12 +69,21 @@ impl Node {
         Ok(address.trim_end_matches("/24").to_owned())
     }
 
-    async fn wait_for_record(&self) -> Result<()> {
-        until("a ledger record", PATIENCE, async || {
-            ensure!(!self.worker.node.files("ledger")?.is_empty(), "there is none");
+    /// Waits until a folder of the node has that many files.
+    async fn wait_for_files(&self, folder: &str, count: usize) -> Result<()> {
+        until(&format!("{count} files in {folder}"), PATIENCE, async || {
+            let files = self.worker.node.files(folder)?;
+            ensure!(files.len() == count, "{files:?}");
             anyhow::Ok(())
         })
         .await
+    }
+
+    /// Waits for a pass that begins after this call: one that records a new pod.
+    async fn wait_for_pass(&self, pod: &str, address: &str) -> Result<()> {
+        let marks = self.worker.node.files("imported")?.len();
+        self.run_foreign(pod, address)?;
+        self.wait_for_files("imported", marks + 1).await
     }
 }
 
@@ -106,11 +115,12 @@ async fn in_use(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(all.into_iter().map(|one| one.address).collect())
 }
 
-async fn finish_recovery(cluster: &Cluster, node: &str) -> Result<()> {
+async fn finish_recovery(cluster: &Cluster, nodes: &[&str]) -> Result<()> {
     let list = cluster.folder().join("nodes");
-    fs::write(&list, format!("{CLUSTER}/{node}\n"))?;
+    let lines: Vec<_> = nodes.iter().map(|node| format!("{CLUSTER}/{node}\n")).collect();
+    fs::write(&list, lines.concat())?;
     let line = ["recovery", "finish", "--yes", "--nodes", list.to_str().context("a path")?];
-    until("the node to report", PATIENCE, async || cluster.ctl(&line).map(drop)).await
+    until("the nodes to report", PATIENCE, async || cluster.ctl(&line).map(drop)).await
 }
 
 /// The pods of each duplicate, once there are that many duplicates.
@@ -156,7 +166,7 @@ async fn a_recovery_learns_what_whereabouts_gave_while_the_cluster_was_lost() ->
     node.run_foreign("web", "10.5.0.1")?;
     cluster.run_subcommand(0, &["restore", "--from", backup])?;
     cluster.restart(0)?;
-    finish_recovery(&cluster, "a").await?;
+    finish_recovery(&cluster, &["a"]).await?;
     assert_eq!(in_use(&cluster).await?, ["10.5.0.1"]);
     Ok(())
 }
@@ -181,7 +191,7 @@ async fn lose_an_import(mut cluster: Cluster) -> Result<()> {
     upgrade(&cluster).await?;
     serve(&cluster)?;
     node.run_foreign("old", "10.5.0.1")?;
-    node.wait_for_record().await?;
+    node.wait_for_files("ledger", 1).await?;
 
     cluster.kill(0)?;
     cluster.restore_disk(0, &copy)?;
@@ -192,7 +202,7 @@ async fn lose_an_import(mut cluster: Cluster) -> Result<()> {
         anyhow::Ok(())
     })
     .await?;
-    finish_recovery(&cluster, "a").await?;
+    finish_recovery(&cluster, &["a"]).await?;
     assert_eq!(in_use(&cluster).await?, ["10.5.0.1"]);
     Ok(())
 }
@@ -237,11 +247,7 @@ async fn an_imported_pod_that_is_made_again_at_once_gets_its_address_back() -> R
     let mut node = Node::start(&cluster, "a", "1h").await?;
     node.run_foreign("db-0", "10.5.0.7")?;
     node.worker.restart(&cluster, &cluster.endpoints()).await?;
-    until("the agent to watch the pod", PATIENCE, async || {
-        ensure!(!node.worker.node.files("imported")?.is_empty(), "it has no mark");
-        anyhow::Ok(())
-    })
-    .await?;
+    node.wait_for_files("imported", 1).await?;
     node.runtime.remove("db-0");
     fs::remove_file(node.result("db-0"))?;
     assert_eq!(node.run("db-0", "second")?, "10.5.0.7");
@@ -273,7 +279,45 @@ async fn a_backup_from_before_the_upgrade_does_not_lose_the_address_of_a_guest()
     })
     .await?;
     upgrade(&cluster).await?;
-    finish_recovery(&cluster, "a").await?;
+    finish_recovery(&cluster, &["a"]).await?;
     assert_eq!(in_use(&cluster).await?, ["10.5.0.1", "10.5.0.2"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_guest_of_whereabouts_keeps_its_address_while_a_recovery_waits_for_another_node()
+-> Result<()> {
+    let mut cluster = one_replica().await?;
+    let node = Node::start(&cluster, "a", "300ms").await?;
+    let mut slow = Node::start(&cluster, "slow", "300ms").await?;
+    assert_eq!(slow.run("web", "web")?, "10.5.0.1");
+    let backup = cluster.folder().join("night.backup");
+    let backup = backup.to_str().context("a path")?;
+    cluster.ctl(&["backup", backup])?;
+    slow.worker.plugin.run(Call { ifname: "net1", ..Call::new("DEL", "web") })?;
+    slow.runtime.remove("web");
+    slow.worker.agent.kill()?;
+
+    let source = "virt-launcher-erp-aaaaa";
+    node.wait_for_pass(source, "10.5.0.1").await?;
+    node.wait_for_pass("virt-launcher-erp-bbbbb", "10.5.0.2").await?;
+    node.runtime.remove(source);
+    fs::remove_file(node.result(source))?;
+    node.wait_for_files("imported", 1).await?;
+    node.wait_for_pass("before", "10.5.0.3").await?;
+
+    cluster.kill(0)?;
+    cluster.wipe(0)?;
+    cluster.run_subcommand(0, &["restore", "--from", backup])?;
+    cluster.restart(0)?;
+    // The backup has the guest's address for `web`, so these passes see the target without it.
+    node.wait_for_pass("during", "10.5.0.4").await?;
+    node.wait_for_pass("later", "10.5.0.5").await?;
+    slow.worker.restart(&cluster, &cluster.endpoints()).await?;
+    finish_recovery(&cluster, &["a", "slow"]).await?;
+    let all = allocated::addresses(cluster.client()).await?;
+    let owners = all.into_iter().filter(|one| one.address == "10.5.0.1");
+    let pods: Vec<_> = owners.filter_map(|one| Some(one.allocation?.pod?.name)).collect();
+    assert_eq!(pods, ["virt-launcher-erp-bbbbb"]);
     Ok(())
 }

@@ -76,11 +76,13 @@ impl Cluster {
         *self.shared.confirmations.lock().unwrap()
     }
 
+    pub(crate) fn change_all(&self, change: impl FnMut(&mut v1::Allocation)) {
+        self.shared.allocations.lock().unwrap().iter_mut().for_each(change);
+    }
+
     /// Dates all allocations back to the start of their boot.
     pub(crate) fn age(&self) {
-        for held in self.shared.allocations.lock().unwrap().iter_mut() {
-            held.latest.get_or_insert_default().boot_ns = 1;
-        }
+        self.change_all(|held| held.latest.get_or_insert_default().boot_ns = 1);
     }
 
     /// From now on releases and confirms nothing, as if every attachment had changed meanwhile.

@@ -92,6 +92,34 @@ async fn a_recovery_gets_them_with_the_report_or_learns_that_some_may_be_missing
 }
 
 #[tokio::test]
+async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_the_cluster_took() {
+    let (node, runtime) = watched(&["launcher"]);
+    pass(&node, &runtime).await;
+    let kept = |last, spare| v1::KeptAddress {
+        cidr: format!("10.0.0.{last}/24"),
+        space: "default".into(),
+        spare,
+    };
+    let (guest, spare, next) = (kept(7, false), kept(8, true), kept(9, true));
+    let reported_after = async |listed: &[&v1::KeptAddress]| {
+        node.cluster.change_all(|held| held.kept = listed.iter().copied().cloned().collect());
+        for _repeated in 0..2 {
+            pass(&node, &runtime).await;
+        }
+        let claim = report(&node, &runtime).await.claims.remove(0);
+        claim.kept.into_iter().map(|one| one.cidr).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(reported_after(&[&guest, &spare]).await, "10.0.0.7/24 10.0.0.8/24");
+
+    // Another stamp: the cluster has lost the allocation, and it was confirmed again.
+    node.cluster.age();
+    assert_eq!(reported_after(&[&next]).await, "10.0.0.7/24 10.0.0.9/24 10.0.0.8/24");
+    reported_after(&[&guest, &spare, &next]).await;
+    assert_eq!(reported_after(&[&guest, &next]).await, "10.0.0.7/24 10.0.0.9/24");
+    assert_eq!(reported_after(&[]).await, "10.0.0.7/24");
+}
+
+#[tokio::test]
 async fn a_del_releases_at_once_but_a_removed_file_alone_does_not() {
     let ids = ["deleted", "cleaned", "listed", "stopped"];
     let (node, runtime) = watched(&ids);
