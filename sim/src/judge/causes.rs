@@ -19,18 +19,16 @@ pub(super) fn is_explained(history: &RunHistory, change: &OwnerChange) -> bool {
 /// Did a container that survived the loss of all disks get its address back from one that did not survive? The
 /// new cluster may have learnt the old owner from an outdated backup.
 pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &OwnerChange) -> bool {
-    let survived = match &change.after {
-        // The target of a migration can share it before a listing has shown the survivor.
-        Some(owner) => history.survivors.iter().any(|(survivor, addresses)| {
-            survivor == owner
-                || history.may_share(survivor, owner) && addresses.contains(&change.address)
-        }),
-        // A listing of the old owner's node does not show the new owner.
-        None => history.survivors.iter().any(|(owner, addresses)| {
-            let mut claimed = history.kept.get(owner).into_iter().flatten().chain(addresses);
-            claimed.any(|address| *address == change.address)
-        }),
-    };
+    let survived = history.survivors.iter().any(|(survivor, addresses)| {
+        let mut claimed = history.kept.get(survivor).into_iter().flatten().chain(addresses);
+        let has_it = claimed.any(|address| *address == change.address);
+        match &change.after {
+            // The target of a migration can get it before a listing has shown the survivor.
+            Some(owner) => survivor == owner || has_it && history.may_share(survivor, owner),
+            // A listing of the old owner's node does not show the new owner.
+            None => has_it,
+        }
+    });
     (survived || may_keep_a_survivors_address(history, &owned.owner))
         && !history.survivors.contains_key(&owned.owner)
 }

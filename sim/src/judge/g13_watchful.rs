@@ -44,10 +44,15 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
                 })
                 .collect()
         }
-        RunEvent::AddressesListed { began, addresses, .. } => unknown(history, *began, addresses)
-            .map(|text| finding(None, text))
-            .into_iter()
-            .collect(),
+        // Until a recovery ends, the reports of some nodes may be missing.
+        RunEvent::AddressesListed { began, addresses, .. }
+            if !history.was_recovering_since(*began) =>
+        {
+            unknown(history, *began, addresses)
+                .map(|text| finding(None, text))
+                .into_iter()
+                .collect()
+        }
         RunEvent::ClaimIgnored { attachment, began } if is_known(history, attachment, *began) => {
             let text = format!(
                 "the node of {} reported an imported address that the cluster has lost, but no recovery began",

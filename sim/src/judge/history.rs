@@ -207,6 +207,11 @@ impl RunHistory {
         self.cluster_began == 0 || self.recovered.is_some_and(|(_, at)| at <= time)
     }
 
+    /// Was a recovery seen that had not ended before that time? Old disks can be noticed long after their start.
+    pub(super) fn was_recovering_since(&self, time: Moment) -> bool {
+        self.is_recovering || self.recovered.is_some_and(|(_, at)| at > time)
+    }
+
     /// Splits the history when a cluster loses all disks. Returns the part of the lost cluster. Nodes, containers and
     /// calls go on under the next cluster, whose revisions start again at 0.
     pub(super) fn end_of_cluster(&mut self) -> RunHistory {
