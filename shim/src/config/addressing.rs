@@ -150,9 +150,8 @@ impl Addressing {
             dns,
             slots: slots.slots.iter().map(|slot| slot.to_wire(rules)).collect(),
         };
-        if addressing.live_migration {
-            slots.remarks.extend(identity::migration_warning(&args.pod_name, &addressing.identity));
-        }
+        let (pod, shares) = (&args.pod_name, addressing.live_migration);
+        slots.remarks.extend(identity::migration_warning(pod, &addressing.identity, shares));
         ignored_keys::misplaced(top, &mut slots.remarks);
         unknown(ipam, strict, &mut slots);
         if slots.errors.is_empty() {

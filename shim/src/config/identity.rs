@@ -59,21 +59,21 @@ pub(super) fn read(
     })
 }
 
-/// The warning if `liveMigration` cannot work for the pod with this name, which is empty if it is unknown.
-pub(super) fn migration_warning(pod: &str, identity: &Configured) -> Option<Remark> {
+/// The warning if the address of a guest is not safe in a migration, or `liveMigration` cannot work. The name of the pod
+/// is empty if it is unknown.
+pub(super) fn migration_warning(pod: &str, identity: &Configured, shares: bool) -> Option<Remark> {
     let identity = identity.of(pod);
     let is_known = Identity::of(pod, identity.as_deref()).origin == Origin::VirtualMachine;
-    let text = match (Identity::of(pod, None).origin, identity.as_deref()) {
-        (Origin::CutName, _) if !is_known => {
-            "has no effect for this virtual machine, whose name has more than 42 characters: give it an identity of its \
-             own in cni-args, or another pod can get its address after a migration"
-        }
-        (origin, Some("")) if origin == Origin::VirtualMachine || pod.is_empty() => {
-            "has no effect, because identity is empty: remove one of the two"
-        }
-        _ => return None,
-    };
-    Some(Remark::warning("ipam.liveMigration", text))
+    let origin = Identity::of(pod, None).origin;
+    if identity.as_deref() == Some("") {
+        let may_migrate =
+            pod.is_empty() || matches!(origin, Origin::VirtualMachine | Origin::CutName);
+        let text = "has no effect, because identity is empty: remove one of the two";
+        return (shares && may_migrate).then(|| Remark::warning("ipam.liveMigration", text));
+    }
+    let text = "is missing for this virtual machine, whose name has more than 42 characters: give it an identity of its \
+        own in cni-args, or another pod can get its address after a migration";
+    (origin == Origin::CutName && !is_known).then(|| Remark::warning("args.cni.identity", text))
 }
 
 fn take(fields: &mut Fields) -> Result<Option<String>, Error> {

@@ -71,3 +71,17 @@ fn live_migration_without_an_effect_is_a_warning() {
         assert!(text.contains(summary), "{text}");
     }
 }
+
+#[test]
+fn a_long_name_without_its_own_identity_is_a_warning_also_without_live_migration() {
+    let long = format!("dev/virt-launcher-{}-x7k2p", "a".repeat(43));
+    for (of_network, of_pod, warns) in [
+        (Value::Null, Value::Null, true),
+        (json!("vms"), Value::Null, true),
+        (Value::Null, json!("erp"), false),
+        (json!(""), Value::Null, false),
+    ] {
+        let text = validate(&long, json!({"identity": of_network}), &of_pod, "text").stdout;
+        assert_eq!(text.contains("another pod can get its address"), warns, "{text}");
+    }
+}
