@@ -59,12 +59,7 @@ pub(super) async fn pass(
     if !sent.is_empty() {
         node.until_agent_runs().await;
         is_answered = confirm(node, ns, &sent).await;
-        let again = agent::list(node).await?;
-        // A real agent has pinned the incarnation, and another one refuses its calls.
-        if incarnation_of(&again) != incarnation_of(listed) {
-            return None;
-        }
-        listed.allocations = again.allocations;
+        listed.allocations = agent::list(node).await?.allocations;
     }
     update_ledger(node, listed, &sent, &running);
     let is_done = plan(node, &listed.allocations, &served, &running).is_empty();
@@ -193,6 +188,7 @@ fn update_ledger(
 ) {
     let now: BTreeSet<Attachment> = listed.allocations.iter().map(attachment_of).collect();
     let replaced: Vec<_> = sent.iter().flat_map(|one| &one.replaces).map(attachment_of).collect();
+    let incarnation = listed.header.clone().unwrap_or_default().incarnation;
     let mut files = node.files();
     files.ledger.retain(|attachment, record| {
         let is_over = replaced.contains(attachment) || !running.contains_key(attachment);
@@ -206,10 +202,14 @@ fn update_ledger(
         if running.contains_key(&attachment) {
             let v1::Stamp { epoch, boot_ns: ns } = allocation.latest.unwrap_or_default();
             let (stamp, boot_id) = (Stamp { epoch, ns }, allocation.boot_id.clone());
-            let (incarnation, routers) = (incarnation_of(listed), Network::Blue.routers());
+            let (incarnation, routers) = (incarnation.clone(), Network::Blue.routers());
             let mut record = LedgerRecord::of(allocation, stamp, boot_id, incarnation, routers);
-            if let Some(old) = files.ledger.get(&attachment) {
-                record = with_lost_addresses(record, old);
+            // A recovery may not have given all kept addresses back yet.
+            for old in files.ledger.get(&attachment).iter().flat_map(|old| &old.kept) {
+                let mut listed = record.kept.iter().map(|one| &one.cidr).chain(&record.cidrs);
+                if !listed.any(|cidr| *cidr == old.cidr) {
+                    record.kept.push(old.clone());
+                }
             }
             let cluster_version = listed.header.as_ref().map_or(0, |it| it.cluster_version);
             if files.ledger.get(&attachment).is_none_or(|old| old.kept != record.kept) {
@@ -221,21 +221,6 @@ fn update_ledger(
         }
         files.watched.insert(attachment, allocation.clone());
     }
-}
-
-/// Adds the kept addresses that only the old record has, unless they are spares that the cluster took.
-fn with_lost_addresses(mut new: LedgerRecord, old: &LedgerRecord) -> LedgerRecord {
-    let is_same = (&new.incarnation, new.stamp) == (&old.incarnation, old.stamp);
-    let is_lost = |one: &&v1::KeptAddress| {
-        let mut listed = new.kept.iter().map(|it| &it.cidr).chain(&new.cidrs);
-        !(listed.any(|cidr| *cidr == one.cidr) || one.spare && is_same)
-    };
-    let lost: Vec<_> = old.kept.iter().filter(is_lost).cloned().collect();
-    if lost.is_empty() {
-        return new;
-    }
-    new.kept.extend(lost);
-    LedgerRecord { incarnation: old.incarnation.clone(), stamp: old.stamp, ..new }
 }
 
 /// Releases an imported address as soon as its DEL has removed the cached result. Runs as long as the node is up.
@@ -312,10 +297,6 @@ pub(super) async fn publish(node: &Node, checked: Option<v1::Header>) {
         client.publish_status(request).await
     });
     drop(answer.await);
-}
-
-fn incarnation_of(listed: &v1::ListAttachmentsResponse) -> String {
-    listed.header.clone().unwrap_or_default().incarnation
 }
 
 fn is_foreign(allocation: &v1::Allocation) -> bool {

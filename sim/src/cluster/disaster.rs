@@ -196,11 +196,17 @@ impl Cluster {
         restored.map_err(|last| GaveUp { doing: "restore a backup", tries: 1, last })
     }
 
-    /// The operator retires dead nodes, and waits for the reports of all others.
-    pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
+    async fn retire_dead_nodes(&self) -> Result<(), GaveUp> {
         for node in self.nodes().iter().filter(|node| node.is_dead()) {
             self.retire(&node.name()).await?;
         }
+        Ok(())
+    }
+
+    /// The operator retires dead nodes, and waits for the reports of all others.
+    pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
+        self.retire_dead_nodes().await?;
+        let mut seen = None;
         let of = |name: String| v1::Node { cluster: CLUSTER.to_owned(), name };
         // Dead nodes must not be on this list: the cluster would wait for their reports.
         let alive = self.nodes().into_iter().filter(|node| !node.is_dead());
@@ -217,6 +223,10 @@ impl Cluster {
             // The state may be from before an upgrade. Nodes with migrated VMs then wait until that is repeated.
             let leader = self.leader().and_then(|seat| self.replica(seat));
             let version = leader.map(|leader| leader.machine.read(|state| state.cluster().version));
+            // After an upgrade, the recovery waits for retired nodes again.
+            if version.is_some() && std::mem::replace(&mut seen, version) != version {
+                self.retire_dead_nodes().await?;
+            }
             if at % UPGRADE_EVERY == UPGRADE_EVERY - 1 && version.is_some_and(|it| it < VERSION) {
                 self.raise_version(at % self.size()).await;
             }

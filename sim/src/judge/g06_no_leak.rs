@@ -1,18 +1,33 @@
 //! G6: an address whose attachment is gone becomes available again without an operator.
 
+use std::collections::BTreeSet;
+
 use super::Finding;
 use super::history::{RunHistory, name};
 use crate::event::{Answer, Event, ReplicaState, RunEvent};
 
 /// Finds pools that cannot give out all their addresses although no container has any.
-pub(super) fn on_event(_history: &RunHistory, event: &Event) -> Vec<Finding> {
+pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let RunEvent::Refilled { wanted, given } = event.kind else { return Vec::new() };
-    if given == wanted {
+    if given <= wanted && wanted - given <= false_conflicts(history) {
         return Vec::new();
     }
     let message =
         format!("all containers are gone, but only {given} of {wanted} addresses are available");
     vec![Finding { guarantee: "G6", at: event.at, calls: Vec::new(), message }]
+}
+
+/// How many addresses a recovery has reserved for an operator, because its state was from before the upgrade. Such a
+/// state takes launcher pods that share an address under different interface names for a duplicate.
+fn false_conflicts(history: &RunHistory) -> u64 {
+    let survivors = || history.survivors.iter().filter(|_| history.was_older);
+    let shared = survivors().flat_map(|(one, addresses)| {
+        let renamed = survivors()
+            .filter(move |(other, _)| other.ifname != one.ifname && history.may_share(one, other));
+        renamed.flat_map(move |(_, theirs)| addresses.intersection(theirs))
+    });
+    let shared: BTreeSet<_> = shared.filter(|address| address.is_ipv4()).collect();
+    shared.len() as u64
 }
 
 /// Finds addresses that are still allocated at the end although their interface is gone. Addresses of a dead node

@@ -10,10 +10,12 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use quorate_proto::limits::MAX_KEPT;
 
+use crate::AddressStatus;
 use crate::apply::Apply;
 use crate::apply::choice::Choice;
-use crate::command::Allocate;
-use crate::identity::{Vm, is_same_interface};
+use crate::apply::pick::Pick;
+use crate::command::{Allocate, Claim, Claimed};
+use crate::identity::{Vm, is_of_vm, is_same_interface};
 use crate::outcome::EventKind;
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
@@ -62,6 +64,17 @@ impl State {
         let owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         let mut given = owners.filter(|owner| !owner.is_foreign());
         given.all(|owner| self.is_same_vm(&heir.attachment, &heir.pod, &owner))
+    }
+
+    /// Whether a spare address in a ledger record can no longer be that of its virtual machine. The
+    /// record does not show that the cluster took it away.
+    pub(super) fn is_out_of_date(&self, spare: &Claimed, claim: &Claim) -> bool {
+        let mut owners = self.owners_of(&spare.space, spare.address.addr()).map(Packed::unpack);
+        owners.any(|owner| {
+            (!owner.is_foreign() || self.vm(&owner.attachment, &owner.pod).is_some())
+                && self.is_confirmed(&owner)
+                && !self.is_same_vm(&claim.attachment, &claim.pod, &owner)
+        })
     }
 
     /// Whether only the request's virtual machine has an address, and on no interface.
@@ -206,19 +219,57 @@ impl Apply<'_> {
             return;
         }
         for own in found.own() {
-            let (space, address) = (&own.pool.space, own.address.addr());
-            let is_it = |held: &Assigned| held.kept == Some(Kept::Spare) && held.is(space, address);
-            let keepers =
-                self.state.owners_of(space, address).map(Packed::unpack).filter(|owner| {
-                    owner.kept().any(is_it)
-                        && !self.state.is_same_vm(&found.attachment, &found.pod, owner)
-                });
-            for mut keeper in keepers.map(Arc::unwrap_or_clone).collect::<Vec<_>>() {
-                for held in keeper.addresses.extract_if(.., |held| is_it(held)).collect::<Vec<_>>()
-                {
-                    self.event(EventKind::Collected, &held.pool, address, &keeper);
-                }
-                self.store(&keeper);
+            self.take_spare(&own.pool.space, own.address.addr(), &found.attachment, &found.pod);
+        }
+    }
+
+    /// Takes an address from the virtual machines that have it as spare, except that of this pod.
+    pub(super) fn take_spare(
+        &mut self,
+        space: &str,
+        address: IpAddr,
+        by: &AttachmentKey,
+        pod: &Pod,
+    ) {
+        let is_it = |held: &Assigned| held.kept == Some(Kept::Spare) && held.is(space, address);
+        let owners = self.state.owners_of(space, address).map(Packed::unpack);
+        let keepers = owners
+            .filter(|owner| owner.kept().any(is_it) && !self.state.is_same_vm(by, pod, owner));
+        for mut keeper in keepers.map(Arc::unwrap_or_clone).collect::<Vec<_>>() {
+            for held in keeper.addresses.extract_if(.., |held| is_it(held)).collect::<Vec<_>>() {
+                self.event(EventKind::Collected, &held.pool, address, &keeper);
+            }
+            self.store(&keeper);
+        }
+    }
+
+    /// Lets the addresses of a launcher pod from another plugin wait for its virtual machine, if a
+    /// report has it as gone. It may have migrated while the cluster was lost, and then the ledger of
+    /// the target lacks them.
+    pub(super) fn rest_for_guest(&mut self, gone: &Claim) {
+        let Claim { attachment, pod, imported, .. } = gone.clone();
+        if !imported
+            || !self.state.keeps_guest_addresses()
+            || self.state.vm(&attachment, &pod).is_none()
+        {
+            return;
+        }
+        let ended = Allocation { attachment, pod, ..Allocation::default() };
+        let own = gone.addresses.iter().map(|one| (one, None));
+        for (claimed, kept) in own.chain(gone.kept.iter().map(|(one, why)| (one, Some(*why)))) {
+            let (space, address) = (&claimed.space, claimed.address.addr());
+            let is_open = match self.state.address(space, address) {
+                AddressStatus::Allocated(_) => false,
+                AddressStatus::Cooling(rest) => !self.state.waits_for(&rest).is_some_and(is_of_vm),
+                _ => true,
+            };
+            if is_open
+                && !self.state.is_returned(space, address)
+                && let Some(choice) = self.state.network_of(claimed)
+            {
+                self.end_rest(space, address, Some((&ended.attachment, &ended.pod)));
+                let held = Assigned { kept, ..self.assign(&Pick { choice: &choice, address }) };
+                self.cool_down(&held, &ended);
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::command::{Claim, Claimed, NodeReport, ReservationSpec};
 use crate::number::{Family, number};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
-use crate::record::{Allocation, Assigned, Node, Origin, Reservation};
+use crate::record::{Allocation, Assigned, Kept, Node, Origin, Reservation};
 use crate::recovery::{ReportStatus, is_same_address};
 use crate::types::{AddressKey, AttachmentKey, NodeKey, Stamp};
 use crate::write::Write;
@@ -69,8 +69,11 @@ impl Apply<'_> {
         // If the first part went to another incarnation, this one has not seen it.
         let incarnation = &self.state.cluster.incarnation;
         let mut waits = !report.begun.is_empty() && report.begun != *incarnation;
-        for claim in report.claims.iter().filter(|claim| !claim.gone) {
-            waits |= self.claim(report, claim);
+        for claim in &report.claims {
+            match claim.gone {
+                true => self.rest_for_guest(claim),
+                false => waits |= self.claim(report, claim),
+            }
         }
         for found in &report.foreign {
             self.claim_found(found, &report.machine_id);
@@ -110,11 +113,11 @@ impl Apply<'_> {
         Ok(Done::Excused)
     }
 
-    /// Lets a recovery wait for another report of each node that has reported. A retired one cannot.
+    /// Lets a recovery wait for another report of each node that has reported or was retired during
+    /// it. The state cannot tell whether a retired one has come back since.
     pub(super) fn ask_all_again(&mut self) {
-        let has_reported = |key: &NodeKey| {
-            self.state.report_status(key) == Some(ReportStatus::Done) && !self.state.is_retired(key)
-        };
+        let has_reported =
+            |key: &NodeKey| self.state.report_status(key) == Some(ReportStatus::Done);
         let nodes = self.state.nodes.iter().filter(|(key, _)| has_reported(key));
         let waiting: Vec<_> = nodes
             .map(|(key, node)| Write::Node(key.clone(), Some(Node { waits: true, ..node.clone() })))
@@ -225,6 +228,9 @@ impl Apply<'_> {
             }) {
                 continue;
             }
+            if *why == Kept::Spare && self.state.is_out_of_date(claimed, claim) {
+                continue;
+            }
             match self.claim_address(claimed, claim) {
                 ClaimResult::Granted(granted) => {
                     let Some(own) = self.state.allocations.get(&claim.attachment) else { continue };
@@ -313,6 +319,7 @@ impl Apply<'_> {
     fn claim_address(&mut self, claimed: &Claimed, claim: &Claim) -> ClaimResult {
         let Claim { attachment: claimant, pod, .. } = claim;
         let (space, address) = (&claimed.space, claimed.address.addr());
+        self.take_spare(space, address, claimant, pod);
         // An imported owner may be alive without a ledger record, so it stays beside the claimant.
         let owners = self.state.owners_of(space, address).map(Packed::unpack);
         let owners = owners.filter(|owner| !owner.is_foreign() && owner.attachment != *claimant);

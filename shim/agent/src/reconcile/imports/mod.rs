@@ -19,7 +19,7 @@ use ipnet::IpNet;
 use quorate_proto::limits::MAX_KEPT;
 use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
-use quorate_shim::ledger::{self, End, Kept, Record};
+use quorate_shim::ledger::{self, End, Record};
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session};
 
@@ -257,13 +257,12 @@ fn record(
         let stamp = Stamp { epoch, boot_ns };
         let record = Record::of(allocation.clone(), stamp, listed.header.incarnation.clone());
         let cluster_version = Some(listed.header.cluster_version).filter(|version| *version > 0);
-        let record = Record { cluster_version, ..record }
+        let mut record = Record { cluster_version, ..record }
             .with_routers(containers.result_of(&attachment).map_or(&[], |result| &result.routers));
         let old = written.get(&attachment).copied();
-        let record = match old {
-            Some(old) => with_lost_addresses(record, old),
-            None => record,
-        };
+        if let Some(old) = old {
+            add_earlier_kept(&mut record, old);
+        }
         if old != Some(&record) {
             ledger::write(&session.dir, &record)?;
         }
@@ -272,25 +271,17 @@ fn record(
 }
 
 /// Adds the kept addresses that only the old record has: a pass can see a launcher pod before a
-/// recovery has given them back to it.
-///
-/// A cluster that has lost nothing takes only a spare address away, and then incarnation and stamp
-/// stay the same. So the record keeps its old ones for as long as an address is missing.
-fn with_lost_addresses(mut new: Record, old: &Record) -> Record {
-    let is_same = (&new.incarnation, new.stamp) == (&old.incarnation, old.stamp);
-    let is_lost = |one: &&Kept| {
+/// recovery has given them back to it. A spare one that the cluster took away does no harm there.
+fn add_earlier_kept(new: &mut Record, old: &Record) {
+    for one in &old.kept {
         let kept = new.kept.iter().map(|it| (&it.space, &it.cidr));
         let mut listed = kept.chain(new.addresses.iter().map(|it| (&it.space, &it.cidr)));
-        !(listed.any(|it| it == (&one.space, &one.cidr)) || one.spare && is_same)
-    };
-    let lost: Vec<Kept> = old.kept.iter().filter(is_lost).cloned().collect();
-    if lost.is_empty() {
-        return new;
+        if !listed.any(|it| it == (&one.space, &one.cidr)) {
+            new.kept.push(one.clone());
+        }
     }
-    new.kept.extend(lost);
     new.kept.sort_by_key(|one| one.spare);
     new.kept.truncate(MAX_KEPT);
-    Record { incarnation: old.incarnation.clone(), stamp: old.stamp, ..new }
 }
 
 /// Removes the records of attachments that now have another name, or whose range was given back. A

@@ -92,7 +92,7 @@ async fn a_recovery_gets_them_with_the_report_or_learns_that_some_may_be_missing
 }
 
 #[tokio::test]
-async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_the_cluster_took() {
+async fn a_record_does_not_forget_the_kept_addresses_that_the_cluster_lacks() {
     let (node, runtime) = watched(&["launcher"]);
     pass(&node, &runtime).await;
     let kept = |last, spare| v1::KeptAddress {
@@ -110,13 +110,12 @@ async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_the_cluster_
         claim.kept.into_iter().map(|one| one.cidr).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(reported_after(&[&guest, &spare]).await, "10.0.0.7/24 10.0.0.8/24");
-
-    // Another stamp: the cluster has lost the allocation, and it was confirmed again.
-    node.cluster.age();
     assert_eq!(reported_after(&[&next]).await, "10.0.0.7/24 10.0.0.9/24 10.0.0.8/24");
-    reported_after(&[&guest, &spare, &next]).await;
-    assert_eq!(reported_after(&[&guest, &next]).await, "10.0.0.7/24 10.0.0.9/24");
-    assert_eq!(reported_after(&[]).await, "10.0.0.7/24");
+
+    let many: Vec<_> = (100..164).map(|last| kept(last, true)).collect();
+    let reported = reported_after(&Vec::from_iter(&many)).await;
+    assert_eq!(reported.split(' ').count(), 64, "a report with more is refused");
+    assert!(reported.starts_with("10.0.0.7/24 10.0.0.100/24"), "{reported}");
 }
 
 #[tokio::test]
