@@ -75,7 +75,8 @@ async fn read(session: &Session) -> Result<Recovery> {
     if recovering && (1..WATCHING_VERSION).contains(&version) {
         print_note(&format!(
             "note: the cluster is at version {version}. If it had a later one before it lost its data, run `quoratectl \
-             cluster upgrade` before you skip a node or finish the recovery. Until then, nodes with migrated VMs keep waiting"
+             cluster upgrade` before you finish the recovery. Until then, nodes with migrated VMs may keep waiting. Skip or \
+             retire nodes only afterwards, since it makes the recovery wait for all of them again"
         ));
     }
     Ok(Recovery { recovering, nodes: node::list(session).await? })

@@ -189,7 +189,7 @@ impl<RT: Runtime> Edge<RT> {
             handover::foreign_addresses(&request.foreign).map_err(|e| status::malformed(&e))?;
         self.linearize(call).await?;
         let size = pages::size(request.page_size);
-        let (header, ((page, next_page_token), handovers, service)) = self.read(|state| {
+        let (header, ((page, next_page_token), rest)) = self.read(|state| {
             let found = state.allocations_of_node(&node, after.as_ref()).filter(|allocation| {
                 request.network.is_empty() || allocation.attachment.network == request.network
             });
@@ -199,10 +199,16 @@ impl<RT: Runtime> Edge<RT> {
             });
             let open = state.handovers().filter(|one| !one.spec.returned);
             let service = foreign.iter().map(|one| handover::service(state.service(one)));
-            (page, open.map(|one| handover::brief(one)).collect(), service.collect())
+            let rest = v1::ListAttachmentsResponse {
+                handovers: open.map(|one| handover::brief(one)).collect(),
+                service: service.collect(),
+                recovering: state.cluster().recovering.is_some(),
+                ..v1::ListAttachmentsResponse::default()
+            };
+            (page, rest)
         });
         let allocations = page.iter().map(|allocation| view::allocation(allocation)).collect();
-        Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token, handovers, service })
+        Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token, ..rest })
     }
 
     async fn do_get_attachment(

@@ -21,6 +21,8 @@ pub struct Listed {
     pub header: v1::Header,
     /// The handovers at the time of the first page.
     pub handovers: Vec<v1::Handover>,
+    /// Whether the cluster was recovering then.
+    pub is_recovering: bool,
 }
 
 /// Lists the attachments of a node in one network, or in all if `network` is empty.
@@ -48,6 +50,7 @@ pub async fn list(
         if request.page_token.is_empty() {
             listed.header = page.header.unwrap_or_default();
             listed.handovers = page.handovers;
+            listed.is_recovering = page.recovering;
         }
         listed.allocations.extend(page.allocations);
         if page.next_page_token.is_empty() {

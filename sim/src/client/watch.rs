@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
+use quorate_proto::identity::LAUNCHER_PREFIX;
 use quorate_proto::v1;
 
 use super::agent::{self, deadline};
@@ -59,7 +60,12 @@ pub(super) async fn pass(
     if !sent.is_empty() {
         node.until_agent_runs().await;
         is_answered = confirm(node, ns, &sent).await;
-        listed.allocations = agent::list(node).await?.allocations;
+        let again = agent::list(node).await?;
+        // A real agent has pinned the incarnation, and another one refuses its calls.
+        if incarnation_of(&again) != incarnation_of(listed) {
+            return None;
+        }
+        listed.allocations = again.allocations;
     }
     update_ledger(node, listed, &sent, &running);
     let is_done = plan(node, &listed.allocations, &served, &running).is_empty();
@@ -188,10 +194,12 @@ fn update_ledger(
 ) {
     let now: BTreeSet<Attachment> = listed.allocations.iter().map(attachment_of).collect();
     let replaced: Vec<_> = sent.iter().flat_map(|one| &one.replaces).map(attachment_of).collect();
-    let incarnation = listed.header.clone().unwrap_or_default().incarnation;
+    let incarnation = incarnation_of(listed);
     let mut files = node.files();
     files.ledger.retain(|attachment, record| {
-        let is_over = replaced.contains(attachment) || !running.contains_key(attachment);
+        let is_needed = listed.recovering && may_have_migrated(&record.pod);
+        let is_over =
+            replaced.contains(attachment) || !(is_needed || running.contains_key(attachment));
         !record.imported || now.contains(attachment) || !is_over
     });
     let mut watched = std::mem::take(&mut files.watched);
@@ -204,12 +212,8 @@ fn update_ledger(
             let (stamp, boot_id) = (Stamp { epoch, ns }, allocation.boot_id.clone());
             let (incarnation, routers) = (incarnation.clone(), Network::Blue.routers());
             let mut record = LedgerRecord::of(allocation, stamp, boot_id, incarnation, routers);
-            // A recovery may not have given all kept addresses back yet.
-            for old in files.ledger.get(&attachment).iter().flat_map(|old| &old.kept) {
-                let mut listed = record.kept.iter().map(|one| &one.cidr).chain(&record.cidrs);
-                if !listed.any(|cidr| *cidr == old.cidr) {
-                    record.kept.push(old.clone());
-                }
+            if let Some(old) = files.ledger.get(&attachment) {
+                add_earlier_kept(&mut record, old, listed.recovering);
             }
             let cluster_version = listed.header.as_ref().map_or(0, |it| it.cluster_version);
             if files.ledger.get(&attachment).is_none_or(|old| old.kept != record.kept) {
@@ -220,6 +224,16 @@ fn update_ledger(
             continue;
         }
         files.watched.insert(attachment, allocation.clone());
+    }
+}
+
+/// Adds the kept addresses that only the old record has, unless they are spares that the cluster took.
+fn add_earlier_kept(new: &mut LedgerRecord, old: &LedgerRecord, is_recovering: bool) {
+    let is_whole = !is_recovering && (&new.incarnation, new.stamp) == (&old.incarnation, old.stamp);
+    for one in old.kept.iter().filter(|one| !(one.spare && is_whole)) {
+        if !new.kept.iter().map(|it| &it.cidr).chain(&new.cidrs).any(|cidr| *cidr == one.cidr) {
+            new.kept.push(one.clone());
+        }
     }
 }
 
@@ -235,6 +249,10 @@ pub(super) async fn release_deleted(node: Node) {
             let is_cached = node.files().results.contains_key(attachment);
             !is_cached && !node.has_netns(&attachment.container)
         });
+        let is_needed = |one: &v1::Allocation| one.pod.as_ref().is_some_and(may_have_migrated);
+        if due.values().any(is_needed) && agent::list(&node).await.is_none_or(|it| it.recovering) {
+            due.retain(|_, one| !is_needed(one));
+        }
         let ended = |one: &v1::Allocation| v1::Confirmation {
             attachment: Some(v1::ForeignAttachment {
                 attachment: one.attachment.clone(),
@@ -297,6 +315,15 @@ pub(super) async fn publish(node: &Node, checked: Option<v1::Header>) {
         client.publish_status(request).await
     });
     drop(answer.await);
+}
+
+fn incarnation_of(listed: &v1::ListAttachmentsResponse) -> String {
+    listed.header.clone().unwrap_or_default().incarnation
+}
+
+/// Whether a recovery needs the record of an imported pod even if that is gone.
+fn may_have_migrated(pod: &v1::Pod) -> bool {
+    pod.name.starts_with(LAUNCHER_PREFIX)
 }
 
 fn is_foreign(allocation: &v1::Allocation) -> bool {

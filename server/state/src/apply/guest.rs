@@ -70,11 +70,12 @@ impl State {
     /// record does not show that the cluster took it away.
     pub(super) fn is_out_of_date(&self, spare: &Claimed, claim: &Claim) -> bool {
         let mut owners = self.owners_of(&spare.space, spare.address.addr()).map(Packed::unpack);
-        owners.any(|owner| {
-            (!owner.is_foreign() || self.vm(&owner.attachment, &owner.pod).is_some())
-                && self.is_confirmed(&owner)
-                && !self.is_same_vm(&claim.attachment, &claim.pod, &owner)
-        })
+        !self.can_be_owned(spare)
+            || owners.any(|owner| {
+                (!owner.is_foreign() || self.vm(&owner.attachment, &owner.pod).is_some())
+                    && self.is_confirmed(&owner)
+                    && !self.is_same_vm(&claim.attachment, &claim.pod, &owner)
+            })
     }
 
     /// Whether only the request's virtual machine has an address, and on no interface.

@@ -228,10 +228,12 @@ impl Apply<'_> {
             }) {
                 continue;
             }
-            if *why == Kept::Spare && self.state.is_out_of_date(claimed, claim) {
-                continue;
-            }
-            match self.claim_address(claimed, claim) {
+            let result = match why {
+                Kept::Guest => self.claim_used(claimed, claim),
+                Kept::Spare if self.state.is_out_of_date(claimed, claim) => continue,
+                Kept::Spare => self.claim_address(claimed, claim),
+            };
+            match result {
                 ClaimResult::Granted(granted) => {
                     let Some(own) = self.state.allocations.get(&claim.attachment) else { continue };
                     let mut own = Arc::unwrap_or_clone(own);
@@ -257,7 +259,7 @@ impl Apply<'_> {
             }
             let there = held.iter().find(|held| is_same_address(held, claimed));
             match there.map_or_else(
-                || self.claim_address(claimed, claim),
+                || self.claim_used(claimed, claim),
                 |held| ClaimResult::Granted(Box::new(Assigned { kept: None, ..held.clone() })),
             ) {
                 ClaimResult::Granted(assigned) => addresses.push(*assigned),
@@ -315,11 +317,16 @@ impl Apply<'_> {
         None
     }
 
+    /// Claims an address that an interface or a guest uses. That counts for more than a spare one.
+    fn claim_used(&mut self, claimed: &Claimed, claim: &Claim) -> ClaimResult {
+        self.take_spare(&claimed.space, claimed.address.addr(), &claim.attachment, &claim.pod);
+        self.claim_address(claimed, claim)
+    }
+
     /// Assigns one claimed address, unless another attachment has it or may have it.
     fn claim_address(&mut self, claimed: &Claimed, claim: &Claim) -> ClaimResult {
         let Claim { attachment: claimant, pod, .. } = claim;
         let (space, address) = (&claimed.space, claimed.address.addr());
-        self.take_spare(space, address, claimant, pod);
         // An imported owner may be alive without a ledger record, so it stays beside the claimant.
         let owners = self.state.owners_of(space, address).map(Packed::unpack);
         let owners = owners.filter(|owner| !owner.is_foreign() && owner.attachment != *claimant);

@@ -234,6 +234,13 @@ impl Reconciler {
         // If the cluster refused to list a name, its records are all that is known of these
         // attachments: keep them.
         records.retain(|one| !earlier.is_unlisted(&one.candidate.attachment));
+        if listed.is_recovering {
+            let is_needed =
+                |one: &&Record| one.imported && imports::may_have_migrated(&one.pod_name);
+            let needed: BTreeSet<_> =
+                ledger.records.iter().filter(is_needed).map(|one| &one.attachment).collect();
+            records.retain(|one| !needed.contains(&one.candidate.attachment));
+        }
         let recorded = Recorded::of(found.iter().chain(&records), &here);
         let visibility = self
             .check_visibility(answers.listing.as_ref(), &recorded, here.now_ns, session.left())

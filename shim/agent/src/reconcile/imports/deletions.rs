@@ -18,8 +18,8 @@ use quorate_shim::session::{EpochPolicy, Session};
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
-use super::attachment_of;
 use super::containers::Containers;
+use super::{attachment_of, may_have_migrated};
 use crate::reconcile::runtimes::{Runtimes, Sockets};
 use crate::reconcile::{Error, cluster};
 
@@ -137,6 +137,12 @@ impl Deletions {
         // Passes report a runtime that does not answer.
         let Ok(Some(listing)) = self.runtimes.list().await else { return Ok(0) };
         due.retain(|one| !listing.is_ready(&attachment_of(one).container_id));
+        let is_needed =
+            |one: &v1::Allocation| one.pod.as_ref().is_some_and(|pod| may_have_migrated(&pod.name));
+        let node = session.node.identity();
+        if due.iter().any(is_needed) && cluster::list(session, &node).await?.is_recovering {
+            due.retain(|one| !is_needed(one));
+        }
         let ended = |one: &v1::Allocation| v1::Confirmation {
             attachment: Some(v1::ForeignAttachment {
                 attachment: one.attachment.clone(),

@@ -16,6 +16,7 @@ use std::io;
 use std::time::Instant;
 
 use ipnet::IpNet;
+use quorate_proto::identity::LAUNCHER_PREFIX;
 use quorate_proto::limits::MAX_KEPT;
 use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
@@ -76,6 +77,12 @@ fn is_foreign(allocation: &v1::Allocation) -> bool {
 
 fn attachment_of(allocation: &v1::Allocation) -> Attachment {
     allocation.attachment.clone().unwrap_or_default().into()
+}
+
+/// Whether a recovery needs the record of an imported pod even if that is gone. The target of a
+/// migration under whereabouts knows nothing of the guest's address.
+pub(super) fn may_have_migrated(pod_name: &str) -> bool {
+    pod_name.starts_with(LAUNCHER_PREFIX)
 }
 
 impl Reconciler {
@@ -261,7 +268,7 @@ fn record(
             .with_routers(containers.result_of(&attachment).map_or(&[], |result| &result.routers));
         let old = written.get(&attachment).copied();
         if let Some(old) = old {
-            add_earlier_kept(&mut record, old);
+            add_earlier_kept(&mut record, old, listed.is_recovering);
         }
         if old != Some(&record) {
             ledger::write(&session.dir, &record)?;
@@ -271,9 +278,10 @@ fn record(
 }
 
 /// Adds the kept addresses that only the old record has: a pass can see a launcher pod before a
-/// recovery has given them back to it. A spare one that the cluster took away does no harm there.
-fn add_earlier_kept(new: &mut Record, old: &Record) {
-    for one in &old.kept {
+/// recovery has given them back to it. A cluster that has lost nothing takes only spare ones away.
+fn add_earlier_kept(new: &mut Record, old: &Record, is_recovering: bool) {
+    let is_whole = !is_recovering && (&new.incarnation, new.stamp) == (&old.incarnation, old.stamp);
+    for one in old.kept.iter().filter(|one| !(one.spare && is_whole)) {
         let kept = new.kept.iter().map(|it| (&it.space, &it.cidr));
         let mut listed = kept.chain(new.addresses.iter().map(|it| (&it.space, &it.cidr)));
         if !listed.any(|it| it == (&one.space, &one.cidr)) {

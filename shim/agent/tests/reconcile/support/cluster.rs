@@ -71,6 +71,16 @@ impl Cluster {
         *self.shared.recovering.lock().unwrap() = true;
     }
 
+    pub(crate) fn finish_recovery(&self) {
+        *self.shared.recovering.lock().unwrap() = false;
+    }
+
+    /// Loses all allocations, and recovers.
+    pub(crate) fn lose_all(&self) {
+        self.shared.allocations.lock().unwrap().clear();
+        self.recover();
+    }
+
     /// Number of accepted confirmations.
     pub(crate) fn confirmations(&self) -> usize {
         *self.shared.confirmations.lock().unwrap()
@@ -176,6 +186,7 @@ impl Shared {
             next_page_token,
             handovers,
             service,
+            recovering: *self.recovering.lock().unwrap(),
         })
     }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
+use quorate_agent::reconcile::records;
+
 use super::*;
 
 /// A node of a cluster that serves 10.0.0.0/24, on which these sandboxes have addresses of it from
@@ -92,7 +94,7 @@ async fn a_recovery_gets_them_with_the_report_or_learns_that_some_may_be_missing
 }
 
 #[tokio::test]
-async fn a_record_does_not_forget_the_kept_addresses_that_the_cluster_lacks() {
+async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_a_whole_cluster_lacks() {
     let (node, runtime) = watched(&["launcher"]);
     pass(&node, &runtime).await;
     let kept = |last, spare| v1::KeptAddress {
@@ -110,12 +112,41 @@ async fn a_record_does_not_forget_the_kept_addresses_that_the_cluster_lacks() {
         claim.kept.into_iter().map(|one| one.cidr).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(reported_after(&[&guest, &spare]).await, "10.0.0.7/24 10.0.0.8/24");
+    node.cluster.recover();
     assert_eq!(reported_after(&[&next]).await, "10.0.0.7/24 10.0.0.9/24 10.0.0.8/24");
+    node.cluster.finish_recovery();
+    assert_eq!(reported_after(&[&next]).await, "10.0.0.7/24 10.0.0.9/24");
 
     let many: Vec<_> = (100..164).map(|last| kept(last, true)).collect();
     let reported = reported_after(&Vec::from_iter(&many)).await;
     assert_eq!(reported.split(' ').count(), 64, "a report with more is refused");
     assert!(reported.starts_with("10.0.0.7/24 10.0.0.100/24"), "{reported}");
+}
+
+#[tokio::test]
+async fn the_record_of_a_gone_launcher_pod_stays_until_a_recovery_ends() {
+    let (node, runtime) = watched(&["virt-launcher-erp-aaaaa", "web", "witness"]);
+    let mut reconciler = node.reconciler_of(&runtime);
+    node.pass(&mut reconciler).await;
+    node.cluster.lose_all();
+    for id in ["virt-launcher-erp-aaaaa", "web"] {
+        fs::remove_file(node.cache().join(format!("lan-{id}-net1"))).unwrap();
+        node.netns.end(id);
+    }
+    let listed = vec![ready("witness", &node.netns.path("witness"))];
+    runtime.set(move |_| Ok(listed.clone()));
+    // Old enough for a pass to remove them.
+    for mut record in records::read(&node.session().dir).unwrap().records {
+        record.stamp.boot_ns = 1;
+        node.write(&record);
+    }
+
+    assert_eq!(reconciler.deletions().release(&mut node.session()).await.unwrap(), 1);
+    node.pass(&mut reconciler).await;
+    assert_eq!(node.recorded(), ["virt-launcher-erp-aaaaa", "witness"]);
+    node.cluster.finish_recovery();
+    node.pass(&mut reconciler).await;
+    assert_eq!(node.recorded(), ["witness"]);
 }
 
 #[tokio::test]
