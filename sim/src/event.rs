@@ -96,8 +96,10 @@ pub enum RunEvent {
         began: Moment,
         /// The addresses.
         addresses: BTreeSet<IpAddr>,
-        /// Those of them that a launcher pod owns, and that Quorate has given to no other kind of pod.
+        /// Those of them that a launcher pod owns.
         of_guests: BTreeSet<IpAddr>,
+        /// Those that Quorate has given to another kind of pod.
+        of_others: BTreeSet<IpAddr>,
     },
     /// A node boots, with a new boot id.
     NodeBooted {

@@ -216,6 +216,11 @@ impl Plan {
             // assigned twice.
             plan.faults.retain(|fault| fault.kind != FaultKind::NodeFiles);
         }
+        if matches!(plan.disaster, Some(Disaster::OldVolumes { .. })) {
+            // A record from before a node went back to a snapshot proves no loss: its container may have ended in the
+            // time that was undone.
+            plan.faults.retain(|fault| fault.kind != FaultKind::NodeInThePast);
+        }
         plan
     }
 

@@ -192,7 +192,6 @@ pub(super) fn revision(header: Option<v1::Header>) -> Revision {
     Revision { index: revision.index, position: revision.position }
 }
 
-/// `None` for an address that is imported, or only kept for a guest.
 fn listed(began: Moment, all: &[v1::AddressInfo]) -> RunEvent {
     let [mut addresses, mut of_guests, mut of_others] = <[BTreeSet<IpAddr>; 3]>::default();
     for info in all {
@@ -204,9 +203,10 @@ fn listed(began: Moment, all: &[v1::AddressInfo]) -> RunEvent {
             of_others.insert(address);
         }
     }
-    RunEvent::AddressesListed { began, addresses, of_guests: &of_guests - &of_others }
+    RunEvent::AddressesListed { began, addresses, of_guests, of_others }
 }
 
+/// `None` for an address that is imported, or only kept for a guest.
 fn row(info: &v1::AddressInfo) -> Option<(IpAddr, Attachment)> {
     let address: IpAddr = info.address.parse().ok()?;
     client::given_rows(info.allocation.as_ref()?).find(|(given, _)| *given == address)

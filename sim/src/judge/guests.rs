@@ -84,6 +84,12 @@ impl Guests {
         self.0.retain(|_, guest| !guest.launchers.keys().any(&is_it));
     }
 
+    pub(super) fn forget_address(&mut self, address: IpAddr) {
+        for guest in self.0.values_mut() {
+            guest.had.remove(&address);
+        }
+    }
+
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
     pub(super) fn cluster_is_lost(&mut self) {
         for guest in self.0.values_mut() {

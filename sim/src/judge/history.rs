@@ -124,7 +124,10 @@ impl RunHistory {
             RunEvent::CallBegan { call, action, within, .. } => {
                 self.begin(*call, action, event.at, *within);
             }
-            RunEvent::CallEnded { call, answer } => self.end(*call, answer, event.at),
+            RunEvent::CallEnded { call, answer } => {
+                self.end(*call, answer, event.at);
+                self.note_owners_of_backup(*call, answer);
+            }
             RunEvent::InterfaceUp { attachment, addresses } => {
                 for address in addresses {
                     self.users.entry(*address).or_default().insert(attachment.clone());
@@ -146,8 +149,9 @@ impl RunHistory {
                 self.kept.insert(attachment.clone(), addresses.clone());
                 self.guests.ledger_gets(attachment, addresses);
             }
-            RunEvent::AddressesListed { began, of_guests, .. } => {
-                self.find_launchers(*began, of_guests)
+            RunEvent::AddressesListed { began, of_guests, of_others, .. } => {
+                self.find_launchers(*began, &(of_guests - of_others));
+                of_others.iter().for_each(|address| self.note_other_owner(*began, *address));
             }
             RunEvent::RangeDefined(pool) => self.pools.push(pool.clone()),
             RunEvent::DefinitionChanged => self.range.is_disturbed = true,
@@ -199,6 +203,30 @@ impl RunHistory {
                 let address = of_guests.get(&sandbox.address).copied();
                 self.guests.launcher_is_found((vm, pod), address, self.now);
             }
+        }
+    }
+
+    /// Notes the pods in a listing that only a backup has brought back. Launcher pods pass their addresses on.
+    fn note_owners_of_backup(&mut self, listing: CallId, answer: &Answer) {
+        let (Some(call), Answer::Listed { rows, .. }) = (self.calls.get(&listing), answer) else {
+            return;
+        };
+        let began = call.began;
+        for (address, owner) in rows {
+            if !self.survivors.contains_key(owner)
+                && !matches!(self.identities.get(owner), Some(Identity::Vm(_)))
+                && self.adds_of(owner).all(|add| add.began < self.cluster_began)
+            {
+                self.note_other_owner(began, *address);
+            }
+        }
+    }
+
+    /// After a recovery, an address from whereabouts can have a pod of the backup as second owner. No launcher pod can
+    /// keep it then.
+    fn note_other_owner(&mut self, seen: Moment, address: IpAddr) {
+        if self.cluster_began > 0 && self.is_whole_since(seen) {
+            self.guests.forget_address(address);
         }
     }
 

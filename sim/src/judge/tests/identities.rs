@@ -99,7 +99,8 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
         run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });
         let addresses = [1, 2].map(ip).into();
         let of_guests = of_guests.iter().copied().map(ip).collect();
-        run.record(RunEvent::AddressesListed { began: run.now, addresses, of_guests });
+        let of_others = [].into();
+        run.record(RunEvent::AddressesListed { began: run.now, addresses, of_guests, of_others });
     };
     let migrate = |at_first: &[u8], is_target_found, is_returned, at_last: &[u8]| {
         let mut run = ScriptedRun::new();

@@ -37,8 +37,8 @@ fn with_a_duplicate(mut run: ScriptedRun) -> ScriptedRun {
 }
 
 fn with_an_empty_listing(mut run: ScriptedRun) -> ScriptedRun {
-    let (addresses, of_guests) = (BTreeSet::new(), BTreeSet::new());
-    run.record(RunEvent::AddressesListed { began: run.now, addresses, of_guests });
+    let [addresses, of_guests, of_others] = <[BTreeSet<_>; 3]>::default();
+    run.record(RunEvent::AddressesListed { began: run.now, addresses, of_guests, of_others });
     run
 }
 
