@@ -58,8 +58,15 @@ impl State {
         found
     }
 
+    /// The allocations of a virtual machine that a recovery has confirmed, and the others.
+    fn reported_launchers(&self, vm: &Vm) -> (Vec<Arc<Allocation>>, Vec<Arc<Allocation>>) {
+        let all = self.allocations.of_vm(vm).take(MAX_LAUNCHERS).map(Packed::unpack);
+        all.partition(|launcher| self.is_confirmed(launcher))
+    }
+
     /// Whether a launcher pod may become an owner of an address: this cluster has given it to no
-    /// other pod. An imported address can have such an owner.
+    /// other pod. An imported address can have such an owner. That may be a gone pod of a backup, but only
+    /// its agent can tell: a ledger can lack a pod that runs.
     fn may_keep(&self, heir: &Allocation, held: &Assigned) -> bool {
         let owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         let mut given = owners.filter(|owner| !owner.is_foreign());
@@ -170,19 +177,25 @@ impl Apply<'_> {
     }
 
     /// Passes an address of a launcher pod that has ended to another one, unless the virtual machine
-    /// still owns it. Returns whether it did.
+    /// still owns it. Returns whether it did. A pod that a recovery has not confirmed passes nothing on.
     pub(super) fn bequeath(&mut self, ended: &Allocation, held: &Assigned) -> bool {
         let state = &*self.state;
         let mut heirs = state.launchers_around(&ended.attachment, &ended.pod).others;
         heirs.retain(|heir| state.may_keep(heir, held));
         let mut owners = state.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         if heirs.is_empty()
+            || !state.is_confirmed(ended)
             || owners.any(|owner| state.is_same_vm(&ended.attachment, &ended.pod, &owner))
         {
             return false;
         }
         drop(owners);
-        self.keep(heirs, as_kept(ended, held))
+        let mut held = as_kept(ended, held);
+        // The import may be from an earlier start, and its address in use on a node that has not reported.
+        if state.cluster.recovering.is_some() && ended.is_foreign() {
+            held.kept = Some(Kept::Spare);
+        }
+        self.keep(heirs, held)
     }
 
     /// Gives an address to the first of these allocations that has room, if possible to one in the
@@ -241,6 +254,32 @@ impl Apply<'_> {
                 self.event(EventKind::Collected, &held.pool, address, &keeper);
             }
             self.store(&keeper);
+        }
+    }
+
+    /// At the end of a recovery: gives the addresses of the launcher pods that no node has reported to
+    /// the reported ones, as spare, where another plugin may use them. Such a pod may be from an earlier
+    /// start. When its agent releases it, they would pass as the guest's, and look like duplicates.
+    pub(super) fn keep_unreported_as_spare(&mut self) {
+        if !self.state.keeps_guest_addresses() {
+            return;
+        }
+        let vms: Vec<_> = self.state.allocations.vms().cloned().collect();
+        for vm in &vms {
+            let (_, unreported) = self.state.reported_launchers(vm);
+            for held in unreported.iter().flat_map(|left| &left.addresses) {
+                let state = &*self.state;
+                let (mut heirs, _) = state.reported_launchers(vm);
+                let owners = state.owners_of(&held.pool.space, held.address.addr());
+                let is_shared = owners
+                    .map(Packed::unpack)
+                    .any(|owner| state.vm(&owner.attachment, &owner.pod).as_ref() != Some(vm));
+                let is_unsure = is_shared || heirs.iter().all(|heir| heir.is_foreign());
+                if is_unsure && !heirs.iter().any(|heir| has(heir.addresses.iter(), held)) {
+                    heirs.retain(|heir| state.may_keep(heir, held));
+                    self.keep(heirs, kept(held.address, held.pool.clone(), Kept::Spare));
+                }
+            }
         }
     }
 

@@ -158,6 +158,7 @@ impl Apply<'_> {
         if !unlisted.is_empty() {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
         }
+        self.keep_unreported_as_spare();
         self.state.cluster.recovering = None;
         self.keep_resting_addresses();
         self.end_waits_of_recovery();
