@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::CASES;
 use crate::config;
 use crate::sequence::judged;
-use crate::site::{Plugin, Reached, SPACE, Site, days};
+use crate::site::{Plugin, Reached, SPACE, Site, days, days_of_guests};
 
 fn judge(site: &Site) -> Reached {
     let mut reached = Reached::new();
@@ -66,6 +66,11 @@ proptest! {
     fn g14_guest_no_other_pod_gets_an_address_of_a_running_machine(steps in days()) {
         judged(|| drop(Site::run(&steps, judge)))?;
     }
+
+    #[test]
+    fn g14_guest_also_while_plugins_change_and_the_state_is_lost(steps in days_of_guests()) {
+        judged(|| drop(Site::run(&steps, judge)))?;
+    }
 }
 
 #[test]
@@ -80,5 +85,11 @@ fn the_sites_reach_every_case_of_g14() {
         "shared in a renamed network",
         "shared with an imported source",
     ];
-    Site::assert_reaches(&cases, judge);
+    Site::assert_reaches(&cases, days(), judge);
+    let cases = [
+        "kept after a migration in an outage",
+        "lost spare reported first",
+        "lost spare reported last",
+    ];
+    Site::assert_reaches(&cases, days_of_guests(), judge);
 }

@@ -95,5 +95,5 @@ fn the_sites_reach_every_case_of_g13() {
         "leak released",
         "not pruned",
     ];
-    Site::assert_reaches(&cases, judge);
+    Site::assert_reaches(&cases, days(), judge);
 }

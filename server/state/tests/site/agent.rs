@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use quorate_state::command::{Claim, Collect, Command, Confirm, Confirmation, Foreign, NodeReport};
-use quorate_state::record::{Allocation, Origin};
+use quorate_state::record::{Allocation, Assigned, Kept, Origin};
 use quorate_state::types::Revision;
 use quorate_state::{Done, Refusal, ReportStatus, Service};
 
@@ -33,9 +33,7 @@ impl Site {
     pub(super) fn round(&mut self, index: u8) {
         let (began, was_old_copy) = (self.state.cluster().revision, self.is_old_copy());
         self.compare(index);
-        if self.state.report_status(&node(index)).is_some_and(|is| is != ReportStatus::Done) {
-            self.report(index);
-        }
+        self.report(index);
         for at in self.on_node(index) {
             if self.running[at].plugin == Plugin::Whereabouts {
                 self.confirm_running(at);
@@ -43,6 +41,9 @@ impl Site {
             }
         }
         self.collect(index);
+        if !self.is_recovering() {
+            self.ended.retain(|record| record.attachment.node != node(index));
+        }
         self.send_status(index, began);
         self.try_to_finish_recovery();
     }
@@ -61,7 +62,8 @@ impl Site {
     }
 
     fn ledger(&self, index: u8) -> Vec<Claim> {
-        self.on_node(index).into_iter().filter_map(|at| self.running[at].ledger.clone()).collect()
+        let all = self.running.iter().filter_map(|one| one.ledger.as_ref()).chain(&self.ended);
+        all.filter(|record| record.attachment.node == node(index)).cloned().collect()
     }
 
     fn compare(&mut self, index: u8) {
@@ -78,7 +80,17 @@ impl Site {
         self.unasked.clear();
     }
 
+    /// Twice, since a node may have to wait for another one.
+    pub(super) fn reports(&mut self) {
+        (0..NODES).chain(0..NODES).for_each(|index| self.report(index));
+        self.try_to_finish_recovery();
+    }
+
+    /// Does nothing unless a recovery waits for the node.
     fn report(&mut self, index: u8) {
+        if self.state.report_status(&node(index)).is_none_or(|is| is == ReportStatus::Done) {
+            return;
+        }
         let (opened, stamp) = (self.state.cluster().revision, self.stamp());
         let (claims, is_returned, is_served) =
             (self.ledger(index), self.is_returned(), self.is_served());
@@ -113,7 +125,7 @@ impl Site {
             foreign,
             ..NodeReport::default()
         };
-        self.say(&Command::Report(report)).expect("a report is accepted");
+        self.send_report(report);
     }
 
     fn try_to_finish_recovery(&mut self) {
@@ -130,6 +142,7 @@ impl Site {
                 self.learn(at, Known::Recovery);
             }
         }
+        self.guard_remembered();
         // From here on, its reservation protects an address that two ledgers have named.
         for disputed in self.state.reservations(None).map(|one| one.spec.first) {
             let inherited = self.running.iter_mut().map(|one| &mut one.inherited);
@@ -147,21 +160,27 @@ impl Site {
         if self.running[at].known.is_none() || how == Known::Recovery {
             self.running[at].known = Some(how);
         }
-        let one = &self.running[at];
-        let Some(vm) = one.vm.filter(|vm| self.is_whole() && !self.guests[*vm].is_exempt) else {
+        let Interface { vm: Some(vm), address, .. } = self.running[at] else { return };
+        let mut given = self.strangers(vm, address);
+        given.retain(|it| !it.is_foreign());
+        // The other machine loses a spare address when this pod is found, but not later.
+        let is_used = |held: &Assigned| held.is(SPACE, address) && held.kept != Some(Kept::Spare);
+        self.running[at].was_disputed |= given.iter().any(|it| it.addresses.iter().any(is_used));
+        if !self.is_whole() || self.guests[vm].is_exempt {
             return;
-        };
+        }
+        let one = &self.running[at];
         // No launcher pod can keep an address that Quorate has given to another pod too, whether that
         // runs or has left it behind.
         let is_in_use = self.running.iter().any(|it| it.address == one.address && it.vm != one.vm);
-        let is_left = self.strangers(vm, one.address).iter().any(|it| !it.is_foreign());
+        let is_left = one.was_disputed && !given.is_empty();
         if !is_in_use && !is_left && !self.is_of_two_guests(vm, one.address) {
             self.guests[vm].guarded.insert(one.address);
         }
     }
 
     /// The owners of an address that are not launcher pods of this virtual machine.
-    fn strangers(&self, vm: usize, address: IpAddr) -> Vec<Arc<Allocation>> {
+    pub(super) fn strangers(&self, vm: usize, address: IpAddr) -> Vec<Arc<Allocation>> {
         let launcher = format!("virt-launcher-vm{vm}-");
         let owners = self.state.owners_of(SPACE, address).map(|owner| owner.unpack());
         owners.filter(|owner| !owner.pod.name.starts_with(&launcher)).collect()
@@ -175,6 +194,11 @@ impl Site {
     }
 
     pub(super) fn drop_addresses_of_two_guests(&mut self) {
+        for at in 0..self.running.len() {
+            let Interface { vm, address, .. } = self.running[at];
+            self.running[at].was_disputed |=
+                vm.is_some_and(|vm| self.is_of_two_guests(vm, address));
+        }
         for vm in 0..self.guests.len() {
             let mut guarded = self.guests[vm].guarded.clone();
             guarded.retain(|address| !self.is_of_two_guests(vm, *address));
@@ -200,7 +224,15 @@ impl Site {
             }
             self.confirm(one.as_foreign(), &stored);
         }
-        self.running[at].ledger = self.state.allocation(&one.attachment).as_deref().map(claim);
+        let mut record = self.state.allocation(&one.attachment).as_deref().map(claim);
+        if let (Some(new), Some(old)) = (&mut record, one.ledger) {
+            // A recovery may not have given them back yet. Otherwise only spare ones are taken away.
+            let stays = |why| why == Kept::Guest || self.is_recovering();
+            let lacks = |claimed: &_| !new.kept.iter().any(|(it, _)| it == claimed);
+            let earlier = old.kept.into_iter().filter(|(it, why)| stays(*why) && lacks(it));
+            new.kept.extend(Vec::from_iter(earlier));
+        }
+        self.running[at].ledger = record;
     }
 
     fn confirm(&mut self, foreign: Foreign, stored: &[Arc<Allocation>]) {

@@ -4,11 +4,12 @@
 //! The site has the truth of which pods run with which addresses, and of which ones the guarantees
 //! cover by now. It checks the invariants after every command.
 //!
-//! Reading order: here, [`steps`], [`pods`], [`agent`], [`operator`].
+//! Reading order: here, [`steps`], [`pods`], [`agent`], [`operator`], [`recovery`].
 
 mod agent;
 mod operator;
 mod pods;
+mod recovery;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -19,11 +20,11 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use quorate_state::command::{Claim, Claimed, Command};
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, Revision, Stamp};
-use quorate_state::{At, Outcome, State, VERSION};
+use quorate_state::{At, Outcome, State, VERSION, WAIT_MS};
 
 use operator::Stage;
 use steps::Action;
-pub(crate) use steps::{Step, days};
+pub(crate) use steps::{Step, days, days_of_guests};
 
 pub(crate) const SPACE: &str = "default";
 const RANGE: IpNet = IpNet::new_assert(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 0)), 28);
@@ -59,6 +60,8 @@ pub(crate) struct Interface {
     pub(crate) known: Option<Known>,
     /// Its node has named it in the present recovery.
     is_reported: bool,
+    /// A pod of Quorate or another machine has had its address too, and not only as spare.
+    was_disputed: bool,
     ledger: Option<Claim>,
     /// The guarded addresses of its virtual machine when Quorate gave it its own.
     inherited: BTreeSet<IpAddr>,
@@ -81,6 +84,8 @@ impl Interface {
 pub(crate) struct Guest {
     /// The addresses that G14 covers.
     pub(crate) guarded: BTreeSet<IpAddr>,
+    /// Those that only ledgers of pods from whereabouts have in a recovery. G14 covers them again after it.
+    remembered: BTreeSet<IpAddr>,
     /// The state was lost since it started.
     pub(crate) has_seen_loss: bool,
     /// An operator has released one of its pods, or an old copy has given addresses while it ran.
@@ -113,11 +118,13 @@ pub(crate) struct Site {
     pub(crate) added: Vec<Interface>,
     /// An ADD of the last step found no address.
     pub(crate) was_full: bool,
-    /// An old copy of the state has given addresses, so G1 may not hold.
+    /// An old copy of the state has given addresses, or the backup keeps one that was given. So G1 may not hold.
     pub(crate) may_have_given_twice: bool,
     pub(crate) reached: Reached,
     /// The nodes that have not compared their ledgers since the state went back to an old copy.
     unasked: BTreeSet<u8>,
+    /// The ledger records of launcher pods from whereabouts that have ended.
+    ended: Vec<Claim>,
     whereabouts: Whereabouts,
     /// The plugin that the definitions name.
     plugin: Plugin,
@@ -156,6 +163,7 @@ impl Site {
             may_have_given_twice: false,
             reached: Reached::new(),
             unasked: BTreeSet::new(),
+            ended: Vec::new(),
             whereabouts: Whereabouts::default(),
             plugin: Plugin::Whereabouts,
             stage: Stage::Idle,
@@ -168,6 +176,10 @@ impl Site {
         for step in steps {
             // Agents come by every minute: an old copy does not stay unnoticed until fences expire.
             site.pause_ms = if site.is_old_copy() { 0 } else { step.pause_ms };
+            if site.pause_ms >= WAIT_MS {
+                // A recovery that takes longer than addresses wait.
+                site.guests.iter_mut().for_each(|guest| guest.remembered.clear());
+            }
             (site.added, site.was_full) = (Vec::new(), false);
             site.act(step.action);
             site.reached.extend(judge(&site));
@@ -176,10 +188,14 @@ impl Site {
     }
 
     /// Panics unless random sequences reach all these cases. Otherwise a judge would prove nothing.
-    pub(crate) fn assert_reaches(names: &[&str], judge: fn(&Site) -> Reached) {
+    pub(crate) fn assert_reaches(
+        names: &[&str],
+        days: impl Strategy<Value = Vec<Step>>,
+        judge: fn(&Site) -> Reached,
+    ) {
         let (mut runner, mut missing) = (TestRunner::deterministic(), names.to_vec());
         for _ in 0..400 {
-            let steps = days().new_tree(&mut runner).expect("nothing is rejected").current();
+            let steps = days.new_tree(&mut runner).expect("nothing is rejected").current();
             let reached = Site::run(&steps, judge);
             missing.retain(|name| !reached.contains(name));
             if missing.is_empty() {
@@ -193,9 +209,11 @@ impl Site {
         match action {
             Action::Nothing => {}
             Action::Start(start) => self.start(start),
+            Action::Migrate { target, has_rounds } => self.migrate(target, has_rounds),
             Action::Stop { pod, is_lost } => self.stop_one(pod, is_lost),
             Action::Round(index) => self.round(index),
             Action::Rounds => (0..NODES).for_each(|index| self.round(index)),
+            Action::Reports => self.reports(),
             Action::Move(dice) => self.move_range(dice),
             Action::ChangeTypeOnly => self.change_type_only(),
             Action::Abandon => self.abandon(),
@@ -213,6 +231,7 @@ impl Site {
         let (outcome, _) = self.state.apply(command, At { revision, clock, wall_ms: self.serial });
         assert_eq!(self.state.check_invariants(), Ok(()), "after {command:?}");
         self.drop_addresses_of_two_guests();
+        self.forget_what_no_recovery_keeps();
         outcome
     }
 

@@ -193,20 +193,24 @@ impl Site {
     }
 
     pub(super) fn restore(&mut self, has_backup: bool) {
+        self.remember_guests();
         self.lose_state(&if has_backup { self.backup.clone() } else { empty_state() });
         let incarnation = self.stamp().to_string();
         self.state.start_recovery("restored", &incarnation);
         self.unasked.clear();
+        self.forget_what_no_recovery_keeps();
     }
 
     pub(super) fn go_back_to_old_copy(&mut self) {
         self.lose_state(&self.backup.clone());
         self.unasked = (0..NODES).collect();
+        self.forget_what_no_recovery_keeps();
     }
 
     fn lose_state(&mut self, older: &State) {
         self.state = State::from_records(older.records()).expect("its own records");
         self.leave_the_manual();
+        self.forget_spares_of_both();
         self.open_window();
         for guest in &mut self.guests {
             guest.has_seen_loss = !guest.guarded.is_empty();

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release, Slot};
+use quorate_state::command::{Allocate, Claim, Command, InlineRange, PoolChoice, Release, Slot};
+use quorate_state::record::Kept;
 use quorate_state::types::{AttachmentKey, Pod};
 use quorate_state::{Done, Refusal};
 
 use super::steps::Start;
-use super::{BOOT, Guest, Interface, MACHINE, Plugin, RANGE, SPACE, Site, node};
+use super::{BOOT, Guest, Interface, MACHINE, NODES, Plugin, RANGE, SPACE, Site, node};
 use crate::guarantees::claim;
 
 impl Site {
@@ -41,6 +42,7 @@ impl Site {
                 address: RANGE.addr(),
                 known: None,
                 is_reported: false,
+                was_disputed: false,
                 ledger: None,
                 inherited: BTreeSet::new(),
             };
@@ -55,6 +57,18 @@ impl Site {
                 None => return self.stop(&container_id, false),
             }
         }
+    }
+
+    pub(super) fn migrate(&mut self, target: Start, has_rounds: bool) {
+        let sources = self.running.iter().filter(|one| one.vm == target.vm);
+        let sources = BTreeSet::from_iter(sources.map(|one| one.attachment.container_id.clone()));
+        let before = self.running.len();
+        self.start(target);
+        if self.running.len() == before {
+            return;
+        }
+        (0..NODES).filter(|_| has_rounds).for_each(|index| self.round(index));
+        sources.iter().for_each(|source| self.stop(source, false));
     }
 
     /// An ADD that goes to Quorate.
@@ -83,6 +97,12 @@ impl Site {
         };
         new.address = allocation.own().next().expect("one slot").address.addr();
         new.ledger = Some(claim(&allocation));
+        // A recovery without the backup can free an address that only the backup keeps for a guest.
+        self.may_have_given_twice |= self.backup.owners_of(SPACE, new.address).any(|owner| {
+            let owner = owner.unpack();
+            owner.kept().any(|held| held.is(SPACE, new.address) && held.kept == Some(Kept::Guest))
+                && self.running.iter().any(|one| one.is_meant_by(&owner) && one.vm != new.vm)
+        });
         if self.is_old_copy() {
             self.may_have_given_twice = true;
             let vms = self.running.iter().chain([&new]).filter_map(|one| one.vm);
@@ -107,6 +127,8 @@ impl Site {
         for ended in Vec::from_iter(self.running.extract_if(.., is_its)) {
             if ended.plugin == Plugin::Whereabouts {
                 self.whereabouts.records.remove(&ended.address);
+                let record = ended.ledger.filter(|_| ended.vm.is_some());
+                self.ended.extend(record.map(|record| Claim { gone: true, ..record }));
             } else if !is_lost {
                 let (attachment, stamp) = (ended.attachment, self.stamp());
                 let del = Release { attachment, stamp, boot_id: BOOT.into(), ..Release::default() };
@@ -115,6 +137,7 @@ impl Site {
         }
         if !self.is_whole() {
             self.guard_inherited_only();
+            self.forget_what_no_recovery_keeps();
         }
         for (vm, guest) in self.guests.iter_mut().enumerate() {
             let launchers = Vec::from_iter(self.running.iter().filter(|one| one.vm == Some(vm)));

@@ -18,6 +18,11 @@ pub(super) enum Action {
     /// Nothing; every step shrinks to this.
     Nothing,
     Start(Start),
+    /// A launcher pod starts, and the earlier ones end. Agents may have a round in between.
+    Migrate {
+        target: Start,
+        has_rounds: bool,
+    },
     /// A pod ends. Its DEL may not reach Quorate.
     Stop {
         pod: usize,
@@ -26,6 +31,8 @@ pub(super) enum Action {
     /// A whole round of one node's agent.
     Round(u8),
     Rounds,
+    /// All nodes report, and the recovery ends before their agents release anything.
+    Reports,
     /// The next step of a takeover, or of the way back.
     Move(u8),
     /// A person or a tool names the other plugin in the definitions.
@@ -65,6 +72,54 @@ pub(crate) fn days() -> impl Strategy<Value = Vec<Step>> {
     let pause_ms =
         prop_oneof![10 => Just(0), 8 => Just(6_000), 3 => Just(31_000), 1 => Just(31 * 86_400_000)];
     vec((pause_ms, action()).prop_map(|(pause_ms, action)| Step { pause_ms, action }), 1..160)
+}
+
+/// Sequences in which virtual machines migrate all the time, and the plugin and the state often change under them. Most
+/// begin with steps that chance would rarely take in this order.
+pub(crate) fn days_of_guests() -> impl Strategy<Value = Vec<Step>> {
+    let just = |action| Just(action).boxed();
+    let pod = || start().prop_map(|it| Action::Start(Start { vm: None, ..plain(it) })).boxed();
+    let restore = || any::<bool>().prop_map(|has_backup| Action::Restore { has_backup }).boxed();
+    let (switch, stop) = (Action::ChangeTypeOnly, |pod| Action::Stop { pod, is_lost: false });
+    // whereabouts gives the spare address of the first machine to the second one.
+    let lost_spare = || {
+        let under_quorate = [just(switch), migrate(0), migrate(0), migrate(0), just(switch)];
+        [&under_quorate[..], &[pod(), migrate(1), just(Action::Rounds)]].concat()
+    };
+    let given_again = [just(stop(2)), just(Action::Rounds), just(switch), pod(), restore()];
+    let opening = prop_oneof![
+        Just(Vec::new()),
+        [&lost_spare()[..], &[migrate(1), just(Action::Rounds), restore()]].concat(),
+        [&lost_spare()[..], &given_again].concat(),
+    ];
+    let action = prop_oneof![
+        10 => action(),
+        6 => migrate(0),
+        6 => migrate(1),
+        3 => (0..64_usize).prop_map(stop),
+        6 => Just(Action::Rounds),
+        3 => Just(Action::Reports),
+        4 => Just(switch),
+        2 => Just(Action::BackUp),
+        3 => restore(),
+    ];
+    (opening, vec(action, 1..80)).prop_map(|(opening, rest)| {
+        let all = [vec![Action::Declare { cool_down_ms: Some(0) }], opening, rest].concat();
+        all.into_iter().map(|action| Step { pause_ms: 0, action }).collect()
+    })
+}
+
+fn migrate(vm: usize) -> BoxedStrategy<Action> {
+    let action = move |(start, has_rounds)| Action::Migrate {
+        target: Start { vm: Some(vm), ..plain(start) },
+        has_rounds,
+    };
+    (start(), prop::bool::weighted(0.6)).prop_map(action).boxed()
+}
+
+/// A pod that follows the definitions, and takes any address.
+fn plain(start: Start) -> Start {
+    Start { is_stray: false, requested: None, ..start }
 }
 
 fn action() -> impl Strategy<Value = Action> {
