@@ -129,7 +129,7 @@ pub const PLANTED: [Planted; 11] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 4] = [
+pub const PLANTED_SLOW: [Planted; 5] = [
     Planted {
         bug: "watches-handovers-only",
         breaks: &["G13"],
@@ -154,6 +154,11 @@ pub const PLANTED_SLOW: [Planted; 4] = [
             options: &[("silence", 25), ("delay", 20)],
             ..Item::new("takeover", &["old-volumes"], 20)
         },
+    },
+    Planted {
+        bug: "ignores-gone-launchers",
+        breaks: &["G14"],
+        item: Item::new("takeover", &["restore-backup"], 30),
     },
 ];
 

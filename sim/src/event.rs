@@ -136,6 +136,11 @@ pub enum RunEvent {
         /// What happens, for people and for coverage.
         step: &'static str,
     },
+    /// All replicas have ended, and the next cluster will begin with a recovery.
+    OutageBegan {
+        /// The addresses that its backup has for other pods than launcher pods.
+        of_others: BTreeSet<IpAddr>,
+    },
     /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
     /// Faults have ended. From here on, everything must recover.

@@ -79,6 +79,15 @@ pub struct Whereabouts {
     /// A virtual machine migrates in it.
     #[serde(default)]
     pub has_vm: bool,
+    /// A second one does, so whereabouts gives addresses that the other one keeps.
+    #[serde(default)]
+    pub has_second_vm: bool,
+    /// A further one has a definition of its own that always names whereabouts, and gets addresses that no pod has had.
+    #[serde(default)]
+    pub has_stray_vm: bool,
+    /// How long there is no cluster in a disaster, in milliseconds. whereabouts goes on meanwhile.
+    #[serde(default)]
+    pub outage_ms: u64,
 }
 
 /// How the next cluster begins when all disks of the last one are lost.
@@ -247,6 +256,9 @@ impl Plan {
             apply_ms: rng.random_range(0..self.load_ms),
             is_careless: rng.random_bool(0.5),
             has_vm: false,
+            has_second_vm: false,
+            has_stray_vm: false,
+            outage_ms: 0,
         });
         for _ in 0..rng.random_range(0..=2) {
             self.faults.push(fault(rng, FaultKind::AgentHangs, self.load_ms));
@@ -268,6 +280,15 @@ impl Plan {
             network.has_vm = true;
             network.addresses += rng.random_range(2..=6);
             (self.no_live_migration, self.renames) = (rng.random_bool(0.5), rng.random_bool(0.5));
+            network.has_second_vm = rng.random_bool(0.3);
+            network.outage_ms = if rng.random_bool(0.7) { rng.random_range(200..1_000) } else { 0 };
+            let recovers =
+                matches!(self.disaster, Some(Disaster::Initialized | Disaster::Restored { .. }));
+            network.has_stray_vm = recovers && rng.random_bool(0.7);
+            if network.has_stray_vm {
+                // Long enough for a migration.
+                network.outage_ms = rng.random_range(700..1_500);
+            }
         }
     }
 }

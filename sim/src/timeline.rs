@@ -128,6 +128,7 @@ fn describe<'a>(
         RunEvent::Replica { name, change } => (name, change.to_string()),
         RunEvent::Fault { kind, stage, detail } => ("** FAULT", fault(kind, *stage, detail)),
         RunEvent::Controller { name, step } => (name, (*step).to_owned()),
+        RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {
             ("** FAULT", "all disks are lost, or go back to old copies".to_owned())
         }

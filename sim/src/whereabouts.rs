@@ -27,6 +27,8 @@ pub enum Definition {
     Whereabouts,
     /// whereabouts, without Quorate's part.
     Excluding,
+    /// whereabouts, in another definition that no takeover sees. It gives each address once, from the top of the range.
+    Stray,
     /// Quorate.
     Quorate,
 }
@@ -53,6 +55,8 @@ pub struct Objects {
     pub setbacks: u32,
     /// The entries of the IPPool.
     pub entries: BTreeMap<IpAddr, Entry>,
+    /// How many addresses [`Definition::Stray`] has given.
+    strays: u8,
     /// Uids of the pods.
     pub pods: BTreeSet<String>,
 }
@@ -76,6 +80,11 @@ impl Objects {
         attachment: &Attachment,
         pod: &v1::Pod,
     ) -> Option<IpAddr> {
+        if read == Definition::Stray {
+            self.strays = self.strays.saturating_add(1);
+            let address = IpAddr::V4(Ipv4Addr::new(10, 8, 0, u8::MAX - self.strays));
+            return Some(address).filter(|one| self.addresses.last() < Some(one));
+        }
         let is_excluded = |one: &IpAddr| read == Definition::Excluding && self.part().contains(one);
         let is_free = |one: &IpAddr| !self.entries.contains_key(one) && !is_excluded(one);
         let address = self.addresses.iter().copied().find(is_free)?;

@@ -24,6 +24,8 @@ pub const RESTORE: &str = "restore-backup";
 pub const OLD_VOLUMES: &str = "old-volumes";
 /// Both faults lose at least this time before their beginning.
 pub const LOST_TIME: Duration = Duration::from_secs(5);
+/// For at least this time after the beginning of a restore, there is no cluster.
+pub const OUTAGE: Duration = Duration::from_secs(1);
 
 /// Checks every two sandboxes that had one address, and every survey.
 pub fn check(subject: Subject<'_>) -> Verdict {
@@ -37,7 +39,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
             findings.extend(found);
         }
     }
-    let (mut surveys, mut kept) = (Vec::new(), 0);
+    let (mut surveys, mut kept, mut restored) = (Vec::new(), 0, 0);
     for survey in subject.operations {
         let Some(Answer::Survey { recovering: false, addresses, of_guests }) = answer(survey)
         else {
@@ -52,8 +54,12 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         }
     }
     for sandbox in &facts.sandboxes {
-        match guests::is_kept(&facts, sandbox, &surveys) {
-            Ok(is_kept) => kept += u64::from(is_kept && sandbox.plugin == Ipam::Whereabouts),
+        match guests::follow(&facts, sandbox, &surveys) {
+            Ok(seen) if sandbox.plugin == Ipam::Whereabouts => {
+                kept += u64::from(seen.is_kept);
+                restored += u64::from(seen.is_restored);
+            }
+            Ok(_) => {}
             Err(lost) => findings.push(lost),
         }
     }
@@ -66,6 +72,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         ("migrations", facts.sandboxes.iter().filter(|one| one.is_target()).count() as u64),
         ("foreign addresses in surveys", known),
         ("foreign addresses kept for guests", kept),
+        ("of these, across a restore", restored),
         ("duplicates that no guarantee excludes", in_windows),
     ]);
     let mut moves = facts.jobs(Job::Takeover).chain(facts.jobs(Job::WayBack));

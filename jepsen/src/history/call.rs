@@ -293,8 +293,9 @@ pub enum Answer {
         recovering: bool,
         /// The addresses that have an owner.
         addresses: Vec<String>,
-        /// Those of them that a launcher pod owns, and that Quorate has given to no other kind of pod.
-        of_guests: Vec<String>,
+        /// Those of them that a launcher pod owns, and that Quorate has given to no other kind of pod, each with the
+        /// container of that launcher pod.
+        of_guests: Vec<(String, String)>,
     },
     /// Answer to any other [`Call::Site`].
     Done,

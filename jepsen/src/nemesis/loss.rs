@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::members::complete_members;
 use super::replicas::{Victims, names, none_free, restore};
 use super::{Evidence, Fault, Kind};
-use crate::checker::takeover::{LOST_TIME, OLD_VOLUMES, RESTORE};
+use crate::checker::takeover::{LOST_TIME, OLD_VOLUMES, OUTAGE, RESTORE};
 use crate::lab::world::World;
 
 /// The group of these faults.
@@ -127,6 +127,7 @@ impl Fault for Loss {
         async move {
             let Some(backup) = self.saved.first() else { return Ok(none_free()) };
             let text = if self.name == RESTORE {
+                sleep(OUTAGE).await;
                 self.replicas.iter().try_for_each(|replica| world.cluster.wipe(*replica))?;
                 world
                     .cluster

@@ -107,7 +107,7 @@ pub(super) fn of_allocation(key: &[u8]) -> Option<&[u8]> {
 }
 
 /// Decodes the key of a record.
-pub(super) fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
+pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
     let read = |input: &mut In<'_>| {
         if input.byte()? != RECORD {
             return None;

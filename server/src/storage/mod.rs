@@ -36,7 +36,7 @@ mod tests;
 
 pub use disk::{Disk, DiskError};
 pub use durable::FileError;
-pub use keys::{BadKey, Line};
+pub use keys::{BadKey, Line, parse_record};
 pub use log::{Counters, LogDamage, LogStore, SYNC_BUCKETS_US};
 pub use options::Options;
 pub use state::{Export, Incoming, LoadError, Mark, ReceiveError, Snapshot, StateMachine};

@@ -45,11 +45,13 @@ pub enum Bug {
     WatchesHandoversOnly,
     /// An imported address that the cluster has lost starts no recovery.
     LostImportsStartNothing,
+    /// A recovery ignores the record of a launcher pod that has ended while the cluster was lost.
+    IgnoresGoneLaunchers,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Bug; 19] = [
+    pub const ALL: [Bug; 20] = [
         Bug::AddressOnTimeout,
         Bug::AcknowledgesBeforeCommit,
         Bug::ForgetsFence,
@@ -69,6 +71,7 @@ impl Bug {
         Bug::ForgetsSilentNodes,
         Bug::WatchesHandoversOnly,
         Bug::LostImportsStartNothing,
+        Bug::IgnoresGoneLaunchers,
     ];
 
     /// Name of the bug, for people and tests.
@@ -93,6 +96,7 @@ impl Bug {
             Bug::ForgetsSilentNodes => "forgets-silent-nodes",
             Bug::WatchesHandoversOnly => "watches-handovers-only",
             Bug::LostImportsStartNothing => "lost-imports-start-nothing",
+            Bug::IgnoresGoneLaunchers => "ignores-gone-launchers",
         }
     }
 

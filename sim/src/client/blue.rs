@@ -70,7 +70,8 @@ impl Sandbox {
         node.cluster().objects().pods.insert(pod.names.uid.clone());
         let listed = Some(ListedPod(node.cluster().clone(), pod.names.uid.clone()));
         while !node.is_winding_down() {
-            let definition = node.cluster().objects().definition;
+            let definition =
+                if pod.is_stray { Definition::Stray } else { node.cluster().objects().definition };
             let is_foreign = definition != Definition::Quorate;
             let attachment = if is_foreign {
                 try_whereabouts(node, pod, definition).await

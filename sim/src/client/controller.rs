@@ -54,15 +54,25 @@ pub(super) fn start(cluster: &Cluster) {
     for number in 0..cluster.plan().vms {
         world::spawn(0, controller(Identity::Vm(format!("vm{number}"))).run_vm());
     }
-    // Only one: an address that whereabouts gives to two machines is kept for one of them.
-    if cluster.plan().whereabouts.is_some_and(|network| network.has_vm) {
-        let vm = controller(Identity::Vm("bluevm".to_owned()));
-        world::spawn(0, Controller { network: Network::Blue, ..vm }.run_vm());
+    let Some(blue) = cluster.plan().whereabouts else { return };
+    if blue.has_stray_vm {
+        cluster.record(RunEvent::DefinitionChanged);
+    }
+    let vms =
+        [("bluevm", blue.has_vm), ("bluevm2", blue.has_second_vm), (STRAY, blue.has_stray_vm)];
+    for (name, exists) in vms {
+        if exists {
+            let vm = controller(Identity::Vm(name.to_owned()));
+            world::spawn(0, Controller { network: Network::Blue, ..vm }.run_vm());
+        }
     }
 }
 
 /// The service that has its identity from the configuration, and not from the names of its pods.
 const CONFIGURED: &str = "mail";
+
+/// See [`Whereabouts::has_stray_vm`](crate::plan::Whereabouts::has_stray_vm).
+const STRAY: &str = "strayvm";
 
 /// Keeps a pod of one identity running until the nodes wind down.
 struct Controller {
@@ -108,7 +118,8 @@ impl Controller {
         let mut came_from = None;
         // The target of a failed migration may still be there during the next one.
         let mut terminating = None;
-        while !source.is_lost() && chance(80) {
+        let goes_on = if self.name() == STRAY { 97 } else { 80 };
+        while !source.is_lost() && chance(goes_on) {
             pause(20, 300).await;
             let Some(mut target) = self.start_pod(Some(&source.node)).await else { return };
             if target.is_renamed != source.is_renamed {
@@ -173,7 +184,8 @@ impl Controller {
         let names = v1::Pod { namespace: "shop".to_owned(), name, uid, identity };
         let is_vm = matches!(self.identity, Identity::Vm(_));
         let is_renamed = is_vm && self.cluster.plan().renames && chance(50);
-        Pod { names, identity: Some(self.identity.clone()), is_renamed, network: self.network }
+        let (identity, is_stray) = (Some(self.identity.clone()), self.name() == STRAY);
+        Pod { names, identity, is_renamed, is_stray, network: self.network }
     }
 
     fn name(&self) -> &str {

@@ -42,6 +42,8 @@ pub(super) struct Pod {
     pub network: Network,
     /// Its interface has the other name.
     pub is_renamed: bool,
+    /// It has [`Definition::Stray`](whereabouts::Definition::Stray).
+    pub is_stray: bool,
 }
 
 /// A CNI network.

@@ -4,6 +4,8 @@
 //! Or all disks go back to old copies. No guarantee holds then until a node has reported what was lost, so ADDs are kept
 //! from the cluster until it recovers or all nodes have reported.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,13 +14,16 @@ use futures::channel::oneshot;
 use quorate_proto::backup::{self, Reader};
 use quorate_proto::v1;
 use quorate_server::codec::batch::VERSION;
+use quorate_server::codec::record;
 use quorate_server::restore;
 use quorate_server::runtime::Runtime;
-use quorate_server::storage::Disk;
+use quorate_server::storage::{Disk, parse_record};
+use quorate_state::record::Record;
 
 use super::Cluster;
 use super::operator::{GaveUp, timed};
 use crate::client::CLUSTER;
+use crate::client::controller::LAUNCHER;
 use crate::disk::DiskSnapshot;
 use crate::event::{ReplicaChange, RunEvent};
 use crate::plan::Disaster;
@@ -96,6 +101,16 @@ impl Cluster {
     /// The new cluster cannot be started, or its nodes do not report.
     pub async fn replace_cluster(&self, saved: Option<Saved>) -> Result<(), GaveUp> {
         self.wipe_all();
+        match &saved {
+            Some(Saved::Volumes(_)) => {}
+            Some(Saved::Backup(file)) => {
+                self.record(RunEvent::OutageBegan { of_others: addresses_of_others(file) });
+            }
+            None => self.record(RunEvent::OutageBegan { of_others: BTreeSet::new() }),
+        }
+        if let Some(network) = self.plan().whereabouts.filter(|network| network.outage_ms > 0) {
+            world::sleep(Duration::from_millis(network.outage_ms)).await;
+        }
         // No request to the lost cluster, nor a late copy of one, may reach the new one.
         self.net().drain().await;
         self.record(RunEvent::AllDisksLost);
@@ -234,4 +249,22 @@ impl Cluster {
         }
         Err(GaveUp { doing: "finish the recovery", tries: TRIES, last })
     }
+}
+
+/// The addresses that a backup has for other pods than launcher pods.
+fn addresses_of_others(file: &[u8]) -> BTreeSet<IpAddr> {
+    let mut addresses = BTreeSet::new();
+    let Ok(mut backup) = Reader::open(file) else { return addresses };
+    while let Ok(Some(records)) = backup.next_records() {
+        for stored in records {
+            if let Ok(key) = parse_record(&stored.key)
+                && let Ok(Record::Allocation(owner)) = record::decode(&key, &stored.value)
+                && let owner = owner.unpack()
+                && !owner.pod.name.starts_with(LAUNCHER)
+            {
+                addresses.extend(owner.addresses.iter().map(|held| held.address.addr()));
+            }
+        }
+    }
+    addresses
 }

@@ -1,13 +1,22 @@
 //! G7: an address in use is never reclaimed. Only its node can report it as gone, or an operator who names the node.
 
+use std::net::IpAddr;
+
 use super::Finding;
 use super::causes::is_explained;
-use super::history::{RunHistory, name};
+use super::history::{Call, RunHistory, name};
 use super::ownership::OwnerChange;
-use crate::event::{Action, Event, RunEvent};
+use crate::event::{Action, Answer, Attachment, Event, Moment, RunEvent};
 
-/// Finds agents that report an interface as gone while it is up.
+/// Finds agents that report an interface as gone while it is up, and running containers that a recovery has left out.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
+    if let RunEvent::CallEnded { call, answer: Answer::Listed { rows, .. } } = &event.kind {
+        let listing = history.calls.get(call);
+        return listing
+            .and_then(|it| not_recovered(history, it, rows, event.at))
+            .into_iter()
+            .collect();
+    }
     let RunEvent::CallBegan { call, action: Action::Collect { victims, .. }, .. } = &event.kind
     else {
         return Vec::new();
@@ -23,6 +32,29 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
             message: format!("the agent reports {} as gone while it is up", name(victim)),
         })
         .collect()
+}
+
+/// A state from before the upgrade is left out: it takes some launcher pods for duplicates.
+fn not_recovered(
+    history: &RunHistory,
+    listing: &Call,
+    rows: &[(IpAddr, Attachment)],
+    at: Moment,
+) -> Option<Finding> {
+    let is_recovered = history.recovered.is_some_and(|(_, at)| at <= listing.began);
+    if !is_recovered || history.was_older || listing.action != (Action::List { node: None }) {
+        return None;
+    }
+    let mut running = history.survivors.iter().filter(|(owner, _)| {
+        history.up.contains_key(owner)
+            && history.releases_of(owner).chain(history.rivals_of(owner)).next().is_none()
+    });
+    running.find_map(|(owner, addresses)| {
+        let lost = addresses.iter().find(|address| !rows.contains(&(**address, owner.clone())))?;
+        let message =
+            format!("{} still uses {lost}, but does not own it after the recovery", name(owner));
+        Some(Finding { guarantee: "G7", at, calls: vec![listing.id], message })
+    })
 }
 
 /// Finds addresses that were released while their interface was up, without a request for it.

@@ -18,9 +18,15 @@ struct Guest {
     is_recovered: bool,
 }
 
-/// The running virtual machines, by name.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Guests(BTreeMap<String, Guest>);
+pub(super) struct Guests {
+    /// The running virtual machines, by name.
+    running: BTreeMap<String, Guest>,
+    /// The machines that have ever had an address.
+    users: BTreeMap<IpAddr, BTreeSet<String>>,
+    /// The addresses that whereabouts has given to a machine.
+    foreign: BTreeSet<IpAddr>,
+}
 
 /// An address that a running virtual machine has had.
 pub(super) struct Had<'a> {
@@ -32,13 +38,48 @@ pub(super) struct Had<'a> {
 }
 
 impl Guests {
+    /// Any launcher pod comes up, whether the cluster must know it or not.
+    pub(super) fn vm_gets(&mut self, vm: &str, address: IpAddr, is_foreign: bool) {
+        self.users.entry(address).or_default().insert(vm.to_owned());
+        self.foreign.extend(is_foreign.then_some(address));
+    }
+
+    /// Whether whereabouts has given an address to a machine.
+    pub(super) fn is_foreign(&self, address: IpAddr) -> bool {
+        self.foreign.contains(&address)
+    }
+
+    /// Whether whereabouts has given an address to one machine that another one has had. Only one can keep it.
+    fn is_of_two(&self, address: IpAddr) -> bool {
+        self.foreign.contains(&address) && self.users.get(&address).is_some_and(|vms| vms.len() > 1)
+    }
+
+    /// The number of such addresses.
+    pub(super) fn count_of_two(&self) -> u64 {
+        self.foreign.iter().filter(|address| self.is_of_two(**address)).count() as u64
+    }
+
+    /// The addresses that count, of those in the ledger record of a launcher pod.
+    pub(super) fn ledger_of(&self, vm: &str, pod: &Attachment) -> BTreeSet<IpAddr> {
+        let Some(guest) = self.running.get(vm) else { return BTreeSet::new() };
+        let ledger = guest.launchers.get(pod).into_iter().flatten();
+        ledger.filter(|address| guest.had.contains_key(address)).copied().collect()
+    }
+
+    /// A recovery has passed an address to a launcher pod, whose ledger may not have it yet.
+    pub(super) fn launcher_inherits(&mut self, (vm, pod): (&str, &Attachment), address: IpAddr) {
+        let guest = self.running.entry(vm.to_owned()).or_default();
+        guest.launchers.entry(pod.clone()).or_default();
+        guest.had.entry(address).or_default();
+    }
+
     pub(super) fn launcher_starts(
         &mut self,
         (vm, pod): (&str, &Attachment),
         has: &BTreeSet<IpAddr>,
         (began, at): (Moment, Moment),
     ) {
-        let guest = self.0.entry(vm.to_owned()).or_default();
+        let guest = self.running.entry(vm.to_owned()).or_default();
         let earlier = guest.had.iter().filter(|(_, since)| **since <= began);
         let ledger = earlier.map(|(address, _)| address).chain(has).copied().collect();
         guest.launchers.insert(pod.clone(), ledger);
@@ -54,7 +95,7 @@ impl Guests {
         address: Option<IpAddr>,
         at: Moment,
     ) {
-        let guest = self.0.entry(vm.to_owned()).or_default();
+        let guest = self.running.entry(vm.to_owned()).or_default();
         guest.launchers.entry(pod.clone()).or_default().extend(address);
         if let Some(address) = address {
             guest.had.entry(address).or_insert(at);
@@ -63,7 +104,7 @@ impl Guests {
 
     /// An agent writes the record of a launcher pod again.
     pub(super) fn ledger_gets(&mut self, pod: &Attachment, kept: &BTreeSet<IpAddr>) {
-        for Guest { had, launchers, .. } in self.0.values_mut() {
+        for Guest { had, launchers, .. } in self.running.values_mut() {
             if let Some(ledger) = launchers.get_mut(pod) {
                 ledger.extend(kept.iter().filter(|address| had.contains_key(address)));
             }
@@ -71,39 +112,40 @@ impl Guests {
     }
 
     pub(super) fn pod_ends(&mut self, pod: &Attachment) {
-        for guest in self.0.values_mut() {
+        for guest in self.running.values_mut() {
             if guest.launchers.remove(pod).is_some() && guest.is_recovered {
                 guest.keep_only_ledgers();
             }
         }
-        self.0.retain(|_, guest| !guest.launchers.is_empty());
+        self.running.retain(|_, guest| !guest.launchers.is_empty());
     }
 
     /// Forgets the machines that have such a launcher pod.
     pub(super) fn forget(&mut self, is_it: impl Fn(&Attachment) -> bool) {
-        self.0.retain(|_, guest| !guest.launchers.keys().any(&is_it));
+        self.running.retain(|_, guest| !guest.launchers.keys().any(&is_it));
     }
 
     pub(super) fn forget_address(&mut self, address: IpAddr) {
-        for guest in self.0.values_mut() {
+        for guest in self.running.values_mut() {
             guest.had.remove(&address);
         }
     }
 
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
     pub(super) fn cluster_is_lost(&mut self) {
-        for guest in self.0.values_mut() {
+        for guest in self.running.values_mut() {
             guest.is_recovered = true;
             guest.keep_only_ledgers();
         }
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = Had<'_>> {
-        self.0.iter().flat_map(|(vm, guest)| {
+        let all = self.running.iter().flat_map(|(vm, guest)| {
             guest.had.iter().filter_map(move |(&address, &since)| {
                 Some(Had { address, since, vm, launcher: guest.launchers.keys().next()? })
             })
-        })
+        });
+        all.filter(|had| !self.is_of_two(had.address))
     }
 }
 

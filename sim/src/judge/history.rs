@@ -5,9 +5,10 @@ use std::net::IpAddr;
 
 use super::foreign::SharedRange;
 use super::guests::Guests;
+use super::outage::Outage;
 use crate::event::{
-    Action, Answer, Attachment, CallId, Event, FaultStage, Identity, LeaderState, Moment, Pool,
-    ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
+    Action, Answer, Attachment, CallId, Event, FaultStage, HandoverStep, Identity, LeaderState,
+    Moment, Pool, RangeService, ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
 };
 
 /// A call, with its answer if it has one.
@@ -103,12 +104,15 @@ pub(super) struct RunHistory {
     pub now: Moment,
     pub range: SharedRange,
     pub guests: Guests,
+    outage: Option<Outage>,
     /// The leader was last seen with a cluster version that has G13 and G14.
     pub keeps_promises: bool,
     /// It was once seen with a lower one.
     pub was_older: bool,
     /// It was last seen in a recovery.
     is_recovering: bool,
+    /// When it was last seen in one.
+    last_recovering: Moment,
     /// The log index and the time at which it was first seen after that recovery.
     pub recovered: Option<(u64, Moment)>,
 }
@@ -126,11 +130,12 @@ impl RunHistory {
             }
             RunEvent::CallEnded { call, answer } => {
                 self.end(*call, answer, event.at);
-                self.note_owners_of_backup(*call, answer);
+                self.note_owners_of_backup(answer);
             }
             RunEvent::InterfaceUp { attachment, addresses } => {
                 for address in addresses {
                     self.users.entry(*address).or_default().insert(attachment.clone());
+                    self.pod_gets(attachment, *address, false);
                 }
                 self.up.insert(attachment.clone(), (event.at, addresses.clone()));
                 if let Some(Identity::Vm(vm)) = self.identities.get(attachment)
@@ -143,6 +148,7 @@ impl RunHistory {
             }
             RunEvent::ForeignUp { attachment, address, identity } => {
                 self.identities.extend(identity.clone().map(|name| (attachment.clone(), name)));
+                self.pod_gets(attachment, *address, true);
                 self.range.starts(attachment, *address, event.at)
             }
             RunEvent::LauncherKeeps { attachment, addresses } => {
@@ -151,21 +157,17 @@ impl RunHistory {
             }
             RunEvent::AddressesListed { began, of_guests, of_others, .. } => {
                 self.find_launchers(*began, &(of_guests - of_others));
-                of_others.iter().for_each(|address| self.note_other_owner(*began, *address));
+            }
+            RunEvent::OutageBegan { of_others } => {
+                let others = self.running().filter(|(pod, _)| self.vm_of(pod).is_none());
+                let all = others.map(|(_, address)| address).chain(of_others.iter().copied());
+                self.outage = Some(Outage::new(all.collect()));
             }
             RunEvent::RangeDefined(pool) => self.pools.push(pool.clone()),
             RunEvent::DefinitionChanged => self.range.is_disturbed = true,
             RunEvent::RoundEnded { node, began } => self.range.round_ends(node, *began, event.at),
             RunEvent::LeaderHolds(state) => self.leader_holds(state, event.at),
-            RunEvent::InterfaceDown { attachment } => {
-                self.range.running.remove(attachment);
-                self.guests.pod_ends(attachment);
-                let Some((since, addresses)) = self.up.remove(attachment) else { return };
-                for address in addresses {
-                    self.users.entry(address).or_default().remove(attachment);
-                }
-                self.were_up.entry(attachment.clone()).or_default().push((since, event.at));
-            }
+            RunEvent::InterfaceDown { attachment } => self.pod_ends(attachment, event.at),
             RunEvent::NodeDied { node, for_good: true } => drop(self.dead.insert(node.clone())),
             RunEvent::Replica { name, change: ReplicaChange::Started } => {
                 self.replicas.insert(name.clone());
@@ -206,27 +208,78 @@ impl RunHistory {
         }
     }
 
-    /// Notes the pods in a listing that only a backup has brought back. Launcher pods pass their addresses on.
-    fn note_owners_of_backup(&mut self, listing: CallId, answer: &Answer) {
-        let (Some(call), Answer::Listed { rows, .. }) = (self.calls.get(&listing), answer) else {
-            return;
-        };
-        let began = call.began;
+    /// No launcher pod can keep an address from whereabouts that a backup has brought back for a gone pod of another kind.
+    fn note_owners_of_backup(&mut self, answer: &Answer) {
+        let Answer::Listed { rows, .. } = answer else { return };
         for (address, owner) in rows {
             if !self.survivors.contains_key(owner)
-                && !matches!(self.identities.get(owner), Some(Identity::Vm(_)))
+                && self.vm_of(owner).is_none()
                 && self.adds_of(owner).all(|add| add.began < self.cluster_began)
+                && self.cluster_began > 0
+                && self.guests.is_foreign(*address)
             {
-                self.note_other_owner(began, *address);
+                self.guests.forget_address(*address);
             }
         }
     }
 
-    /// After a recovery, an address from whereabouts can have a pod of the backup as second owner. No launcher pod can
-    /// keep it then.
-    fn note_other_owner(&mut self, seen: Moment, address: IpAddr) {
-        if self.cluster_began > 0 && self.is_whole_since(seen) {
-            self.guests.forget_address(address);
+    fn vm_of(&self, pod: &Attachment) -> Option<String> {
+        match self.identities.get(pod)? {
+            Identity::Vm(vm) => Some(vm.clone()),
+            Identity::Service(_) => None,
+        }
+    }
+
+    /// The running sandboxes of both plugins, with each of their addresses.
+    fn running(&self) -> impl Iterator<Item = (&Attachment, IpAddr)> {
+        let given = self.up.iter().flat_map(|(pod, (_, all))| all.iter().map(move |it| (pod, *it)));
+        given.chain(self.range.running.iter().map(|(pod, sandbox)| (pod, sandbox.address)))
+    }
+
+    fn pod_gets(&mut self, pod: &Attachment, address: IpAddr, is_foreign: bool) {
+        match (self.vm_of(pod), &mut self.outage) {
+            (Some(vm), _) => self.guests.vm_gets(&vm, address, is_foreign),
+            (None, Some(outage)) => outage.other_pod_has(address),
+            (None, None) => {}
+        }
+    }
+
+    fn pod_ends(&mut self, attachment: &Attachment, at: Moment) {
+        self.pod_ends_in_outage(attachment);
+        self.range.running.remove(attachment);
+        self.guests.pod_ends(attachment);
+        let Some((since, addresses)) = self.up.remove(attachment) else { return };
+        for address in addresses {
+            self.users.entry(address).or_default().remove(attachment);
+        }
+        self.were_up.entry(attachment.clone()).or_default().push((since, at));
+    }
+
+    /// The pod still counts as running.
+    fn pod_ends_in_outage(&mut self, pod: &Attachment) {
+        let Some(vm) = self.vm_of(pod) else { return };
+        let goes_on = self.running().any(|(other, _)| self.may_share(pod, other));
+        let Some(outage) = &mut self.outage else { return };
+        if !goes_on {
+            outage.vm_stops(&vm);
+        } else if self.range.running.contains_key(pod) {
+            outage.launcher_ends(&vm, self.guests.ledger_of(&vm, pod));
+        }
+    }
+
+    /// Before the first listing after a recovery is judged: the launcher pods that the recovery had to know own what the
+    /// ended ones have left.
+    pub(super) fn end_outage(&mut self, listed: Moment) {
+        let is_over = self.recovered.is_some_and(|(_, at)| at <= listed);
+        let Some(outage) = self.outage.take_if(|_| is_over && self.last_recovering > 0) else {
+            return;
+        };
+        for (pod, sandbox) in &self.range.running {
+            if let Some(vm) = self.vm_of(pod)
+                && sandbox.known.is_some_and(|at| at <= self.last_recovering)
+            {
+                outage.passed_to(&vm).for_each(|it| self.guests.launcher_inherits((&vm, pod), it));
+            }
         }
     }
 
@@ -255,6 +308,7 @@ impl RunHistory {
         let next = RunHistory {
             range: self.range.clone(),
             guests: self.guests.clone(),
+            outage: self.outage.take(),
             was_older: self.was_older,
             kept: self.kept.clone(),
             adds: self.adds.clone(),
@@ -301,7 +355,10 @@ impl RunHistory {
                 self.retirements.entry(node.clone()).or_default().push(id);
             }
             Action::CreatePool(pool) | Action::UpdatePool(pool) => self.pools.push(pool.clone()),
-            Action::SetHandover(step) => self.range.handover_begins(*step),
+            Action::SetHandover(step) => {
+                self.outage.take_if(|_| *step == HandoverStep::Return);
+                self.range.handover_begins(*step);
+            }
             Action::List { .. } => {}
         }
         let (action, known_before) = (action.clone(), self.newest);
@@ -347,8 +404,12 @@ impl RunHistory {
         self.keeps_promises = state.keeps_promises();
         if !self.keeps_promises {
             self.was_older = true;
-            self.guests = Guests::default();
+            self.guests.forget(|_| true);
         }
+        if state.is_recovering {
+            self.last_recovering = at;
+        }
+        self.outage.take_if(|_| !state.keeps_promises() || state.range == RangeService::Returned);
         self.range.leader_holds(state, self.cluster_began, at);
     }
 

@@ -8,6 +8,7 @@
 //! - `history`: calls with their answers, interfaces, pools and replicas.
 //! - `ownership`: who owned an address, in the order of revisions.
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
+//! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
 //! - `g01_unique` to `g14_guest`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
@@ -35,6 +36,7 @@ mod guests;
 mod history;
 mod liveness;
 mod one_sandbox;
+mod outage;
 mod ownership;
 #[cfg(test)]
 mod tests;
@@ -114,6 +116,9 @@ impl Judge {
             let lost = self.history.end_of_cluster();
             self.more.extend(in_revision_order(&lost));
             return None;
+        }
+        if let RunEvent::AddressesListed { began, .. } = event.kind {
+            self.history.end_outage(began);
         }
         let mut found: Vec<Finding> =
             CHECKS.iter().flat_map(|check| check(&self.history, event)).collect();

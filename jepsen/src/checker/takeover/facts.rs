@@ -37,7 +37,7 @@ pub(super) struct Life {
 #[derive(Clone, Copy)]
 pub(super) struct Loss {
     pub(super) at: Nanos,
-    /// Until this time, the cluster from before may still answer.
+    /// Until this time, it is not known which replicas answer.
     over: Nanos,
     /// The cluster does not know that it has lost something.
     pub(super) is_silent: bool,
@@ -105,13 +105,13 @@ impl<'a> Facts<'a> {
         facts.find_lives();
         for window in subject.windows {
             let at = window.began;
-            let (is_silent, recovers_by) = match window.fault.fault.as_str() {
+            let (is_silent, over, recovers_by) = match window.fault.fault.as_str() {
                 _ if window.fault.targets.is_empty() => continue,
-                RESTORE => (false, at),
-                OLD_VOLUMES => (true, facts.first_report_of_loss(at)),
+                RESTORE => (false, at, at),
+                OLD_VOLUMES => (true, window.ended, facts.first_report_of_loss(at)),
                 _ => continue,
             };
-            facts.losses.push(Loss { at, over: window.ended, is_silent, recovers_by });
+            facts.losses.push(Loss { at, over, is_silent, recovers_by });
         }
         facts.losses.sort_by_key(|loss| loss.at);
         facts
@@ -176,7 +176,7 @@ impl<'a> Facts<'a> {
         self.jobs.iter().filter(move |one| one.0 == job).map(|one| (one.1, one.2))
     }
 
-    fn has_begun(&self, job: Job, network: &str, from: Nanos, to: Nanos) -> bool {
+    pub(super) fn has_begun(&self, job: Job, network: &str, from: Nanos, to: Nanos) -> bool {
         self.jobs(job).any(|(target, one)| target == network && (from..=to).contains(&one.began))
     }
 
@@ -193,7 +193,7 @@ impl<'a> Facts<'a> {
     }
 
     /// The end of the first round on the sandbox's node that began after a time.
-    fn round_after(&self, sandbox: &Sandbox<'_>, time: Nanos) -> Nanos {
+    pub(super) fn round_after(&self, sandbox: &Sandbox<'_>, time: Nanos) -> Nanos {
         let rounds = self.rounds.get(sandbox.owner.node()).map_or(&[][..], Vec::as_slice);
         let next = rounds.get(rounds.partition_point(|(began, _)| *began <= time));
         next.map_or(NEVER, |(_, ended)| *ended)

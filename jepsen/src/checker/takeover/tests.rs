@@ -48,9 +48,11 @@ impl Site {
         self.act(Act::Operate { job, target: "net".to_owned() }, times, Answer::Done)
     }
 
-    fn survey(self, time: u64, recovering: bool, addresses: &[&str]) -> Site {
-        let addresses: Vec<_> = addresses.iter().map(|address| (*address).to_owned()).collect();
-        let of_guests = addresses.clone();
+    /// Each one is `ADDRESS`, or `ADDRESS CONTAINER`.
+    fn survey(self, time: u64, recovering: bool, owners: &[&str]) -> Site {
+        let owners = owners.iter().map(|one| one.split_once(' ').unwrap_or((one, "")));
+        let of_guests: Vec<_> = owners.map(|(one, by)| (one.to_owned(), by.to_owned())).collect();
+        let addresses = of_guests.iter().map(|(address, _)| address.clone()).collect();
         self.act(Act::Survey, (time, time), Answer::Survey { recovering, addresses, of_guests })
     }
 
@@ -159,9 +161,36 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     assert_eq!(later(target(Whereabouts), &[]), NONE, "no agent has found the target");
     assert_eq!(later(found().stop(9, "b/vm0.2"), &[]), NONE);
     assert_eq!(later(found().job((10, 11), Job::WayBack), &[]), NONE);
-    assert_eq!(later(found().lose(10, RESTORE), &[B]), NONE);
+    assert_eq!(later(found().lose(10, RESTORE), &[B]), NONE, "no ledger has it");
+    let rival = found().start(10, "c/vm1.1", Whereabouts, A);
+    assert_eq!(later(rival, &[B]), NONE, "it is kept for one of the two");
     let unseen = source().start(5, "b/vm0.2", Quorate, B);
     assert_eq!(later(unseen, &[B]), NONE, "Quorate may have given it to another pod too");
+}
+
+#[test]
+fn a_restore_brings_back_what_the_ledgers_of_launcher_pods_have() {
+    let source = |site: Site| {
+        site.start(2, "a/vm0.1", Whereabouts, A).round((3, 4), "a").survey(5, false, &[A])
+    };
+    let later = |site: Site, shown| site.survey(20, false, shown).broken();
+    let migrated = |site, time| {
+        let lost = source(site).lose(10, RESTORE);
+        lost.start(time, "b/vm0.2", Whereabouts, B).stop(12, "a/vm0.1")
+    };
+    assert_eq!(later(migrated(site(), 10), &[A, B]), NONE);
+    assert_eq!(later(migrated(site(), 10), &[B]), ["G14"]);
+    assert_eq!(later(migrated(site(), 11), &[B]), NONE, "the reports may lack the target");
+    let used = site().start(0, "c/old", Whereabouts, A).stop(1, "c/old");
+    assert_eq!(later(migrated(used, 10), &[B]), NONE, "the backup may have that pod");
+
+    let kept = |round| {
+        let both = source(site()).start(6, "b/vm0.2", Whereabouts, B).round((7, 7), "b");
+        let moved = both.survey(8, false, &[A, B]).stop(9, "a/vm0.1");
+        moved.survey(10, false, &["10.0.0.1 vm0.2", B]).round(round, "b").lose(14, RESTORE)
+    };
+    assert_eq!(later(kept((11, 12)), &[B]), ["G14"]);
+    assert_eq!(later(kept((10, 12)), &[B]), NONE, "the agent may not have written it");
 }
 
 #[test]

@@ -5,8 +5,9 @@
 //! | `blue` | takeovers and ways back, in turn |
 //! | `green` | somebody changes only `type`, and sometimes imports |
 //! | `vms` | virtual machines migrate in a pool that other pods keep full |
+//! | `amber` | two virtual machines migrate under whereabouts, also whenever the cluster stops answering |
 //!
-//! In `blue` and `green` one virtual machine migrates too. Under Quorate, `green` has `liveMigration`.
+//! One virtual machine migrates in `blue` too, and two in `green`. Under Quorate, `green` has `liveMigration`.
 //!
 //! The agent of the last node is silent at the start and from time to time. Its node runs a pod that was deleted by
 //! force. The option `silence` is the first silence in seconds. With `delay`, only whereabouts gives addresses for so
@@ -64,6 +65,7 @@ struct Network {
 const BLUE: Network = Network { name: "blue", range: "10.70.0.0/23" };
 const GREEN: Network = Network { name: "green", range: "10.71.0.0/25" };
 const VMS: Network = Network { name: "vms", range: "10.72.0.0/28" };
+const AMBER: Network = Network { name: "amber", range: "10.73.0.0/16" };
 
 impl Network {
     /// The key of its definition.
@@ -94,6 +96,7 @@ async fn drive(setting: &Setting) -> Result<()> {
         ];
         let vms = (0..).zip(machines::NETWORKS);
         tasks.extend(vms.map(|(vm, network)| machines::migrate(site, vm, network).boxed()));
+        tasks.extend(machines::IN_AMBER.map(|vm| machines::migrate_in_outages(site, vm).boxed()));
         try_join_all(tasks).await.map(drop)
     };
     let mut tasks = vec![

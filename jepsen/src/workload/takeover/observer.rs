@@ -85,15 +85,17 @@ async fn ask(client: &Client) -> Result<(bool, Vec<AddressInfo>)> {
     Ok((recovering, page.addresses))
 }
 
-fn of_guests(all: &[AddressInfo]) -> Vec<String> {
-    let (mut guests, mut others) = (BTreeSet::new(), BTreeSet::new());
+fn of_guests(all: &[AddressInfo]) -> Vec<(String, String)> {
+    let (mut guests, mut others) = (Vec::new(), BTreeSet::new());
     for AddressInfo { address, allocation, .. } in all {
         let Some(owner) = allocation else { continue };
         if owner.pod.as_ref().is_some_and(|pod| pod.name.starts_with(LAUNCHER)) {
-            guests.insert(address);
+            let container = owner.attachment.clone().unwrap_or_default().container_id;
+            guests.push((address.clone(), container));
         } else if owner.origin() == Origin::Unspecified {
             others.insert(address);
         }
     }
-    guests.difference(&others).copied().cloned().collect()
+    guests.retain(|(address, _)| !others.contains(address));
+    guests
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::models::KUBECTL_FOLDER;
 use super::models::api::Kind;
 use super::site::{Site, Task, config};
-use super::{BLUE, GREEN, VMS, WAIT};
+use super::{AMBER, BLUE, GREEN, VMS, WAIT};
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};
 
@@ -69,7 +69,7 @@ async fn operate(
 
 /// Writes the file with the pools. The variants differ in exclusions and cool-downs.
 fn write_pools(site: &Site, variant: u8) -> Result<()> {
-    let pools = [BLUE, GREEN, VMS].map(|network| {
+    let pools = [BLUE, GREEN, VMS, AMBER].map(|network| {
         let excluded =
             network.range.split_once(".0/").map(|(net, _)| format!("{net}.{variant}/32"));
         json!({

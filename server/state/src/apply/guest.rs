@@ -289,6 +289,7 @@ impl Apply<'_> {
     pub(super) fn rest_for_guest(&mut self, gone: &Claim) {
         let Claim { attachment, pod, imported, .. } = gone.clone();
         if !imported
+            || planted::is(Bug::IgnoresGoneLaunchers)
             || !self.state.keeps_guest_addresses()
             || self.state.vm(&attachment, &pod).is_none()
         {

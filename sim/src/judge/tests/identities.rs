@@ -1,5 +1,7 @@
 //! G12, G14, and G1 for pods with lasting names.
 
+use std::collections::BTreeSet;
+
 use super::*;
 use crate::event::Identity;
 
@@ -124,6 +126,52 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     migrate(&[1], true, true, &[2]).is_fine();
     // Quorate had given the address to another pod too.
     migrate(&[], true, false, &[2]).is_fine();
+}
+
+#[test]
+fn a_recovery_keeps_the_address_of_a_guest_that_has_migrated_in_the_outage() {
+    let up = |run: &mut ScriptedRun, name, address, vm: Option<&str>| {
+        let (attachment, identity) = (container(name), vm.map(|vm| Identity::Vm(vm.into())));
+        run.record(RunEvent::ForeignUp { attachment, address: ip(address), identity });
+    };
+    let look = |run: &mut ScriptedRun, shown: &[u8]| {
+        let of_guests: BTreeSet<_> = shown.iter().copied().map(ip).collect();
+        let (began, addresses, of_others) = (run.now, of_guests.clone(), [].into());
+        run.record(RunEvent::AddressesListed { began, addresses, of_guests, of_others });
+    };
+    let migrate = |in_backup: &[u8], then: &dyn Fn(&mut ScriptedRun), shown: &[u8]| {
+        let mut run = ScriptedRun::new();
+        run.leader_holds(3, RangeService::Served, false);
+        up(&mut run, "a", 1, Some("web"));
+        run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });
+        look(&mut run, &[1]);
+        run.record(RunEvent::OutageBegan {
+            of_others: in_backup.iter().copied().map(ip).collect(),
+        });
+        up(&mut run, "b", 2, Some("web"));
+        run.down(&container("a"));
+        then(&mut run);
+        run.record(RunEvent::AllDisksLost);
+        run.leader_holds(3, RangeService::Served, true);
+        run.leader_holds(3, RangeService::Served, false);
+        look(&mut run, shown);
+        run
+    };
+    migrate(&[], &|_| {}, &[1, 2]).is_fine();
+    migrate(&[], &|_| {}, &[2]).breaks("G14", "no launcher pod owns");
+    migrate(&[1], &|_| {}, &[2]).is_fine();
+    for vm in [None, Some("erp")] {
+        let reused = |run: &mut ScriptedRun| {
+            up(run, "c", 1, vm);
+            run.down(&container("c"));
+        };
+        migrate(&[], &reused, &[2]).is_fine();
+    }
+    let restarted = |run: &mut ScriptedRun| {
+        run.down(&container("b"));
+        up(run, "c", 2, Some("web"));
+    };
+    migrate(&[], &restarted, &[2]).is_fine();
 }
 
 #[test]

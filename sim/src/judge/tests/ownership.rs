@@ -152,3 +152,19 @@ fn a_container_that_survives_a_lost_cluster_keeps_its_address() {
     run.up(&new, &[10]);
     run.breaks("G1", "at the same time");
 }
+
+#[test]
+fn a_running_container_owns_its_address_after_a_recovery() {
+    let survivor = container("a");
+    let recovered = |rows: &[(u8, &Attachment)]| {
+        let mut run = ScriptedRun::new();
+        run.add_and_up(&survivor, 1, 10, 3);
+        run.record(RunEvent::AllDisksLost);
+        run.leader_holds(3, RangeService::Unserved, true);
+        run.leader_holds(3, RangeService::Unserved, false);
+        run.list(rows, 4);
+        run
+    };
+    recovered(&[(10, &survivor)]).is_fine();
+    recovered(&[]).breaks("G7", "after the recovery");
+}
