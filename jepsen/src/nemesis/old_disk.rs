@@ -35,6 +35,8 @@ struct OldDisk {
     /// The replica with the old disk, then the leader, then the others.
     replicas: Vec<usize>,
     cut: Option<Rules>,
+    /// The log was committed up to this index when the disk was put back.
+    lacked: u64,
 }
 
 /// Copies the replica's disk. The replica is killed for that and started again.
@@ -55,6 +57,7 @@ impl OldDisk {
         // The rest still is a majority.
         let behind = &others[..world.cluster.size() / 2];
         self.cut = Some(leave_behind(world, *leader, behind).await?);
+        self.lacked = world.cluster.status(*leader).await?.committed_index;
         world.cluster.restore_disk(*old, &copy)?;
         std::fs::remove_dir_all(copy)?;
         world.cluster.pause(*leader)?;
@@ -93,6 +96,7 @@ impl Fault for OldDisk {
             }
             world.cluster.resume(leader)?;
             let name = world.cluster.endpoint(old).name.clone();
+            let lacked = self.lacked;
             // The leader tells it what its disk lacks. It stops, or it fetches the entries before it votes.
             let stopped = until("the replica to stop or to vote", PATIENCE, async || {
                 if let Some(status) = world.cluster.exit_status(old)? {
@@ -100,6 +104,8 @@ impl Fault for OldDisk {
                 }
                 let own = world.cluster.status(old).await?;
                 ensure!(own.waits_for.is_empty(), "it waits for {}", own.waits_for);
+                // It also waits for nothing just after its start, and just before it stops.
+                ensure!(own.applied_index >= lacked, "it has applied only {}", own.applied_index);
                 anyhow::Ok(None)
             })
             .await?;
