@@ -115,3 +115,22 @@ async fn a_probe_can_accept_a_replica_that_only_waits_for_initialization() -> Re
     assert_eq!(probes(&cluster, 0).await?, (503, 503), "it has seen a cluster");
     Ok(())
 }
+
+/// Paused peers make its first round of questions last until its timeout.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_cannot_trust_its_disk_says_so_in_its_first_answer() -> Result<()> {
+    let mut cluster = Cluster::start(Config::default()).await?;
+    cluster.make_leader(1).await?;
+    cluster.kill(0)?;
+    cluster.pause(1)?;
+    cluster.pause(2)?;
+    cluster.restart(0)?;
+    cluster.wait_for_answer(0).await?;
+    let status = cluster.status(0).await?;
+    assert_eq!((status.role.as_str(), probes(&cluster, 0).await?), ("joining", (503, 503)));
+    assert!(status.waits_for.starts_with("answers from"), "{}", status.waits_for);
+    cluster.resume(1)?;
+    cluster.resume(2)?;
+    cluster.ready().await?;
+    Ok(())
+}

@@ -104,7 +104,7 @@ impl Fault for OldDisk {
                 }
                 let own = world.cluster.status(old).await?;
                 ensure!(own.waits_for.is_empty(), "it waits for {}", own.waits_for);
-                // It also waits for nothing just after its start, and just before it stops.
+                // It also waits for nothing just before it stops.
                 ensure!(own.applied_index >= lacked, "it has applied only {}", own.applied_index);
                 anyhow::Ok(None)
             })

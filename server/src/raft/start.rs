@@ -110,6 +110,7 @@ impl<RT: Runtime> Replica<RT> {
         let raft = Raft::from(raft.await.map_err(|fatal| StartError::Raft(Box::new(fatal)))?);
         let trusted = known.unwrap_or_default().take_vote(&raft, own).await;
         let trust = DiskTrust::new(if trusted { level } else { Trust::Unknown });
+        let joining = Joining::at_start(!trust.may_follow() || sole_voter.is_some());
         let batcher = Batcher::spawn(raft.clone(), machine.clone(), limits(settings));
         Ok(Replica {
             identity,
@@ -121,7 +122,7 @@ impl<RT: Runtime> Replica<RT> {
             configured: settings.peers.clone(),
             peer_progress,
             trust,
-            joining: Joining::default(),
+            joining,
             sole_voter,
             disk_space: DiskSpace::new(settings.min_free_mib << 20),
             changes: Changes::default(),

@@ -33,10 +33,17 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 const SILENT_CHECKS: u32 = 3;
 
 /// What this replica is waiting for before it takes part. Clones share it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Joining(Arc<Mutex<Option<String>>>);
 
 impl Joining {
+    /// For a replica that has just started. If it `must_ask` the others, it waits before its first question, too.
+    pub(crate) fn at_start(must_ask: bool) -> Joining {
+        let waits_for =
+            "answers from the other replicas, which can tell whether its disk is an older copy";
+        Joining(Arc::new(Mutex::new(must_ask.then(|| waits_for.to_owned()))))
+    }
+
     /// The end of a sentence that begins with "waiting for"; `None` once it takes part.
     pub fn waits_for(&self) -> Option<String> {
         self.0.lock().clone()
