@@ -4,6 +4,7 @@
 //! They are kept in the allocations of the later launcher pods. So they are as safe as any address
 //! in use, and the ledgers of those pods bring them back in a recovery.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use crate::outcome::EventKind;
 use crate::packed::Packed;
 use crate::planted::{self, Bug};
 use crate::record::{Allocation, Assigned, Kept};
+use crate::recovery::is_same_address;
 use crate::state::State;
 use crate::types::{AttachmentKey, Dns, Pod, PoolKey};
 use crate::version::Rule;
@@ -71,6 +73,16 @@ impl State {
         let owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         let mut given = owners.filter(|owner| !owner.is_foreign());
         given.all(|owner| self.is_same_vm(&heir.attachment, &heir.pod, &owner))
+    }
+
+    /// Whether an address that may be from an earlier start passes to these launcher pods as spare: another
+    /// pod has it too, or another plugin may give it to any pod. That must not look like a duplicate.
+    fn is_unsure(&self, heirs: &[Arc<Allocation>], held: &Assigned) -> bool {
+        let mut owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
+        heirs.iter().filter(|heir| self.is_confirmed(heir)).all(|heir| heir.is_foreign())
+            || heirs.first().is_some_and(|heir| {
+                owners.any(|owner| !self.is_same_vm(&heir.attachment, &heir.pod, &owner))
+            })
     }
 
     /// Whether a spare address in a ledger record can no longer be that of its virtual machine. The
@@ -157,7 +169,16 @@ impl Launchers {
             .flat_map(|other| other.addresses.iter().map(|held| as_kept(other, held)))
             .collect();
         all.retain(|held| is_near(held) && !self.own.iter().any(|own| has(own.own(), held)));
-        // If launcher pods disagree about an address, or not all fit, that of the guest counts.
+        // What the last allocation with an address keeps as spare stays so, whatever a gone pod has.
+        let oldest_first = self.others.iter().rev().flat_map(|other| &other.addresses);
+        let last: BTreeMap<_, _> =
+            oldest_first.map(|held| ((&held.pool.space, held.address.addr()), held.kept)).collect();
+        for held in &mut all {
+            if last.get(&(&held.pool.space, held.address.addr())) == Some(&Some(Kept::Spare)) {
+                held.kept = Some(Kept::Spare);
+            }
+        }
+        // If launcher pods still disagree about an address, or not all fit, that of the guest counts.
         all.sort_by_key(|held| held.kept);
         all
     }
@@ -177,22 +198,20 @@ impl Apply<'_> {
     }
 
     /// Passes an address of a launcher pod that has ended to another one, unless the virtual machine
-    /// still owns it. Returns whether it did. A pod that a recovery has not confirmed passes nothing on.
+    /// still owns it. Returns whether it did.
     pub(super) fn bequeath(&mut self, ended: &Allocation, held: &Assigned) -> bool {
         let state = &*self.state;
         let mut heirs = state.launchers_around(&ended.attachment, &ended.pod).others;
         heirs.retain(|heir| state.may_keep(heir, held));
         let mut owners = state.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         if heirs.is_empty()
-            || !state.is_confirmed(ended)
             || owners.any(|owner| state.is_same_vm(&ended.attachment, &ended.pod, &owner))
         {
             return false;
         }
         drop(owners);
         let mut held = as_kept(ended, held);
-        // The import may be from an earlier start, and its address in use on a node that has not reported.
-        if state.cluster.recovering.is_some() && ended.is_foreign() {
+        if state.cluster.recovering.is_some() && state.is_unsure(&heirs, &held) {
             held.kept = Some(Kept::Spare);
         }
         self.keep(heirs, held)
@@ -212,8 +231,11 @@ impl Apply<'_> {
     }
 
     /// Gives the addresses that wait for virtual machines to the launcher pods that run. They began
-    /// to wait below cluster version 3, or during a recovery.
+    /// to wait below cluster version 3. In a recovery they may still turn out to be those of other pods.
     pub(super) fn keep_resting_addresses(&mut self) {
+        if self.state.cluster.recovering.is_some() {
+            return;
+        }
         let vms: Vec<_> = self.state.allocations.vms().cloned().collect();
         vms.iter().for_each(|vm| self.keep_resting_addresses_of(vm));
     }
@@ -221,7 +243,9 @@ impl Apply<'_> {
     /// The same for a pod with addresses of another plugin. It may be the target of a migration
     /// whose source has ended before this one was found.
     pub(super) fn keep_for_found(&mut self, attachment: &AttachmentKey, pod: &Pod) {
-        if let Some(vm) = self.state.vm(attachment, pod) {
+        if let Some(vm) = self.state.vm(attachment, pod)
+            && self.state.cluster.recovering.is_none()
+        {
             self.keep_resting_addresses_of(&vm);
         }
     }
@@ -257,10 +281,10 @@ impl Apply<'_> {
         }
     }
 
-    /// At the end of a recovery: gives the addresses of the launcher pods that no node has reported to
-    /// the reported ones, as spare, where another plugin may use them. Such a pod may be from an earlier
-    /// start. When its agent releases it, they would pass as the guest's, and look like duplicates.
-    pub(super) fn keep_unreported_as_spare(&mut self) {
+    /// The last step of a recovery: passes on the addresses that wait for virtual machines, and the
+    /// [unsure](State::is_unsure) ones of launcher pods that no node has reported. Later the state cannot tell
+    /// such a pod from the source of a migration.
+    pub(super) fn keep_after_recovery(&mut self) {
         if !self.state.keeps_guest_addresses() {
             return;
         }
@@ -270,16 +294,24 @@ impl Apply<'_> {
             for held in unreported.iter().flat_map(|left| &left.addresses) {
                 let state = &*self.state;
                 let (mut heirs, _) = state.reported_launchers(vm);
-                let owners = state.owners_of(&held.pool.space, held.address.addr());
-                let is_shared = owners
-                    .map(Packed::unpack)
-                    .any(|owner| state.vm(&owner.attachment, &owner.pod).as_ref() != Some(vm));
-                let is_unsure = is_shared || heirs.iter().all(|heir| heir.is_foreign());
-                if is_unsure && !heirs.iter().any(|heir| has(heir.addresses.iter(), held)) {
+                let is_lacking = !heirs.iter().any(|heir| has(heir.addresses.iter(), held));
+                if is_lacking && state.is_unsure(&heirs, held) {
                     heirs.retain(|heir| state.may_keep(heir, held));
                     self.keep(heirs, kept(held.address, held.pool.clone(), Kept::Spare));
                 }
             }
+            self.keep_resting_addresses_of(vm);
+        }
+    }
+
+    /// A ledger has an address as the guest's. It may have passed as [unsure](State::is_unsure) before that report.
+    pub(super) fn make_sure(&mut self, keeper: &AttachmentKey, claimed: &Claimed) {
+        let Some(own) = self.state.allocations.get(keeper) else { return };
+        let mut own = Arc::unwrap_or_clone(own);
+        let held = own.addresses.iter_mut().find(|held| is_same_address(held, claimed));
+        if let Some(held) = held.filter(|held| held.kept == Some(Kept::Spare)) {
+            held.kept = Some(Kept::Guest);
+            self.store(&own);
         }
     }
 
@@ -315,9 +347,8 @@ impl Apply<'_> {
         }
     }
 
-    /// Does nothing during a recovery, in which the addresses may turn out to be those of other pods.
     fn keep_resting_addresses_of(&mut self, vm: &Vm) {
-        if !self.state.keeps_guest_addresses() || self.state.cluster.recovering.is_some() {
+        if !self.state.keeps_guest_addresses() {
             return;
         }
         let identity = vm.identity();
@@ -334,11 +365,11 @@ impl Apply<'_> {
             let Ok(net) = IpNet::new(address, pool.spec.cidr.prefix_len()) else { continue };
             let heirs = self.state.allocations.of_vm(vm).take(MAX_LAUNCHERS).map(Packed::unpack);
             let heirs: Vec<_> = heirs.collect();
-            // Another plugin also gives another address after a restart, and may give this one to
-            // any pod. That must not look like a duplicate.
-            let is_unsure = heirs.iter().all(|heir| heir.is_foreign());
-            let why = if is_unsure { Kept::Spare } else { Kept::Guest };
-            self.keep(heirs, kept(net, pool.spec.key.clone(), why));
+            let mut held = kept(net, pool.spec.key.clone(), Kept::Guest);
+            if self.state.is_unsure(&heirs, &held) {
+                held.kept = Some(Kept::Spare);
+            }
+            self.keep(heirs, held);
         }
     }
 }

@@ -158,9 +158,8 @@ impl Apply<'_> {
         if !unlisted.is_empty() {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
         }
-        self.keep_unreported_as_spare();
+        self.keep_after_recovery();
         self.state.cluster.recovering = None;
-        self.keep_resting_addresses();
         self.end_waits_of_recovery();
         Ok(Done::Recovered)
     }
@@ -223,6 +222,9 @@ impl Apply<'_> {
                 && !own.addresses.iter().any(|held| is_same_address(held, claimed))
         };
         for (claimed, why) in &claim.kept {
+            if *why == Kept::Guest {
+                self.make_sure(&claim.attachment, claimed);
+            }
             let own = self.state.allocations.get(&claim.attachment);
             if !own.is_some_and(|own| {
                 lacks(&own, claimed) && self.state.is_same_vm(&claim.attachment, &claim.pod, &own)

@@ -90,6 +90,9 @@ fn the_sites_reach_every_case_of_g14() {
         "kept after a migration in an outage",
         "lost spare reported first",
         "lost spare reported last",
+        "earlier address is spare in a recovery",
+        "earlier address is spare beside its gone pod",
+        "earlier address is spare after a recovery",
     ];
     Site::assert_reaches(&cases, days_of_guests(), judge);
 }

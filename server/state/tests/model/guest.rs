@@ -127,6 +127,12 @@ impl Model {
                 all.extend(holding.given.iter().map(|one| holding.as_kept(one)));
             }
         }
+        for one in &mut all {
+            let mut theirs = others.iter().flat_map(|key| &self.holdings[*key].given);
+            if theirs.find(|it| it.is_same(one)).is_some_and(|it| it.kept == Some(Kept::Spare)) {
+                one.kept = Some(Kept::Spare);
+            }
+        }
         all.sort_by_key(|one| one.kept != Some(Kept::Guest));
         for one in all {
             let is_inside = slots.iter().flatten().any(|choice| {

@@ -9,6 +9,7 @@ use quorate_state::record::{Allocation, Assigned, Kept, Origin};
 use quorate_state::types::Revision;
 use quorate_state::{Done, Refusal, ReportStatus, Service};
 
+use super::recovery::is_launcher;
 use super::{BOOT, Interface, Known, MACHINE, NODES, Plugin, SPACE, Site, claimed, node};
 use crate::guarantees::claim;
 
@@ -181,9 +182,8 @@ impl Site {
 
     /// The owners of an address that are not launcher pods of this virtual machine.
     pub(super) fn strangers(&self, vm: usize, address: IpAddr) -> Vec<Arc<Allocation>> {
-        let launcher = format!("virt-launcher-vm{vm}-");
         let owners = self.state.owners_of(SPACE, address).map(|owner| owner.unpack());
-        owners.filter(|owner| !owner.pod.name.starts_with(&launcher)).collect()
+        owners.filter(|owner| !is_launcher(&owner.pod, vm)).collect()
     }
 
     /// Whether another virtual machine has an address too, by way of whereabouts. That is a duplicate

@@ -4,12 +4,13 @@
 //! The site has the truth of which pods run with which addresses, and of which ones the guarantees
 //! cover by now. It checks the invariants after every command.
 //!
-//! Reading order: here, [`steps`], [`pods`], [`agent`], [`operator`], [`recovery`].
+//! Reading order: here, [`steps`], [`pods`], [`agent`], [`operator`], [`recovery`], [`restart`].
 
 mod agent;
 mod operator;
 mod pods;
 mod recovery;
+mod restart;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -20,7 +21,7 @@ use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use quorate_state::command::{Claim, Claimed, Command};
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, Revision, Stamp};
-use quorate_state::{At, Outcome, State, VERSION, WAIT_MS};
+use quorate_state::{At, Done, Outcome, State, VERSION, WAIT_MS};
 
 use operator::Stage;
 use steps::Action;
@@ -86,6 +87,10 @@ pub(crate) struct Guest {
     pub(crate) guarded: BTreeSet<IpAddr>,
     /// Those that only ledgers of pods from whereabouts have in a recovery. G14 covers them again after it.
     remembered: BTreeSet<IpAddr>,
+    /// The addresses that it has only through gone launcher pods of a restored backup.
+    earlier: BTreeSet<IpAddr>,
+    /// Those of them that its running launcher pods had as spare after the last command.
+    earlier_spare: BTreeSet<IpAddr>,
     /// The state was lost since it started.
     pub(crate) has_seen_loss: bool,
     /// An operator has released one of its pods, or an old copy has given addresses while it ran.
@@ -232,6 +237,10 @@ impl Site {
         assert_eq!(self.state.check_invariants(), Ok(()), "after {command:?}");
         self.drop_addresses_of_two_guests();
         self.forget_what_no_recovery_keeps();
+        if outcome == Ok(Done::Recovered) {
+            self.forget_earlier_without_whereabouts();
+        }
+        self.judge_earlier_starts();
         outcome
     }
 

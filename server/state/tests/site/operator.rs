@@ -194,7 +194,9 @@ impl Site {
 
     pub(super) fn restore(&mut self, has_backup: bool) {
         self.remember_guests();
-        self.lose_state(&if has_backup { self.backup.clone() } else { empty_state() });
+        let older = if has_backup { self.backup.clone() } else { empty_state() };
+        self.lose_state(&older);
+        self.note_earlier_starts(&older);
         let incarnation = self.stamp().to_string();
         self.state.start_recovery("restored", &incarnation);
         self.unasked.clear();
@@ -214,6 +216,7 @@ impl Site {
         self.open_window();
         for guest in &mut self.guests {
             guest.has_seen_loss = !guest.guarded.is_empty();
+            (guest.earlier, guest.earlier_spare) = Default::default();
         }
     }
 }

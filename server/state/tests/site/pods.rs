@@ -52,10 +52,12 @@ impl Site {
                     self.whereabouts.add().map(|address| Interface { address, ..new })
                 }
             };
-            match added {
-                Some(added) => self.running.push(added),
-                None => return self.stop(&container_id, false),
+            let Some(added) = added else { return self.stop(&container_id, false) };
+            if let Some(guest) = vm.map(|vm| &mut self.guests[vm]) {
+                guest.earlier.remove(&added.address);
+                guest.earlier_spare.remove(&added.address);
             }
+            self.running.push(added);
         }
     }
 

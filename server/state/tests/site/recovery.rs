@@ -6,24 +6,25 @@ use std::net::IpAddr;
 use quorate_state::AddressStatus;
 use quorate_state::command::{Claim, Command, NodeReport};
 use quorate_state::record::Kept;
+use quorate_state::types::Pod;
 
 use super::{Plugin, SPACE, Site};
 
 /// The addresses of a ledger record, each with the reason why it is kept.
-fn addresses(record: &Claim) -> impl Iterator<Item = (IpAddr, Option<Kept>)> {
+pub(super) fn addresses(record: &Claim) -> impl Iterator<Item = (IpAddr, Option<Kept>)> {
     let own = record.addresses.iter().map(|one| (one.address.addr(), None));
     own.chain(record.kept.iter().map(|(one, why)| (one.address.addr(), Some(*why))))
 }
 
-fn is_launcher(record: &Claim, vm: usize) -> bool {
-    record.pod.name.starts_with(&format!("virt-launcher-vm{vm}-"))
+pub(super) fn is_launcher(pod: &Pod, vm: usize) -> bool {
+    pod.name.starts_with(&format!("virt-launcher-vm{vm}-"))
 }
 
 impl Site {
     /// The addresses in the records of a machine's running launcher pods from whereabouts, or of its ended ones.
     fn recorded(&self, vm: usize, gone: bool) -> BTreeSet<IpAddr> {
         let all = self.running.iter().filter_map(|one| one.ledger.as_ref()).chain(&self.ended);
-        let own = all.filter(|it| it.imported && it.gone == gone && is_launcher(it, vm));
+        let own = all.filter(|it| it.imported && it.gone == gone && is_launcher(&it.pod, vm));
         own.flat_map(addresses).map(|(address, _)| address).collect()
     }
 
@@ -40,7 +41,7 @@ impl Site {
     pub(super) fn forget_spares_of_both(&mut self) {
         let [first, second] = [0, 1].map(|vm| {
             let records = self.running.iter().filter_map(|one| one.ledger.as_ref());
-            let all = records.filter(|it| is_launcher(it, vm)).flat_map(addresses);
+            let all = records.filter(|it| is_launcher(&it.pod, vm)).flat_map(addresses);
             BTreeSet::from_iter(all.filter(|(_, why)| *why == Some(Kept::Spare)).map(|it| it.0))
         });
         let both = &first & &second;

@@ -78,6 +78,7 @@ pub(crate) fn days() -> impl Strategy<Value = Vec<Step>> {
 /// begin with steps that chance would rarely take in this order.
 pub(crate) fn days_of_guests() -> impl Strategy<Value = Vec<Step>> {
     let just = |action| Just(action).boxed();
+    let either = |one, other| prop_oneof![Just(one), Just(other)].boxed();
     let pod = || start().prop_map(|it| Action::Start(Start { vm: None, ..plain(it) })).boxed();
     let restore = || any::<bool>().prop_map(|has_backup| Action::Restore { has_backup }).boxed();
     let (switch, stop) = (Action::ChangeTypeOnly, |pod| Action::Stop { pod, is_lost: false });
@@ -87,7 +88,14 @@ pub(crate) fn days_of_guests() -> impl Strategy<Value = Vec<Step>> {
         [&under_quorate[..], &[pod(), migrate(1), just(Action::Rounds)]].concat()
     };
     let given_again = [just(stop(2)), just(Action::Rounds), just(switch), pod(), restore()];
+    // The first machine restarts after a backup, and whereabouts gives its address to another pod.
+    let restarted = {
+        let before = [migrate(0), just(Action::Rounds), just(Action::BackUp), just(stop(0))];
+        let after = [pod(), just(Action::Rounds), either(switch, Action::Nothing), migrate(0)];
+        [&before[..], &after, &[just(Action::Restore { has_backup: true })]].concat()
+    };
     let opening = prop_oneof![
+        [&restarted[..], &[either(Action::Reports, Action::Rounds), migrate(0)]].concat(),
         Just(Vec::new()),
         [&lost_spare()[..], &[migrate(1), just(Action::Rounds), restore()]].concat(),
         [&lost_spare()[..], &given_again].concat(),
