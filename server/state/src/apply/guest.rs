@@ -297,7 +297,13 @@ impl Apply<'_> {
                 let is_lacking = !heirs.iter().any(|heir| has(heir.addresses.iter(), held));
                 if is_lacking && state.is_unsure(&heirs, held) {
                     heirs.retain(|heir| state.may_keep(heir, held));
-                    self.keep(heirs, kept(held.address, held.pool.clone(), Kept::Spare));
+                    // Each pod gets it: either end of a migration may be the one that stays.
+                    while let Some(next) = heirs.first().map(|heir| heir.attachment.clone()) {
+                        let of_pod =
+                            heirs.extract_if(.., |heir| is_same_container(&heir.attachment, &next));
+                        let spare = kept(held.address, held.pool.clone(), Kept::Spare);
+                        self.keep(of_pod.collect(), spare);
+                    }
                 }
             }
             self.keep_resting_addresses_of(vm);
