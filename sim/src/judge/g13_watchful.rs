@@ -20,9 +20,12 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
             let is_covered = |other: &Attachment| {
                 !history.range.is_disturbed || began.is_some_and(|at| is_known(history, other, at))
             };
+            // A recovery passes a pod's or VM's own address on, although the other user's node may not have reported.
+            let is_recovery = began.is_some_and(|at| history.was_recovering_since(at));
             let both = history.range.running.iter();
             both.filter(|(other, one)| addresses.contains(&one.address) && is_covered(other))
                 .filter(|(other, _)| !history.may_share(other, attachment))
+                .filter(|(_, one)| !(is_recovery && history.has_already(attachment, &one.address)))
                 .map(|(other, one)| {
                     let (new, address, old) = (name(attachment), one.address, name(other));
                     let text = format!("{new} got {address}, which {old} has from whereabouts");

@@ -467,6 +467,17 @@ impl RunHistory {
         one != other && vm().is_some_and(|vm| Some(vm) == self.identities.get(other))
     }
 
+    /// Does its pod or VM have this address from Quorate in another container, or had it when the disks were lost?
+    pub(super) fn has_already(&self, attachment: &Attachment, address: &IpAddr) -> bool {
+        let survivors = self.survivors.iter().filter(|(_, has)| has.contains(address));
+        let mut all =
+            survivors.map(|(one, _)| one).chain(self.users.get(address).into_iter().flatten());
+        all.any(|other| {
+            self.may_share(other, attachment)
+                || self.pods_of(other).any(|pod| self.pods_of(attachment).any(|own| own == pod))
+        })
+    }
+
     /// Is it a launcher pod in a network with `liveMigration`?
     pub(super) fn asks_to_share(&self, attachment: &Attachment) -> bool {
         self.adds_of(attachment).any(|call| {
