@@ -143,8 +143,11 @@ pub const PLANTED_SLOW: [Planted; 5] = [
     Planted {
         bug: "forgets-silent-nodes",
         breaks: &["G13"],
-        // The leader changes while the first takeover waits for the silent node.
-        item: Item { options: &[("silence", 20)], ..Item::new("takeover", &["kill-leader"], 15) },
+        // The leader changes before the first takeover, which remembers each node that it has seen.
+        item: Item {
+            options: &[("silence", 30), ("delay", 6)],
+            ..Item::new("takeover", &["kill-leader"], 20)
+        },
     },
     Planted {
         bug: "lost-imports-start-nothing",
