@@ -169,7 +169,7 @@ impl Launchers {
             .flat_map(|other| other.addresses.iter().map(|held| as_kept(other, held)))
             .collect();
         all.retain(|held| is_near(held) && !self.own.iter().any(|own| has(own.own(), held)));
-        // What the last allocation with an address keeps as spare stays so, whatever a gone pod has.
+        // An address stays spare if its newest owner says so: an older one may be a gone pod of a backup.
         let oldest_first = self.others.iter().rev().flat_map(|other| &other.addresses);
         let last: BTreeMap<_, _> =
             oldest_first.map(|held| ((&held.pool.space, held.address.addr()), held.kept)).collect();
@@ -310,8 +310,9 @@ impl Apply<'_> {
         }
     }
 
-    /// A ledger has an address as the guest's. It may have passed as [unsure](State::is_unsure) before that report.
-    pub(super) fn make_sure(&mut self, keeper: &AttachmentKey, claimed: &Claimed) {
+    /// Marks a spare address as the guest's, because a ledger says so. It may have passed as
+    /// [unsure](State::is_unsure) before that report.
+    pub(super) fn mark_for_guest(&mut self, keeper: &AttachmentKey, claimed: &Claimed) {
         let Some(own) = self.state.allocations.get(keeper) else { return };
         let mut own = Arc::unwrap_or_clone(own);
         let held = own.addresses.iter_mut().find(|held| is_same_address(held, claimed));
@@ -353,6 +354,7 @@ impl Apply<'_> {
         }
     }
 
+    /// Not before the last step of a recovery: the addresses may turn out to be those of other pods.
     fn keep_resting_addresses_of(&mut self, vm: &Vm) {
         if !self.state.keeps_guest_addresses() {
             return;

@@ -223,7 +223,7 @@ impl Apply<'_> {
         };
         for (claimed, why) in &claim.kept {
             if *why == Kept::Guest {
-                self.make_sure(&claim.attachment, claimed);
+                self.mark_for_guest(&claim.attachment, claimed);
             }
             let own = self.state.allocations.get(&claim.attachment);
             if !own.is_some_and(|own| {
