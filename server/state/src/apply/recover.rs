@@ -226,9 +226,11 @@ impl Apply<'_> {
                 self.mark_for_guest(&claim.attachment, claimed);
             }
             let own = self.state.allocations.get(&claim.attachment);
-            if !own.is_some_and(|own| {
-                lacks(&own, claimed) && self.state.is_same_vm(&claim.attachment, &claim.pod, &own)
-            }) {
+            // A repeated ADD can take the identity from a launcher pod, which then keeps what it has.
+            let is_claimant = |own: &Allocation| {
+                own.pod == claim.pod || self.state.is_same_vm(&claim.attachment, &claim.pod, own)
+            };
+            if !own.is_some_and(|own| lacks(&own, claimed) && is_claimant(&own)) {
                 continue;
             }
             let result = match why {
@@ -270,19 +272,15 @@ impl Apply<'_> {
                 ClaimResult::Conflict => {}
             }
         }
-        if !addresses.is_empty() {
+        // A guest's address needs an owner, even if its launcher pod has none of its own.
+        if !addresses.is_empty() || (!waits && !claim.kept.is_empty()) {
             add_routers(&mut addresses, &claim.routers);
             let is_new = |one: &Assigned| {
                 !held.iter().any(|old| old.is(&one.pool.space, one.address.addr()))
             };
             let added: Vec<Assigned> =
                 addresses.iter().filter(|one| is_new(one)).cloned().collect();
-            // A ledger lacks what a launcher pod has come to keep since its ADD.
-            let stored = self.state.allocations.get(&claim.attachment);
-            let is_unclaimed =
-                |one: &&Assigned| !claim.addresses.iter().any(|it| is_same_address(one, it));
-            addresses
-                .extend(stored.iter().flat_map(|own| own.kept()).filter(is_unclaimed).cloned());
+            addresses.extend(self.still_kept(claim, stamp));
             let allocation = Allocation {
                 attachment: claim.attachment.clone(),
                 pod: claim.pod.clone(),
@@ -304,6 +302,20 @@ impl Apply<'_> {
             }
         }
         waits
+    }
+
+    /// What the stored allocation keeps, since a ledger lacks what a launcher pod has come to keep
+    /// after its ADD. If that ADD is newer than the allocation, a DEL before it may have freed these
+    /// addresses. Then they are spare, unless the ledger has them too.
+    fn still_kept(&self, claim: &Claim, stamp: Stamp) -> Vec<Assigned> {
+        let Some(stored) = self.state.allocations.get(&claim.attachment) else { return Vec::new() };
+        let is_unclaimed =
+            |one: &&Assigned| !claim.addresses.iter().any(|it| is_same_address(one, it));
+        let mut kept: Vec<Assigned> = stored.kept().filter(is_unclaimed).cloned().collect();
+        if stamp > stored.latest {
+            kept.iter_mut().for_each(|one| one.kept = Some(Kept::Spare));
+        }
+        kept
     }
 
     /// The stored allocation of the attachment, if all its addresses are claimed. Otherwise it is
