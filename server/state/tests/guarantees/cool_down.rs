@@ -3,26 +3,26 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command, PoolChoice, Slot};
-use quorate_state::record::Assigned;
-use quorate_state::types::AttachmentKey;
+use quorate_state::record::{Allocation, Assigned};
 use quorate_state::{AddressStatus, State};
 
 use super::{CASES, Scene, allocations, is_router_in_use, watch};
 use crate::config;
-use crate::sequence::names::{UNIVERSE, fits, returns_as};
+use crate::sequence::names::{UNIVERSE, are_one_vm, fits, returns_as};
 use crate::sequence::{crowded, judged, sequences};
 
 const NANOS_A_MS: u64 = 1_000_000;
 const NEVER_WITHIN_MS: u64 = 5_000;
 
-/// The attachment that released an address, and when.
+/// When an address was released, and by whom.
 struct Rest {
     released: u64,
-    by: AttachmentKey,
-    uid: String,
+    /// If launcher pods of one virtual machine end together, any of them can be its last owner.
+    by: Vec<Arc<Allocation>>,
     identity: Option<&'static str>,
 }
 
@@ -47,10 +47,14 @@ fn wake(resting: &mut Resting, state: &State, now: u64) {
 
 /// Adds the addresses that this command released.
 fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
-    for (key, allocation) in allocations(scene.before) {
-        if scene.after.allocation(&key).is_some() {
-            continue;
-        }
+    let version = scene.before.cluster().version;
+    let mut ended: Vec<_> = allocations(scene.before).into_iter().map(|(_, held)| held).collect();
+    ended.retain(|held| scene.after.allocation(&held.attachment).is_none());
+    for allocation in &ended {
+        let is_heir = |other: &&Arc<Allocation>| {
+            let ours = (&allocation.attachment, &allocation.pod);
+            *other == allocation || are_one_vm(ours, (&other.attachment, &other.pod), version)
+        };
         for assigned in &allocation.addresses {
             let place = (assigned.pool.space.clone(), assigned.address.addr());
             // Another launcher pod keeps it.
@@ -60,9 +64,8 @@ fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
             }
             let rest = Rest {
                 released: scene.after.clock().0,
-                by: key.clone(),
-                uid: allocation.pod.uid.clone(),
-                identity: returns_as(&allocation.pod, scene.before.cluster().version),
+                by: ended.iter().filter(is_heir).cloned().collect(),
+                identity: returns_as(&allocation.pod, version),
             };
             resting.insert(place, rest);
         }
@@ -182,9 +185,12 @@ fn judge(resting: &mut Resting, scene: &Scene<'_>) {
         let space = ask.space_of(slot);
         let Some(rest) = resting.remove(&(space.to_owned(), address)) else { continue };
         let identity = returns_as(&ask.pod, scene.before.cluster().version);
-        let same_pod = !rest.uid.is_empty() && rest.uid == ask.pod.uid
-            || identity.is_some() && identity == rest.identity;
-        let own = rest.by == ask.attachment || same_pod && rest.by.ifname == ask.attachment.ifname;
+        let own = rest.by.iter().any(|by| {
+            let same_pod = !by.pod.uid.is_empty() && by.pod.uid == ask.pod.uid
+                || identity.is_some() && identity == rest.identity;
+            by.attachment == ask.attachment
+                || same_pod && by.attachment.ifname == ask.attachment.ifname
+        });
         if own || ask.requested.contains(&address) || kept_for(scene.before, ask, space, address) {
             continue;
         }
