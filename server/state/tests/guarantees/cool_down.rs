@@ -84,9 +84,7 @@ fn inside(slot: &Slot, space: &str, state: &State, address: IpAddr) -> bool {
                 (r.cidr, r.first, r.last, r.exclude.clone(), r.whole_prefix, r.lenient)
             }
             PoolChoice::Named(name) => {
-                let named = |pool: &&std::sync::Arc<quorate_state::record::Pool>| {
-                    pool.spec.key.name == *name
-                };
+                let named = |pool: &&Arc<quorate_state::record::Pool>| pool.spec.key.name == *name;
                 let pool = state.pools(Some(space), None).find(named).expect("it was found");
                 let s = &pool.spec;
                 (s.cidr, s.first, s.last, s.exclude.clone(), s.whole_prefix, false)
