@@ -181,9 +181,12 @@ impl<'a> Search<'a> {
             pool.is_some_and(|pool| pool.withholds(number).is_none())
                 && !state.keeps_out(side, number)
         };
+        let mut shared = side.shared.range(span.first..=span.last).map(|(at, _)| *at).peekable();
         for (number, tag) in side.owners.tags(span.first..=span.last) {
             let mut work = 1;
-            if pattern.may_fit(tag) && !(*wanted == Wanted::Outside && is_inside(number)) {
+            // The tag is that of the first owner.
+            let may_fit = shared.next_if_eq(&number).is_some() || pattern.may_fit(tag);
+            if may_fit && !(*wanted == Wanted::Outside && is_inside(number)) {
                 let address = span.family.address(number);
                 for owner in side.all_owners(number) {
                     work += READ;

@@ -1,9 +1,7 @@
 //! Finds allocations by the names of their pods and nodes, without unpacking them.
 
-use quorate_proto::identity::LAUNCHER_PREFIX;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::coding::Reader;
 use super::{Packed, field_length, plain, text};
 
 /// The bits of a [`Tag`] that the names of cluster, node, namespace and pod have.
@@ -15,9 +13,6 @@ const BITS: [u32; 4] = [0, 0xffc0_0000, 0x003f_c000, 0x0000_3fff];
 pub(crate) struct Tag(u32);
 
 impl Tag {
-    /// Fits every pattern.
-    const ANY: Tag = Tag(0);
-
     fn of(names: [&[u8]; 4]) -> Tag {
         let hash = |name| u32::try_from(xxh3_64(name) >> 32).unwrap_or_default();
         Tag(names.into_iter().zip(BITS).map(|(name, bits)| hash(name) & bits).sum())
@@ -50,9 +45,9 @@ impl Pattern {
         Pattern { tag: Tag::of(names.each_ref().map(Vec::as_slice)), names, bits }
     }
 
-    /// False if no owner of an address with this tag fits.
+    /// False if no allocation with this tag fits.
     pub(crate) fn may_fit(&self, tag: Tag) -> bool {
-        tag == Tag::ANY || (tag.0 ^ self.tag.0) & self.bits == 0
+        (tag.0 ^ self.tag.0) & self.bits == 0
     }
 
     pub(crate) fn fits(&self, allocation: &Packed) -> bool {
@@ -62,11 +57,8 @@ impl Pattern {
 }
 
 impl Packed {
-    /// The tag of its addresses. A launcher pod may share them with pods of other names.
     pub(crate) fn tag(&self) -> Tag {
-        let names @ [.., pod] = self.names().unwrap_or_default();
-        let beginning = Reader(pod).plain_beginning().unwrap_or_default();
-        if beginning.starts_with(LAUNCHER_PREFIX.as_bytes()) { Tag::ANY } else { Tag::of(names) }
+        Tag::of(self.names().unwrap_or_default())
     }
 
     /// Namespace and name of the pod. `None` if the bytes are invalid.

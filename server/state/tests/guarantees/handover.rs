@@ -16,6 +16,7 @@ use quorate_state::{At, Done, State, VERSION};
 
 use super::{CASES, Scene, allocations, has_only_inherited, owned};
 use crate::config;
+use crate::model::search::names_and_orders;
 
 const SPACE: &str = "default";
 const LAUNCHER: &str = "virt-launcher-web-aaaaa";
@@ -151,6 +152,8 @@ proptest! {
             let before = &state.clone();
             let (outcome, changes) = &state.apply(command, at);
             judge(&Scene { before, command, at, outcome, changes, after: &state });
+            // Only imports give an address to pods of different names.
+            names_and_orders(&state, SPACE, usize::from(step.2[0]));
         }
     }
 }

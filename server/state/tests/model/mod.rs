@@ -16,7 +16,7 @@ mod node;
 mod range;
 mod reached;
 mod release;
-mod search;
+pub(crate) mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -59,7 +59,8 @@ pub(super) fn check(state: &State, model: &Model) {
     names_and_orders(state, space, turn);
 }
 
-fn names_and_orders(state: &State, space: &str, turn: usize) {
+/// Searches by the names of one owner, and in each order.
+pub(crate) fn names_and_orders(state: &State, space: &str, turn: usize) {
     let all: Vec<_> = state.owners_from(space, [0; 4].into()).collect();
     let Some((_, one)) = all.get(turn % all.len().max(1)) else { return };
     let any = Filter { space: space.to_owned(), ..Filter::default() };
