@@ -6,6 +6,10 @@
 /// The `domain` of every `ErrorInfo` from Quorate.
 pub const DOMAIN: &str = "quorate";
 
+/// The reason of an error that a bug in the replica has caused. The call may have had an effect. It is not a [`Reason`],
+/// because programs match those exhaustively.
+pub const INTERNAL: &str = "INTERNAL";
+
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $applied:ident;)*) => {
         /// Why a call failed.

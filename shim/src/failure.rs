@@ -77,7 +77,12 @@ fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure
         None => details,
     };
     let msg = message(&format!("{reason}{subject}"), remedy, &details);
-    Failure::new(code(error), msg).because(reason).with_details(error.to_string())
+    let mut all = error.to_string();
+    // An event has both texts, and must give its long advice only once.
+    if error.reason == Some(Reason::PoolExhausted) {
+        all.drain(..error.message.len() + 1);
+    }
+    Failure::new(code(error), msg).because(reason).with_details(all)
 }
 
 fn subject(error: &CallError, pools: &str) -> String {
@@ -299,8 +304,16 @@ mod tests {
             assert!(shown_of_add.contains(remedy(&error)), "{reason}: {shown_of_add}");
             assert!(shown(&of_call(&error).msg).contains(remedy(&error)), "{reason}");
             assert_eq!(failure.reason, reason);
-            assert!(failure.details.contains("xxx"));
+            assert!(format!("{} {}", failure.msg, failure.details).contains(&error.message));
         }
+    }
+
+    #[test]
+    fn the_advice_for_a_full_pool_is_given_once() {
+        let mut error = longest(Some(Reason::PoolExhausted), tonic::Code::ResourceExhausted);
+        error.message = "retire the node if it is dead".to_owned();
+        let failure = of_add(&error, "p", None);
+        assert_eq!(format!("{}; {}", failure.msg, failure.details).matches("retire").count(), 1);
     }
 
     #[test]

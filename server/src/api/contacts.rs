@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::limits::MAX_NODES;
@@ -10,6 +11,9 @@ use quorate_state::types::NodeKey;
 
 use crate::codec::parse;
 
+/// A node that has not called for this long may be dead. Agents call every few minutes.
+const SILENT_AFTER: Duration = Duration::from_secs(15 * 60);
+
 /// The last call of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contact {
@@ -17,6 +21,14 @@ pub struct Contact {
     pub version: String,
     /// Wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
+}
+
+impl Contact {
+    /// Whether the node is known not to have called for long. Calls go to the leader, so only the time counts for which
+    /// this replica has `led`.
+    pub fn is_silent(&self, now_ms: u64, led: Duration) -> bool {
+        Duration::from_millis(now_ms.saturating_sub(self.wall_ms)).min(led) >= SILENT_AFTER
+    }
 }
 
 /// The last call of each node. Clones share it.
@@ -38,5 +50,20 @@ impl Contacts {
     /// The last call of that node; all fields are empty if there was none.
     pub fn of(&self, node: &NodeKey) -> Contact {
         self.0.lock().get(node).cloned().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Contact, Duration};
+
+    #[test]
+    fn a_new_leader_knows_of_no_silent_node() {
+        let is_silent = |called: u64, led: u64| {
+            let contact = Contact { wall_ms: called * 60_000, ..Contact::default() };
+            contact.is_silent(100 * 60_000, Duration::from_secs(led * 60))
+        };
+        assert!(is_silent(80, 20) && is_silent(0, 20));
+        assert!(!is_silent(90, 20) && !is_silent(80, 10) && !is_silent(0, 10));
     }
 }

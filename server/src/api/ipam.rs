@@ -1,6 +1,7 @@
 //! `quorate.v1.Ipam`: the service for nodes.
 
-use quorate_proto::reason::Reason;
+use std::time::Duration;
+
 use quorate_proto::storage::v1::BeginRecovery;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1::ipam_client::IpamClient;
@@ -8,17 +9,15 @@ use quorate_proto::v1::{self, ipam_server::Ipam};
 use quorate_state::command::NodeReport;
 use quorate_state::types::{AttachmentKey, NodeKey};
 use quorate_state::{Done, Refusal, Rule};
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 
 use super::access::FORWARDED_BY;
 use super::route::{Call, Edge};
 use super::{pages, status};
 use crate::codec::{command, handover, parse, view};
 use crate::raft::membership::bootstrap::random_id;
+use crate::raft::replica::Leading;
 use crate::runtime::Runtime;
-
-/// A node whose agent has not called for this long may be dead. Agents call every few minutes.
-const SILENT_AFTER_MS: u64 = 15 * 60_000;
 
 type Answer<T> = Result<Response<T>, Status>;
 
@@ -124,11 +123,11 @@ impl<RT: Runtime> Edge<RT> {
         let Refusal::PoolExhausted { slot, .. } = refusal else { return status::refusal(refusal) };
         let Ok(request) = command::allocate(request) else { return status::refusal(refusal) };
         let now_ms = RT::wall_ms();
-        let is_alive = |node: &NodeKey| {
-            let called_ms = self.contacts.of(node).wall_ms;
-            (called_ms > 0).then(|| now_ms.saturating_sub(called_ms) < SILENT_AFTER_MS)
-        };
-        let shortage = self.replica.machine.read(|state| state.shortage(&request, *slot, is_alive));
+        let leads = matches!(self.replica.leading(), Leading::Here);
+        let led = if leads { self.replica.tenure().elapsed } else { Duration::ZERO };
+        let is_silent = |node: &NodeKey| self.contacts.of(node).is_silent(now_ms, led);
+        let shortage =
+            self.replica.machine.read(|state| state.shortage(&request, *slot, is_silent));
         match shortage {
             Some(shortage) => status::exhausted(refusal, &shortage),
             None => status::refusal(refusal),
@@ -316,6 +315,5 @@ pub(super) fn unexpected(done: &Done) -> Status {
         ?done,
         "the state machine returned the wrong type of outcome; please report this bug"
     );
-    let message = "the state machine returned the wrong type of outcome (a bug in this release)";
-    status::refused(Code::Internal, Reason::NoMajority, &message)
+    status::internal("the state machine returned the wrong type of outcome")
 }

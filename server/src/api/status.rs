@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fmt::Display;
 
-use quorate_proto::reason::{DOMAIN, Reason};
+use quorate_proto::reason::{DOMAIN, INTERNAL, Reason};
 use quorate_state::types::PoolKey;
 use quorate_state::{Refusal, Shortage};
 use tonic::{Code, Status};
@@ -24,10 +24,25 @@ pub(super) fn with_metadata(
     message: &dyn Display,
     metadata: Vec<(&str, String)>,
 ) -> Status {
+    with_reason_text(code, reason.as_str(), message, metadata)
+}
+
+fn with_reason_text(
+    code: Code,
+    reason: &str,
+    message: &dyn Display,
+    metadata: Vec<(&str, String)>,
+) -> Status {
     let metadata: HashMap<String, String> =
         metadata.into_iter().map(|(key, value)| (key.to_owned(), value)).collect();
-    let details = ErrorDetails::with_error_info(reason.as_str(), DOMAIN, metadata);
+    let details = ErrorDetails::with_error_info(reason, DOMAIN, metadata);
     Status::with_error_details(code, message.to_string(), details)
+}
+
+/// The replica has a bug. The call may have had an effect.
+pub(super) fn internal(message: &str) -> Status {
+    let remedy = "this is a bug: report it, with the log of the leader".to_owned();
+    with_reason_text(Code::Internal, INTERNAL, &message, vec![("remedy", remedy)])
 }
 
 /// The caller has pinned another incarnation than that of this cluster.
@@ -118,7 +133,7 @@ pub fn refusal(refusal: &Refusal) -> Status {
 pub fn exhausted(refusal: &Refusal, shortage: &Shortage) -> Status {
     let (code, reason) = kind(refusal);
     let mut facts = facts(refusal);
-    facts.push(("remedy", shortage.remedy()));
+    facts.push(("remedy", shortage.remedy().to_owned()));
     with_metadata(code, reason, &format_args!("{refusal}; {shortage}"), facts)
 }
 

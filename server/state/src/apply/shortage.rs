@@ -5,7 +5,6 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_proto::limits::MAX_REMEDY_CHARS;
 
 use crate::apply::choice::{Choice, resolve};
 use crate::apply::pick::Search;
@@ -45,7 +44,7 @@ pub enum Shortage {
         /// Its note.
         note: String,
     },
-    /// A node that may be dead has addresses.
+    /// A node that has been silent for long has addresses.
     Node {
         /// The node.
         node: NodeKey,
@@ -63,26 +62,19 @@ pub enum Shortage {
 }
 
 impl Shortage {
-    /// What to do, in at most [`MAX_REMEDY_CHARS`]: pod events have room for little more.
-    pub fn remedy(&self) -> String {
-        let text = match self {
+    /// What to do, in at most [`MAX_REMEDY_CHARS`](quorate_proto::limits::MAX_REMEDY_CHARS): pod events have room for little more.
+    pub fn remedy(&self) -> &'static str {
+        match self {
             Shortage::CoolingDown => "wait: released addresses become free within 5 s",
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
             Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
             Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
-            Shortage::Node { node, .. } => {
-                let retire = format!("`quoratectl node retire {node}` if it is dead");
-                if retire.chars().count() <= MAX_REMEDY_CHARS {
-                    return retire;
-                }
-                "a dead node may have them: see `quoratectl node list`"
-            }
+            Shortage::Node { .. } => "a silent node has some of them: see `quoratectl node list`",
             Shortage::Bounds(_) => "widen the pool with `quoratectl pool update`",
             Shortage::Network(..) => "release addresses, or add a second pool",
             Shortage::Range => "widen the range, or release addresses",
-        };
-        text.to_owned()
+        }
     }
 }
 
@@ -127,8 +119,8 @@ impl fmt::Display for Shortage {
             Shortage::Node { node, held, otherwise } => {
                 write!(
                     f,
-                    "node {node} has {held} of them: if it is dead, `quoratectl node retire {node}` releases them; \
-                     if it is alive, {otherwise}"
+                    "node {node} has {held} of them and does not call: if it is dead, `quoratectl node retire {node}` \
+                     releases them; if it is alive, {otherwise}"
                 )
             }
             Shortage::Bounds(pool) => write!(
@@ -165,13 +157,13 @@ fn option_of_space(space: &str) -> String {
 }
 
 impl State {
-    /// What fills the pools of a slot from which this request got no address. `lives` returns
-    /// whether a node has called recently, if that is known.
+    /// What fills the pools of a slot from which this request got no address. `is_silent` returns
+    /// whether a node is known not to have called for long.
     pub fn shortage(
         &self,
         request: &Allocate,
         slot: usize,
-        lives: impl Fn(&NodeKey) -> Option<bool>,
+        is_silent: impl Fn(&NodeKey) -> bool,
     ) -> Option<Shortage> {
         let slots = resolve(self, request).ok()?;
         let (disabled, enabled): (Vec<_>, Vec<_>) =
@@ -204,7 +196,7 @@ impl State {
             let named = choices.iter().find(|choice| choice.inline.is_none());
             named.map_or(Shortage::Range, |named| Shortage::Network(named.pool.clone(), named.cidr))
         });
-        Some(match self.holder(request, choices, lives) {
+        Some(match self.holder(request, choices, is_silent) {
             Some((node, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
             None => full,
         })
@@ -238,14 +230,12 @@ impl State {
         Some(Shortage::Reserved { space, first, last, note })
     }
 
-    /// Another node that has addresses and may be dead, with their number. That is a node that has
-    /// not called for long, a node with at least half of the addresses if its last call is unknown,
-    /// or a node that has all of them.
+    /// The silent node that has most of the addresses, with their number.
     fn holder(
         &self,
         request: &Allocate,
         choices: &[Choice],
-        lives: impl Fn(&NodeKey) -> Option<bool>,
+        is_silent: impl Fn(&NodeKey) -> bool,
     ) -> Option<(NodeKey, usize)> {
         let mut held: BTreeMap<NodeKey, usize> = BTreeMap::new();
         let mut left = LOOKED_AT;
@@ -257,14 +247,8 @@ impl State {
                 left -= 1;
             }
         }
-        let all: usize = held.values().sum();
         held.remove(&request.attachment.node);
-        let suspect = |(node, held): &(NodeKey, usize)| match lives(node) {
-            Some(false) => true,
-            Some(true) => *held == all,
-            None => held * 2 >= all,
-        };
-        held.into_iter().filter(suspect).max_by_key(|(_, held)| *held)
+        held.into_iter().filter(|(node, _)| is_silent(node)).max_by_key(|(_, held)| *held)
     }
 
     /// Whether a named pool would have a free address if it used all of its network.
@@ -297,17 +281,14 @@ pub(super) fn describe_ranges(choices: &[&Choice], wanted: IpAddr) -> String {
 
 #[cfg(test)]
 mod tests {
+    use quorate_proto::limits::MAX_REMEDY_CHARS;
+
     use super::*;
 
     #[test]
     fn a_remedy_is_never_cut_in_the_middle_of_a_command() {
-        let remedy = |name: &str| {
-            let node = NodeKey { cluster: "prod".into(), name: name.into() };
-            Shortage::Node { node, held: 1, otherwise: Box::new(Shortage::Range) }.remedy()
-        };
-        assert_eq!(remedy("worker-1"), "`quoratectl node retire prod/worker-1` if it is dead");
-        let long = remedy("ip-10-0-12-34.eu-central-1.compute.internal");
-        assert_eq!(long, "a dead node may have them: see `quoratectl node list`");
+        let node =
+            Shortage::Node { node: NodeKey::default(), held: 1, otherwise: Shortage::Range.into() };
         let pool = PoolKey::default();
         let network = Shortage::Network(pool.clone(), "10.0.0.0/8".parse().unwrap());
         let reserved = Shortage::Reserved {
@@ -319,6 +300,7 @@ mod tests {
         for other in [
             Shortage::CoolingDown,
             reserved,
+            node,
             Shortage::Handover { cidr: IpNet::default(), importing: false },
             Shortage::Returned(IpNet::default()),
             Shortage::Disabled(pool.clone()),

@@ -27,8 +27,8 @@
 //!   empty state; with `version=1`, that of a cluster of the first release.
 //! - `range CIDR …`, `pools`, `owners`, `address A …`, `node N`, `nodes`, `fences`: queries.
 //!   `revision` is that of the last command.
-//! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. The node
-//!   `alive` has called recently, and the node `dead` has not.
+//! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. Only the node
+//!   `dead` is known to be silent.
 //! - `full SLOTS [later=31s]`: the slots without a free address.
 //! - `claim container=C A …`: the response to a node that claims these addresses.
 //! - `forgotten …`: whether such a claim proves that the cluster has lost an allocation.
@@ -196,12 +196,8 @@ impl Runner {
     /// The advice in the error of an ADD that gets no address.
     fn shortage(&self, words: &Words<'_>) -> Result<String, String> {
         let Command::Allocate(request) = self.allocate(words)? else { return Err("an ADD".into()) };
-        let lives = |node: &NodeKey| match node.name.as_str() {
-            "alive" => Some(true),
-            "dead" => Some(false),
-            _ => None,
-        };
-        let shortage = self.state.shortage(&request, 0, lives).ok_or("no such pool")?;
+        let is_silent = |node: &NodeKey| node.name == "dead";
+        let shortage = self.state.shortage(&request, 0, is_silent).ok_or("no such pool")?;
         Ok(format!("{shortage} [{}]", shortage.remedy()))
     }
 
