@@ -52,13 +52,15 @@ pub(crate) struct Check {
 impl Check {
     /// A check without findings. Without a summary, there was nothing to look at.
     pub(crate) fn new(check: &'static str, summary: Option<String>) -> Check {
-        let status = if summary.is_some() { Severity::Ok } else { Severity::Unknown };
-        Check {
-            check,
-            status,
-            summary: summary.unwrap_or_else(|| "not checked".to_owned()),
-            findings: Vec::new(),
+        match summary {
+            Some(summary) => Check { check, status: Severity::Ok, summary, findings: Vec::new() },
+            None => Check::unknown(check, "not checked"),
         }
+    }
+
+    /// A check whose result is not known, and why.
+    pub(crate) fn unknown(check: &'static str, why: &str) -> Check {
+        Check { check, status: Severity::Unknown, summary: why.to_owned(), findings: Vec::new() }
     }
 
     /// Adds a finding, if it has subjects.
@@ -130,9 +132,12 @@ impl View for Diagnosis {
             vec![grid(style, ["CHECK", "STATUS", "SUMMARY"], self.checks.iter().map(row), "")];
         paragraphs.extend(self.findings().iter().map(|finding| finding.paragraph(style)));
         if self.healthy {
-            let is_all_ok = self.checks.iter().all(|check| check.status == Severity::Ok);
-            paragraphs
-                .push(if is_all_ok { "All is well." } else { "No problem was found." }.to_owned());
+            let has = |status| self.checks.iter().any(|check| check.status == status);
+            paragraphs.push(String::from(match (has(Severity::Unknown), has(Severity::Note)) {
+                (true, _) => "Nothing was found, but not everything could be checked.",
+                (false, true) => "No problem was found.",
+                (false, false) => "All is well.",
+            }));
         }
         paragraphs.join("\n\n")
     }

@@ -361,10 +361,12 @@ async fn doctor_and_bundle_work_while_the_replicas_die() -> Result<()> {
         anyhow::Ok(report)
     })
     .await?;
-    assert!(
-        report["checks"].as_array().unwrap().iter().all(|check| check["status"] == "ok"),
-        "{report:#}"
-    );
+    let not_ok =
+        report["checks"].as_array().unwrap().iter().filter(|check| check["status"] != "ok");
+    let not_ok: Vec<_> = not_ok.map(|check| json!([check["check"], check["status"]])).collect();
+    let no_agent_has_reported =
+        ["agents", "spools", "ledgers"].map(|check| json!([check, "unknown"]));
+    assert_eq!(not_ok, no_agent_has_reported, "{report:#}");
     let status = cluster.status(0).await?;
     assert!(status.certificate_expires_s.min(status.authority_expires_s) > status.wall_ms / 1_000);
 

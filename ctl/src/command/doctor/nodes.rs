@@ -27,13 +27,8 @@ pub(super) fn of_agents(
 
 /// The sum of a number over all nodes; `None` if no agent has reported.
 fn total(survey: &Survey, number: impl Fn(&AgentStatus) -> u64) -> Option<u64> {
-    let agents = survey.agents.as_ref()?;
-    let sum = agents
-        .iter()
-        .filter_map(|agent| agent.status.as_ref())
-        .map(number)
-        .reduce(u64::saturating_add);
-    sum.or(agents.is_empty().then_some(0))
+    let statuses = survey.agents.iter().flatten().filter_map(|agent| agent.status.as_ref());
+    statuses.map(number).reduce(u64::saturating_add)
 }
 
 pub(super) fn agents(survey: &Survey) -> Check {
@@ -41,10 +36,12 @@ pub(super) fn agents(survey: &Survey) -> Check {
     let reports = |agent: &&AgentInfo| agent.status.is_some() && agent.age_ms < OUTDATED_MS;
     let missed =
         survey.agents.iter().flatten().filter(|agent| agent.has_addresses && !reports(agent));
-    let summary = survey.agents.as_ref().map(|all| {
-        let reporting = all.iter().filter(reports).count();
-        format!("{reporting} of {} report", reporting + missed.clone().count())
-    });
+    let reporting = survey.agents.iter().flatten().filter(reports).count();
+    let check = match reporting + missed.clone().count() {
+        _ if survey.agents.is_none() => Check::new("agents", None),
+        0 => Check::unknown("agents", "none has reported yet"),
+        all => Check::new("agents", Some(format!("{reporting} of {all} report"))),
+    };
     let (silent, awaited): (Vec<_>, Vec<_>) = missed.partition(|agent| agent.age_ms >= OUTDATED_MS);
     let silent = silent
         .into_iter()
@@ -64,7 +61,7 @@ pub(super) fn agents(survey: &Survey) -> Check {
         (replicas_known < replicas_expected)
             .then(|| format!("{replicas_known} of {replicas_expected}"))
     });
-    Check::new("agents", summary)
+    check
         .find(Warning, "Nodes hold addresses, and their agents are silent.", SILENT, silent)
         .find(
             Warning,
