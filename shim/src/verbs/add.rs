@@ -386,6 +386,15 @@ impl Call {
 
 /// The result to print: the assigned addresses in the order of the slots, then the static ones.
 fn result_of(addressing: &Addressing, addresses: &[v1::Address]) -> Result<AddResult, Failure> {
+    if addresses.is_empty() && !addressing.slots.is_empty() {
+        let text = "a recovery found that another container has the address of this one";
+        return Err(failure::of_node(
+            "ADDRESS_TAKEN",
+            &addressing.label(),
+            "restart the pod",
+            &text,
+        ));
+    }
     let mut result = AddResult::default();
     for address in addresses {
         let net = parse_cidr(&address.cidr).ok_or_else(|| malformed("address", &address.cidr))?;
@@ -475,5 +484,12 @@ mod tests {
         let result = result_of(&addressing, &addresses).unwrap();
         assert_eq!((result.dns.domain.as_str(), result.dns.nameservers.len()), ("ours", 0));
         assert!(result_of(&addressing, &[address("nonsense", "")]).is_err());
+    }
+
+    #[test]
+    fn a_pod_that_lost_its_address_in_a_recovery_is_to_be_restarted() {
+        let addressing = Addressing { slots: vec![v1::Slot::default()], ..Addressing::default() };
+        let failure = result_of(&addressing, &[]).unwrap_err();
+        assert!(failure.msg.contains("restart the pod"), "{failure:?}");
     }
 }
