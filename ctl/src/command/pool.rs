@@ -13,7 +13,7 @@ use crate::output;
 use crate::session::Session;
 use crate::view::Deleted;
 use crate::view::apply::FileVersion;
-use crate::view::pool::{Pool, PoolFile};
+use crate::view::pool::{Pool, PoolChanged, PoolFile};
 
 pub(super) use drain::warn_about_outsiders;
 
@@ -32,22 +32,28 @@ enum PoolError {
 pub(super) async fn run(session: &Session, command: PoolCommand) -> Result<()> {
     match command {
         PoolCommand::List { space } => list(session, space.unwrap_or_default()).await,
-        PoolCommand::Show(pool) => show(session, get(session, &pool.space, &pool.name).await?),
+        PoolCommand::Show(PoolName { space, name }) => {
+            output::write(session.output, &PoolFile::from(get(session, &space, &name).await?))
+        }
         PoolCommand::Map(arguments) => map::run(session, arguments).await,
         PoolCommand::Trend(arguments) => map::trend(session, arguments).await,
         PoolCommand::Create { name, space, cidr, fields } => {
             create(session, space, name, cidr, fields).await
         }
         PoolCommand::Update { pool, cidr, fields } => update(session, &pool, cidr, fields).await,
-        PoolCommand::Disable(pool) => show(session, set_disabled(session, &pool, true).await?),
-        PoolCommand::Enable(pool) => show(session, set_disabled(session, &pool, false).await?),
+        PoolCommand::Disable(pool) => {
+            show(session, "disabled", set_disabled(session, &pool, true).await?)
+        }
+        PoolCommand::Enable(pool) => {
+            show(session, "enabled", set_disabled(session, &pool, false).await?)
+        }
         PoolCommand::Drain { pool, wait } => drain::run(session, &pool, wait).await,
         PoolCommand::Delete(PoolName { name, space }) => delete(session, space, name).await,
     }
 }
 
-fn show(session: &Session, pool: v1::PoolStatus) -> Result<()> {
-    output::write(session.output, &PoolFile::from(pool))
+fn show(session: &Session, verb: &'static str, pool: v1::PoolStatus) -> Result<()> {
+    output::write(session.output, &PoolChanged { pool: pool.into(), verb })
 }
 
 async fn list(session: &Session, space: String) -> Result<()> {
@@ -86,7 +92,7 @@ async fn create(
     let request = v1::CreatePoolRequest { spec: Some(spec) };
     let answer = session.client.create_pool(request, session.budget()).await;
     let pool = answer.map_err(Error::call(what))?.pool.ok_or(Error::Incomplete("pool"))?;
-    show(session, pool)
+    show(session, "created", pool)
 }
 
 async fn update(
@@ -113,7 +119,7 @@ async fn update(
     }
     let after = replace(session, &before, spec.clone()).await?;
     let has_outsiders = after.usage.as_ref().is_some_and(|usage| usage.outside > 0);
-    show(session, after)?;
+    show(session, "updated", after)?;
     note_if_widened(old, &spec);
     if has_outsiders {
         warn_about_outsiders(session, pool).await;

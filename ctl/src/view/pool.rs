@@ -140,3 +140,27 @@ impl View for PoolFile {
         fields(style, rows.map(|(name, text)| (name, Value::Plain(text))).chain(usage.rows()))
     }
 }
+
+/// A pool after a change. Programs and `-o wide` get all of it.
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+pub(crate) struct PoolChanged {
+    pub(crate) pool: PoolFile,
+    /// What was done, such as "created".
+    #[serde(skip)]
+    pub(crate) verb: &'static str,
+}
+
+impl View for PoolChanged {
+    fn table(&self, style: Style) -> String {
+        if style.wide {
+            return self.pool.table(style);
+        }
+        let Pool { settings: Settings { space, name, cidr, .. }, usage, .. } = &self.pool.pool;
+        let (used, capacity) = (usage.allocated, short(&usage.capacity_text));
+        let verb = self.verb;
+        escape(&format!(
+            "pool {space}:{name} {verb}: {cidr}, {used} of {capacity} addresses in use"
+        ))
+    }
+}
