@@ -80,7 +80,8 @@ impl FromStr for Endpoint {
 
     fn from_str(text: &str) -> Result<Endpoint, ParseError> {
         let (name, address) = text.split_once('=').unwrap_or((text, text));
-        let endpoint = Endpoint { name: name.to_owned(), address: address.to_owned() };
+        let endpoint =
+            Endpoint { name: name.trim().to_owned(), address: address.trim().to_owned() };
         endpoint.check()?;
         Ok(endpoint)
     }
@@ -112,6 +113,7 @@ mod tests {
         }
         let bare = parse("127.0.0.1:7400").unwrap();
         assert_eq!(bare.name, bare.address);
+        assert_eq!(parse(" q1 = h:1\r\n"), parse("q1=h:1"));
     }
 
     #[test]

@@ -172,7 +172,7 @@ pub(crate) enum Error {
         space: Option<String>,
     },
     /// A call failed.
-    #[error("{what}: {source}")]
+    #[error("{}: {source}", outcome(what, source))]
     Call {
         /// What was not done, as the beginning of a sentence.
         what: String,
@@ -263,10 +263,19 @@ pub(crate) enum Error {
     Json(#[from] serde_json::Error),
     /// The result cannot be written as YAML.
     #[error("cannot write the result as YAML: {0}")]
-    Yaml(#[from] serde_norway::Error),
+    Yaml(#[from] quorate_shim::formats::yaml::WriteError),
     /// The async runtime cannot start.
     #[error("cannot start: {0}")]
     Runtime(#[source] io::Error),
+}
+
+/// What was not done. If it may have been done, the message must not begin with the opposite.
+fn outcome(what: &str, error: &CallError) -> String {
+    let done = what.replace(" was not ", " was ").replace(" were not ", " were ");
+    match error.effect {
+        Effect::Unknown if done != what => format!("it is unknown whether {done}"),
+        _ => what.to_owned(),
+    }
 }
 
 /// A result of this program.
@@ -277,6 +286,16 @@ impl Error {
     pub(crate) fn call(what: impl Into<String>) -> impl FnOnce(CallError) -> Error {
         let what = what.into();
         |source| Error::Call { what, source, remedy: None }
+    }
+
+    /// The same for a call that may be a dry run, which changes nothing even if it gets no answer.
+    pub(crate) fn call_or_dry_run(what: &str, dry_run: bool) -> impl FnOnce(CallError) -> Error {
+        move |mut source| {
+            if dry_run && source.effect == Effect::Unknown {
+                source.effect = Effect::NotProposed;
+            }
+            Error::call(what)(source)
+        }
     }
 
     /// The error that a command has a type of its own for.

@@ -6,13 +6,14 @@ mod list;
 use std::io::IsTerminal as _;
 
 use comfy_table::{Attribute, Color, Table, presets};
+use quorate_shim::formats::yaml;
 use serde::Serialize;
 
 use crate::cli::Format;
 use crate::error::Result;
 use crate::text::{escape_json, is_invisible};
 
-pub(crate) use cell::{Cell, Column};
+pub(crate) use cell::{Cell, Column, restored};
 pub(crate) use list::{List, Row};
 
 /// Width of a table, unless the terminal is wider.
@@ -61,7 +62,7 @@ pub(crate) fn json(view: &impl Serialize) -> Result<String> {
 
 /// Falls back to JSON, which is YAML too, for invisible characters: the YAML writer does not escape them.
 fn yaml(view: &impl View) -> Result<String> {
-    let text = serde_norway::to_string(view)?;
+    let text = yaml::write(view)?;
     if text.contains(is_invisible) { json(view) } else { Ok(text) }
 }
 
@@ -72,6 +73,8 @@ pub(crate) struct Style {
     headers: bool,
     /// With all columns, however wide that is.
     pub(crate) wide: bool,
+    /// Whether names and columns give way to the width. In a pipe they do not, so that `grep` finds them.
+    must_fit: bool,
     /// Columns of the terminal.
     pub(crate) width: usize,
 }
@@ -79,13 +82,15 @@ pub(crate) struct Style {
 impl Style {
     /// For a table that does not go to stdout.
     pub(crate) const PLAIN: Style =
-        Style { colour: false, headers: true, wide: false, width: WIDTH };
+        Style { colour: false, headers: true, wide: false, must_fit: false, width: WIDTH };
 
     /// Colours on a terminal, unless `NO_COLOR` is set (<https://no-color.org>).
     fn of_stdout(output: Output) -> Style {
         let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        let is_terminal = std::io::stdout().is_terminal();
         Style {
-            colour: !unwanted && std::io::stdout().is_terminal(),
+            colour: !unwanted && is_terminal,
+            must_fit: is_terminal && output.format == Format::Table,
             headers: output.headers,
             wide: output.format == Format::Wide,
             width: Table::new().width().map_or(WIDTH, usize::from).max(WIDTH),

@@ -1,11 +1,12 @@
 //! Wall-clock times: in UTC for programs, in the local time zone for people.
 
-use jiff::civil::{DateTime, Time};
+mod read;
+
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
 use quorate_tls::Moment;
 
-use crate::cli::parse::{self, ParseError};
+pub(crate) use read::parse;
 
 /// Milliseconds since 1970.
 pub(crate) fn now_ms() -> u64 {
@@ -21,34 +22,6 @@ pub(crate) fn local(ms: u64) -> String {
     }
 }
 
-/// Reads a time as milliseconds since 1970: `2026-12-21 14:03` or `14:03` in the local time zone, RFC 3339, or `2h` for
-/// two hours ago.
-pub(crate) fn parse(text: &str) -> Result<u64, ParseError> {
-    parse_at(text, &Zoned::now())
-}
-
-fn parse_at(text: &str, now: &Zoned) -> Result<u64, ParseError> {
-    let text =
-        text.trim().to_lowercase().replace(" utc", "z").replace(" +", "+").replace(" -", "-");
-    let time = if text == "now" {
-        now.timestamp()
-    } else if let Ok(ago) = parse::duration(text.trim_end_matches(" ago")) {
-        now.timestamp().checked_sub(ago).unwrap_or(Timestamp::MIN)
-    } else if let Ok(time) = text.parse() {
-        time
-    } else {
-        let today = || Some(now.date().to_datetime(text.parse::<Time>().ok()?));
-        // A time of day with an offset or without a colon would be read as another time than was meant.
-        let is_time_of_day = text.contains(':') && !text.contains(['+', '-']);
-        let civil = if is_time_of_day { today() } else { text.parse::<DateTime>().ok() };
-        let time = now.time_zone().to_ambiguous_timestamp(civil.ok_or(ParseError::Time)?);
-        let error = if time.is_ambiguous() { ParseError::ClocksChanged } else { ParseError::Time };
-        time.unambiguous().or(Err(error))?
-    };
-    // Requests take 0 for "not set".
-    Ok(time.as_millisecond().max(1).unsigned_abs())
-}
-
 /// Formats milliseconds since 1970 as `2026-01-31T12:00:00.000Z`. `None` for 0, which means unknown.
 pub(crate) fn rfc3339(ms: u64) -> Option<String> {
     if ms == 0 {
@@ -61,35 +34,6 @@ pub(crate) fn rfc3339(ms: u64) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn times_are_read_as_people_write_them() {
-        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = "2026-12-21T15:03:00Z".parse::<Timestamp>().unwrap().to_zoned(zone);
-        for text in [
-            "2026-12-21 14:03",
-            "2026-12-21T14:03:00",
-            "14:03",
-            "2h",
-            "120m ago",
-            "2026-12-21T13:03:00.000Z",
-            "2026-12-21 13:03 UTC",
-            "2026-12-21 08:03:00 -0500",
-        ] {
-            assert_eq!(
-                parse_at(text, &now).map(rfc3339),
-                Ok(Some("2026-12-21T13:03:00.000Z".into())),
-                "{text}"
-            );
-        }
-        for text in ["", "21.12.2026", "2026-02-30", "14", "14:03+05:00", "soon"] {
-            assert_eq!(parse_at(text, &now), Err(ParseError::Time), "{text}");
-        }
-        for text in ["2026-10-25 02:30", "2026-03-29 02:30"] {
-            assert_eq!(parse_at(text, &now), Err(ParseError::ClocksChanged), "{text}");
-        }
-        assert_eq!(parse_at("99999999d", &now), Ok(1));
-    }
 
     #[test]
     fn known_moments() {

@@ -15,6 +15,8 @@ mod find;
 mod inspect;
 #[path = "commands/pools.rs"]
 mod pools;
+#[path = "commands/tables.rs"]
+mod tables;
 
 use fake::{Ended, Replica, quoratectl, snapshot};
 use quorate_client::Reason;

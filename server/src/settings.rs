@@ -199,9 +199,12 @@ pub struct PeerAddress {
 }
 
 fn parse_peer(text: &str) -> Result<PeerAddress, String> {
-    match text.split_once('=') {
+    match text.split_once('=').map(|(name, address)| (name.trim(), address.trim())) {
         Some((name, address)) if !name.is_empty() && address.contains(':') => {
             Ok(PeerAddress { name: name.to_owned(), address: address.to_owned() })
+        }
+        _ if text.trim().is_empty() => {
+            Err("the list has an empty entry: remove the spare comma".to_owned())
         }
         _ => Err(format!("{text:?} is not NAME=HOST:PORT, such as quorate-0=127.0.0.1:7600")),
     }

@@ -16,6 +16,7 @@
 //!   for the node's agent.
 //! - [`call_summary`]: the outcome of a call, for the log and, as a [`notice`], for the agent.
 //! - [`validate`]: `quorate validate`, which explains a configuration without a cluster.
+//! - [`formats`]: files, YAML and durations, as all programs for operators read them.
 //! - [`program`]: the binary; [`stdin`], [`log`], [`about`]: its input, log and help text.
 //!
 //! Deliberately absent: daemons, the Kubernetes API, and any decision about which address to assign, which is the
@@ -33,6 +34,7 @@ pub mod deliver;
 pub mod durable;
 pub mod epoch;
 pub mod failure;
+pub mod formats;
 pub mod imported;
 pub mod kernel;
 pub mod ledger;

@@ -72,9 +72,11 @@ pages! {
     pools
     replicas
     rescue_pod
+    spreadsheets
     takeover
     uninstall
     upgrade
+    values
     whereabouts_script
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quorate_shim::formats::yaml;
 use serde::{Deserialize, Serialize};
 
 use super::authority::Issued;
@@ -62,7 +63,7 @@ pub(crate) fn manifests(
         let metadata = Metadata { name, namespace, labels };
         let secret = Secret { api_version: "v1", kind: "Secret", metadata, r#type, string_data };
         text.push_str("---\n");
-        text.push_str(&serde_norway::to_string(&secret)?);
+        text.push_str(&yaml::write(&secret)?);
         Ok(())
     };
     add(SERVER_SECRET, "Opaque", server)?;
@@ -87,7 +88,7 @@ pub(crate) struct ExistingSecrets {
 }
 
 /// Reads a file that [`manifests`] wrote. Someone may have edited it: reading stops at the first document that is not a
-/// Secret, because the parser returns the same error for ever if the text is not YAML.
+/// Secret.
 pub(crate) fn existing(text: &str) -> ExistingSecrets {
     #[derive(Deserialize)]
     struct Known {
@@ -99,8 +100,8 @@ pub(crate) fn existing(text: &str) -> ExistingSecrets {
         namespace: String,
     }
     let mut existing = ExistingSecrets::default();
-    for document in serde_norway::Deserializer::from_str(text) {
-        let Ok(Known { metadata }) = Known::deserialize(document) else { break };
+    for document in yaml::stream(&mut text.as_bytes()) {
+        let Ok(Known { metadata }) = document else { break };
         existing.admin |= metadata.name == ADMIN_SECRET;
         existing.namespace.get_or_insert(metadata.namespace);
     }

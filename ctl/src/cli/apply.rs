@@ -10,8 +10,8 @@ use clap::builder::NonEmptyStringValueParser;
 /// The command makes all changes or none, and shows them as a diff. A setting that the file leaves out gets its
 /// default. Pools and reservations that are not in the file stay, unless you give --prune.
 ///
-/// The file is YAML or JSON. quoratectl pool list -o yaml writes one, and docs/operate/declare.md in the manual
-/// explains its keys.
+/// The file is YAML or JSON, or CSV with reservations. quoratectl pool list -o yaml writes one, and
+/// docs/operate/declare.md in the manual explains its keys and columns.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:

@@ -96,6 +96,9 @@ pub(crate) struct ReleaseArgs {
     /// The holder, as NAMESPACE/NAME of its pod, or at least 12 characters of its container id. Confirms the release
     #[arg(long, value_name = "HOLDER")]
     pub(crate) owner: Option<String>,
+    /// Do not ask. Prefer --owner, which also checks that the address has not changed hands
+    #[arg(short, long)]
+    pub(crate) yes: bool,
     /// Release it at once, although the agent has not found the container to be gone
     #[arg(long)]
     pub(crate) force: bool,

@@ -1,20 +1,22 @@
 //! Parsers for single values of the command line.
 
+mod address;
+
 use std::net::IpAddr;
-use std::time::Duration;
 
 use ipnet::IpNet;
 use quorate_proto::v1;
+use quorate_shim::formats::duration;
+
+pub(crate) use address::{OrNone, Range, Route, address, cidr, exclusion, host, range, route};
+pub(crate) use quorate_shim::formats::duration::parse as duration;
 
 /// Why a value is wrong. clap puts the option and the value before the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ParseError {
-    /// Not a number and a unit.
-    #[error("write a whole number and a unit: 500ms, 5s, 2m or 1h")]
-    Duration,
-    /// More milliseconds than fit into 64 bits.
-    #[error("the duration is too long; write a smaller one, such as 24h")]
-    DurationTooLong,
+    /// A time in the past whose duration is wrong.
+    #[error(transparent)]
+    Duration(#[from] duration::Error),
     /// Neither a time nor a duration.
     #[error(
         "write a time as '2026-12-21 14:03' (local), 2026-12-21T13:03:00Z, or 2h for two hours ago"
@@ -23,6 +25,14 @@ pub(crate) enum ParseError {
     /// A local time that was skipped, or happened twice.
     #[error("the clocks were changed in that hour: add the offset from UTC, such as +01:00")]
     ClocksChanged,
+    /// A time with the abbreviation of a time zone, which can stand for several.
+    #[error(
+        "the time zone {0} is not that of this machine: write its offset from UTC, such as +01:00"
+    )]
+    Zone(String),
+    /// Not an address.
+    #[error("write one address, such as 10.20.0.7 or fd00::7")]
+    Address,
     /// Not an address with a prefix length.
     #[error("write a network as ADDRESS/LENGTH, such as 10.20.0.0/16")]
     Cidr,
@@ -36,7 +46,7 @@ pub(crate) enum ParseError {
     #[error("write a route as DESTINATION/LENGTH or DESTINATION/LENGTH,GATEWAY")]
     Route,
     /// Not an address, or two joined by a dash.
-    #[error("write one address or FIRST-LAST, such as 10.20.0.8-10.20.0.15")]
+    #[error("write one address, a network or FIRST-LAST, such as 10.20.0.8-10.20.0.15")]
     Range,
     /// The end of a range is before its start, or of the other IP version.
     #[error("{last} must not be before {first}, and must be of the same IP version")]
@@ -59,112 +69,6 @@ pub(crate) enum ParseError {
 
 /// So many hexadecimal digits were meant to be an id of `/etc/machine-id`.
 const SHORTEST_TYPING_ERROR: usize = 16;
-
-/// A whole number with the unit ms, s, m, h or d.
-pub(crate) fn duration(text: &str) -> Result<Duration, ParseError> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let factor = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(ParseError::Duration),
-    };
-    if number.is_empty() {
-        return Err(ParseError::Duration);
-    }
-    // These are all digits, so only the size can be wrong.
-    let number: u64 = number.parse().map_err(|_too_large| ParseError::DurationTooLong)?;
-    let ms = number.checked_mul(factor).ok_or(ParseError::DurationTooLong)?;
-    Ok(Duration::from_millis(ms))
-}
-
-/// A network without host bits.
-pub(crate) fn cidr(text: &str) -> Result<IpNet, ParseError> {
-    let Ok(net) = text.parse::<IpNet>() else { return Err(ParseError::Cidr) };
-    if net.addr() == net.network() { Ok(net) } else { Err(ParseError::HostBits(net.trunc())) }
-}
-
-/// An address or a network in its usual notation; empty for "none".
-pub(crate) fn exclusion(text: &str) -> Result<String, ParseError> {
-    if text.is_empty() {
-        return Ok(String::new());
-    }
-    if let Ok(address) = text.parse::<IpAddr>() {
-        return Ok(address.to_string());
-    }
-    match cidr(text) {
-        Ok(net) => Ok(net.to_string()),
-        Err(error @ ParseError::HostBits(_)) => Err(error),
-        Err(_) => Err(ParseError::Exclusion),
-    }
-}
-
-/// A value, or `None` if the text is empty, which clears a setting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct OrNone<T>(pub(crate) Option<T>);
-
-/// A route of a pool.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Route {
-    pub(crate) dst: IpNet,
-    pub(crate) gw: Option<IpAddr>,
-}
-
-/// `DST` or `DST,GW`.
-pub(crate) fn route(text: &str) -> Result<OrNone<Route>, ParseError> {
-    if text.is_empty() {
-        return Ok(OrNone(None));
-    }
-    let (dst, gw) = match text.split_once(',') {
-        Some((dst, gw)) => (dst, Some(gw)),
-        None => (text, None),
-    };
-    let dst = match cidr(dst) {
-        Ok(dst) => dst,
-        Err(error @ ParseError::HostBits(_)) => return Err(error),
-        Err(_) => return Err(ParseError::Route),
-    };
-    match gw.map(str::parse).transpose() {
-        Ok(gw) => Ok(OrNone(Some(Route { dst, gw }))),
-        Err(_) => Err(ParseError::Route),
-    }
-}
-
-/// An address.
-pub(crate) fn address(text: &str) -> Result<OrNone<IpAddr>, std::net::AddrParseError> {
-    if text.is_empty() {
-        Ok(OrNone(None))
-    } else {
-        text.parse().map(|address| OrNone(Some(address)))
-    }
-}
-
-/// A range of addresses of one family, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Range {
-    pub(crate) first: IpAddr,
-    pub(crate) last: IpAddr,
-}
-
-/// An address, also with the prefix length that an interface has.
-pub(crate) fn host(text: &str) -> Result<IpAddr, std::net::AddrParseError> {
-    text.parse::<IpNet>().map_or_else(|_| text.parse(), |interface| Ok(interface.addr()))
-}
-
-/// `ADDRESS` or `FIRST-LAST`.
-pub(crate) fn range(text: &str) -> Result<Range, ParseError> {
-    let (first, last) = text.split_once('-').unwrap_or((text, text));
-    let (Ok(first), Ok(last)) = (first.parse::<IpAddr>(), last.parse::<IpAddr>()) else {
-        return Err(ParseError::Range);
-    };
-    if first.is_ipv4() != last.is_ipv4() || last < first {
-        return Err(ParseError::RangeOrder { first, last });
-    }
-    Ok(Range { first, last })
-}
 
 /// `CLUSTER/NODE`.
 pub(crate) fn node(text: &str) -> Result<(String, String), ParseError> {
@@ -229,58 +133,6 @@ pub(crate) fn machine_id(text: &str) -> Result<String, ParseError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn durations_have_units() {
-        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(duration("5s"), Ok(Duration::from_secs(5)));
-        assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        assert_eq!(duration("1h"), Ok(Duration::from_secs(3600)));
-        for text in ["", "5", "s", "5 s", "-1s", "1.5s", "5w"] {
-            assert_eq!(duration(text), Err(ParseError::Duration), "{text}");
-        }
-        for text in ["99999999999999999999s", "18446744073709551615h"] {
-            assert_eq!(duration(text), Err(ParseError::DurationTooLong), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_network_has_no_host_bits() {
-        assert_eq!(cidr("10.20.0.0/16").unwrap().to_string(), "10.20.0.0/16");
-        assert_eq!(cidr("FD00::/64").unwrap().to_string(), "fd00::/64");
-        assert_eq!(cidr("10.20.0.0"), Err(ParseError::Cidr));
-        let error = cidr("10.20.3.4/16").unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "the address has host bits; write the network as 10.20.0.0/16"
-        );
-    }
-
-    #[test]
-    fn exclusions_routes_and_ranges() {
-        assert_eq!(exclusion("10.0.0.1"), Ok("10.0.0.1".into()));
-        assert_eq!(exclusion("10.0.0.0/30"), Ok("10.0.0.0/30".into()));
-        assert_eq!(exclusion("10.0.0.0-3"), Err(ParseError::Exclusion));
-        assert!(matches!(exclusion("10.0.0.1/30"), Err(ParseError::HostBits(_))));
-
-        assert_eq!(route("0.0.0.0/0").unwrap().0.unwrap().gw, None);
-        let with = route("10.1.0.0/16,10.0.0.9").unwrap().0.unwrap();
-        assert_eq!(with.gw.unwrap().to_string(), "10.0.0.9");
-        assert_eq!(route(""), Ok(OrNone(None)));
-        assert_eq!(address(""), Ok(OrNone(None)));
-        assert_eq!(route("10.1.0.0/16,"), Err(ParseError::Route));
-        assert_eq!(route("default"), Err(ParseError::Route));
-
-        let one = range("10.0.0.7").unwrap();
-        assert_eq!(one.first, one.last);
-        assert_eq!(range("fd00::1-fd00::2").unwrap().last.to_string(), "fd00::2");
-        for text in ["10.0.0.2-10.0.0.1", "10.0.0.1-fd00::1"] {
-            assert!(matches!(range(text), Err(ParseError::RangeOrder { .. })), "{text}");
-        }
-        for text in ["", "-", "10.0.0.1-", "10.0.0.1-2"] {
-            assert_eq!(range(text), Err(ParseError::Range), "{text}");
-        }
-    }
 
     #[test]
     fn pairs_have_one_slash() {

@@ -26,7 +26,7 @@ pub(crate) enum ReservationCommand {
 Example:
   quoratectl reservation create 10.20.0.20 --identity shop/db-0")]
     Create {
-        /// One address, or a range such as 10.20.0.8-10.20.0.15
+        /// One address, a range such as 10.20.0.8-10.20.0.15, or a network such as 10.20.0.8/29
         #[arg(value_parser = parse::range, value_name = "ADDRESS|FIRST-LAST")]
         range: parse::Range,
         /// Address space of the reservation

@@ -1,8 +1,9 @@
 //! `quoratectl apply`
 
-mod expansion;
+mod document;
 mod file;
 mod objects;
+mod table;
 
 use std::collections::BTreeSet;
 
@@ -22,10 +23,7 @@ use crate::view::apply::Diff;
 pub(super) async fn run(session: &Session, arguments: ApplyArgs) -> Result<()> {
     let ApplyArgs { files, dry_run, prune, if_diff } = arguments;
     let if_diff = if_diff.unwrap_or_default();
-    let mut request = v1::ApplyPoolsRequest { dry_run, prune, if_diff, ..Default::default() };
-    for path in &files {
-        file::read(path, &mut request)?;
-    }
+    let request = v1::ApplyPoolsRequest { dry_run, prune, if_diff, ..file::read(&files)? };
     let answer = apply(session, request.clone()).await?;
     let changes = answer.pools.clone();
     output::write(session.output, &Diff::new(answer, dry_run))?;
@@ -77,9 +75,10 @@ pub(super) async fn apply(
     session: &Session,
     mut request: v1::ApplyPoolsRequest,
 ) -> Result<v1::ApplyPoolsResponse> {
-    let send = async |request| {
+    let send = async |request: v1::ApplyPoolsRequest| {
+        let failed = Error::call_or_dry_run("the file was not applied", request.dry_run);
         let answer = session.client.apply_pools(request, session.budget()).await;
-        answer.map_err(Error::call("the file was not applied"))
+        answer.map_err(failed)
     };
     if !request.dry_run && request.if_diff.is_empty() {
         let diff = send(v1::ApplyPoolsRequest { dry_run: true, ..request.clone() }).await?;

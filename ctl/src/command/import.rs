@@ -152,7 +152,8 @@ pub(super) async fn send(
             .client
             .import(v1::ImportRequest { attachments, dry_run }, session.budget())
             .await;
-        let results = answer.map_err(Error::call("addresses were not imported"))?.results;
+        let results =
+            answer.map_err(Error::call_or_dry_run("addresses were not imported", dry_run))?.results;
         if results.len() != part.len() {
             return Err(Error::Incomplete("result for every address"));
         }

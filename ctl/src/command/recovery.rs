@@ -1,9 +1,11 @@
 //! `quoratectl recovery …`
 
-use std::io::Read as _;
+use std::io;
 use std::path::Path;
 
+use quorate_proto::limits::MAX_NODES;
 use quorate_proto::v1;
+use quorate_shim::formats::file::{self, Limited};
 
 use super::handovers::WATCHING_VERSION;
 use super::{node, print_note};
@@ -13,6 +15,9 @@ use crate::error::{Error, Result};
 use crate::output;
 use crate::session::Session;
 use crate::view::{Message, Recovery};
+
+/// Largest list of nodes in MiB.
+const MAX_LIST_MIB: u64 = 16;
 
 pub(super) async fn run(session: &Session, command: RecoveryCommand) -> Result<()> {
     match command {
@@ -98,14 +103,8 @@ async fn standing(session: &Session) -> Result<(bool, u32)> {
 /// Reads a list with one node on each line. `#` begins a comment.
 fn read_list(path: &Path) -> Result<Vec<v1::Node>> {
     let failed = |source| Error::File { path: path.to_owned(), source };
-    let text = if path == Path::new("-") {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).map_err(failed)?;
-        text
-    } else {
-        std::fs::read_to_string(path).map_err(failed)?
-    };
-    let lines = text.trim_start_matches('\u{feff}').lines().enumerate();
+    let text = file::open(path, MAX_LIST_MIB).and_then(Limited::into_text).map_err(failed)?;
+    let lines = text.lines().enumerate();
     let lines = lines.map(|(at, line)| (at, line.split('#').next().unwrap_or_default().trim()));
     let node = |(at, line): (usize, &str)| match parse::node(line) {
         Ok((cluster, name)) => Ok(v1::Node { cluster, name }),
@@ -115,5 +114,10 @@ fn read_list(path: &Path) -> Result<Vec<v1::Node>> {
             problem: problem.to_string(),
         }),
     };
-    lines.filter(|(_, line)| !line.is_empty()).map(node).collect()
+    let lines = lines.filter(|(_, line)| !line.is_empty());
+    let nodes: Vec<_> = lines.take(MAX_NODES + 1).map(node).collect::<Result<_>>()?;
+    if nodes.len() > MAX_NODES {
+        return Err(failed(io::Error::other(format!("it has more than {MAX_NODES} nodes"))));
+    }
+    Ok(nodes)
 }

@@ -47,10 +47,11 @@ enum ReleaseError {
 }
 
 pub(super) async fn run(session: &Session, arguments: ReleaseArgs) -> Result<()> {
-    let ReleaseArgs { address, space, owner, force } = arguments;
+    let ReleaseArgs { address, space, owner, yes, force } = arguments;
+    let is_confirmed = yes || owner.is_some();
     let holders = holders(session, address, space).await?;
     let holder = choose(&holders, address, owner.as_deref()).map_err(Error::command)?;
-    let can_confirm = owner.is_some() || confirm::require_terminal().is_ok();
+    let can_confirm = is_confirmed || confirm::require_terminal().is_ok();
     let patience = if can_confirm && !force { PATIENCE } else { Duration::ZERO };
     let opinion = ask_agent(session, address, holder, patience).await?;
     holder.details(&opinion).lines().for_each(print_note);
@@ -58,13 +59,13 @@ pub(super) async fn run(session: &Session, arguments: ReleaseArgs) -> Result<()>
         Conclusion::MayRun if !force => return Err(Error::command(ReleaseError::MayBeInUse)),
         _ if !can_confirm => {
             return Err(Error::Usage(
-                "there is no terminal to ask on: confirm the release with --owner and the holder's name",
+                "there is no terminal to ask on: confirm the release with --owner and the holder's name, or with --yes",
             ));
         }
         Conclusion::Awaited if !force => return Err(Error::command(ReleaseError::NotChecked)),
         _ => {}
     }
-    if owner.is_none() {
+    if !is_confirmed {
         confirm::ask(
             "You confirm that this container is gone. Other pods will get its addresses.",
             &holder.name(),

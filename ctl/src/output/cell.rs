@@ -44,6 +44,8 @@ pub(crate) enum Cell {
     Whole(String),
     /// A name. If the table is too wide, it loses its middle: names of pods differ at their ends.
     Name(String),
+    /// The name of a node. A table that must fit leaves out its domain, which all nodes have in common.
+    Node(String),
     /// A sentence. If the table is too wide, it loses its end.
     Text(String),
     /// A time in milliseconds since 1970; 0 if it is unknown.
@@ -58,10 +60,11 @@ impl Cell {
         Cell::Whole(value.to_string())
     }
 
-    /// The name of a node without its domain, which all nodes have in common.
-    pub(crate) fn node(name: &str) -> Cell {
+    /// The cell for a table that must fit a terminal.
+    pub(super) fn narrowed(self) -> Cell {
+        let Cell::Node(name) = self else { return self };
         let host = name.split('.').next().filter(|host| host.contains(char::is_alphabetic));
-        Cell::Name(host.unwrap_or(name).to_owned())
+        Cell::Name(host.unwrap_or(&name).to_owned())
     }
 
     /// The time since a moment, which is 0 if it is unknown.
@@ -79,7 +82,9 @@ impl Cell {
     /// The text for people.
     pub(super) fn shown(&self) -> String {
         match self {
-            Cell::Whole(text) | Cell::Name(text) | Cell::Text(text) => or_dash(text),
+            Cell::Whole(text) | Cell::Name(text) | Cell::Node(text) | Cell::Text(text) => {
+                or_dash(text)
+            }
             Cell::Time(ms) => time::local(*ms),
             Cell::Duration(ms) => roughly(*ms),
         }
@@ -101,15 +106,31 @@ impl Cell {
     /// The field of a CSV record.
     pub(super) fn field(&self) -> String {
         match self {
-            Cell::Whole(text) | Cell::Name(text) | Cell::Text(text) => {
-                // A spreadsheet would run such a text as a formula.
-                let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']);
-                if is_formula { format!("'{}", escape(text)) } else { escape(text) }
+            Cell::Whole(text) | Cell::Name(text) | Cell::Node(text) | Cell::Text(text) => {
+                defused(&escape(text))
             }
             Cell::Time(ms) => time::rfc3339(*ms).unwrap_or_default(),
             Cell::Duration(ms) => (ms / 1_000).to_string(),
         }
     }
+}
+
+/// Whether a spreadsheet would run a cell with this text.
+fn is_formula(text: &str) -> bool {
+    text.trim_start_matches([' ', '"', '\'']).starts_with(['=', '+', '-', '@'])
+}
+
+/// Puts `'` before each formula. Where `;` separates lists, a spreadsheet starts a cell after it, and quotes do not
+/// help: they count only at the start of what it takes for a cell.
+fn defused(text: &str) -> String {
+    let mark = |part: &str| if is_formula(part) { format!("'{part}") } else { part.to_owned() };
+    text.split_inclusive(';').map(mark).collect()
+}
+
+/// The text of a field before it was [`defused`].
+pub(crate) fn restored(field: &str) -> String {
+    let unmark = |part| str::strip_prefix(part, '\'').filter(|it| is_formula(it)).unwrap_or(part);
+    field.split_inclusive(';').map(unmark).collect()
 }
 
 /// The first characters that fit into `width` columns.

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write as _};
 
+use quorate_shim::formats::yaml;
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr as _;
 
@@ -158,9 +159,9 @@ impl<R: Row> List<R> {
             if self.started || self.endless { String::new() } else { format!("{}:\n", R::KEY) };
         for row in rows {
             let (item, mark) = if self.endless {
-                (format!("---\n{}", serde_norway::to_string(row)?), "---")
+                (format!("---\n{}", yaml::write(row)?), "---")
             } else {
-                (serde_norway::to_string(&[row])?, "-")
+                (yaml::write(&[row])?, "-")
             };
             // JSON is YAML too, and escapes what the YAML writer does not.
             text += &if item.contains(is_invisible) {
@@ -188,7 +189,8 @@ impl<R: Row> List<R> {
     }
 
     fn table(&mut self, rows: &[R]) -> String {
-        let cells = |row| self.columns.iter().map(|(column, _)| (column.cell)(row)).collect();
+        let fitted = |cell: Cell| if self.style.must_fit { cell.narrowed() } else { cell };
+        let cells = |row| self.columns.iter().map(|(it, _)| fitted((it.cell)(row))).collect();
         let lines: Vec<Vec<Cell>> = rows.iter().map(cells).collect();
         for cells in &lines {
             for (cell, (_, width)) in cells.iter().zip(&mut self.columns) {
@@ -221,11 +223,7 @@ impl<R: Row> List<R> {
     /// By how much a narrow table is too wide.
     fn excess(&self) -> usize {
         let needed: usize = self.columns.iter().map(|(_, width)| width.wanted + GAP).sum();
-        if self.output.format == Format::Table {
-            needed.saturating_sub(self.style.width + GAP)
-        } else {
-            0
-        }
+        if self.style.must_fit { needed.saturating_sub(self.style.width + GAP) } else { 0 }
     }
 
     /// The widths of the columns. The widest ones shrink until a narrow table fits.
@@ -284,7 +282,7 @@ mod tests {
     }
 
     fn written(format: Format, headers: bool, pages: &[&[&str]]) -> String {
-        let style = Style { colour: false, headers, wide: false, width: 80 };
+        let style = Style { headers, must_fit: format == Format::Table, ..Style::PLAIN };
         let mut list = List::with_style(Output { format, headers }, style);
         let items =
             |page: &[&str]| page.iter().map(|name| Item((*name).to_owned())).collect::<Vec<_>>();
@@ -320,10 +318,44 @@ mod tests {
     }
 
     #[test]
+    fn only_a_terminal_gets_less_than_everything() {
+        #[derive(Serialize)]
+        struct Long;
+        impl Row for Long {
+            const KEY: &'static str = "";
+            const EMPTY: &'static str = "";
+            const COLUMNS: &'static [Column<Self>] = &[
+                Column::new("POD", |_| Cell::Name("p".repeat(100))),
+                Column::new("NODE", |_| Cell::Node("worker-1.example.org".into())),
+                Column::new("MORE", |_: &Self| Cell::whole("more")).optional(),
+            ];
+
+            fn name(&self) -> String {
+                String::new()
+            }
+        }
+        let table = |must_fit| List::inside(Style { must_fit, ..Style::PLAIN }).into_table(&[Long]);
+        assert!(
+            table(false).ends_with(&format!("{}  worker-1.example.org  more", "p".repeat(100)))
+        );
+        assert!(
+            table(true).contains('…') && table(true).ends_with("p  worker-1"),
+            "{}",
+            table(true)
+        );
+    }
+
+    #[test]
     fn names_stay_text_in_a_spreadsheet() {
-        let csv = written(Format::Csv, true, &[&["=1+1"], &["a,\"b\""]]);
+        let formulas = ["=1+1", "a;=1; @b;c", "a;\"-1"];
+        let csv = written(Format::Csv, true, &[&formulas, &["a,\"b\""]]);
         let csv = csv.replace(",fd00:1234:5678:9abc::1", "");
-        assert_eq!(csv, "pod_name,address\n'=1+1\n\"a,\"\"b\"\"\"\n");
+        let expected =
+            ["pod_name,address", "'=1+1", "a;'=1;' @b;c", r#""a;'""-1""#, r#""a,""b""""#];
+        assert_eq!(Vec::from_iter(csv.lines()), expected);
+        for text in formulas.into_iter().chain(["'=a;'b"]) {
+            assert_eq!(crate::output::restored(&Cell::whole(text).field()), text);
+        }
     }
 
     #[test]

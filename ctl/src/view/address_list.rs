@@ -62,7 +62,7 @@ impl Row for AddressEntry {
         Column::new("POOL", |row: &Self| Cell::Name(row.pool.clone().unwrap_or_default()))
             .optional(),
         Column::narrow("POD", AddressEntry::owner),
-        Column::narrow("NODE", |row| Cell::node(&row.held.attachment.node.name)),
+        Column::narrow("NODE", |row| Cell::Node(row.held.attachment.node.name.clone())),
         Column::narrow("AGE", |row| Cell::age(row.since_ms)),
         Column::wide("POD", |row| Cell::Name(row.held.pod.full_name())),
         Column::wide("CLUSTER", |row| Cell::whole(&row.held.attachment.node.cluster)),

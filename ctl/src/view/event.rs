@@ -186,7 +186,7 @@ impl Row for Event {
         Column::narrow("WHAT", Event::what),
         Column::narrow("FOR", Event::subject),
         Column::narrow("BY", |event| match (&event.actor, &event.attachment) {
-            (None, Some(attachment)) => Cell::node(&attachment.node.name),
+            (None, Some(attachment)) => Cell::Node(attachment.node.name.clone()),
             _ => event.by(),
         }),
         Column::wide("KIND", |event| Cell::whole(event.kind)),

@@ -1,10 +1,11 @@
 //! `apply`, and the verbs that change pools.
 
+use quorate_client::Reason;
 use quorate_proto::v1;
 use quorate_scripted::{Call, Server, answer};
-use tonic::Status;
+use tonic::{Code, Status};
 
-use crate::fake::{Ended, quoratectl, snapshot};
+use crate::fake::{Ended, Replica, quoratectl, snapshot};
 use crate::{addresses, against, pools, replica};
 
 /// The pools, counted by a replica of this release. The first one is disabled.
@@ -50,7 +51,7 @@ fn diff(request: v1::ApplyPoolsRequest) -> v1::ApplyPoolsResponse {
     }
 }
 
-async fn run(command: &str, file: &[u8]) -> Ended {
+pub(crate) async fn run(command: &str, file: &[u8]) -> Ended {
     let server = Server::start(|call| async move {
         let pool = Some(counted().remove(0));
         match call {
@@ -106,10 +107,9 @@ async fn numbers_diffs_and_pods_to_restart_are_shown() {
     ] {
         let Ended { code, stdout, stderr } = run(command, FILE.as_bytes()).await;
         assert_eq!(code, 0, "{command}: {stderr}");
-        assert!(
-            command.contains("-o") || stdout.lines().all(|line| line.chars().count() <= 80),
-            "{stdout}"
-        );
+        // In a pipe, a list is as wide as it needs to be.
+        let may_be_wide = command.contains("-o") || command == "pool list";
+        assert!(may_be_wide || stdout.lines().all(|line| line.chars().count() <= 80), "{stdout}");
         text += &format!("$ quoratectl {command}\n{stdout}{stderr}\n");
     }
     snapshot("pool-verbs.txt", &text);
@@ -124,6 +124,39 @@ async fn a_file_from_windows_means_the_same() {
     assert!(expected.contains("Büro"));
     for bytes in [text.as_bytes(), &utf16] {
         assert_eq!(run(command, bytes).await.stdout, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_saved_list_ends_no_drain() {
+    for (keys, is_meant) in [("", true), (", updated: {index: 7}", false)] {
+        let file = format!("{{version: 1, cidr: 10.0.0.0/24, disabled: false{keys}}}");
+        let replica = replica("leader", "q1");
+        let saved = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&saved, file).unwrap();
+        against(&replica, &["apply", "--dry-run", "-f", saved.path().to_str().unwrap()]).await;
+        let is_sent = replica.asked().concat().contains("disabled: Some(false)");
+        assert_eq!(is_sent, is_meant, "{:?}", replica.asked());
+    }
+}
+
+#[tokio::test]
+async fn a_change_without_an_answer_is_not_called_undone() {
+    let refusal = Some((Code::Unavailable, Reason::NoMajority, "no majority answered"));
+    let replica = Replica { refusal, ..replica("leader", "q1") };
+    let saved = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&saved, FILE).unwrap();
+    let apply = ["apply", "-f", saved.path().to_str().unwrap()];
+    for (arguments, start) in [
+        (
+            &[&apply[..], &["--if-diff", "00c0ffee"]].concat()[..],
+            "it is unknown whether the file was applied",
+        ),
+        (&apply, "the file was not applied"),
+        (&["pool", "delete", "prod"], "it is unknown whether pool default:prod was deleted"),
+    ] {
+        let ended = against(&replica, &[arguments, &["--timeout", "2s"]].concat()).await;
+        assert!(ended.stderr.starts_with(&format!("error: {start}")), "{ended:?}");
     }
 }
 
@@ -152,10 +185,19 @@ async fn a_mistake_in_a_file_is_named_with_its_line() {
         pool("  exclude: [10.0.0.7/28]"),
         pool("  coolDown: 30"),
         pool("  cooling: 5m"),
-        pool(&format!("- &p {{name: {}}}\n{}", "a".repeat(10_000), "- *p\n".repeat(3_000))),
+        pool(&format!("  name: {}", "a".repeat(10_000))),
         pool("  reserved: [10.0.0.7]"),
         pool("- name: b"),
         pool("reservations: [10.0.0.7]"),
+        pool("  coolDown: 1M"),
+        pool(&format!("  exclude: [{}]", "10.0.0.7,".repeat(257))),
+        pool(&"- cidr: ::/0\n".repeat(5_000)),
+        "---\n{version: 1, cidr: '::/0'}\n".repeat(5_001),
+        pool(&format!(
+            "- &p {{cidr: ::/0, name: {}}}\n{}",
+            "a".repeat(4_000),
+            "- *p\n".repeat(3_000)
+        )),
     ] {
         let ended = run("apply -f FILE --prune", file.as_bytes()).await;
         assert_eq!((ended.code, ended.stdout.as_str()), (1, ""), "{file}");

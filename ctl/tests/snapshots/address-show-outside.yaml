@@ -1,4 +1,4 @@
-address: 192.0.2.1
+address: "192.0.2.1"
 space: blue
 state: free
 withheld: null

@@ -1,4 +1,4 @@
-address: 10.20.0.11
+address: "10.20.0.11"
 space: default
 state: allocated
 withheld: null
@@ -26,30 +26,30 @@ allocation:
   made:
     epoch: 3
     bootNs: 1000000007
-    bootNsText: '1000000007'
+    bootNsText: "1000000007"
   latest:
     epoch: 3
     bootNs: 1000000009
-    bootNsText: '1000000009'
+    bootNsText: "1000000009"
   revision:
     index: 52
     position: 3
-  since: 2026-03-01T00:00:00.123Z
+  since: "2026-03-01T00:00:00.123Z"
   addresses:
   - cidr: 10.20.0.11/16
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: prod
   - cidr: fd00:20::7/64
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: storage
 sharedWith: []
 rest: null
 reservation:
   space: default
-  first: 10.20.0.11
-  last: 10.20.0.11
+  first: "10.20.0.11"
+  last: "10.20.0.11"
   identity: shop/db-0
   note: null
   revision:
@@ -57,7 +57,7 @@ reservation:
     position: 0
 history:
 - kind: allocated
-  at: 2026-03-01T00:00:00.123Z
+  at: "2026-03-01T00:00:00.123Z"
   node:
     cluster: east
     name: worker-3
@@ -71,12 +71,12 @@ history:
   revision:
     index: 52
     position: 0
-  address: 10.20.0.11
+  address: "10.20.0.11"
   space: default
   pools: []
   actor: null
 - kind: released
-  at: 2026-02-28T00:00:00.000Z
+  at: "2026-02-28T00:00:00.000Z"
   node:
     cluster: east
     name: worker-3
@@ -90,12 +90,12 @@ history:
   revision:
     index: 31
     position: 0
-  address: 10.20.0.11
+  address: "10.20.0.11"
   space: default
   pools: []
   actor: null
 - kind: allocated
-  at: 2026-02-27T00:00:00.000Z
+  at: "2026-02-27T00:00:00.000Z"
   node:
     cluster: east
     name: worker-3
@@ -109,7 +109,7 @@ history:
   revision:
     index: 20
     position: 0
-  address: 10.20.0.11
+  address: "10.20.0.11"
   space: default
   pools: []
   actor: null

@@ -7,7 +7,7 @@ replicas:
   address: LEADER
   report:
     id: 4711
-    idText: '4711'
+    idText: "4711"
     role: leader
     term: 3
     lastLogIndex: 120
@@ -17,7 +17,7 @@ replicas:
     purgedIndex: 50
     allocations: 17
     digest: d1
-    version: 0.1.0
+    version: "0.1.0"
     clusterClockMs: 5000
     waitsFor: null
   error: null
@@ -25,7 +25,7 @@ replicas:
   address: FOLLOWER
   report:
     id: 4711
-    idText: '4711'
+    idText: "4711"
     role: follower
     term: 3
     lastLogIndex: 120
@@ -35,12 +35,12 @@ replicas:
     purgedIndex: 50
     allocations: 17
     digest: d1
-    version: 0.1.0
+    version: "0.1.0"
     clusterClockMs: 5000
     waitsFor: null
   error: null
 - name: q3
   address: 127.0.0.1:1
   report: null
-  error: 'no connection: Connection refused (os error 111)'
+  error: "no connection: Connection refused (os error 111)"
 notAsked: []

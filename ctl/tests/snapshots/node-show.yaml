@@ -9,10 +9,10 @@ machines:
   attachments: 1
 retiredMachines: []
 report: null
-version: 0.1.0
-lastContact: 2026-03-01T00:00:00.123Z
+version: "0.1.0"
+lastContact: "2026-03-01T00:00:00.123Z"
 addresses:
-- address: 10.20.0.11
+- address: "10.20.0.11"
   space: default
   pool: prod
   identity: null
@@ -36,25 +36,25 @@ addresses:
   made:
     epoch: 3
     bootNs: 1000000007
-    bootNsText: '1000000007'
+    bootNsText: "1000000007"
   latest:
     epoch: 3
     bootNs: 1000000009
-    bootNsText: '1000000009'
+    bootNsText: "1000000009"
   revision:
     index: 52
     position: 3
-  since: 2026-03-01T00:00:00.123Z
+  since: "2026-03-01T00:00:00.123Z"
   addresses:
   - cidr: 10.20.0.11/16
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: prod
   - cidr: fd00:20::7/64
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: storage
-- address: 10.20.0.12
+- address: "10.20.0.12"
   space: default
   pool: null
   identity: null
@@ -78,22 +78,22 @@ addresses:
   made:
     epoch: 3
     bootNs: 1000000007
-    bootNsText: '1000000007'
+    bootNsText: "1000000007"
   latest:
     epoch: 3
     bootNs: 1000000009
-    bootNsText: '1000000009'
+    bootNsText: "1000000009"
   revision:
     index: 52
     position: 3
-  since: 2026-03-01T00:00:00.123Z
+  since: "2026-03-01T00:00:00.123Z"
   addresses:
   - cidr: 10.20.0.11/16
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: prod
   - cidr: fd00:20::7/64
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: storage
 - address: fd00:20::7
@@ -120,21 +120,21 @@ addresses:
   made:
     epoch: 3
     bootNs: 1000000007
-    bootNsText: '1000000007'
+    bootNsText: "1000000007"
   latest:
     epoch: 3
     bootNs: 1000000009
-    bootNsText: '1000000009'
+    bootNsText: "1000000009"
   revision:
     index: 52
     position: 3
-  since: 2026-03-01T00:00:00.123Z
+  since: "2026-03-01T00:00:00.123Z"
   addresses:
   - cidr: 10.20.0.11/16
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: prod
   - cidr: fd00:20::7/64
-    gateway: 10.20.0.1
+    gateway: "10.20.0.1"
     space: default
     pool: storage

@@ -2,12 +2,12 @@ pools:
 - space: default
   name: prod
   cidr: 10.20.0.0/16
-  first: 10.20.0.10
+  first: "10.20.0.10"
   last: null
   exclude:
   - 10.20.1.0/24
-  - 10.20.0.99
-  gateway: 10.20.0.1
+  - "10.20.0.99"
+  gateway: "10.20.0.1"
   allocateGateway: false
   wholePrefix: false
   routes:
@@ -19,7 +19,7 @@ pools:
     table: null
     scope: null
   - dst: 10.99.0.0/16
-    gw: 10.20.0.2
+    gw: "10.20.0.2"
     mtu: 1400
     advmss: null
     priority: null
@@ -27,7 +27,7 @@ pools:
     scope: null
   dns:
     nameservers:
-    - 10.20.0.53
+    - "10.20.0.53"
     domain: example.org
     search:
     - svc.example.org
@@ -38,7 +38,7 @@ pools:
   disabled: false
   inline: false
   capacity: 65268
-  capacityText: '65268'
+  capacityText: "65268"
   allocated: 1200
   cooling: 3
   resting: 3
@@ -76,7 +76,7 @@ pools:
   disabled: false
   inline: false
   capacity: 18446744073709551615
-  capacityText: '18446744073709551615'
+  capacityText: "18446744073709551615"
   allocated: 0
   cooling: 0
   resting: 0
@@ -114,7 +114,7 @@ pools:
   disabled: false
   inline: true
   capacity: 2
-  capacityText: '2'
+  capacityText: "2"
   allocated: 2
   cooling: 0
   resting: 0

@@ -9,8 +9,8 @@ nodes:
     attachments: 41
   retiredMachines: []
   report: null
-  version: 0.1.0
-  lastContact: 2026-03-01T00:00:00.123Z
+  version: "0.1.0"
+  lastContact: "2026-03-01T00:00:00.123Z"
 - cluster: east
   name: worker-2
   epoch: 1
@@ -32,5 +32,5 @@ nodes:
     attachments: 1
   retiredMachines: []
   report: null
-  version: 0.1.0
-  lastContact: 2026-03-01T00:00:00.123Z
+  version: "0.1.0"
+  lastContact: "2026-03-01T00:00:00.123Z"

@@ -110,7 +110,7 @@ pub enum Error {
     Json(#[from] serde_json::Error),
     /// The result cannot be written as YAML.
     #[error("cannot write the result as YAML: {0}")]
-    Yaml(#[from] serde_norway::Error),
+    Yaml(#[from] quorate_shim::formats::yaml::WriteError),
 }
 
 impl Error {

@@ -4,6 +4,7 @@
 use std::io::Write as _;
 
 use comfy_table::{Cell, Table, presets};
+use quorate_shim::formats::yaml;
 use serde::Serialize;
 
 use crate::error::Error;
@@ -23,7 +24,7 @@ pub fn write(format: Format, view: &impl View) -> Result<(), Error> {
     let mut text = match format {
         Format::Table => view.table(),
         Format::Json => serde_json::to_string_pretty(view)?,
-        Format::Yaml => serde_norway::to_string(view)?,
+        Format::Yaml => yaml::write(view)?,
     };
     if !text.ends_with('\n') {
         text.push('\n');

@@ -248,7 +248,8 @@ pub struct Runtime {
         long = "runtime-socket",
         env = "QUORATE_AGENT_RUNTIME_SOCKETS",
         value_name = "SOCKET",
-        value_delimiter = ','
+        value_delimiter = ',',
+        value_parser = parse::listed_path
     )]
     pub runtime_sockets: Vec<PathBuf>,
 
@@ -257,7 +258,8 @@ pub struct Runtime {
     /// They show which containers have addresses from whereabouts, and in a takeover also
     /// from host-local. Each reconciliation reads those of the running pods.
     #[arg(long = "cni-cache-dir", env = "QUORATE_AGENT_CNI_CACHE_DIRS", value_name = "DIR",
-          value_delimiter = ',', default_values = crate::reconcile::CACHE_DIRS)]
+          value_delimiter = ',', value_parser = parse::listed_path,
+          default_values = crate::reconcile::CACHE_DIRS)]
     pub cni_cache_dirs: Vec<PathBuf>,
 
     /// Keep younger attachments even if the runtime does not list them

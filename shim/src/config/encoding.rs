@@ -16,6 +16,9 @@ pub enum Error {
     /// It ends within a character.
     #[error("the file looks like UTF-16, but is damaged: save it as UTF-8")]
     NotUtf16,
+    /// It is a gzip or zip file.
+    #[error("it is compressed: unpack it, or if it is a workbook, save it as CSV")]
+    Compressed,
 }
 
 /// Decodes text, without its byte-order mark.
@@ -30,6 +33,7 @@ pub fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
         [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
         [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
+        [0x1f, 0x8b, ..] | [b'P', b'K', 3, 4, ..] => Err(Error::Compressed),
         _ => utf8(bytes),
     }
 }
@@ -74,6 +78,7 @@ mod tests {
         assert_eq!(text(&le[..le.len() - 1]), Err(Error::NotUtf16));
         assert_eq!(text(b"\xff\xfe\x00\xd8"), Err(Error::NotUtf16));
         assert_eq!(text(b""), Ok("".into()));
+        assert_eq!(text(b"PK\x03\x04\x14"), Err(Error::Compressed));
         assert_eq!(text(b"a\nb\nc\xe4"), Err(Error::NotUtf8 { line: 3, byte: 0xe4 }));
     }
 }

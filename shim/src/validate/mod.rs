@@ -19,8 +19,8 @@ mod syntax;
 pub mod text;
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -28,8 +28,10 @@ use pod::PodName;
 use report::NetworkReport;
 use source::Source;
 
-/// Most bytes of a file: enough for all network definitions of a large cluster.
-const MAX_BYTES: u64 = 8 << 20;
+use crate::formats;
+
+/// Largest file in MiB: enough for all network definitions of a large cluster.
+const MAX_MIB: u64 = 8;
 
 const HELP: &str = "\
 Shows what the plugin would do with a network configuration, without a cluster.
@@ -186,17 +188,7 @@ impl Options {
 /// # Errors
 /// If it cannot be read, or is too long.
 pub fn read(file: &str) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if file == "-" {
-        io::stdin().lock().take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    } else {
-        File::open(file)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    }
-    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > MAX_BYTES {
-        let text = format!("it is longer than {MAX_BYTES} bytes: split it");
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, text));
-    }
-    Ok(bytes)
+    formats::file::open(Path::new(file), MAX_MIB)?.into_bytes()
 }
 
 #[cfg(test)]

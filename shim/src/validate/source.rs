@@ -1,19 +1,16 @@
 //! Finds the networks in a file. A file has one or more documents, and each is a network configuration, a list of
 //! plugins, or an object of Kubernetes (see `objects`).
 
-use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::syntax;
 use crate::config::encoding;
 use crate::config::fields::spelling_in;
 use crate::config::spelling;
+use crate::formats::yaml;
 
 /// IPAM plugins whose configurations can be checked.
 const UNDERSTOOD: [&str; 3] = ["quorate", "whereabouts", "host-local"];
-
-/// Most brackets that may be open at once in YAML. A network has about six.
-const MAX_OPEN: usize = 64;
 
 /// Errors whose line number in the whole file is determined, which is slow. Later ones have the line number within
 /// their own text.
@@ -54,11 +51,6 @@ pub enum Error {
     /// It begins like JSON, but has a syntax error.
     #[error("not valid JSON: {0}")]
     Json(String),
-    /// It is nested too deeply.
-    #[error(
-        "more than {MAX_OPEN} brackets are open at once, so this cannot be a network configuration"
-    )]
-    Deep,
     /// It is neither JSON nor YAML.
     #[error("neither valid JSON nor YAML: {0}")]
     Yaml(String),
@@ -96,17 +88,7 @@ fn documents(text: &str) -> Result<(Vec<Value>, bool), Error> {
             Err(error) => return Err(Error::Json(syntax::json(text, &error, text))),
         }
     }
-    if is_deep(text.as_bytes()) {
-        return Err(Error::Deep);
-    }
-    let mut documents = Vec::new();
-    for document in serde_norway::Deserializer::from_str(text) {
-        let value = Value::deserialize(document);
-        let value = value.map_err(|error| Error::Yaml(syntax::yaml(text, &error)))?;
-        if !value.is_null() {
-            documents.push(value);
-        }
-    }
+    let documents = yaml::values(text).map_err(|error| Error::Yaml(syntax::yaml(text, &error)))?;
     Ok((documents, false))
 }
 
@@ -121,20 +103,6 @@ fn json(text: &str) -> Result<Vec<Value>, serde_json::Error> {
         Ok(all) if all.iter().all(|object| object.get("kind").is_some()) => Ok(all),
         _ => one.map(|document| vec![document]),
     }
-}
-
-/// Whether too many brackets are open at once. The time to parse YAML grows with the square of their number. Brackets
-/// in strings and comments count too, but those are usually closed.
-pub fn is_deep(bytes: &[u8]) -> bool {
-    let mut open = 0_usize;
-    bytes.iter().any(|byte| {
-        match byte {
-            b'[' | b'{' => open += 1,
-            b']' | b'}' => open = open.saturating_sub(1),
-            _ => {}
-        }
-        open > MAX_OPEN
-    })
 }
 
 impl Source {

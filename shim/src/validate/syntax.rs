@@ -2,6 +2,8 @@
 
 use serde_json::error::Category;
 
+use crate::formats::yaml;
+
 const TYPOGRAPHIC: [char; 7] =
     ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}', '\u{ab}', '\u{bb}'];
 
@@ -53,16 +55,16 @@ pub(super) fn json(text: &str, error: &serde_json::Error, file: &str) -> String 
 }
 
 /// Explains why a text is not YAML.
-pub(super) fn yaml(text: &str, error: &serde_norway::Error) -> String {
-    let Some(place) = error.location() else { return error.to_string() };
-    let line = text.lines().nth(place.line().saturating_sub(1)).unwrap_or_default();
-    let rest = line.char_indices().nth(place.column().saturating_sub(1));
+pub(super) fn yaml(text: &str, error: &yaml::Error) -> String {
+    let Some((number, column)) = error.place else { return error.to_string() };
+    let line = text.lines().nth(number.saturating_sub(1)).unwrap_or_default();
+    let rest = line.char_indices().nth(column.saturating_sub(1));
     let rest = rest.map_or("", |(at, _)| &line[at..]);
     let template = line.find("{{").map(|at| &line[at..]);
     let found = [rest.trim_start_matches(' '), line.trim_start_matches(' ')].into_iter();
     let found = found.chain(template).find_map(cause);
     if let Some(cause) = found.filter(|_| !rest.starts_with(['#', '\''])) {
-        return format!("line {}: {cause}", place.line());
+        return format!("line {number}: {cause}");
     }
     // Characters that word processors and web pages insert often cause an error on a later line.
     let spoiled = |line: &str| {
@@ -75,7 +77,7 @@ pub(super) fn yaml(text: &str, error: &serde_norway::Error) -> String {
         let begun = cause(start).filter(|_| begun);
         quoted.or(begun).or_else(|| cause(&line[line.find(INVISIBLE)?..]))
     };
-    let mut lines = text.lines().enumerate().take(place.line());
+    let mut lines = text.lines().enumerate().take(number);
     let found = lines.find_map(|(at, line)| Some((at + 1, spoiled(line)?)));
     match found {
         Some((line, cause)) => format!("line {line}: {cause}"),
@@ -156,10 +158,10 @@ mod tests {
             ("a:\u{a0}\n  b: 1", "line 1: an invisible character"),
             ("a: 1\nname: {{ .Name }}", "line 2: a template"),
             ("cat <<EOF | kubectl apply -f -\na: 1\nb: 2\nEOF", "line 1: a shell command"),
-            ("a: 1\n b: 2", "mapping values are not allowed in this context at line 2"),
+            ("a: 1\n b: 2", "line 2: mapping values are not allowed"),
             ("{{- if .Values.x }}\na: 1", "line 1: a template"),
         ] {
-            let error = serde_norway::from_str::<Value>(text).unwrap_err();
+            let error = crate::formats::yaml::values(text).unwrap_err();
             let message = super::yaml(text, &error);
             assert!(message.starts_with(expected), "{text}: {message} ({error})");
         }

@@ -5,24 +5,16 @@ use std::marker::PhantomData;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_proto::limits::MAX_TEXT_BYTES;
+use quorate_proto::limits::{MAX_LIST, MAX_TEXT_BYTES};
 use quorate_proto::v1;
-use serde::de::{self, IgnoredAny, Visitor};
+use quorate_shim::formats::{duration, excerpt};
+use serde::de::{self, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::cli::parse;
+use crate::cli::parse::{self, Range};
 
-/// A document with lists of objects.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct DeclaredLists {
-    _version: Given<FirstVersion>,
-    pub(super) pools: Option<Vec<PoolEntry>>,
-    pub(super) reservations: Option<Vec<ReservationEntry>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "a pool with `name` and `cidr`")]
 pub(super) struct PoolEntry {
     space: Given<String>,
     name: Given<String>,
@@ -33,37 +25,37 @@ pub(super) struct PoolEntry {
     gateway: Given<AddressOrNone>,
     allocate_gateway: Given<bool>,
     whole_prefix: Given<bool>,
-    routes: Option<Vec<RouteEntry>>,
+    routes: Option<Short<RouteEntry>>,
     dns: Option<DnsEntry>,
     order: Given<v1::Order>,
     cool_down: Given<Milliseconds>,
     cool_down_ms: Option<u64>,
     disabled: Given<bool>,
     // The other keys of `pool show`. Counts must be numbers: `cooling: 5m` must not pass for a setting.
-    _version: Given<FirstVersion>,
+    pub(super) version: Version,
     _inline: Ignored,
-    _capacity: Option<f64>,
+    _capacity: Given<Count>,
     _capacity_text: Ignored,
-    _allocated: Option<f64>,
-    _cooling: Option<f64>,
-    _resting: Option<f64>,
-    _reserved: Option<f64>,
+    _allocated: Given<Count>,
+    _cooling: Given<Count>,
+    _resting: Given<Count>,
+    _reserved: Given<Count>,
     _reserved_text: Ignored,
-    _free: Option<f64>,
+    _free: Given<Count>,
     _free_text: Ignored,
     _used_percent: Ignored,
-    _outside: Option<f64>,
-    _created: Ignored,
-    _updated: Ignored,
+    _outside: Given<Count>,
+    created: Ignored,
+    updated: Ignored,
     _changed_at: Ignored,
     _changed_by: Ignored,
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "a route such as {dst: 0.0.0.0/0}")]
+#[serde(deny_unknown_fields)]
 struct RouteEntry {
-    dst: Parsed<String>,
-    gw: Given<String>,
+    dst: Parsed<Destination>,
+    gw: Given<AddressOrNone>,
     mtu: Option<u32>,
     advmss: Option<u32>,
     priority: Option<u32>,
@@ -72,7 +64,7 @@ struct RouteEntry {
 }
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "settings such as {nameservers: [10.20.0.53]}")]
+#[serde(deny_unknown_fields)]
 struct DnsEntry {
     nameservers: Several<IpAddr>,
     domain: Given<String>,
@@ -81,15 +73,11 @@ struct DnsEntry {
 }
 
 #[derive(Deserialize)]
-#[serde(
-    rename_all = "camelCase",
-    deny_unknown_fields,
-    expecting = "a reservation such as {first: 10.20.0.7}"
-)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct ReservationEntry {
     space: Given<String>,
     #[serde(alias = "address")]
-    first: Parsed<IpAddr>,
+    first: Parsed<Range>,
     last: Given<AddressOrNone>,
     identity: Given<String>,
     note: Given<String>,
@@ -99,25 +87,26 @@ pub(super) struct ReservationEntry {
 impl From<PoolEntry> for v1::PoolSpec {
     fn from(pool: PoolEntry) -> v1::PoolSpec {
         let route = |RouteEntry { dst, gw, mtu, advmss, priority, table, scope }| v1::Route {
-            dst: dst.0,
-            gw: value(gw),
+            dst: dst.0.0,
+            gw: value(gw).text(),
             mtu,
             advmss,
             priority,
             table,
             scope,
         };
+        let is_saved = pool.created.is_some() || pool.updated.is_some();
         v1::PoolSpec {
             space: value(pool.space),
             name: value(pool.name),
             cidr: pool.cidr.0.to_string(),
-            first: value(pool.first).0,
-            last: value(pool.last).0,
+            first: value(pool.first).text(),
+            last: value(pool.last).text(),
             exclude: values(pool.exclude).map(|one| one.0).collect(),
-            gateway: value(pool.gateway).0,
+            gateway: value(pool.gateway).text(),
             allocate_gateway: value(pool.allocate_gateway),
             whole_prefix: value(pool.whole_prefix),
-            routes: pool.routes.into_iter().flatten().map(route).collect(),
+            routes: pool.routes.into_iter().flat_map(|list| list.0).map(route).collect(),
             dns: pool.dns.map(|dns| v1::Dns {
                 nameservers: values(dns.nameservers).map(|one| one.to_string()).collect(),
                 domain: value(dns.domain),
@@ -127,7 +116,8 @@ impl From<PoolEntry> for v1::PoolSpec {
             order: value(pool.order).into(),
             // People add `coolDown` to the output of `pool show`, which has the other key.
             cool_down_ms: pool.cool_down.map(|Parsed(ms)| ms.0).or(pool.cool_down_ms),
-            disabled: pool.disabled.map(|given| given.0),
+            // The output of `pool list` has `disabled: false`. That is no wish to end a later drain.
+            disabled: pool.disabled.map(|given| given.0).filter(|disabled| *disabled || !is_saved),
         }
     }
 }
@@ -136,20 +126,53 @@ impl From<ReservationEntry> for v1::Reservation {
     fn from(entry: ReservationEntry) -> v1::Reservation {
         v1::Reservation {
             space: value(entry.space),
-            first: entry.first.0.to_string(),
-            last: value(entry.last).0,
             identity: value(entry.identity),
             note: value(entry.note),
-            revision: None,
+            ..reservation(entry.first.0, value(entry.last).0)
         }
     }
 }
 
+/// A reservation of a range, or from its start to `last`.
+pub(super) fn reservation(range: Range, last: Option<IpAddr>) -> v1::Reservation {
+    let last = last.or(Some(range.last).filter(|last| *last != range.first));
+    let (first, last) = (range.first.to_string(), AddressOrNone(last).text());
+    v1::Reservation { first, last, ..Default::default() }
+}
+
+/// A list of at most [`MAX_LIST`] values.
+struct Short<T>(Vec<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Short<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Short(Vec::new()))
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for Short<T> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Self, A::Error> {
+        while let Some(item) = items.next_element()? {
+            if self.0.len() == MAX_LIST {
+                return Err(de::Error::custom(format!("a list has more than {MAX_LIST} entries")));
+            }
+            self.0.push(item);
+        }
+        Ok(self)
+    }
+}
+
 /// A value that is read from the text of a scalar, whatever type YAML would give it. Its error has a line number.
-struct Parsed<T>(T);
+pub(super) struct Parsed<T>(T);
 
 type Given<T> = Option<Parsed<T>>;
-type Several<T> = Option<Vec<Parsed<T>>>;
+type Several<T> = Option<Short<Parsed<T>>>;
+pub(super) type Version = Given<FirstVersion>;
 type Ignored = Option<IgnoredAny>;
 
 fn value<T: Default>(given: Given<T>) -> T {
@@ -157,7 +180,7 @@ fn value<T: Default>(given: Given<T>) -> T {
 }
 
 fn values<T>(given: Several<T>) -> impl Iterator<Item = T> {
-    given.into_iter().flatten().map(|given| given.0)
+    given.into_iter().flat_map(|list| list.0).map(|given| given.0)
 }
 
 trait Scalar: Sized {
@@ -186,7 +209,8 @@ impl<T: Scalar> Visitor<'_> for ScalarVisitor<T> {
         if text.len() > MAX_TEXT_BYTES {
             return Err(E::custom(format!("more than {MAX_TEXT_BYTES} bytes")));
         }
-        T::read(text).map_err(|advice| E::custom(format!("invalid value {text:?} ({advice})")))
+        let invalid = |advice| format!("invalid value {:?} ({advice})", excerpt(text, 100));
+        T::read(text).map_err(|advice| E::custom(invalid(advice)))
     }
 }
 
@@ -218,22 +242,52 @@ impl Scalar for v1::Order {
 
 impl Scalar for IpNet {
     fn read(text: &str) -> Result<Self, Advice> {
-        Ok(parse::cidr(text.trim())?)
+        Ok(parse::cidr(text)?)
     }
 }
 
 impl Scalar for IpAddr {
     fn read(text: &str) -> Result<Self, Advice> {
-        Ok(text.trim().parse().or(Err("write one address, such as 10.20.0.7"))?)
+        Ok(parse::host(text)?)
+    }
+}
+
+impl Scalar for Range {
+    fn read(text: &str) -> Result<Self, Advice> {
+        Ok(parse::range(text)?)
     }
 }
 
 #[derive(Default)]
-struct AddressOrNone(String);
+struct AddressOrNone(Option<IpAddr>);
+
+impl AddressOrNone {
+    fn text(self) -> String {
+        self.0.map(|address| address.to_string()).unwrap_or_default()
+    }
+}
 
 impl Scalar for AddressOrNone {
     fn read(text: &str) -> Result<Self, Advice> {
-        Ok(Self(if text.is_empty() { String::new() } else { IpAddr::read(text)?.to_string() }))
+        Ok(Self(parse::address(text)?.0))
+    }
+}
+
+/// Where a route leads. The replica judges what is not a network, such as one with host bits.
+struct Destination(String);
+
+impl Scalar for Destination {
+    fn read(text: &str) -> Result<Self, Advice> {
+        Ok(Self(parse::cidr(text).map_or_else(|_| text.to_owned(), |net| net.to_string())))
+    }
+}
+
+struct Count;
+
+impl Scalar for Count {
+    fn read(text: &str) -> Result<Self, Advice> {
+        let advice = "this key has a count. It is not a setting like `coolDown` or `reservations`";
+        text.parse::<f64>().map(|_| Count).or(Err(advice.into()))
     }
 }
 
@@ -249,11 +303,11 @@ struct Milliseconds(u64);
 
 impl Scalar for Milliseconds {
     fn read(text: &str) -> Result<Self, Advice> {
-        Ok(Self(parse::duration(text.trim())?.as_millis().try_into()?))
+        Ok(Self(duration::parse(text)?.as_millis().try_into()?))
     }
 }
 
-struct FirstVersion;
+pub(super) struct FirstVersion;
 
 impl Scalar for FirstVersion {
     fn read(text: &str) -> Result<Self, Advice> {

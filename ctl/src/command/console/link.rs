@@ -32,8 +32,7 @@ impl Query {
         if text.trim().is_empty() {
             return Ok(None);
         }
-        let of_slider = text.parse().ok().filter(|_| text.len() >= 12);
-        let ms = of_slider.map_or_else(|| time::parse(text), Ok).map_err(Error::command)?;
+        let ms = time::parse(text).map_err(Error::command)?;
         if ms > time::now_ms() {
             return Err(Error::Usage("that time is in the future: add its date"));
         }

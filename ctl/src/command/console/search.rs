@@ -10,6 +10,7 @@ use quorate_proto::v1;
 use super::page::Page;
 use super::parts::{self, Text, pod_name, table};
 use super::{address, link, typos};
+use crate::cli::parse;
 use crate::command::doctor::survey::{addresses, newest_events};
 use crate::command::{leaks, spaces};
 use crate::error::{Error, Result};
@@ -72,7 +73,7 @@ pub(super) async fn find(session: &Session, text: &str) -> Result<Found> {
     let body = html! {
         h1 { small { "Search" } (Text(text)) }
         section.card {
-            @if let Some(address) = typos::exact(text).filter(|_| exact == 0 && network(text).is_none()) {
+            @if let Some(address) = parse::host(text).ok().filter(|_| exact == 0 && network(text).is_none()) {
                 p { "No pool has this address now. " a href=(link::address("", &address.to_string())) { "Its history" } }
             }
             @if exact == 0 && !all.is_empty() { h2 { "Did you mean" } }
@@ -91,9 +92,7 @@ fn pools_around(pools: &[v1::PoolSpec], inner: IpNet) -> impl Iterator<Item = &v
 
 /// The network that a text names, unless it is an address with its prefix length.
 fn network(text: &str) -> Option<IpNet> {
-    text.parse()
-        .ok()
-        .filter(|net: &IpNet| *net == net.trunc() && net.prefix_len() < net.max_prefix_len())
+    parse::cidr(text).ok().filter(|net| net.prefix_len() < net.max_prefix_len())
 }
 
 /// The maps of a network. `10.20.3` stands for `10.20.3.0/24`.
@@ -129,7 +128,7 @@ async fn by_address(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Re
         pools_around(pools, address.into()).map(|pool| (&pool.space, address.to_string())).collect()
     };
     let exact =
-        typos::exact(text).filter(|_| network(text).is_none()).map(places).unwrap_or_default();
+        parse::host(text).ok().filter(|_| network(text).is_none()).map(places).unwrap_or_default();
     let (fit, wanted): (_, Vec<_>) = if exact.is_empty() {
         (
             Fit::Similar,

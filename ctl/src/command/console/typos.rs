@@ -1,20 +1,10 @@
 //! What somebody may have meant who typed an address.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, SocketAddr};
-
-use crate::cli::parse;
+use std::net::IpAddr;
 
 /// No address is longer, even with a port.
 const LONGEST: usize = 56;
-
-/// An address as logs and interfaces show it: also with a port, a prefix length or brackets.
-pub(super) fn exact(text: &str) -> Option<IpAddr> {
-    let with_port = text.parse().ok().map(|socket: SocketAddr| socket.ip());
-    with_port
-        .or(parse::host(text.trim_matches(['[', ']'])).ok())
-        .map(|address| address.to_canonical())
-}
 
 /// Addresses that differ by keys of a similar look, and then by one slip of a finger. The likeliest come first.
 pub(super) fn similar(text: &str) -> Vec<IpAddr> {
@@ -53,9 +43,6 @@ mod tests {
     #[test]
     fn slips_lead_back_to_the_address() {
         let meant = IpAddr::from([10, 20, 3, 17]);
-        for text in ["10.20.3.17/24", "10.20.3.17:443", "[::ffff:10.20.3.17]:80"] {
-            assert_eq!(exact(text), Some(meant), "{text}");
-        }
         for text in ["10,20,3,17", "1O.2o.3.l7", "010.020.003.017", "10..20.3.17.", "10-20-3-17"] {
             assert_eq!(similar(text).first(), Some(&meant), "{text}");
         }

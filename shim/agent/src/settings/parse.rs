@@ -1,42 +1,38 @@
-//! Parses durations on the command line.
+//! Parses values of the command line.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
+use quorate_shim::formats::duration;
 use serde::Serializer;
 
 /// Shorter intervals only cause load, and longer ones leave problems unnoticed.
 const MIN: Duration = Duration::from_millis(50);
 const MAX: Duration = Duration::from_secs(3_600);
 
-/// Why a duration is rejected. clap adds the flag and the value.
+/// Why a value is rejected. clap adds the flag and the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ParseError {
-    /// Not a number and a unit.
-    #[error("use a whole number and a unit, for example 500ms, 5s or 2m")]
-    Form,
+    /// Not a duration.
+    #[error(transparent)]
+    Form(#[from] duration::Error),
     /// Out of range.
     #[error("use a duration from 50ms to 1h")]
     Range,
+    /// An empty entry of a list.
+    #[error("the list has an empty entry: remove the spare comma")]
+    Empty,
 }
 
-/// A whole number with the unit ms, s, m or h.
+/// A duration from [`MIN`] to [`MAX`].
 pub(super) fn interval(text: &str) -> Result<Duration, ParseError> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let factor = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err(ParseError::Form),
-    };
-    if number.is_empty() {
-        return Err(ParseError::Form);
-    }
-    // The text has only digits, so the only possible error is overflow.
-    let number: u64 = number.parse().map_err(|_too_large| ParseError::Range)?;
-    let interval = Duration::from_millis(number.saturating_mul(factor));
+    let interval = duration::parse(text)?;
     if (MIN..=MAX).contains(&interval) { Ok(interval) } else { Err(ParseError::Range) }
+}
+
+/// A path in a list, without the blanks around its comma.
+pub(super) fn listed_path(text: &str) -> Result<PathBuf, ParseError> {
+    if text.trim().is_empty() { Err(ParseError::Empty) } else { Ok(text.trim().into()) }
 }
 
 /// Formats a duration as on the command line.
@@ -49,17 +45,20 @@ pub(super) fn text<S: Serializer>(value: &Duration, serializer: S) -> Result<S::
 
 #[cfg(test)]
 mod tests {
-    use super::{Duration, ParseError, interval};
+    use super::{Duration, ParseError, interval, listed_path};
 
     #[test]
     fn numbers_with_units_in_range() {
-        assert_eq!(interval("90s"), Ok(Duration::from_secs(90)));
-        assert_eq!(interval("250ms"), Ok(Duration::from_millis(250)));
-        for text in ["", "5", "s", "-1s", "1.5s", "5 s"] {
-            assert_eq!(interval(text), Err(ParseError::Form), "{text}");
-        }
-        for text in ["0s", "49ms", "2h", "99999999999999999999s"] {
+        assert_eq!(interval("1m30s"), Ok(Duration::from_secs(90)));
+        assert!(matches!(interval("5"), Err(ParseError::Form(_))));
+        for text in ["0", "49ms", "2h"] {
             assert_eq!(interval(text), Err(ParseError::Range), "{text}");
         }
+    }
+
+    #[test]
+    fn a_blank_after_a_comma_is_not_part_of_a_path() {
+        assert_eq!(listed_path(" /run/a b.sock\r"), Ok("/run/a b.sock".into()));
+        assert_eq!(listed_path(" "), Err(ParseError::Empty));
     }
 }

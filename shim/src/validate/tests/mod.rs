@@ -322,11 +322,11 @@ fn bounds_of_host_local_beside_a_range_say_what_they_need() {
 }
 
 #[test]
-fn brackets_without_end_are_refused_before_they_are_parsed() {
-    for bracket in ["[", "{", "- [", "x: {a: "] {
+fn brackets_without_end_are_refused() {
+    for bracket in ["[", "{ ", "- ", "[{a: "] {
         let (shown, code) = text(&format!("---\n{}", bracket.repeat(100_000)));
         assert_eq!(code, 2);
-        assert!(shown.contains("more than 64 brackets"), "{shown}");
+        assert!(shown.contains("more than 64 levels"), "{shown}");
     }
 }
 
