@@ -20,7 +20,7 @@ Example with a file:
   kubectl get $kinds -A -o json >cluster.json
   quoratectl audit-whereabouts -f cluster.json")]
 pub(crate) struct WhereaboutsArgs {
-    /// Read kubectl's JSON from files instead of running it; - for standard input
+    /// Read kubectl's JSON or YAML from files instead of running it; - for standard input
     #[arg(short = 'f', long = "file", alias = "filename", value_name = "FILE", num_args = 1..)]
     pub(crate) files: Vec<PathBuf>,
 }
@@ -33,7 +33,7 @@ pub(crate) struct WhereaboutsArgs {
 #[command(after_help = "Example:\n  quoratectl audit-host-local")]
 pub(crate) struct HostLocalArgs {
     /// The dataDir of host-local, or the folder of one network in it
-    #[arg(value_name = "FOLDER", default_value = "/var/lib/cni/networks")]
+    #[arg(value_name = "FOLDER", default_value = crate::foreign::hostlocal::DATA_DIR)]
     pub(crate) folder: PathBuf,
     /// Read the ids of the running sandboxes from a file instead of running crictl; - for standard input
     #[arg(long, value_name = "FILE")]

@@ -84,9 +84,9 @@ fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
     let (claims, show) = (Claims::new(&inventory), Show::new(kubectl));
     let mut findings = owners::check(&inventory, &claims, &show);
     findings.extend(ranges::overlaps(&inventory, &claims, &show));
-    findings.extend(ranges::unchecked(&inventory, &show));
+    findings.extend(ranges::unchecked(&inventory, &claims, &show));
     let ranges = ranges::usage(&inventory, &claims, &show, &mut findings);
-    let summary = format!(
+    let mut summary = format!(
         "Read {}, {} with {}, {} and {}.",
         counted(definitions.len(), "definition"),
         counted(pools.len(), "pool"),
@@ -94,6 +94,12 @@ fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
         counted(reservations.len(), "reservation"),
         counted(pods.len(), "pod"),
     );
+    if let believed @ 1.. = claims.believed() {
+        summary += &format!(
+            " For {}, the pod shows no address, so the pool was believed.",
+            counted(believed, "allocation")
+        );
+    }
     Ok(Reading { summary, ranges, findings })
 }
 

@@ -22,6 +22,8 @@ pub(crate) struct LocalResult {
     /// `NAMESPACE/NAME`.
     pub(crate) pod: Option<String>,
     pub(crate) addresses: Vec<IpAddr>,
+    /// Where host-local keeps its files, if it is known to have given the addresses.
+    pub(crate) data_dir: Option<PathBuf>,
     /// Each set of ranges gives one address. Empty if the main plugin chooses the range, as flannel does.
     pub(crate) sets: Vec<Vec<DefinedRange>>,
 }
@@ -51,6 +53,10 @@ fn parse(path: PathBuf) -> Option<Option<LocalResult>> {
         "" => Vec::new(),
         _ => return Some(None),
     };
+    let plugins = || elements(&config["plugins"]).chain([&config]);
+    let is_local = !sets.is_empty() || plugins().any(|plugin| plugin["type"] == "flannel");
+    let named = plugins().find_map(|plugin| plugin["ipam"]["dataDir"].as_str());
+    let data_dir = is_local.then(|| named.unwrap_or(hostlocal::DATA_DIR).into());
     let argument = |key: &str| elements(&file["cniArgs"]).find(|pair| pair[0] == key)?[1].as_str();
     let pod = argument("K8S_POD_NAMESPACE").zip(argument("K8S_POD_NAME"));
     let result = &file["result"];
@@ -62,6 +68,7 @@ fn parse(path: PathBuf) -> Option<Option<LocalResult>> {
         container_id: file["containerId"].as_str()?.to_owned(),
         pod: pod.map(|(namespace, name)| format!("{namespace}/{name}")),
         addresses: addresses.filter_map(|ip| parse_ip_of(ip.as_str()?)).collect(),
+        data_dir,
         sets,
     }))
 }

@@ -58,6 +58,11 @@ impl Definition {
         self.ipam_type == "whereabouts"
     }
 
+    /// Whether its configuration shows where addresses come from.
+    pub(crate) fn is_known(&self) -> bool {
+        self.problem.is_none() || !self.ipam_type.is_empty()
+    }
+
     fn parse(&mut self) -> Result<(), String> {
         if self.config.trim().is_empty() {
             return Err("it has no spec.config, so its configuration is on the nodes".to_owned());

@@ -8,11 +8,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use quorate_shim::config::encoding;
+use quorate_shim::formats::file::{self, Limited};
 
 use super::kubectl;
 use crate::error::{Error, Result};
 
+/// The default of `dataDir`.
+pub(crate) const DATA_DIR: &str = "/var/lib/cni/networks";
 /// Most entries of a folder.
 const MAX_FILES: usize = 1_000_000;
 /// Largest file in MiB.
@@ -33,11 +35,11 @@ pub(crate) struct Lease {
     pub(crate) modified: Option<SystemTime>,
 }
 
-/// Reads the leases in host-local's `dataDir`, or in the folder of one network.
-pub(crate) fn read(folder: &Path) -> Result<Vec<Lease>> {
+/// Reads the leases in the folders of networks.
+pub(crate) fn read(networks: &[PathBuf]) -> Result<Vec<Lease>> {
     let mut leases = Vec::new();
-    for folder in networks(folder)? {
-        for path in list(&folder)? {
+    for folder in networks {
+        for path in list(folder)? {
             let Ok(address) = name(&path).parse() else { continue };
             let text = match File::open(&path).and_then(text) {
                 Ok(text) => text,
@@ -47,7 +49,7 @@ pub(crate) fn read(folder: &Path) -> Result<Vec<Lease>> {
             };
             let mut words = text.trim_matches('\0').split_whitespace().map(str::to_owned);
             leases.push(Lease {
-                network: name(&folder).to_owned(),
+                network: name(folder).to_owned(),
                 address,
                 container_id: words.next().unwrap_or_default(),
                 ifname: words.next().unwrap_or_default(),
@@ -59,29 +61,22 @@ pub(crate) fn read(folder: &Path) -> Result<Vec<Lease>> {
     Ok(leases)
 }
 
-/// The folders of the networks: this one, or else those in it.
-pub(crate) fn networks(folder: &Path) -> Result<Vec<PathBuf>> {
-    let fail = |source| Error::File { path: folder.to_owned(), source };
-    let is_own = |path: &PathBuf| {
+/// Whether a folder is that of one network, and has files of host-local.
+pub(crate) fn has_files(folder: &Path) -> Result<bool> {
+    Ok(list(folder)?.iter().any(|path| {
         let name = name(path);
         let fits = name == "lock" || name.starts_with("last_reserved_ip");
         (fits || name.parse::<IpAddr>().is_ok()) && path.is_file()
-    };
-    let folder = folder.canonicalize().map_err(fail)?;
-    let paths = list(&folder)?;
-    if paths.iter().any(is_own) {
-        return Ok(vec![folder]);
-    }
+    }))
+}
+
+/// The folders of networks in a `dataDir`, also empty ones.
+pub(crate) fn networks(data_dir: &Path) -> Result<Vec<PathBuf>> {
     let mut networks = Vec::new();
-    for path in paths {
-        if path.is_dir() && list(&path)?.iter().any(is_own) {
+    for path in list(data_dir)? {
+        if path.is_dir() && (has_files(&path)? || list(&path)?.is_empty()) {
             networks.push(path);
         }
-    }
-    if networks.is_empty() {
-        let problem =
-            "it has no files of host-local. Give the `dataDir` of the network's configuration";
-        return Err(fail(io::Error::other(problem)));
     }
     Ok(networks)
 }
@@ -107,11 +102,7 @@ pub(super) fn list(folder: &Path) -> Result<Vec<PathBuf>> {
 
 /// Reads a small text.
 pub(super) fn text(source: impl Read) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    if source.take((MAX_MIB << 20) + 1).read_to_end(&mut bytes)? as u64 > MAX_MIB << 20 {
-        return Err(io::Error::other(format!("it has more than {MAX_MIB} MiB")));
-    }
-    Ok(encoding::text(&bytes).map_err(io::Error::other)?.into_owned())
+    Limited::new(source, MAX_MIB).into_text()
 }
 
 /// The ids of the sandboxes that run on a node.
@@ -128,10 +119,7 @@ impl RunningIds {
                 Error::Command(format!("{error}. {remedy}").into())
             });
         };
-        let ids = match path.to_str() {
-            Some("-") => Self::parse(io::stdin().lock()),
-            _ => File::open(path).and_then(Self::parse),
-        };
+        let ids = file::open(path, MAX_MIB).and_then(Self::parse);
         // A failed command leaves an empty list, with which every address would look leaked.
         let ids = ids.and_then(|ids| match ids.0.is_empty() {
             true => Err(io::Error::other("it is empty. If no sandbox runs, write `none` into it")),
@@ -153,6 +141,11 @@ impl RunningIds {
             ids.insert(short(line).to_ascii_lowercase());
         }
         Ok(RunningIds(ids))
+    }
+
+    /// Whether the list is the word `none`.
+    pub(crate) fn is_none(&self) -> bool {
+        self.0.iter().eq(["none"])
     }
 
     pub(crate) fn contains(&self, id: &str) -> bool {

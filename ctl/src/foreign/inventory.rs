@@ -1,17 +1,16 @@
 //! All objects of one reading, and how they belong together.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io;
 use std::iter::successors;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use ipnet::IpNet;
+use quorate_shim::formats::file;
 
 use super::objects::{self, Object};
 use super::pool::splits;
-use super::{DefinedRange, Definition, IpPool, IpReservation, Kubectl, Meta, Pod, naming};
+use super::{DefinedRange, Definition, IpPool, IpReservation, Kubectl, Meta, Pod, naming, offsets};
 use crate::error::{Error, Result};
 
 /// A kind of objects.
@@ -48,6 +47,10 @@ pub(crate) struct Inventory {
     pub(crate) reservations: Vec<IpReservation>,
     /// By `NAMESPACE/NAME`.
     pub(crate) pods: BTreeMap<String, Pod>,
+    /// The namespaces of the pods, if the files may lack others: none has the pods of several.
+    only_namespaces: Option<BTreeSet<String>>,
+    /// A list was read in pages, and one of them may be missing.
+    is_paged: bool,
     /// Positions of definitions and of their ranges, by `network_name` and range.
     ranges: BTreeMap<(String, IpNet), Vec<(usize, usize)>>,
     /// Positions of pools, by `network_name` and range.
@@ -62,19 +65,18 @@ impl Inventory {
         if files.is_empty() {
             let kinds = kinds.iter().map(|kind| kind.resource()).collect::<Vec<_>>().join(",");
             let arguments = ["get", &kinds, "-A", "-o", "json"];
-            inventory.add(kubectl.read(&arguments, &[], |output| objects::parse(output))?);
+            inventory.add(kubectl.read(&arguments, &[], |output| objects::parse_json(output))?);
         }
+        inventory.only_namespaces = (!files.is_empty()).then(BTreeSet::new);
         for path in files {
-            let objects = match path.to_str() {
-                Some("-") => objects::parse(io::stdin().lock()),
-                _ => File::open(path).and_then(objects::parse),
-            };
+            let objects = file::open(path, objects::MAX_MIB).and_then(objects::parse);
             inventory.add(objects.map_err(|source| Error::File { path: path.clone(), source })?);
         }
         keep_latest(&mut inventory.definitions, |definition| &definition.meta);
         keep_latest(&mut inventory.pools, |pool| &pool.meta);
         keep_latest(&mut inventory.reservations, |reservation| &reservation.meta);
         inventory.connect_pools();
+        offsets::complete(&mut inventory);
         inventory.connect_reservations();
         let other_pools = naming::other_pools(&inventory);
         for (definition, other) in inventory.definitions.iter_mut().zip(other_pools) {
@@ -92,6 +94,13 @@ impl Inventory {
             }
         }
         self.connect_pools();
+    }
+
+    /// Whether the pod `NAMESPACE/NAME` may exist although it was not read. Without `-A` kubectl lists one namespace, and
+    /// must-gather collects only some.
+    pub(crate) fn may_lack(&self, pod: &str) -> bool {
+        let namespace = pod.split('/').next().unwrap_or_default();
+        self.is_paged || self.only_namespaces.as_ref().is_some_and(|only| !only.contains(namespace))
     }
 
     /// The definition `NAMESPACE/NAME`.
@@ -137,16 +146,21 @@ impl Inventory {
     }
 
     fn add(&mut self, objects: Vec<Object>) {
+        let mut namespaces = BTreeSet::new();
         for object in objects {
             match object {
-                Object::List(items) => self.add(items),
                 Object::Definition(definition) => self.definitions.push(*definition),
                 Object::Pool(pool) => self.pools.push(*pool),
                 Object::Reservation(reservation) => self.reservations.push(*reservation),
-                Object::Pod(pod) => drop(self.pods.insert(pod.meta.to_string(), *pod)),
-                Object::Other => {}
+                Object::PageEnd => self.is_paged = true,
+                Object::Pod(pod) => {
+                    namespaces.insert(pod.meta.namespace.clone());
+                    self.pods.insert(pod.meta.to_string(), *pod);
+                }
             }
         }
+        self.only_namespaces.take_if(|_| namespaces.len() > 1);
+        self.only_namespaces.iter_mut().for_each(|only| only.append(&mut namespaces));
     }
 
     /// Indexes the ranges and pools, and recognizes node slices, which are named `[NETWORK_NAME-]NODE-SLICE`.
@@ -198,7 +212,7 @@ impl Inventory {
 }
 
 /// The smallest of the networks with this name that contains `inner`.
-pub(crate) fn enclosing(nets: &BTreeSet<(&str, IpNet)>, name: &str, inner: IpNet) -> Option<IpNet> {
+fn enclosing(nets: &BTreeSet<(&str, IpNet)>, name: &str, inner: IpNet) -> Option<IpNet> {
     successors(Some(inner), IpNet::supernet).find(|net| nets.contains(&(name, *net)))
 }
 

@@ -1,5 +1,6 @@
 //! A pod, with the addresses that Multus has noted on it.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use quorate_shim::config::address::parse_ip_of;
@@ -22,6 +23,8 @@ pub(crate) struct Pod {
     pub(crate) machine: Option<String>,
     /// The annotation `network-status`. It stays on a pod that has finished.
     pub(crate) interfaces: Vec<Interface>,
+    /// The networks that it asks for and that this annotation lacks, as with Multus 4.1.3.
+    pub(super) hidden: Vec<String>,
     /// `status.podIPs`.
     pub(crate) ips: Vec<IpAddr>,
 }
@@ -45,6 +48,16 @@ pub(crate) struct Interface {
     /// The name inside the pod; may be empty.
     pub(crate) name: String,
     pub(crate) addresses: Vec<IpAddr>,
+    /// It is the pod network of the cluster.
+    pub(crate) is_default: bool,
+}
+
+impl Interface {
+    /// Its addresses without link-local ones of IPv6, which no IPAM gives.
+    pub(crate) fn own_addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let is_local = |ip: &IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+        self.addresses.iter().copied().filter(move |ip| !is_local(ip))
+    }
 }
 
 /// Who may have an address alone: a pod, or all launcher pods of a virtual machine.
@@ -63,6 +76,32 @@ impl Pod {
             Some(machine) => Workload::Machine(namespace, machine),
             None => Workload::Pod(namespace, name),
         }
+    }
+
+    /// Whether it can have a network of its own at present. One that is terminating can.
+    pub(crate) fn may_run(&self) -> bool {
+        self.phase != Phase::Finished && !self.host_network && !self.node.is_empty()
+    }
+
+    /// Whether it has an address that is recorded for its interface `ifname`, or does not show what it has there. The name
+    /// is empty if the record has none.
+    pub(crate) fn may_have(&self, address: IpAddr, ifname: &str) -> bool {
+        let is_named = |one: &Interface| !ifname.is_empty() && one.name == ifname;
+        let is_silent = |one: &Interface| {
+            !one.is_default
+                && !one.own_addresses().any(|shown| shown.is_ipv4() == address.is_ipv4())
+                && (is_named(one) || ifname.is_empty() || one.name.is_empty())
+        };
+        let is_hidden = !self.hidden.is_empty() && !self.interfaces.iter().any(is_named);
+        let is_unclear =
+            self.interfaces.is_empty() || is_hidden || self.interfaces.iter().any(is_silent);
+        self.may_run() && (self.has(address) || is_unclear)
+    }
+
+    /// The networks on which it shows no address.
+    pub(crate) fn silent_networks(&self) -> impl Iterator<Item = &str> {
+        let silent = self.interfaces.iter().filter(|one| one.own_addresses().next().is_none());
+        silent.map(|one| &one.network).chain(&self.hidden).map(String::as_str)
     }
 
     /// Whether the pod shows this address on any network.
@@ -88,7 +127,35 @@ pub(super) fn interfaces(namespace: &str, annotation: &str) -> Vec<Interface> {
         // Old versions of Multus leave out the namespace.
         network: if default || name.contains('/') { name } else { format!("{namespace}/{name}") },
         name: interface,
+        is_default: default,
         addresses: ips.iter().flatten().filter_map(|ip| parse_ip_of(ip)).collect(),
     };
     networks.into_iter().map(convert).collect()
+}
+
+/// The networks that a pod asks for more often than its status shows them. `wanted` is the annotation `networks`.
+pub(super) fn hidden(namespace: &str, wanted: &str, shown: &[Interface]) -> Vec<String> {
+    #[derive(Deserialize)]
+    struct Selection {
+        name: String,
+        #[serde(default)]
+        namespace: String,
+    }
+    let listed = || {
+        let names = wanted.split(',').filter_map(|one| one.trim().split('@').next());
+        let split = names.filter(|name| !name.is_empty()).map(|name| {
+            let (namespace, name) = name.split_once('/').unwrap_or(("", name));
+            Selection { name: name.trim().to_owned(), namespace: namespace.trim().to_owned() }
+        });
+        split.collect::<Vec<_>>()
+    };
+    let mut missing: BTreeMap<String, isize> = BTreeMap::new();
+    for one in serde_json::from_str(wanted).unwrap_or_else(|_| listed()) {
+        let namespace = if one.namespace.is_empty() { namespace } else { &one.namespace };
+        *missing.entry(format!("{namespace}/{}", one.name)).or_default() += 1;
+    }
+    for interface in shown {
+        missing.entry(interface.network.clone()).and_modify(|count| *count -= 1);
+    }
+    missing.into_iter().filter(|(_, count)| *count > 0).map(|(network, _)| network).collect()
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use serde::Deserialize;
 
-use super::objects::or_default;
+use super::lenient::{Fields, Text};
 use super::{Meta, address, number};
 
 /// An IPPool.
@@ -28,7 +28,8 @@ pub(crate) struct IpPool {
 /// One allocation of an IPPool. Old versions of whereabouts leave `pod` or `ifname` empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    pub(crate) offset: u64,
+    /// Its key in `spec.allocations`: an offset.
+    pub(crate) key: String,
     pub(crate) address: IpAddr,
     pub(crate) container_id: String,
     /// `NAMESPACE/NAME`.
@@ -36,33 +37,36 @@ pub(crate) struct Entry {
     pub(crate) ifname: String,
 }
 
-/// A value of `spec.allocations`.
+/// `spec.allocations`.
+pub(super) type StoredEntries = BTreeMap<String, Fields<StoredEntry>>;
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct StoredEntry {
-    #[serde(deserialize_with = "or_default")]
-    id: String,
-    #[serde(deserialize_with = "or_default")]
-    podref: String,
-    #[serde(deserialize_with = "or_default")]
-    ifname: String,
+    id: Text,
+    podref: Text,
+    ifname: Text,
 }
 
 impl IpPool {
-    pub(super) fn new(meta: Meta, range: IpNet, stored: BTreeMap<String, StoredEntry>) -> IpPool {
+    pub(super) fn new(meta: Meta, range: IpNet, stored: StoredEntries) -> IpPool {
         let (mut entries, mut invalid) = (Vec::new(), Vec::new());
         let first = number(range.addr());
         let room = number(range.broadcast()) - first;
-        for (key, StoredEntry { id, podref, ifname }) in stored {
-            match key.parse::<u64>() {
-                Ok(offset) if u128::from(offset) <= room => {
-                    let address = address(range, first + u128::from(offset));
-                    entries.push(Entry { offset, address, container_id: id, pod: podref, ifname });
-                }
+        for (key, Fields(StoredEntry { id, podref, ifname })) in stored {
+            // Old releases write the offsets in the upper half of a /64 as negative numbers.
+            match key.parse().or_else(|_| key.parse().map(i64::cast_unsigned)) {
+                Ok(offset) if u128::from(offset) <= room => entries.push(Entry {
+                    key,
+                    address: address(range, first + u128::from(offset)),
+                    container_id: id.0,
+                    pod: podref.0,
+                    ifname: ifname.0,
+                }),
                 _ => invalid.push(key),
             }
         }
-        entries.sort_by_key(|entry| entry.offset);
+        entries.sort_by_key(|entry| entry.address);
         let prefix = meta.name.strip_suffix(&format!("-{}", pool_name("", range)));
         let network_name = prefix.unwrap_or_default().to_owned();
         IpPool { meta, range, network_name, slice_of: None, entries, invalid }

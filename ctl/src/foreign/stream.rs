@@ -4,8 +4,6 @@ use std::io::{self, Cursor, Read};
 
 use quorate_shim::config::encoding;
 
-/// Largest input in GiB.
-const MAX_GIB: u64 = 4;
 /// Bytes that are decoded at once. Even, because of UTF-16.
 const PIECE: u64 = 64 << 10;
 const LITTLE_ENDIAN: &[u8] = &[0xff, 0xfe];
@@ -13,7 +11,7 @@ const BIG_ENDIAN: &[u8] = &[0xfe, 0xff];
 
 /// Reads UTF-8 or UTF-16, as PowerShell saves it, and gives UTF-8 without a byte-order mark.
 pub(super) struct Decoder<R> {
-    source: io::Take<io::Chain<Cursor<Vec<u8>>, R>>,
+    source: io::Chain<Cursor<Vec<u8>>, R>,
     /// The byte-order mark, if the text is UTF-16.
     mark: &'static [u8],
     decoded: Cursor<Vec<u8>>,
@@ -31,17 +29,13 @@ impl<R: Read> Decoder<R> {
             [0xef, 0xbb, 0xbf] => (&[][..], 3),
             _ => (&[][..], 0),
         };
-        let source = Cursor::new(start.split_off(skipped)).chain(source).take((MAX_GIB << 30) + 1);
+        let source = Cursor::new(start.split_off(skipped)).chain(source);
         Ok(Decoder { source, mark, decoded: Cursor::default() })
     }
 
     fn next_piece(&mut self) -> io::Result<Vec<u8>> {
         let mut piece = self.mark.to_vec();
         self.source.by_ref().take(PIECE).read_to_end(&mut piece)?;
-        if self.source.limit() == 0 {
-            let problem = format!("it has more than {MAX_GIB} GiB: split it into several files");
-            return Err(io::Error::other(problem));
-        }
         match (self.mark, &piece[..]) {
             ([], _) => return Ok(piece),
             // The piece ends in the middle of a surrogate pair.

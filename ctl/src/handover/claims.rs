@@ -8,10 +8,18 @@ use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
 
 use super::scope::{Scope, SharedRange};
-use crate::foreign::{Entry, IpPool, Phase, Pod};
+use crate::foreign::{Entry, Interface, IpPool, Pod};
 
 /// Stands for an interface whose name is not recorded. The agent corrects it.
 const FIRST_INTERFACE: &str = "net1";
+/// The same for a network.
+const UNKNOWN: &str = "unknown";
+
+/// Anybody who can create a pod can write its status, and one invalid name would fail a whole request.
+fn is_name(text: &str) -> bool {
+    (1..=MAX_NAME_BYTES).contains(&text.len())
+        && text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/')
+}
 
 /// An address that a pod has, or may have.
 pub(crate) struct PodAddress<'a> {
@@ -27,13 +35,9 @@ pub(crate) struct PodAddress<'a> {
 impl PodAddress<'_> {
     pub(crate) fn to_wire(&self, cluster: &str) -> v1::ForeignAttachment {
         let Pod { meta, uid, node, .. } = self.pod;
-        // Anybody who can create a pod can write its status, and one invalid name would fail a whole request.
-        let is_name = |text: &&str| {
-            (1..=MAX_NAME_BYTES).contains(&text.len())
-                && text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'/')
+        let first = |texts: &[&str]| {
+            texts.iter().copied().find(|it| is_name(it)).unwrap_or_default().to_owned()
         };
-        let first =
-            |texts: &[&str]| texts.iter().copied().find(is_name).unwrap_or_default().to_owned();
         v1::ForeignAttachment {
             attachment: Some(v1::Attachment {
                 node: Some(v1::Node { cluster: cluster.to_owned(), name: node.clone() }),
@@ -117,12 +121,15 @@ impl<'a> Claims<'a> {
     }
 
     /// Adds the addresses in the status of pods, and takes their entries.
-    fn add_statuses(&mut self, scope: &Scope<'a>, entries: &mut Entries<'a>) {
+    fn add_statuses(&mut self, scope: &'a Scope<'a>, entries: &mut Entries<'a>) {
         let definitions: BTreeMap<_, _> =
             scope.definitions.iter().map(|&one| (one.meta.to_string(), one)).collect();
-        for (name, pod) in scope.inventory.pods.iter().filter(|(_, pod)| may_run(pod)) {
+        for (name, pod) in scope.inventory.pods.iter().filter(|(_, pod)| pod.may_run()) {
             for interface in &pod.interfaces {
-                let Some(&definition) = definitions.get(&interface.network) else { continue };
+                let Some(&definition) = definitions.get(&interface.network) else {
+                    self.add_undefined(scope, entries, name, pod, interface);
+                    continue;
+                };
                 let addresses = interface
                     .addresses
                     .iter()
@@ -158,6 +165,42 @@ impl<'a> Claims<'a> {
         }
     }
 
+    /// Adds the addresses on a network whose definition is unknown, in each range that has them. One that has an entry
+    /// comes with that.
+    fn add_undefined(
+        &mut self,
+        scope: &'a Scope<'a>,
+        entries: &Entries<'a>,
+        name: &'a str,
+        pod: &'a Pod,
+        interface: &'a Interface,
+    ) {
+        let network = interface.network.as_str();
+        if interface.is_default
+            || scope.inventory.definition(network).is_some_and(|it| it.is_known())
+        {
+            return;
+        }
+        for address in interface.own_addresses() {
+            let ranges = || scope.ranges.iter().filter(|range| range.net.contains(&address));
+            if ranges().any(|range| entries.contains_key(&(&range.space, address, name))) {
+                continue;
+            }
+            for range in ranges() {
+                self.other_networks.insert(network);
+                self.owned.push(PodAddress {
+                    space: &range.space,
+                    address,
+                    pod,
+                    prefix: range.net.prefix_len(),
+                    network: network.rsplit('/').next().filter(|it| is_name(it)).unwrap_or(UNKNOWN),
+                    container_id: "",
+                    ifname: &interface.name,
+                });
+            }
+        }
+    }
+
     fn add_entry(
         &mut self,
         scope: &Scope<'a>,
@@ -183,18 +226,16 @@ impl<'a> Claims<'a> {
     }
 }
 
-/// Whether a pod can have a sandbox. One that is terminating can.
-pub(super) fn may_run(pod: &Pod) -> bool {
-    !matches!(pod.phase, Phase::Finished) && !pod.node.is_empty() && !pod.host_network
-}
-
 /// The pod that may have the address of an entry, or why there is none.
 fn owner<'a>(scope: &Scope<'a>, entry: &Entry) -> Result<&'a Pod, &'static str> {
     match scope.inventory.pods.get(&entry.pod) {
         None if entry.pod.is_empty() => Err("it names no pod, and no pod shows the address"),
+        None if scope.inventory.may_lack(&entry.pod) => {
+            Err("the pod is not in the files, which may be incomplete")
+        }
         None => Err("the pod is gone"),
-        Some(pod) if !may_run(pod) => Err("the pod does not run"),
-        Some(pod) if pod.interfaces.is_empty() || pod.has(entry.address) => Ok(pod),
+        Some(pod) if !pod.may_run() => Err("the pod does not run"),
+        Some(pod) if pod.may_have(entry.address, &entry.ifname) => Ok(pod),
         Some(_) => Err("the pod has other addresses"),
     }
 }

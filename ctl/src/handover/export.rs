@@ -235,7 +235,7 @@ impl<'a> Export<'a> {
     pub(crate) fn whole_pool(&self, name: &str, update: &PoolUpdate<'_>) -> Value {
         let present = update.present.iter().flat_map(|pool| &pool.entries);
         let present = present.map(|one| {
-            (one.offset.to_string(), self.schema.entry(&one.container_id, &one.pod, &one.ifname))
+            (one.key.clone(), self.schema.entry(&one.container_id, &one.pod, &one.ifname))
         });
         let allocations: Map<_, _> = present.chain(update.entries.clone()).collect();
         let mut pool = self.object(

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use quorate_proto::identity::{Identity, Origin};
 use quorate_proto::v1;
 
-use super::claims::{PodAddress, may_run};
+use super::claims::PodAddress;
 use super::scope::{Scope, SharedRange};
 use crate::foreign::{Phase, Pod, Workload};
 
@@ -50,7 +50,7 @@ impl Holding {
     /// Whether its pod shows the address, and is not about to end.
     pub(crate) fn stays(&self, scope: &Scope<'_>) -> bool {
         let pod = scope.inventory.pods.get(&self.pod);
-        pod.is_some_and(|pod| may_run(pod) && !pod.terminating && pod.has(self.address))
+        pod.is_some_and(|pod| pod.may_run() && !pod.terminating && pod.has(self.address))
     }
 
     /// Its pod, unless Kubernetes has none or a successor of that name.
@@ -89,7 +89,7 @@ impl Holding {
     fn runs(&self, scope: &Scope<'_>, seen: &Sightings, since: (u64, u32)) -> bool {
         if let Some(pod) = self.started(scope) {
             let is_silent = pod.interfaces.is_empty() && self.is_confirmed;
-            return may_run(pod) && !pod.terminating && (pod.has(self.address) || is_silent);
+            return pod.may_run() && !pod.terminating && (pod.has(self.address) || is_silent);
         }
         self.findings(seen).is_some_and(|(found, age_ms)| {
             let is_doubted = |one: &v1::Finding| one.attachment.as_ref() == Some(&self.attachment);

@@ -142,7 +142,9 @@ impl View for AuditReport {
         let kinds = self.findings.chunk_by(|a, b| a.kind == b.kind);
         paragraphs.extend(kinds.filter_map(|findings| paragraph(findings, style)));
         if self.healthy {
-            paragraphs.push("No problem was found.".to_owned());
+            let is_whole = self.findings.iter().all(|one| one.kind != Problem::Unchecked);
+            let limit = if is_whole { "" } else { " in what could be checked" };
+            paragraphs.push(format!("No problem was found{limit}."));
         }
         paragraphs.join("\n\n")
     }

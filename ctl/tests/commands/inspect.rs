@@ -4,6 +4,8 @@
 mod hostlocal;
 #[path = "inspect/input.rs"]
 mod input;
+#[path = "inspect/real.rs"]
+mod real;
 
 use serde_json::{Value, json};
 
@@ -86,7 +88,7 @@ fn troubled() -> Vec<Value> {
         (5, "former"),
         (6, "new"),
         (7, ""),
-        (-1, "x"),
+        (256, "x"),
     ];
     vec![
         definition("blue", json!({"range": "10.0.0.0/24", "exclude": ["10.0.0.128/25"]})),

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::claims::{Claim, Claims, Scope, can_hold};
+use super::claims::{Claim, Claims, Scope, User};
 use super::runs::Runs;
 use super::show::Show;
-use crate::foreign::{Inventory, Phase, Pod};
+use crate::foreign::{DefinedRange, Definition, Inventory, Phase};
 use crate::view::inspect::{AuditFinding, Problem};
 
 /// One address that is being judged.
@@ -19,30 +19,66 @@ struct Case<'a> {
     claim: &'a Claim<'a>,
 }
 
-pub(super) fn check(inventory: &Inventory, claims: &Claims<'_>, show: &Show) -> Vec<AuditFinding> {
-    let mut given: BTreeMap<Scope<'_>, Vec<_>> = BTreeMap::new();
-    let mut without_ranges = BTreeSet::new();
+/// What the definitions of one scope give.
+#[derive(Default)]
+struct Supply {
+    given: Runs,
+    /// What those give that do not look at the reservations.
+    unreserved: Runs,
+    gateways: BTreeSet<IpAddr>,
+}
+
+fn supplies<'a>(inventory: &'a Inventory, claims: &Claims<'a>) -> BTreeMap<Scope<'a>, Supply> {
+    let mut ranges: BTreeMap<Scope<'_>, Vec<_>> = BTreeMap::new();
     for definition in inventory.definitions.iter().filter(|one| one.is_whereabouts()) {
-        if definition.problem.is_some() {
-            without_ranges.insert(definition.network_name.as_str());
-        }
         for range in &definition.ranges {
             let scope = claims.scope(&definition.network_name, range.net);
-            given.entry(scope).or_default().push(Runs::given(definition, range));
+            ranges.entry(scope).or_default().push((definition, range));
         }
     }
-    let given: BTreeMap<_, _> =
-        given.into_iter().map(|(scope, all)| (scope, Runs::union(all))).collect();
+    let supply = |all: &[(&Definition, &DefinedRange)]| {
+        let runs =
+            |(definition, range): &(&Definition, &DefinedRange)| Runs::given(definition, range);
+        Supply {
+            given: Runs::union(all.iter().map(runs)),
+            unreserved: Runs::union(all.iter().filter(|(one, _)| !one.overlapping).map(runs)),
+            gateways: all.iter().filter_map(|(_, range)| range.gateway).collect(),
+        }
+    };
+    ranges.into_iter().map(|(scope, all)| (scope, supply(&all))).collect()
+}
+
+pub(super) fn check<'a>(
+    inventory: &'a Inventory,
+    claims: &Claims<'a>,
+    show: &Show,
+) -> Vec<AuditFinding> {
+    let unread =
+        inventory.definitions.iter().filter(|it| it.is_whereabouts() && it.problem.is_some());
+    let without_ranges: BTreeSet<_> = unread.map(|one| one.network_name.as_str()).collect();
+    let (supplies, nothing) = (supplies(inventory, claims), Supply::default());
     let mut findings = Vec::new();
     for (&(scope, address), claim) in &claims.by_address {
         let case = Case { inventory, show, address, claim };
-        let can_be_given = without_ranges.contains(scope.0)
-            || given.get(&scope).is_some_and(|runs| runs.contains(address));
         // The record of an address in use is never called leaked: it keeps new pods away from it.
         if claim.pods.is_empty() {
             findings.extend(case.leaked());
-        } else {
-            findings.extend(case.duplicate().or_else(|| case.unrecorded(can_be_given)));
+            continue;
+        }
+        let supply = supplies.get(&scope).unwrap_or(&nothing);
+        let is_reserved = claim.reservation.is_some_and(|it| claim.pods.contains_key(&*it.pod));
+        let can_be_given = match is_reserved {
+            true => supply.unreserved.contains(address),
+            false => without_ranges.contains(scope.0) || supply.given.contains(address),
+        };
+        findings.extend(case.duplicate().or_else(|| case.unrecorded(can_be_given)));
+        // A definition of one address is the usual way to run a router in a pod.
+        let is_accident = |user: &User<'_>| user.is_certain && !user.is_fixed;
+        if claim.needs_entry
+            && supply.gateways.contains(&address)
+            && claim.pods.values().any(is_accident)
+        {
+            findings.push(case.in_use(Problem::Gateway));
         }
     }
     findings
@@ -69,11 +105,12 @@ pub(super) fn across<'a>(
 
 impl Case<'_> {
     fn duplicate(&self) -> Option<AuditFinding> {
-        let pods = || self.claim.pods.values().copied();
-        if owners(pods()) < 2 {
+        let users = || self.claim.pods.values();
+        if owners(users()) < 2 {
             return None;
         }
-        let is_certain = owners(pods().filter(|pod| !pod.terminating)) > 1;
+        let is_certain =
+            owners(users().filter(|user| user.is_certain && !user.pod.terminating)) > 1;
         Some(self.in_use(if is_certain { Problem::Duplicate } else { Problem::PossibleDuplicate }))
     }
 
@@ -84,14 +121,14 @@ impl Case<'_> {
             return None;
         }
         // The DEL of a terminating pod removes its entry before the pod disappears.
-        let is_at_risk = can_be_given && pods.values().any(|pod| !pod.terminating);
+        let is_at_risk = can_be_given && pods.values().any(|user| !user.pod.terminating);
         Some(self.in_use(if is_at_risk { Problem::Unrecorded } else { Problem::Unmanaged }))
     }
 
     /// Says who uses the address, and for whom it is recorded.
     fn in_use(&self, kind: Problem) -> AuditFinding {
-        let Claim { entries, pods, .. } = self.claim;
-        let users: Vec<String> = pods.values().map(|pod| describe(pod)).collect();
+        let Claim { entries, pods, reservation, .. } = self.claim;
+        let users: Vec<String> = pods.values().map(|user| describe(user, self.address)).collect();
         let mut records = Vec::new();
         let mut commands: Vec<String> = pods.keys().map(|pod| self.show.pod(pod)).collect();
         for (pool, entry) in entries {
@@ -101,8 +138,16 @@ impl Case<'_> {
         }
         if entries.is_empty() {
             records.push("no pool records it".to_owned());
-            commands.extend(pods.values().map(|pod| self.show.entries_of(&pod.meta)));
+            commands.extend(pods.values().map(|user| self.show.entries_of(&user.pod.meta)));
+            records
+                .extend(reservation.map(|one| format!("a reservation keeps it for {}", one.pod)));
         }
+        let unknown: BTreeSet<_> = pods.values().filter_map(|user| user.unknown_network).collect();
+        records.extend(unknown.iter().map(|network| {
+            format!(
+                "the definition {network} is unknown, so first check that it is on the same link"
+            )
+        }));
         let detail = format!("is used by {}; {}", users.join(" and "), records.join("; "));
         AuditFinding::at(kind, self.address, &detail).about(pods.keys()).shown_by(commands)
     }
@@ -117,9 +162,8 @@ impl Case<'_> {
             findings.extend(finding.map(|one| one.shown_by(commands.into_iter().flatten())));
         }
         if let Some(reservation) = reservation.filter(|_| entries.is_empty()) {
-            let may_have = |pod: &Pod| pod.has(self.address) || pod.interfaces.is_empty();
             let pod = self.inventory.pods.get(&reservation.pod);
-            if !pod.is_some_and(|pod| can_hold(pod) && may_have(pod)) {
+            if !pod.is_some_and(|pod| pod.may_have(self.address, "")) {
                 let finding = self.left_by(&reservation.pod, "in a reservation only");
                 findings.extend(finding.map(|one| one.shown_by(shows_reservation)));
             }
@@ -134,6 +178,13 @@ impl Case<'_> {
             return Some(AuditFinding::at(Problem::Unchecked, self.address, &detail));
         }
         let state = match self.inventory.pods.get(name) {
+            None if self.inventory.may_lack(name) => {
+                let detail = format!(
+                    "is recorded {place} for {name}, which is not in the files; they may be incomplete"
+                );
+                let finding = AuditFinding::at(Problem::Unchecked, self.address, &detail);
+                return Some(finding.about([name]).shown_by([self.show.pod(name)]));
+            }
             None => "does not exist",
             // Its next ADD takes the entry over, or its DEL removes it.
             Some(pod) if pod.phase == Phase::Starting || pod.terminating => return None,
@@ -147,14 +198,15 @@ impl Case<'_> {
 }
 
 /// Counts pods. The launcher pods of a migrating virtual machine count as one.
-fn owners<'a>(pods: impl Iterator<Item = &'a Pod>) -> usize {
-    pods.map(Pod::workload).collect::<BTreeSet<_>>().len()
+fn owners<'a>(users: impl Iterator<Item = &'a User<'a>>) -> usize {
+    users.map(|user| user.pod.workload()).collect::<BTreeSet<_>>().len()
 }
 
-fn describe(pod: &Pod) -> String {
+fn describe(User { pod, .. }: &User<'_>, address: IpAddr) -> String {
     let state = match pod.phase {
         _ if pod.terminating => " (terminating)",
         Phase::Starting => " (starting)",
+        _ if !pod.has(address) => " (which does not show it)",
         Phase::Running | Phase::Finished => "",
     };
     format!("{} on {}{state}", pod.meta, pod.node)

@@ -1,6 +1,7 @@
 //! Judges the ranges of whereabouts: how full they are, and which of them overlap.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::repeat;
 
 use ipnet::IpNet;
 
@@ -10,6 +11,7 @@ use super::runs::{Runs, overlapping};
 use super::show::Show;
 use crate::foreign::{Definition, Inventory};
 use crate::view::inspect::{AuditFinding, Problem, RangeUsage};
+use crate::view::takeover::some_of;
 
 /// One range of a definition.
 type Side<'a> = (&'a Definition, IpNet);
@@ -120,8 +122,21 @@ fn verdict(a: &Definition, b: &Definition) -> (Problem, &'static str) {
 }
 
 /// Names the objects that the audit cannot judge.
-pub(super) fn unchecked(inventory: &Inventory, show: &Show) -> Vec<AuditFinding> {
+pub(super) fn unchecked(
+    inventory: &Inventory,
+    claims: &Claims<'_>,
+    show: &Show,
+) -> Vec<AuditFinding> {
     let mut findings = Vec::new();
+    let undefined =
+        "it is missing, so its pods were compared with every range that has their addresses";
+    let unknown = "pods show no address on it and have no record, so they may have any";
+    let both = [(&claims.undefined, undefined), (&claims.unknown, unknown)];
+    for ((network, pods), why) in both.iter().flat_map(|(all, why)| all.iter().zip(repeat(why))) {
+        let detail = format!("definition {network}: {why} ({})", some_of(pods));
+        let finding = AuditFinding::new(Problem::Unchecked, detail).about([network]);
+        findings.push(finding.shown_by(pods.first().map(|pod| show.pod(pod))));
+    }
     let mut note = |kind, meta, why: &str, command| {
         let finding = AuditFinding::new(Problem::Unchecked, format!("{kind} {meta}: {why}"));
         findings.push(finding.about([meta]).shown_by([command]));

@@ -8,7 +8,7 @@ use crate::foreign::{DefinedRange, Definition, address, number};
 use crate::view::inspect::RangeUsage;
 
 /// Runs of addresses, each with its first and last one. They are sorted and do not overlap.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Runs(Vec<(IpAddr, IpAddr)>);
 
 impl Runs {

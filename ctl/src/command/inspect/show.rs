@@ -27,7 +27,7 @@ impl Show {
     }
 
     pub(super) fn entry(&self, pool: &IpPool, entry: &Entry) -> String {
-        let path = format!(".spec.allocations.{}", entry.offset);
+        let path = format!(".spec.allocations.{}", entry.key);
         self.field(Kind::Pools.resource(), &pool.meta, &path)
     }
 

@@ -10,6 +10,7 @@ use crate::view::doctor::Severity;
 pub(crate) enum Problem {
     Duplicate,
     Unrecorded,
+    Gateway,
     Full,
     NearlyFull,
     PossibleDuplicate,
@@ -23,7 +24,7 @@ pub(crate) enum Problem {
 impl Problem {
     pub(super) fn severity(self) -> Severity {
         match self {
-            Self::Duplicate | Self::Unrecorded | Self::Full => Severity::Critical,
+            Self::Duplicate | Self::Unrecorded | Self::Gateway | Self::Full => Severity::Critical,
             Self::NearlyFull | Self::PossibleDuplicate | Self::Leaked | Self::Overlap => {
                 Severity::Warning
             }
@@ -42,6 +43,10 @@ impl Problem {
                 "Addresses in use that are not recorded for their pod",
                 "A new pod can get the same address. Delete the pod, so that it gets a recorded one.",
             ),
+            Self::Gateway => (
+                "Pods that have the address of a gateway",
+                "Unless the pod is that router, exclude the address in the definition, and then delete the pod.",
+            ),
             Self::Full => (
                 "Ranges that are full",
                 "New pods get no address there. Remove leaked records, or add addresses.",
@@ -50,8 +55,8 @@ impl Problem {
                 ("Ranges that are nearly full", "Remove leaked records, or add addresses.")
             }
             Self::PossibleDuplicate => (
-                "Addresses that a terminating pod may still use",
-                "Another pod has them too. Check on the node that the terminating pod has stopped.",
+                "Addresses that two pods may share",
+                "Check on their nodes whether both pods run and have the address.",
             ),
             Self::Leaked => (
                 "Addresses of pods that are gone",
@@ -67,7 +72,7 @@ impl Problem {
             }
             Self::Unmanaged => (
                 "Addresses without a record",
-                "The pod is terminating, or no definition gives its address any more.",
+                "No new pod gets them now: a reservation keeps them, no definition gives them, or their pod is terminating.",
             ),
             Self::Unchecked => ("Not fully checked", "There may be more problems here."),
         }

@@ -74,7 +74,7 @@ async fn files_are_compared_with_sandboxes_and_results() {
     snapshot("audit-host-local.table", &ended.stdout.replace(&root, "/var/lib/cni"));
     fs::write(format!("{root}/multus/results/red-a-eth0"), "{").unwrap();
     let ended = quoratectl(&["audit-host-local", &red, "--containers", &ids, "-ojson"]).await;
-    assert_eq!(findings(&ended), ["unchecked"]);
+    assert_eq!(findings(&ended), ["unchecked"; 2]);
 }
 
 #[tokio::test]
@@ -82,7 +82,7 @@ async fn a_wrong_folder_or_list_is_refused() {
     let node = node();
     let path = |name| node.path().join(name).display().to_string();
     for (folder, ids, cause) in [
-        ("results", "a", "no files of host-local"),
+        ("multus/results", "a", "no files of host-local"),
         ("networks", "\n", "it is empty"),
         ("networks", "POD ID  CREATED", "line 1 is not one id"),
     ] {
@@ -91,4 +91,57 @@ async fn a_wrong_folder_or_list_is_refused() {
             quoratectl(&["audit-host-local", &path(folder), "--containers", &path("ids")]).await;
         assert!(ended.code == 1 && ended.stderr.contains(cause), "{}", ended.stderr);
     }
+}
+
+/// The findings about addresses, with these ids of running sandboxes.
+async fn of_addresses(node: &Path, ids: &str) -> Vec<String> {
+    let path = |name| node.join(name).display().to_string();
+    fs::write(path("ids"), ids).unwrap();
+    let arguments = ["audit-host-local", &path("networks"), "--containers", &path("ids"), "-ojson"];
+    let mut all = findings(&quoratectl(&arguments).await);
+    all.retain(|finding| finding.contains("10.0.0."));
+    all
+}
+
+#[tokio::test]
+async fn a_folder_that_was_emptied_or_removed_is_compared_too() {
+    let node = node();
+    let (all, blue) = (node.path().join("networks"), node.path().join("networks/blue"));
+    let expected = ["duplicate 10.0.0.2 a b", "unrecorded 10.0.0.5 a"];
+    fs::remove_dir_all(&blue).unwrap();
+    assert_eq!(of_addresses(node.path(), "a\nb").await, expected);
+    fs::remove_dir_all(&all).unwrap();
+    fs::create_dir_all(&blue).unwrap();
+    assert_eq!(of_addresses(node.path(), "a\nb").await, expected);
+
+    let (folder, ids) = (blue.display().to_string(), node.path().join("ids").display().to_string());
+    let alone = async || {
+        findings(&quoratectl(&["audit-host-local", &folder, "--containers", &ids, "-ojson"]).await)
+    };
+    assert_eq!(alone().await, expected[..1]);
+    fs::remove_dir_all(node.path().join("results")).unwrap();
+    fs::write(blue.join("lock"), "").unwrap();
+    assert_eq!(alone().await, ["unchecked"]);
+}
+
+#[tokio::test]
+async fn a_list_without_any_known_sandbox_proves_no_leak() {
+    let node = node();
+    let leaks = async |ids| {
+        let all = of_addresses(node.path(), ids).await;
+        all.iter().filter(|finding| finding.starts_with("leaked")).count()
+    };
+    assert_eq!((leaks("fedcba9876543210").await, leaks("none").await), (0, 4));
+}
+
+#[tokio::test]
+async fn a_container_that_crictl_cannot_list_is_not_leaked() {
+    let node = node();
+    let result = json!({"containerId": "gone", "networkName": "blue", "config": BASE64_STANDARD.encode("{}")});
+    write_old(&node.path().join("results/blue-gone-eth0"), &result.to_string());
+    let folder = node.path().join("networks").display().to_string();
+    let ended =
+        with_program(node.path(), "crictl", "cat ids", &["audit-host-local", &folder, "-ojson"])
+            .await;
+    assert!(findings(&ended).contains(&"unchecked 10.0.0.3 gone".to_owned()), "{ended:?}");
 }

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use serde_json::{Value, json};
+
 use super::{audit, findings, list, pod, troubled};
 use crate::fake::{Ended, quoratectl_with};
 
@@ -46,11 +48,45 @@ async fn encodings_and_repeated_objects_give_the_same_result() {
 }
 
 #[tokio::test]
+async fn all_kinds_of_dumps_give_the_same_result() {
+    let items = troubled();
+    let expected = findings(&audit(list(&items), "json").await);
+    let yaml = |value: &Value| serde_norway::to_string(value).unwrap();
+    // The API server names the kind only once, and may do so last.
+    let (pods, others): (Vec<_>, Vec<_>) =
+        items.iter().cloned().partition(|it| it["kind"] == "Pod");
+    let bare = pods
+        .iter()
+        .map(|it| json!({"metadata": it["metadata"], "spec": it["spec"], "status": it["status"]}));
+    let pod_list = json!({"apiVersion": "v1", "items": Value::from_iter(bare), "kind": "PodList"});
+    let strangers = [
+        json!({"apiVersion": "ipam.metal3.io/v1alpha1", "kind": "IPPool", "metadata": {"name": 7},
+            "spec": {"range": {"start": "a"}, "allocations": {"a": "10.0.0.1"}}, "status": "ready"}),
+        json!({"apiVersion": "nv-ipam.nvidia.com/v1alpha1", "kind": "IPPool",
+            "spec": {"allocations": [{"nodeName": "a"}], "nodeName": []}, "status": {"phase": {}}}),
+    ];
+    let mixed = [&strangers[..], &items].concat();
+    for file in [
+        list(&mixed),
+        yaml(&json!({"apiVersion": "v1", "items": mixed, "kind": "List"})),
+        String::from_iter(items.iter().map(|it| format!("---\n{}", yaml(it))))
+            .replace('\n', "\r\n"),
+        format!("{}{pod_list}", json!(others)),
+        format!("# dump\n{}---\n{}", yaml(&json!(others)), yaml(&pod_list)),
+    ] {
+        assert_eq!(findings(&audit(&file, "json").await), expected, "{file}");
+    }
+}
+
+#[tokio::test]
 async fn incomplete_input_is_refused_with_its_cause() {
     let items = troubled();
     for (file, cause) in [
         ("", "it is empty"),
-        ("apiVersion: v1\n", "YAML is not read"),
+        ("apiVersion: v1\n", "no `kind`"),
+        ("items:\n- kind: Pod\n  spec: [\n", "line "),
+        (&"NAME READY\n".repeat(999), "a text where an object"),
+        ("PK\u{3}\u{4}", "compressed"),
         (&list(&items)[..900], "cut off in line"),
         (&list(&items[..4]), "contain no pods"),
         (&list(&items[2..]), "contain no ippools.whereabouts"),
