@@ -1,25 +1,31 @@
 //! Quorate's objects in a Kubernetes cluster.
 //!
-//! In reading order: `kubeconfig` finds the API server, this file finds the objects, `forward` reaches the replicas,
+//! In reading order: `kubeconfig` finds the API server, and `proxy` the way to it; `login` logs in, also with
+//! `old_certificates`; this file finds the objects, `forward` reaches the replicas,
 //! `secrets` reads and writes certificates, `marker` remembers whether Quorate was installed before, `error` has the
 //! error messages.
 
 mod error;
 mod forward;
 mod kubeconfig;
+mod login;
 mod marker;
+mod old_certificates;
+mod proxy;
 mod secrets;
 
 use std::fmt::Debug;
+use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::api::{ListParams, ObjectMeta, PostParams};
-use kube::{Api, Client, Config, Resource};
+use kube::{Api, Config, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::login::Login;
 use crate::cli::Cli;
 
 pub(crate) use error::KubernetesError;
@@ -45,7 +51,7 @@ impl<K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwne
 /// A client of the API server, for one namespace.
 #[derive(Clone)]
 pub(crate) struct Kubernetes {
-    client: Client,
+    login: Arc<Login>,
     pub(crate) namespace: String,
     timeout: Duration,
 }
@@ -53,7 +59,7 @@ pub(crate) struct Kubernetes {
 impl Kubernetes {
     /// The namespace with Quorate's replicas in the cluster of the kubeconfig. `None` if there is no kubeconfig.
     pub(crate) async fn find(cli: &Cli) -> Result<Option<Kubernetes>> {
-        let Some(config) = kubeconfig::load(cli).await? else { return Ok(None) };
+        let Some(config) = kubeconfig::load(cli)? else { return Ok(None) };
         let own = Kubernetes::new(cli, config)?;
         if cli.kube_namespace.is_some() {
             return Ok(Some(own));
@@ -80,8 +86,8 @@ impl Kubernetes {
     }
 
     /// The namespace of the pod that this program runs in, or that of the kubeconfig if there is one.
-    pub(crate) async fn of_this_pod(cli: &Cli) -> Result<Kubernetes> {
-        let config = match kubeconfig::load(cli).await? {
+    pub(crate) fn of_this_pod(cli: &Cli) -> Result<Kubernetes> {
+        let config = match kubeconfig::load(cli)? {
             Some(config) => config,
             None => Config::incluster().map_err(|error| KubernetesError::config(&error))?,
         };
@@ -90,12 +96,8 @@ impl Kubernetes {
 
     fn new(cli: &Cli, config: Config) -> Result<Kubernetes> {
         let namespace = cli.kube_namespace.clone().unwrap_or(config.default_namespace.clone());
-        let login = config.auth_info.exec.as_ref().and_then(|exec| exec.command.clone());
-        let client = Client::try_from(config).map_err(|error| match login {
-            Some(program) => KubernetesError::Config(format!("it logs in with {program}: {error}")),
-            None => KubernetesError::config(&error),
-        })?;
-        Ok(Kubernetes { client, namespace, timeout: cli.timeout.unwrap_or(DEFAULT_TIMEOUT) })
+        let login = Arc::new(Login::new(config)?);
+        Ok(Kubernetes { login, namespace, timeout: cli.timeout.unwrap_or(DEFAULT_TIMEOUT) })
     }
 
     fn in_namespace(&self, namespace: &str) -> Kubernetes {
@@ -104,12 +106,12 @@ impl Kubernetes {
 
     /// The objects of one kind in the namespace.
     pub(crate) fn api<K: Object<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
-        Api::namespaced(self.client.clone(), &self.namespace)
+        Api::namespaced(self.login.client(), &self.namespace)
     }
 
     /// The objects of a kind that has no namespace.
     pub(crate) fn cluster_api<K: Object>(&self) -> Api<K> {
-        Api::all(self.client.clone())
+        Api::all(self.login.client())
     }
 
     /// An object of the namespace, if it exists.

@@ -15,7 +15,7 @@ use crate::kubernetes::{History, Kubernetes};
 use crate::session::Session;
 
 pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
-    let kubernetes = Kubernetes::of_this_pod(hook.cli).await?;
+    let kubernetes = Kubernetes::of_this_pod(hook.cli)?;
     let history = hook.retry(async || initialize(hook, &kubernetes, cluster).await).await?;
     print_note("the cluster gives addresses");
     // In an upgrade, nodes keep their plugin while their agents are replaced.

@@ -31,7 +31,7 @@ pub(super) async fn run(cli: &Cli, arguments: &HookArgs) -> Result<()> {
     let hook = Hook { cli, arguments, started: Instant::now() };
     match &arguments.command {
         HookCommand::Certificates { replicas, days } => {
-            let kubernetes = Kubernetes::of_this_pod(cli).await?;
+            let kubernetes = Kubernetes::of_this_pod(cli)?;
             hook.retry(async || certificates::run(&kubernetes, *replicas, *days).await).await
         }
         HookCommand::Prepare { skip_replica_check } => {

@@ -10,7 +10,7 @@ use crate::kubernetes::{History, Kubernetes, NAME};
 use crate::session::Session;
 
 pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()> {
-    let kubernetes = Kubernetes::of_this_pod(hook.cli).await?;
+    let kubernetes = Kubernetes::of_this_pod(hook.cli)?;
     let (history, is_upgrade) = hook
         .retry(async || {
             let is_upgrade = kubernetes.get::<StatefulSet>(NAME).await?.is_some();

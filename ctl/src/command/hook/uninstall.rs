@@ -9,7 +9,7 @@ use crate::kubernetes::{History, Kubernetes, NAME};
 use crate::session::Session;
 
 pub(super) async fn run(hook: &Hook<'_>) -> Result<()> {
-    let kubernetes = Kubernetes::of_this_pod(hook.cli).await?;
+    let kubernetes = Kubernetes::of_this_pod(hook.cli)?;
     hook.retry(async || {
         if kubernetes.get::<StatefulSet>(NAME).await?.is_none() {
             return Ok(());
