@@ -54,7 +54,7 @@ async fn the_audit_finds_what_was_wrong_in_a_real_cluster() {
         ("6-after-takeover-blue", &[]),
         ("7-after-both-takeovers", &[]),
         ("8-after-back", &[]),
-        ("9-thin-odd-definitions", &[]),
+        ("9-thin-odd-definitions", &["gateway 10.70.0.17 default/o1"]),
     ] {
         load(&site, &states.join(state));
         let output = site.command("audit-whereabouts -o json").output().unwrap();
