@@ -141,6 +141,11 @@ pub enum RunEvent {
         /// The addresses that its backup has for other pods than launcher pods.
         of_others: BTreeSet<IpAddr>,
     },
+    /// The operator will skip nodes in the coming recovery.
+    NodesSkipped {
+        /// The addresses that the backup has for them. A pod that has got one since does not get it back.
+        addresses: BTreeSet<IpAddr>,
+    },
     /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
     /// Faults have ended. From here on, everything must recover.
@@ -294,6 +299,11 @@ pub enum Action {
     SetHandover(HandoverStep),
     /// Retirement of a dead node, which releases its addresses.
     RetireNode {
+        /// Its name.
+        node: String,
+    },
+    /// `recovery skip-node`: the node keeps what the backup has for it.
+    SkipNode {
         /// Its name.
         node: String,
     },

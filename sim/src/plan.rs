@@ -34,6 +34,13 @@ pub struct Plan {
     /// Their launcher pods have different names for the interface.
     #[serde(default)]
     pub renames: bool,
+    /// Some launcher pods get a DEL and an ADD while they run, or a repeated ADD without their identity.
+    #[serde(default)]
+    pub changes_launchers: bool,
+    /// In a recovery, the operator skips dead nodes and retires them only afterwards. Pods that have got their addresses
+    /// since the backup lose these in a conflict.
+    #[serde(default)]
+    pub skips_dead_nodes: bool,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.
@@ -187,6 +194,8 @@ impl Plan {
             vms: 0,
             no_live_migration: false,
             renames: false,
+            changes_launchers: false,
+            skips_dead_nodes: false,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -219,18 +228,25 @@ impl Plan {
         if rng.random_bool(0.25) {
             plan.add_whereabouts(rng);
         }
+        if plan.vms > 0 && plan.whereabouts.is_none() && rng.random_bool(0.3) {
+            plan.change_launchers(rng);
+        }
         plan.faults.sort_by_key(|fault| fault.at_ms);
-        if plan.disaster.is_some() {
+        plan.drop_faults_beyond_the_guarantees();
+        plan
+    }
+
+    fn drop_faults_beyond_the_guarantees(&mut self) {
+        if self.disaster.is_some() {
             // A node that has lost its ledger too could not report its containers, and their addresses would be
             // assigned twice.
-            plan.faults.retain(|fault| fault.kind != FaultKind::NodeFiles);
+            self.faults.retain(|fault| fault.kind != FaultKind::NodeFiles);
         }
-        if matches!(plan.disaster, Some(Disaster::OldVolumes { .. })) {
+        if matches!(self.disaster, Some(Disaster::OldVolumes { .. })) {
             // A record from before a node went back to a snapshot proves no loss: its container may have ended in the
             // time that was undone.
-            plan.faults.retain(|fault| fault.kind != FaultKind::NodeInThePast);
+            self.faults.retain(|fault| fault.kind != FaultKind::NodeInThePast);
         }
-        plan
     }
 
     /// Adds pods with lasting names, and addresses for them.
@@ -242,6 +258,24 @@ impl Plan {
             self.addresses_v6 += more;
         }
         (self.no_live_migration, self.renames) = (rng.random_bool(0.5), rng.random_bool(0.5));
+    }
+
+    /// Lets launcher pods change, often between a backup and its restore.
+    fn change_launchers(&mut self, rng: &mut SmallRng) {
+        self.changes_launchers = true;
+        if rng.random_bool(0.4) {
+            return;
+        }
+        let backup_ms = self.load_ms - rng.random_range(300..1_500);
+        self.disaster = Some(Disaster::Restored { backup_ms });
+        // Launcher pods keep addresses, and other pods get the released ones at once.
+        (self.no_live_migration, self.cool_down_ms) = (true, 0);
+        self.faults.retain(|fault| fault.at_ms + fault.lasts_ms < backup_ms);
+        self.skips_dead_nodes = rng.random_bool(0.5);
+        if self.skips_dead_nodes {
+            let dies = fault(rng, FaultKind::NodeDies, self.load_ms);
+            self.faults.push(Fault { at_ms: backup_ms + 50, lasts_ms: 20, ..dies });
+        }
     }
 
     /// Adds the network of whereabouts, and the faults that matter most to a takeover.

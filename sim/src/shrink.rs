@@ -69,6 +69,8 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
         plan.replicas = 3;
         plan.drift_ppm.truncate(3);
     });
+    add(&|plan| plan.changes_launchers = false);
+    add(&|plan| plan.skips_dead_nodes = false);
     add(&|plan| plan.addresses_v6 = 0);
     add(&|plan| plan.services /= 2);
     add(&|plan| plan.vms /= 2);
@@ -89,9 +91,10 @@ mod tests {
         let weight = |plan: &Plan| {
             let lasts: u64 = plan.faults.iter().map(|fault| fault.lasts_ms).sum();
             let drifts = plan.drift_ppm.iter().filter(|drift| **drift != 0).count();
-            let disaster =
-                usize::from(plan.disaster.is_some()) + usize::from(plan.whereabouts.is_some());
-            (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + disaster) as u64
+            let has = [plan.disaster.is_some(), plan.whereabouts.is_some()];
+            let all = has.into_iter().chain([plan.changes_launchers, plan.skips_dead_nodes]);
+            let parts = all.filter(|has| *has).count();
+            (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + parts) as u64
                 + u64::from(plan.addresses_v6 + plan.services + plan.vms)
                 + lasts
                 + plan.load_ms

@@ -128,6 +128,9 @@ fn describe<'a>(
         RunEvent::Replica { name, change } => (name, change.to_string()),
         RunEvent::Fault { kind, stage, detail } => ("** FAULT", fault(kind, *stage, detail)),
         RunEvent::Controller { name, step } => (name, (*step).to_owned()),
+        RunEvent::NodesSkipped { addresses } => {
+            ("operator", format!("will skip the dead nodes, which keep {addresses:?}"))
+        }
         RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {
             ("** FAULT", "all disks are lost, or go back to old copies".to_owned())
@@ -174,6 +177,7 @@ fn verb(action: &Action) -> &'static str {
         Action::CreatePool(_) => "create pool",
         Action::UpdatePool(_) => "update pool",
         Action::RetireNode { .. } => "retire",
+        Action::SkipNode { .. } => "skip",
         Action::SetHandover(_) => "set handover",
     }
 }
@@ -196,7 +200,7 @@ fn details(action: &Action) -> String {
         }
         Action::List { node } => format!(" {}", node.as_deref().unwrap_or("all")),
         Action::CreatePool(pool) | Action::UpdatePool(pool) => format!(" {}", pool.name),
-        Action::RetireNode { node } => format!(" {node}"),
+        Action::RetireNode { node } | Action::SkipNode { node } => format!(" {node}"),
         Action::SetHandover(step) => format!(" ({step:?})"),
     }
 }

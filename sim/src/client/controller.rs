@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 use rand::seq::IndexedRandom;
 
-use super::kubelet::{Network, Pod, RunningPod, chance, pause};
+use super::kubelet::{Change, Network, Pod, RunningPod, chance, pause};
 use super::node::Node;
 use crate::cluster::Cluster;
 use crate::event::{Identity, RunEvent};
@@ -22,9 +22,11 @@ const RENAMED_APART: &str = "VM: interface renamed, without liveMigration";
 const UNDER_WHEREABOUTS: &str = "VM: source and target from whereabouts";
 const TO_QUORATE: &str = "VM: source from whereabouts, target from Quorate";
 const TO_WHEREABOUTS: &str = "VM: source from Quorate, target from whereabouts";
+const REPLUGGED: &str = "VM: interface removed and added again";
+const IDENTITY_DROPPED: &str = "VM: ADD repeated without the identity";
 
 /// What controllers do. A campaign must have seen all of it.
-pub const STEPS: [&str; 13] = [
+pub const STEPS: [&str; 15] = [
     RESTARTED,
     SCALED_TO_ZERO,
     FORCED,
@@ -38,6 +40,8 @@ pub const STEPS: [&str; 13] = [
     UNDER_WHEREABOUTS,
     TO_QUORATE,
     TO_WHEREABOUTS,
+    REPLUGGED,
+    IDENTITY_DROPPED,
 ];
 
 /// How the names of launcher pods begin.
@@ -145,9 +149,32 @@ impl Controller {
                 let is_back = came_from.replace(source.node.name()) == Some(target.node.name());
                 self.record(if is_back { MIGRATED_BACK } else { MIGRATED });
                 std::mem::replace(&mut source, target).delete().await;
+                if self.cluster.plan().changes_launchers && !self.change(&source).await {
+                    break;
+                }
             }
         }
         source.delete().await;
+    }
+
+    /// May change the only launcher pod of a virtual machine. Returns whether the machine can still migrate.
+    async fn change(&self, pod: &RunningPod) -> bool {
+        if chance(20) {
+            if pod.change(Change::DropIdentity).await {
+                self.record(IDENTITY_DROPPED);
+            }
+            pause(500, 3_000).await;
+            return false;
+        }
+        if chance(40) {
+            pause(200, 1_000).await;
+            if !pod.change(Change::Replug).await {
+                return false;
+            }
+            self.record(REPLUGGED);
+            pause(200, 1_500).await;
+        }
+        true
     }
 
     /// Makes pods until one runs, if possible not on the node to `avoid`. `None` once the nodes wind down.

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use futures::channel::oneshot;
+use futures::StreamExt;
+use futures::channel::{mpsc, oneshot};
 use futures::future::{Either, join_all, select};
 use quorate_proto::v1;
 use rand::Rng;
@@ -66,35 +67,45 @@ impl Network {
     }
 }
 
+/// What happens to the interface of a running pod.
+#[derive(Clone, Copy)]
+pub(super) enum Change {
+    /// It is removed and added again, with the same container id.
+    Replug,
+    /// Its ADD is repeated with a configuration that turns the identity off.
+    DropIdentity,
+}
+
+/// A change, and where to answer whether its ADD has succeeded.
+type Request = (Change, oneshot::Sender<bool>);
+
 /// A pod that runs until its controller drops this, or its node goes down.
 pub(super) struct RunningPod {
     pub node: Node,
     pub is_renamed: bool,
     /// whereabouts gave its address.
     pub is_foreign: bool,
-    wanted: oneshot::Sender<()>,
+    wanted: mpsc::UnboundedSender<Request>,
     ended: oneshot::Receiver<()>,
 }
 
 impl RunningPod {
     /// Starts a pod, and waits until it is set up. `None` if its node goes down or winds down first.
     pub(super) async fn start(node: Node, pod: Pod) -> Option<RunningPod> {
-        let (wanted, deleted) = oneshot::channel();
+        let (wanted, mut requests) = mpsc::unbounded();
         let (up, is_up) = oneshot::channel();
         let (running, ended) = oneshot::channel();
         let (own, is_renamed) = (node.clone(), pod.is_renamed);
         node.add_place(async move {
-            let live = async |is_foreign| {
-                up.send(is_foreign).unwrap_or_default();
-                deleted.await.unwrap_or_default();
-            };
             if pod.network == Network::Blue {
                 if let Some(sandbox) = blue::Sandbox::set_up(&own, &pod).await {
-                    live(sandbox.is_foreign).await;
+                    up.send(sandbox.is_foreign).unwrap_or_default();
+                    while requests.next().await.is_some() {}
                     sandbox.tear_down(&own).await;
                 }
             } else if let Some(attachment) = set_up(&own, &pod).await {
-                live(false).await;
+                up.send(false).unwrap_or_default();
+                follow(&own, &attachment, &pod, requests).await;
                 tear_down(&own, &attachment).await;
             }
             own.pod_ended();
@@ -114,10 +125,42 @@ impl RunningPod {
         self.ended.try_recv().is_err()
     }
 
+    /// Changes its interface, and returns whether the ADD has succeeded. Does nothing in [`Network::Blue`].
+    pub(super) async fn change(&self, change: Change) -> bool {
+        let (done, is_done) = oneshot::channel();
+        self.wanted.unbounded_send((change, done)).is_ok() && is_done.await == Ok(true)
+    }
+
     /// Deletes the pod, and waits until its DEL has returned.
     pub(super) async fn delete(self) {
         drop(self.wanted);
         self.ended.await.unwrap_or_default();
+    }
+}
+
+/// Changes an interface until its pod is deleted, or is left without it.
+async fn follow(
+    node: &Node,
+    attachment: &Attachment,
+    pod: &Pod,
+    mut requests: mpsc::UnboundedReceiver<Request>,
+) {
+    while let Some((change, done)) = requests.next().await {
+        let is_added = match change {
+            Change::Replug => {
+                node.take_down(attachment);
+                node.make_netns(&attachment.container);
+                plugin::del(&PluginProcess::new(node), attachment).await;
+                let Some(addresses) = add(node, attachment, pod).await else { return };
+                node.up(attachment, addresses);
+                true
+            }
+            Change::DropIdentity => {
+                let names = v1::Pod { identity: Some(String::new()), ..pod.names.clone() };
+                add(node, attachment, &Pod { names, identity: None, ..pod.clone() }).await.is_some()
+            }
+        };
+        done.send(is_added).unwrap_or_default();
     }
 }
 

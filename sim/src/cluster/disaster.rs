@@ -18,7 +18,7 @@ use quorate_server::codec::record;
 use quorate_server::restore;
 use quorate_server::runtime::Runtime;
 use quorate_server::storage::{Disk, parse_record};
-use quorate_state::record::Record;
+use quorate_state::record::{Allocation, Record};
 
 use super::Cluster;
 use super::operator::{GaveUp, timed};
@@ -104,7 +104,14 @@ impl Cluster {
         match &saved {
             Some(Saved::Volumes(_)) => {}
             Some(Saved::Backup(file)) => {
-                self.record(RunEvent::OutageBegan { of_others: addresses_of_others(file) });
+                let of_others = addresses_in(file, |owner| !owner.pod.name.starts_with(LAUNCHER));
+                self.record(RunEvent::OutageBegan { of_others });
+                if self.plan().skips_dead_nodes {
+                    let dead = self.dead_nodes();
+                    let addresses =
+                        addresses_in(file, |it| dead.contains(&it.attachment.node.name));
+                    self.record(RunEvent::NodesSkipped { addresses });
+                }
             }
             None => self.record(RunEvent::OutageBegan { of_others: BTreeSet::new() }),
         }
@@ -129,6 +136,9 @@ impl Cluster {
         }
         self.finish_recovery().await?;
         self.set_recovering(false);
+        for node in self.dead_nodes().iter().filter(|_| self.plan().skips_dead_nodes) {
+            self.retire(node).await?;
+        }
         Ok(())
     }
 
@@ -211,21 +221,29 @@ impl Cluster {
         restored.map_err(|last| GaveUp { doing: "restore a backup", tries: 1, last })
     }
 
-    async fn retire_dead_nodes(&self) -> Result<(), GaveUp> {
-        for node in self.nodes().iter().filter(|node| node.is_dead()) {
-            self.retire(&node.name()).await?;
+    fn dead_nodes(&self) -> Vec<String> {
+        self.nodes().iter().filter(|node| node.is_dead()).map(|node| node.name()).collect()
+    }
+
+    async fn settle_dead_nodes(&self) -> Result<(), GaveUp> {
+        for node in self.dead_nodes() {
+            match self.plan().skips_dead_nodes {
+                true => self.skip(&node).await?,
+                false => self.retire(&node).await?,
+            }
         }
         Ok(())
     }
 
-    /// The operator retires dead nodes, and waits for the reports of all others.
+    /// The operator retires or skips dead nodes, and waits for the reports of all others.
     pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
-        self.retire_dead_nodes().await?;
+        self.settle_dead_nodes().await?;
         let mut seen = None;
         let of = |name: String| v1::Node { cluster: CLUSTER.to_owned(), name };
-        // Dead nodes must not be on this list: the cluster would wait for their reports.
-        let alive = self.nodes().into_iter().filter(|node| !node.is_dead());
-        let nodes: Vec<v1::Node> = alive.map(|node| of(node.name())).collect();
+        // Retired nodes must not be on this list: the cluster would wait for their reports.
+        let listed =
+            self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
+        let nodes: Vec<v1::Node> = listed.map(|node| of(node.name())).collect();
         let mut last = String::new();
         for at in 0..TRIES {
             self.admit_waiting().await;
@@ -240,7 +258,7 @@ impl Cluster {
             let version = leader.map(|leader| leader.machine.read(|state| state.cluster().version));
             // After an upgrade, the recovery waits for retired nodes again.
             if version.is_some() && std::mem::replace(&mut seen, version) != version {
-                self.retire_dead_nodes().await?;
+                self.settle_dead_nodes().await?;
             }
             if at % UPGRADE_EVERY == UPGRADE_EVERY - 1 && version.is_some_and(|it| it < VERSION) {
                 self.raise_version(at % self.size()).await;
@@ -251,8 +269,8 @@ impl Cluster {
     }
 }
 
-/// The addresses that a backup has for other pods than launcher pods.
-fn addresses_of_others(file: &[u8]) -> BTreeSet<IpAddr> {
+/// The addresses that a backup has for some owners.
+fn addresses_in(file: &[u8], counts: impl Fn(&Allocation) -> bool) -> BTreeSet<IpAddr> {
     let mut addresses = BTreeSet::new();
     let Ok(mut backup) = Reader::open(file) else { return addresses };
     while let Ok(Some(records)) = backup.next_records() {
@@ -260,7 +278,7 @@ fn addresses_of_others(file: &[u8]) -> BTreeSet<IpAddr> {
             if let Ok(key) = parse_record(&stored.key)
                 && let Ok(Record::Allocation(owner)) = record::decode(&key, &stored.value)
                 && let owner = owner.unpack()
-                && !owner.pod.name.starts_with(LAUNCHER)
+                && counts(&owner)
             {
                 addresses.extend(owner.addresses.iter().map(|held| held.address.addr()));
             }

@@ -130,6 +130,17 @@ impl Cluster {
         .await
     }
 
+    /// Lets a recovery go on without the report of a node.
+    pub(super) async fn skip(&self, node: &str) -> Result<(), GaveUp> {
+        self.retry("skip a node", Action::SkipNode { node: node.to_owned() }, async |mut admin| {
+            let node =
+                Some(v1::Node { cluster: client::CLUSTER.to_owned(), name: node.to_owned() });
+            let request = timed(v1::ExcuseNodeRequest { node }, PATIENCE);
+            Ok(admin.excuse_node(request).await?.into_inner().header)
+        })
+        .await
+    }
+
     /// Asks one replica after the other for a change, until it is done.
     async fn retry(
         &self,

@@ -29,8 +29,12 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
             None => has_it,
         }
     });
-    (survived || may_keep_a_survivors_address(history, &owned.owner))
-        && !history.survivors.contains_key(&owned.owner)
+    let has_now = history.survivors.get(&owned.owner);
+    // The backup has the interface as it was before its DEL.
+    let is_outdated = history.replugged.contains(&owned.owner)
+        && has_now.is_some_and(|has| !has.contains(&change.address));
+    is_outdated
+        || (survived || may_keep_a_survivors_address(history, &owned.owner)) && has_now.is_none()
 }
 
 /// Could a backup have a launcher pod with a kept address that another pod has got since? The claim of that pod ends

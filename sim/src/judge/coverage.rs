@@ -9,7 +9,7 @@ use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEve
 use crate::faults::FaultKind;
 
 /// Answers and events that a campaign must have seen: if one of them never happened, its handling was not tested.
-const REQUIRED: [&str; 16] = [
+const REQUIRED: [&str; 17] = [
     "ADD: new address",
     "ADD: repeated, same address",
     "ADD: address taken over from the pod's old sandbox",
@@ -24,6 +24,7 @@ const REQUIRED: [&str; 16] = [
     "collection",
     "listing",
     "node retired",
+    "node skipped in a recovery",
     "pool created",
     "all disks lost",
 ];
@@ -134,6 +135,7 @@ fn name(action: &Action, answer: &Answer) -> Option<&'static str> {
         (Action::Collect { .. }, Answer::Released { .. }) => "collection",
         (Action::List { .. }, Answer::Listed { .. }) => "listing",
         (Action::RetireNode { .. }, Answer::Done { .. }) => "node retired",
+        (Action::SkipNode { .. }, Answer::Done { .. }) => "node skipped in a recovery",
         (Action::CreatePool(_), Answer::Done { .. }) => "pool created",
         _ => return None,
     })

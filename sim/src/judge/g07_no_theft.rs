@@ -50,7 +50,8 @@ fn not_recovered(
             && history.releases_of(owner).chain(history.rivals_of(owner)).next().is_none()
     });
     running.find_map(|(owner, addresses)| {
-        let lost = addresses.iter().find(|address| !rows.contains(&(**address, owner.clone())))?;
+        let mut undisputed = addresses.difference(&history.of_skipped);
+        let lost = undisputed.find(|address| !rows.contains(&(**address, owner.clone())))?;
         let message =
             format!("{} still uses {lost}, but does not own it after the recovery", name(owner));
         Some(Finding { guarantee: "G7", at, calls: vec![listing.id], message })

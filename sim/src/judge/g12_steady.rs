@@ -21,7 +21,8 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let others = history
         .up
         .iter()
-        .filter(|(other, (_, has))| history.may_share(attachment, other) && has != addresses);
+        .filter(|(other, (_, has))| history.may_share(attachment, other) && has != addresses)
+        .filter(|(other, _)| !history.is_in_conflict(other));
     others
         .map(|(other, (_, has))| Finding {
             guarantee: "G12",
@@ -57,6 +58,11 @@ fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
     }
     let mut earlier = history.namesakes_of(owner);
     earlier.retain(|other| history.adds_of(other).any(|call| call.began <= add.at));
+    // The last release is then that of the pod itself, or of one for which nothing waits.
+    let is_changed = |pod| history.replugged.contains(pod) || history.nameless.contains(pod);
+    if is_changed(owner) || earlier.iter().copied().any(is_changed) {
+        return None;
+    }
     let releases = earlier.iter().flat_map(|other| {
         history.releases_of(other).filter_map(move |call| match call.answer()? {
             Answer::Released { addresses, revision }

@@ -79,6 +79,12 @@ pub(super) struct RunHistory {
     pub survivors: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// The addresses that launcher pods keep for their guests, as their ledgers have them.
     pub kept: BTreeMap<Attachment, BTreeSet<IpAddr>>,
+    /// Launcher pods whose interface was added again after its DEL.
+    pub replugged: BTreeSet<Attachment>,
+    /// Launcher pods whose ADD was repeated without their identity.
+    pub nameless: BTreeSet<Attachment>,
+    /// The addresses that a backup has for skipped nodes.
+    pub of_skipped: BTreeSet<IpAddr>,
     /// Periods in which interfaces were up that are down now.
     were_up: BTreeMap<Attachment, Vec<(Moment, Moment)>>,
     pub pools: Vec<Pool>,
@@ -152,17 +158,16 @@ impl RunHistory {
                 self.range.starts(attachment, *address, event.at)
             }
             RunEvent::LauncherKeeps { attachment, addresses } => {
-                self.kept.insert(attachment.clone(), addresses.clone());
-                self.guests.ledger_gets(attachment, addresses);
+                self.launcher_keeps(attachment, addresses, event.at);
+            }
+            RunEvent::NodesSkipped { addresses } => {
+                addresses.iter().for_each(|address| self.guests.forget_address(*address));
+                self.of_skipped.clone_from(addresses);
             }
             RunEvent::AddressesListed { began, of_guests, of_others, .. } => {
                 self.find_launchers(*began, &(of_guests - of_others));
             }
-            RunEvent::OutageBegan { of_others } => {
-                let others = self.running().filter(|(pod, _)| self.vm_of(pod).is_none());
-                let all = others.map(|(_, address)| address).chain(of_others.iter().copied());
-                self.outage = Some(Outage::new(all.collect()));
-            }
+            RunEvent::OutageBegan { of_others } => self.outage_begins(of_others),
             RunEvent::RangeDefined(pool) => self.pools.push(pool.clone()),
             RunEvent::DefinitionChanged => self.range.is_disturbed = true,
             RunEvent::RoundEnded { node, began } => self.range.round_ends(node, *began, event.at),
@@ -191,6 +196,31 @@ impl RunHistory {
         // The range was given back.
         let running = &self.range.running;
         self.guests.forget(|pod| running.get(pod).is_some_and(|one| one.known.is_none()));
+    }
+
+    fn outage_begins(&mut self, of_others: &BTreeSet<IpAddr>) {
+        let others = self.running().filter(|(pod, _)| self.vm_of(pod).is_none());
+        let all = others.map(|(_, address)| address).chain(of_others.iter().copied());
+        self.outage = Some(Outage::new(all.collect()));
+    }
+
+    fn launcher_keeps(
+        &mut self,
+        attachment: &Attachment,
+        addresses: &BTreeSet<IpAddr>,
+        at: Moment,
+    ) {
+        self.kept.insert(attachment.clone(), addresses.clone());
+        self.guests.ledger_gets(attachment, addresses);
+        // A pod without its identity gets nothing from other launcher pods, but keeps what it has.
+        if self.nameless.contains(attachment)
+            && let Some(vm) = self.vm_of(attachment)
+            && self.up.contains_key(attachment)
+            && self.keeps_promises
+        {
+            let has = addresses - &self.of_skipped;
+            self.guests.launcher_starts((&vm, attachment), &has, (at, at));
+        }
     }
 
     /// Notes the launcher pods with addresses from whereabouts that a listing had to show.
@@ -311,6 +341,9 @@ impl RunHistory {
             outage: self.outage.take(),
             was_older: self.was_older,
             kept: self.kept.clone(),
+            replugged: self.replugged.clone(),
+            nameless: self.nameless.clone(),
+            of_skipped: self.of_skipped.clone(),
             adds: self.adds.clone(),
             releases: self.releases.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
             retirements: self.retirements.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
@@ -336,6 +369,13 @@ impl RunHistory {
     fn begin(&mut self, id: CallId, action: &Action, at: Moment, within: Moment) {
         match action {
             Action::Add { attachment, pod_uid, identity, .. } => {
+                if self.were_up.contains_key(attachment) && !self.up.contains_key(attachment) {
+                    self.replugged.insert(attachment.clone());
+                }
+                if identity.is_none() && self.vm_of(attachment).is_some() {
+                    self.nameless.insert(attachment.clone());
+                    self.guests.forget(|pod| pod == attachment);
+                }
                 self.identities.extend(identity.clone().map(|name| (attachment.clone(), name)));
                 self.adds.entry(attachment.clone()).or_default().push(id);
                 if let Some(pod) = pod_interface(attachment, pod_uid) {
@@ -359,7 +399,7 @@ impl RunHistory {
                 self.outage.take_if(|_| *step == HandoverStep::Return);
                 self.range.handover_begins(*step);
             }
-            Action::List { .. } => {}
+            Action::List { .. } | Action::SkipNode { .. } => {}
         }
         let (action, known_before) = (action.clone(), self.newest);
         self.calls.insert(id, Call { id, action, began: at, within, known_before, ended: None });
@@ -476,6 +516,11 @@ impl RunHistory {
             self.may_share(other, attachment)
                 || self.pods_of(other).any(|pod| self.pods_of(attachment).any(|own| own == pod))
         })
+    }
+
+    /// May it have lost an address in a conflict with a skipped node?
+    pub(super) fn is_in_conflict(&self, attachment: &Attachment) -> bool {
+        self.survivors.get(attachment).is_some_and(|has| !has.is_disjoint(&self.of_skipped))
     }
 
     /// Is it a launcher pod in a network with `liveMigration`?
