@@ -1,4 +1,4 @@
-//! Watchful (G13), guest (G14) and unique (G1) in the workload `takeover`, from what the sandboxes really had.
+//! Watchful (G13), guest (G14), unique (G1) and no theft (G7) in the workload `takeover`, from what the sandboxes really had.
 //!
 //! A sandbox certainly runs from the end of its start to the beginning of its stop. `facts` collects these times, and
 //! decides whether an address was in a window of G13. The workload declares its pools at the start, so a range is served
@@ -11,7 +11,7 @@ mod tests;
 
 use std::time::Duration;
 
-use self::facts::{Facts, Sandbox};
+use self::facts::{Facts, Sandbox, end_of};
 use super::revisions::{answer, finding};
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::Answer;
@@ -46,6 +46,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
             continue;
         };
         surveys.push((survey, of_guests.as_slice()));
+        findings.extend(given_to_guest(&facts, survey, of_guests));
         for sandbox in facts.sandboxes.iter().filter(|one| facts.must_be_listed(one, survey)) {
             known += 1;
             if !addresses.iter().any(|listed| listed == sandbox.address) {
@@ -136,6 +137,30 @@ fn taken_from_guest(
         other.owner, other.address, launcher.owner
     );
     (!may_be_lost).then(|| finding("G14", what, &[launcher.start, other.start]))
+}
+
+/// Finds a running pod whose address from Quorate belongs only to a launcher pod, as it may in a backup.
+fn given_to_guest(
+    facts: &Facts<'_>,
+    survey: &Operation,
+    of_guests: &[(String, String)],
+) -> Option<Finding> {
+    let end = end_of(survey);
+    if facts.losses_before(end).any(|loss| loss.is_silent) {
+        return None;
+    }
+    let mut running = facts.sandboxes.iter().filter(|one| {
+        one.plugin == Ipam::Quorate
+            && one.life.is_none()
+            && one.from < survey.began
+            && end < one.until
+    });
+    running.find_map(|pod| {
+        let (address, launcher) = of_guests.iter().find(|(address, _)| address == pod.address)?;
+        let what =
+            format!("{} runs with {address}, but the cluster has it for {launcher}", pod.owner);
+        Some(finding("G7", what, &[pod.start, survey]))
+    })
 }
 
 fn unknown(sandbox: &Sandbox<'_>, survey: &Operation) -> Finding {

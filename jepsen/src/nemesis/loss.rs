@@ -24,6 +24,8 @@ use crate::lab::world::World;
 
 /// The group of these faults.
 pub const GROUP: &str = "loss";
+/// The name of the latest backup, in the folder of the stage.
+pub const BACKUP: &str = "backup";
 /// The time for the recovery before the next fault.
 const CALM: Duration = Duration::from_secs(8);
 const CALL: Duration = Duration::from_secs(5);
@@ -66,7 +68,7 @@ impl Loss {
 }
 
 async fn back_up(world: &World) -> Result<PathBuf> {
-    let file = world.cluster.folder().join("backup");
+    let file = world.stage.folder.join(BACKUP);
     let mut command = tokio::process::Command::from(world.stage.ctl());
     command.args(["--timeout", "30s", "backup", "--force"]).arg(&file).kill_on_drop(true);
     let output = command.output().await?;

@@ -69,7 +69,7 @@ impl<'a> Facts<'a> {
     pub(super) fn of(subject: Subject<'a>) -> Facts<'a> {
         let (sandboxes, rounds, jobs, losses) = Default::default();
         let mut facts = Facts { sandboxes, rounds, jobs, losses };
-        let mut stops = BTreeMap::new();
+        let mut stops: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for operation in subject.operations {
             let Call::Site(act) = &operation.call else { continue };
             match (act, answer(operation)) {
@@ -84,7 +84,7 @@ impl<'a> Facts<'a> {
                         life: None,
                     }));
                 }
-                (Act::Stop { owner }, _) => drop(stops.insert(owner, operation.began)),
+                (Act::Stop { owner }, _) => stops.entry(owner).or_default().push(operation.began),
                 (Act::Round { node }, Some(_)) => {
                     facts
                         .rounds
@@ -99,7 +99,8 @@ impl<'a> Facts<'a> {
             }
         }
         for sandbox in &mut facts.sandboxes {
-            sandbox.until = stops.get(sandbox.owner).copied().unwrap_or(NEVER);
+            let all = stops.get(sandbox.owner).into_iter().flatten().copied();
+            sandbox.until = all.filter(|stop| sandbox.start.began < *stop).min().unwrap_or(NEVER);
         }
         facts.sandboxes.sort_by_key(|sandbox| sandbox.from);
         facts.find_lives();

@@ -206,3 +206,16 @@ fn a_run_without_a_completed_takeover_proves_nothing() {
     stuck.0.push(back, at(8_000, 8_000).0, None, Ended::Unknown(String::new()));
     assert_eq!(outcome(stuck), Outcome::Unknown);
 }
+
+#[test]
+fn a_restore_gives_no_guest_the_address_of_a_running_pod() {
+    let replugged = || {
+        let migrated = site().start(1, "a/vm0.1", Quorate, A).start(2, "b/vm0.2", Quorate, B);
+        let again = migrated.stop(3, "a/vm0.1").stop(4, "b/vm0.2").start(5, "b/vm0.2", Quorate, B);
+        again.start(6, "c/new", Quorate, A)
+    };
+    let later = |site: Site| site.survey(15, false, &["10.0.0.1 vm0.2", "10.0.0.2 vm0.2"]).broken();
+    assert_eq!(later(replugged().lose(7, RESTORE)), ["G7"]);
+    assert_eq!(later(replugged().lose(7, RESTORE).stop(9, "c/new")), NONE);
+    assert_eq!(later(replugged().lose(7, OLD_VOLUMES)), NONE);
+}

@@ -18,6 +18,7 @@ use crate::history::call::{Answer, Owner};
 use crate::history::site::{Act, Ipam};
 
 /// A pod with one sandbox. The container id is also the pod's uid.
+#[derive(Clone)]
 pub(super) struct Sandbox<'a> {
     pub(super) node: &'a Node,
     pub(super) owner: Owner,
@@ -31,7 +32,7 @@ pub(super) struct Sandbox<'a> {
 
 /// A sandbox that runs.
 pub(super) struct Running<'a> {
-    sandbox: Sandbox<'a>,
+    pub(super) sandbox: Sandbox<'a>,
     address: IpAddr,
 }
 
@@ -43,7 +44,7 @@ pub(super) enum Del {
 }
 
 /// The address of a sandbox, or why it does not start.
-type Given = Result<IpNet, String>;
+pub(super) type Given = Result<IpNet, String>;
 
 impl Sandbox<'_> {
     pub(super) fn id(&self) -> &str {
@@ -122,7 +123,8 @@ impl Site {
         }
     }
 
-    async fn add(&self, sandbox: &Sandbox<'_>) -> Result<Given> {
+    /// Runs the ADD of Quorate's plugin.
+    pub(super) async fn add(&self, sandbox: &Sandbox<'_>) -> Result<Given> {
         let outcome = sandbox.node.call(&self.stage, "ADD", sandbox).await?;
         let result: Value = serde_json::from_str(&outcome.stdout)
             .with_context(|| format!("the plugin printed no JSON: {outcome:?}"))?;

@@ -6,6 +6,7 @@
 //! | `green` | somebody changes only `type`, and sometimes imports |
 //! | `vms` | virtual machines migrate in a pool that other pods keep full |
 //! | `amber` | two virtual machines migrate under whereabouts, also whenever the cluster stops answering |
+//! | `teal` | in runs with a restore, three launcher pods change right after the backup |
 //!
 //! One virtual machine migrates in `blue` too, and two in `green`. Under Quorate, `green` has `liveMigration`.
 //!
@@ -14,7 +15,7 @@
 //! many seconds.
 //!
 //! - `site`: all that the tasks share; `node`: one node; `models`: the other programs.
-//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`: which ones come and go.
+//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
 
 mod kubelet;
@@ -23,6 +24,7 @@ pub(crate) mod models;
 mod node;
 mod observer;
 mod operator;
+mod outdated;
 mod pods;
 mod site;
 
@@ -66,6 +68,7 @@ const BLUE: Network = Network { name: "blue", range: "10.70.0.0/23" };
 const GREEN: Network = Network { name: "green", range: "10.71.0.0/25" };
 const VMS: Network = Network { name: "vms", range: "10.72.0.0/28" };
 const AMBER: Network = Network { name: "amber", range: "10.73.0.0/16" };
+const TEAL: Network = Network { name: "teal", range: "10.74.0.0/24" };
 
 impl Network {
     /// The key of its definition.
@@ -93,6 +96,7 @@ async fn drive(setting: &Setting) -> Result<()> {
             operator::switch_and_import(site).boxed(),
             operator::release_and_apply(site).boxed(),
             machines::fill_pool(site).boxed(),
+            outdated::run(site).boxed(),
         ];
         let vms = (0..).zip(machines::NETWORKS);
         tasks.extend(vms.map(|(vm, network)| machines::migrate(site, vm, network).boxed()));

@@ -13,8 +13,9 @@ use serde_json::json;
 
 use super::models::KUBECTL_FOLDER;
 use super::models::api::Kind;
+use super::outdated::SILENT_NODE;
 use super::site::{Site, Task, config};
-use super::{AMBER, BLUE, GREEN, VMS, WAIT};
+use super::{AMBER, BLUE, GREEN, TEAL, VMS, WAIT};
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};
 
@@ -84,6 +85,9 @@ fn write_pools(site: &Site, variant: u8) -> Result<()> {
 /// Declares a pool for each network, so that every backup knows the ranges.
 pub(super) async fn declare_pools(site: &Site) -> Result<()> {
     write_pools(site, 14)?;
+    let teal =
+        ["--timeout=30s", "pool", "create", TEAL.name, "--cidr", TEAL.range, "--cool-down=0"];
+    ctl(site, &teal).await?.map_err(|why| anyhow!(why))?;
     ctl(site, &["--timeout", "30s", "apply", "-f", "pools.json"]).await?.map_err(|why| anyhow!(why))
 }
 
@@ -176,9 +180,14 @@ pub(super) async fn release_and_apply(site: &Site) -> Result<()> {
 
 /// Tries to end a recovery. That is refused until all nodes have reported.
 pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> {
-    let nodes: Vec<_> =
-        site.nodes.iter().map(|node| format!("{CLUSTER}/{}\n", node.name)).collect();
-    fs::write(site.folder.path().join("nodes.txt"), nodes.concat())?;
+    let mut nodes: Vec<_> =
+        site.nodes.iter().map(|node| format!("{CLUSTER}/{}", node.name)).collect();
+    if site.has_silent_node {
+        let silent = format!("{}/{}", SILENT_NODE.0, SILENT_NODE.1);
+        drop(ctl(site, &["recovery", "skip-node", "--yes", &silent]).await?);
+        nodes.push(silent);
+    }
+    fs::write(site.folder.path().join("nodes.txt"), nodes.join("\n"))?;
     let arguments = ["recovery", "finish", "--yes", "--nodes", "nodes.txt"];
     operate(site, task, (Job::FinishRecovery, ""), &arguments).await
 }

@@ -18,6 +18,7 @@ use super::models::kubectl::Kubectl;
 use super::models::whereabouts::Dropped;
 use super::node::Node;
 use super::{BLUE, GREEN, Network};
+use crate::checker::takeover::RESTORE;
 use crate::client::STRIDE;
 use crate::history::call::{Answer, Call, Refused, Unknown};
 use crate::history::event::{Process, What};
@@ -45,6 +46,8 @@ pub(super) struct Site {
     pub(super) done: AtomicBool,
     /// Whether new pods may use the last node. Until then, nothing tells an operator that it has addresses.
     all_nodes: AtomicBool,
+    /// Whether [`outdated`](super::outdated) runs, with its node that never reports.
+    pub(super) has_silent_node: bool,
     tasks: AtomicU32,
     serial: AtomicU32,
     seed: u64,
@@ -94,6 +97,7 @@ impl Site {
             stop: setting.stop.clone(),
             done: AtomicBool::new(false),
             all_nodes: AtomicBool::new(false),
+            has_silent_node: setting.plan.nemesis == [RESTORE],
             tasks: AtomicU32::new(0),
             serial: AtomicU32::new(0),
             seed: setting.plan.seed,
