@@ -70,7 +70,7 @@ impl Agent {
         }
     }
 
-    /// Records how many attachments are left after a pass.
+    /// Records how many attachments with addresses from Quorate are left after a pass.
     pub fn set_held(&self, attachments: usize) {
         *self.held.lock().unwrap_or_else(PoisonError::into_inner) = Some(attachments);
     }

@@ -125,7 +125,7 @@ async fn once(
     agent.set_handovers_checked(checked, &session.node.incarnation);
     match pass {
         Ok(outcome) if releases => {
-            agent.set_held(outcome.attachments.len().saturating_sub(outcome.released));
+            agent.set_held(outcome.given);
             agent.health.note(Part::Reconciliation, status(&outcome));
             let runtime_missing = outcome.runtime_problem.is_some();
             agent.set_findings(quorate_proto::v1::Findings { runtime_missing, ..outcome.findings });

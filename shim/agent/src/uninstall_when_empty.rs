@@ -63,12 +63,13 @@ pub async fn watch(
     }
 }
 
-/// True if ledger and spool are empty for every cluster that this node uses.
+/// True if ledger and spool have nothing but imported addresses, for every cluster that this node uses.
 fn is_empty(dir: &StateDir) -> bool {
     clusters::folders(dir).iter().all(|dir| {
         let ledger = records::read(dir);
-        ledger.is_ok_and(|ledger| ledger.records.is_empty() && ledger.damaged.is_empty())
-            && spool::pending(dir).is_ok_and(|entries| entries.is_empty())
+        ledger.is_ok_and(|ledger| {
+            ledger.records.iter().all(|it| it.imported) && ledger.damaged.is_empty()
+        }) && spool::pending(dir).is_ok_and(|entries| entries.is_empty())
     })
 }
 

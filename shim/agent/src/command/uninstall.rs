@@ -1,4 +1,6 @@
 //! `uninstall`: removes the plugin, but only from a node that holds no addresses.
+//!
+//! Imported addresses do not count: the DELs of their containers go to the other plugin.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -100,7 +102,7 @@ fn ledger_of(dir: &StateDir) -> Result<Ledger, Error> {
 fn held_of(dir: &StateDir, ledger: &Ledger) -> Result<Vec<String>, Error> {
     let pending = spool::pending(dir).map_err(unreadable("spool", dir.spool()))?;
     let mut lines = Vec::new();
-    for record in &ledger.records {
+    for record in ledger.records.iter().filter(|record| !record.imported) {
         let attachment = &record.attachment;
         let addresses = record.addresses.iter().map(|held| held.cidr.as_str());
         lines.push(format!(
@@ -141,7 +143,7 @@ fn of_cluster(node_file: &Path, ledger: &Ledger) -> Result<Vec<String>, Error> {
             Ok(held)
         });
     let held = asked.map_err(|error| Error::Unasked(Box::new(error)))?;
-    Ok(held.into_iter().map(line).collect())
+    Ok(held.into_iter().filter(|one| one.origin() == v1::Origin::Unspecified).map(line).collect())
 }
 
 fn line(held: v1::Allocation) -> String {

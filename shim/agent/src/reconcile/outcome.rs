@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
 use quorate_shim::ledger::Record;
+use quorate_shim::reclaim::Source;
 use serde::Serialize;
 
 use super::decisions::Decision;
@@ -22,6 +23,9 @@ pub struct Outcome {
     pub attachments: Vec<Line>,
     /// Ledger records without an allocation in the cluster.
     pub records: Vec<Line>,
+    /// How many of the allocations that stay are from Quorate, and not imported.
+    #[serde(skip)]
+    pub given: usize,
     /// Number of released attachments.
     pub released: usize,
     /// Number of removed ledger records, including those of released attachments.
@@ -131,6 +135,8 @@ impl Outcome {
                     .or_default() += 1;
             }
         }
+        self.given =
+            found.iter().filter(|one| !one.done && one.candidate.source == Source::Quorate).count();
         self.findings = findings::of(found);
         self.attachments = found.iter().map(Line::of).collect();
         self.records = records.iter().map(Line::of).collect();

@@ -89,6 +89,25 @@ fn uninstall_does_not_trust_an_empty_ledger() {
 }
 
 #[test]
+fn addresses_from_another_plugin_do_not_stop_an_uninstall() {
+    let (server, node) = (Server::start(), Node::new());
+    let mut install = node.identified("install");
+    assert!(
+        install.args(["--insecure", "--endpoint", &server.endpoint()]).status().unwrap().success()
+    );
+    node.hold("c1", "10.0.0.5");
+    let record = ledger::read(&node.dir().ledger().join("c1:eth0:net")).unwrap().unwrap();
+    ledger::write(&node.dir(), &ledger::Record { imported: true, ..record }).unwrap();
+    server.set_held(vec![v1::Allocation {
+        attachment: Some(node.attachment("c1").to_wire()),
+        origin: v1::Origin::Confirmed.into(),
+        ..Default::default()
+    }]);
+    let output = node.command("uninstall").output().unwrap();
+    assert!(output.status.success() && !node.plugin().exists(), "{}", stderr(&output));
+}
+
+#[test]
 fn a_damaged_record_is_not_an_empty_ledger() {
     let node = Node::new();
     node.hold("c1", "10.0.0.5");
