@@ -177,6 +177,8 @@ methods! {
     promote_member(PromoteMemberRequest) -> ListMembersResponse;
     /// Transfers the leadership to another voter.
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
+    /// Notes that a backup was stored and checked.
+    record_backup(RecordBackupRequest) -> RecordBackupResponse;
     /// Makes a recovery stop waiting for a node's report.
     excuse_node(ExcuseNodeRequest) -> ExcuseNodeResponse;
     /// Ends a recovery, if every node has reported.

@@ -61,6 +61,7 @@ macro_rules! rpcs {
 }
 
 use v1::admin_client::AdminClient;
+use v1::backups_client::BackupsClient;
 use v1::ipam_client::IpamClient;
 
 rpcs! { IpamClient:
@@ -114,6 +115,10 @@ rpcs! { AdminClient:
     set_handover(SetHandoverRequest) -> SetHandoverResponse, Once, none;
     list_handovers(ListHandoversRequest) -> ListHandoversResponse, Read, none;
     import(ImportRequest) -> ImportResponse, Patient, none;
+}
+
+rpcs! { BackupsClient:
+    record_backup(RecordBackupRequest) -> RecordBackupResponse, Idempotent, none;
 }
 
 macro_rules! streams {

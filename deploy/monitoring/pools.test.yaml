@@ -21,6 +21,29 @@ tests:
               runbook: docs/operate/alerts.md#quoratepoolnearlyfull
       - { alertname: QuoratePoolNearlyFull, eval_time: 20m, exp_alerts: [] }
 
+  - name: a range fills while its pool is nearly empty
+    interval: 1m
+    input_series:
+      - { series: 'quorate_pool_capacity{space="s", pool="p"}', values: 65534x200 }
+      - { series: 'quorate_pool_free{space="s", pool="p"}', values: 65534-1x200 }
+      - { series: 'quorate_range_capacity{space="s", pool="p", network="blue", range="a-b"}', values: 200x200 }
+      - { series: 'quorate_range_free{space="s", pool="p", network="blue", range="a-b"}', values: 200-1x200 }
+    alert_rule_test:
+      - alertname: QuoratePoolFillingUp
+        eval_time: 150m
+        exp_alerts:
+          - exp_labels: { severity: warning, space: s, pool: p, network: blue, range: a-b }
+            exp_annotations:
+              summary: Range a-b of network blue in pool p will be full within a day if its trend continues.
+              runbook: docs/operate/alerts.md#quoratepoolfillingup
+      - alertname: QuoratePoolNearlyFull
+        eval_time: 190m
+        exp_alerts:
+          - exp_labels: { severity: warning, space: s, pool: p, network: blue, range: a-b }
+            exp_annotations:
+              summary: Range a-b of network blue in pool p is 95% full.
+              runbook: docs/operate/alerts.md#quoratepoolnearlyfull
+
   - name: a pool without addresses is not full
     interval: 1m
     input_series:

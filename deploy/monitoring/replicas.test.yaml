@@ -160,3 +160,30 @@ tests:
             exp_annotations:
               summary: Connections to Quorate keep failing because a certificate is refused.
               runbook: docs/operate/alerts.md#quoratehandshakesfailing
+
+  - name: the first backup is late, then one is stored, and no further one
+    interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{job="quorate", instance="0"}', values: 0x200 }
+      - { series: 'quorate_backup_max_age_seconds{instance="0"}', values: 3600x200 }
+      - { series: 'quorate_backup_last_timestamp_seconds{instance="0"}', values: 0x79 4800x120 }
+    alert_rule_test:
+      - { alertname: QuorateBackupTooOld, eval_time: 70m, exp_alerts: [] }
+      - alertname: QuorateBackupTooOld
+        eval_time: 75m
+        exp_alerts: &late
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: No backup of Quorate was stored for 1h 15m 0s.
+              runbook: docs/operate/alerts.md#quoratebackuptooold
+      - { alertname: QuorateBackupTooOld, eval_time: 150m, exp_alerts: [] }
+      - { alertname: QuorateBackupTooOld, eval_time: 155m, exp_alerts: *late }
+
+  - name: no backups are expected
+    interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{job="quorate", instance="0"}', values: 0x100 }
+      - { series: 'quorate_backup_max_age_seconds{instance="0"}', values: 0x100 }
+      - { series: 'quorate_backup_last_timestamp_seconds{instance="0"}', values: 60x100 }
+    alert_rule_test:
+      - { alertname: QuorateBackupTooOld, eval_time: 100m, exp_alerts: [] }

@@ -43,6 +43,7 @@ impl Collector for ReplicaCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         encode_gauges(&self.0.replica, &mut encoder)?;
         encode_counters(&self.0.replica, &mut encoder)?;
+        encode_backup(&self.0, &mut encoder)?;
         pools::encode(&self.0, &mut encoder)?;
         nodes::encode(&self.0, &mut encoder)
     }
@@ -99,6 +100,21 @@ fn encode_gauges(replica: &Replica, encoder: &mut DescriptorEncoder<'_>) -> fmt:
         "1 if the voter has answered this leader lately",
         answers,
     )
+}
+
+fn encode_backup(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let last_s = edge.replica.machine.last_backup().map_or(0, |(wall_ms, _)| wall_ms / 1_000);
+    let values = [
+        ("backup_last_timestamp_seconds", "When the last backup was stored; 0 if none was", last_s),
+        (
+            "backup_max_age_seconds",
+            "How old it may get; 0 if none is expected",
+            edge.backup_max_age_s(),
+        ),
+    ];
+    values.into_iter().try_for_each(|(name, help, value)| {
+        gauge(value).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
+    })
 }
 
 fn encode_counters(replica: &Replica, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

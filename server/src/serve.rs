@@ -5,9 +5,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use prometheus_client::registry::Registry;
 use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
+use quorate_proto::v1::backups_server::BackupsServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use quorate_tls::server::TlsStream;
 use tokio::net::{TcpListener, TcpStream};
@@ -113,6 +115,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     };
     let mut edge = Edge::new(replica.clone(), access);
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
+    edge.expects_backup_s = settings.backup_max_age_s;
     metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
     // On loopback, probes and scrapers do not need TLS.
@@ -121,6 +124,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let (draining, drained) = watch::channel(false);
     // The servers have tasks of their own, so that they still handle votes while this one hands over.
     let mut servers = JoinSet::new();
+    servers.spawn(edge.clone().record_denials().map(Ok));
     servers.spawn(serve_grpc(grpc, secured, edge, calls.clone(), until(drained.clone())));
     servers.spawn(serve_http(web, web_secured, http, until(drained)));
     raft::spawn_tasks(&replica, settings.snapshot_after_bytes);
@@ -229,6 +233,7 @@ async fn serve_grpc(
                 .max_encoding_message_size(MAX_PEER_MESSAGE),
         )
         .add_service(IpamServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
+        .add_service(BackupsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(AdminServer::new(edge).max_decoding_message_size(MAX_REQUEST))
         .add_service(health)
         .add_service(v1)

@@ -134,6 +134,12 @@ pub struct Settings {
           value_parser = clap::value_parser!(u64).range(1..=36_500))]
     pub history_days: u64,
 
+    /// Expect a backup from `quoratectl backup rotate` at least this often. `doctor` and an alert report an older
+    /// one. 0 expects none.
+    #[arg(long, env = "QUORATE_BACKUP_MAX_AGE_S", value_name = "S", default_value_t = 0,
+          value_parser = clap::value_parser!(u64).range(..=366 * 86_400))]
+    pub backup_max_age_s: u64,
+
     /// A leader with less free disk space than this hands over. While no majority of the replicas has
     /// more, writes are refused and reads go on. 0 turns the check off.
     #[arg(long, env = "QUORATE_MIN_FREE_MIB", value_name = "MIB", default_value_t = 64,

@@ -4,6 +4,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 
 use clap::Parser;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 
 use crate::recover::{self, Survivor};
 use crate::restore::{self, NewCluster, NewClusterError};
@@ -63,11 +64,18 @@ const COMPARE: &str = "if other replicas still have their disks, run this comman
 #[derive(Debug, Parser)]
 #[command(name = "quorate-server restore", version, after_help = RESTORE_HELP)]
 struct Restore {
-    /// The backup file
-    #[arg(long, value_name = "FILE")]
+    /// The backup file. `quoratectl backup fetch` gets one from S3
+    #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(local))]
     from: PathBuf,
     #[command(flatten)]
     settings: Settings,
+}
+
+fn local(file: PathBuf) -> Result<PathBuf, &'static str> {
+    if file.starts_with("s3:") {
+        return Err("first copy it to a file, with `quoratectl backup fetch`");
+    }
+    Ok(file)
 }
 
 /// Create a cluster from the only replica that still has its disk.

@@ -40,10 +40,12 @@ faults! {
     the_leader_of_five_is_lost(5) => QuorateReplicaMissing;
     a_recovery_is_not_finished(3) => QuorateRecovering;
     a_disk_is_short(3) => QuorateDiskNearlyFull;
+    no_backup_follows_the_last(3) => QuorateBackupTooOld;
     certificates_of_replicas_end(3) => QuorateCertificateExpiresSoon;
     the_certificate_of_nodes_ends(3) => QuorateCertificateExpiresSoon;
     a_node_calls_with_a_foreign_certificate(3) => QuorateHandshakesFailing;
     a_pool_is_nearly_full(3) => QuoratePoolNearlyFull;
+    a_range_is_full(3) => QuoratePoolNearlyFull;
     a_pool_fills_steadily(3) => QuoratePoolFillingUp;
     a_pool_is_exhausted(3) => QuorateAllocationsFailing + QuoratePoolNearlyFull;
     the_agent_dies(3) => QuorateAgentSilent;

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
 
+#[path = "day_to_day/backups.rs"]
+mod backups;
 #[path = "day_to_day/changes.rs"]
 mod changes;
 #[path = "day_to_day/diagnose.rs"]

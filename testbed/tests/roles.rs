@@ -106,6 +106,36 @@ async fn quoratectl_uses_the_certificate_of_its_user() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_audit_has_the_calls_that_a_follower_did_not_allow() -> Result<()> {
+    let cluster = secure(3).await?;
+    let follower = (cluster.leader().await? + 1) % 3;
+    let client = |identity| {
+        let tls = Some(cluster.files(identity)?.client()?);
+        anyhow::Ok(Client::new(Options {
+            tls,
+            ..Options::new(vec![cluster.endpoint(follower).clone()])
+        })?)
+    };
+    let delete = v1::DeletePoolRequest { name: "blue".into(), ..Default::default() };
+    ensure!(client("quorate://viewer/anna")?.delete_pool(delete, BUDGET).await.is_err());
+    let for_another = allocate(&attachment("worker-8", "blue", "web"), "blue");
+    ensure!(client("quorate://node/worker-7")?.allocate(for_another, BUDGET).await.is_err());
+    until("the entries", PATIENCE, async || {
+        let request = v1::ListEventsRequest::default();
+        let events = cluster.client().list_events(request, BUDGET).await?.events;
+        let calls = events.into_iter().filter_map(|event| event.actor.zip(event.operation));
+        let denied = calls.filter(|(_, call)| call.reason == "PERMISSION_DENIED");
+        let denied: Vec<_> =
+            denied.map(|(by, call)| format!("{} {}", by.name, call.method)).collect();
+        ensure!(denied == ["node/worker-7 Allocate", "viewer/anna DeletePool"], "{denied:?}");
+        let log = std::fs::read_to_string(cluster.log(follower))?;
+        ensure!(log.contains(r#"audit actor="viewer/anna""#), "{log}");
+        Ok(())
+    })
+    .await
+}
+
 /// The permissions as the documents describe them. The server's table has to agree.
 fn may(role: &str, service: &str, method: &str) -> bool {
     let reads =
@@ -114,9 +144,12 @@ fn may(role: &str, service: &str, method: &str) -> bool {
         "quorate.v1.Ipam" => {
             ["node", "admin"].contains(&role) || (role, method) == ("peer", "Ping")
         }
-        "quorate.v1.Admin" => role == "admin" || (role == "viewer" && reads),
+        "quorate.v1.Admin" => {
+            role == "admin" || (role == "viewer" && reads) || (role, method) == ("backup", "Backup")
+        }
+        "quorate.v1.Backups" => ["backup", "admin"].contains(&role),
         "quorate.raft.v1.Raft" => role == "peer",
-        "grpc.health.v1.Health" => true,
+        "grpc.health.v1.Health" => role != "backup",
         "grpc.reflection.v1.ServerReflection" | "grpc.reflection.v1alpha.ServerReflection" => {
             ["viewer", "admin"].contains(&role)
         }
@@ -135,6 +168,7 @@ async fn each_role_may_call_exactly_its_rpcs() -> Result<()> {
         "quorate://node/*",
         "quorate://viewer/anna",
         "quorate://admin/otto",
+        "quorate://backup/backup",
     ] {
         let role = identity.split('/').nth(2).context("a role")?;
         let connection = Connection::open(&cluster, 0, identity).await?;

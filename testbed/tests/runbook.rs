@@ -46,6 +46,7 @@ pages! {
     audit_whereabouts
     back_to_whereabouts
     backup_and_recovery
+    backups
     certificates
     changes
     connect
@@ -72,6 +73,7 @@ pages! {
     pools
     replicas
     rescue_pod
+    spaces
     spreadsheets
     takeover
     uninstall

@@ -20,11 +20,13 @@ pub enum Role {
     Admin,
     /// An operator who may only read.
     Viewer,
+    /// A job that may only make backups.
+    Backup,
 }
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 4] = [Role::Peer, Role::Node, Role::Admin, Role::Viewer];
+    pub const ALL: [Role; 5] = [Role::Peer, Role::Node, Role::Admin, Role::Viewer, Role::Backup];
 
     /// The role's name in the URI.
     pub const fn as_str(self) -> &'static str {
@@ -33,6 +35,7 @@ impl Role {
             Role::Node => "node",
             Role::Admin => "admin",
             Role::Viewer => "viewer",
+            Role::Backup => "backup",
         }
     }
 }
@@ -57,7 +60,9 @@ pub enum IdentityError {
     #[error("{0:?} does not begin with quorate://")]
     Scheme(String),
     /// The role is missing or unknown.
-    #[error("{0:?} has no known role: write quorate://ROLE/NAME, with peer, node, admin or viewer")]
+    #[error(
+        "{0:?} has no known role: write quorate://ROLE/NAME, with peer, node, admin, viewer or backup"
+    )]
     Role(String),
     /// The name is empty, too long, or has invalid characters.
     #[error(

@@ -105,7 +105,9 @@ impl Authority {
             Role::Peer => {
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth]
             }
-            Role::Node | Role::Admin | Role::Viewer => vec![ExtendedKeyUsagePurpose::ClientAuth],
+            Role::Node | Role::Admin | Role::Viewer | Role::Backup => {
+                vec![ExtendedKeyUsagePurpose::ClientAuth]
+            }
         };
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;

@@ -16,9 +16,8 @@ pub(crate) use error::Error;
 pub(crate) use files::Folder;
 pub(crate) use info::{CertificateInfo, read};
 pub(crate) use names::{AUTHORITY, SECRETS, certificate_file, key_file, replica, replicas, stem};
-pub(crate) use secrets::{ExistingSecrets, existing, manifests};
-#[cfg(feature = "kubernetes")]
-pub(crate) use {
-    info::parse,
-    secrets::{ADMIN_SECRET, NODE_SECRET, SERVER_SECRET},
+pub(crate) use secrets::{
+    ADMIN_SECRET, BACKUP_SECRET, ExistingSecrets, NODE_SECRET, existing, manifests,
 };
+#[cfg(feature = "kubernetes")]
+pub(crate) use {info::parse, secrets::SERVER_SECRET};

@@ -14,6 +14,8 @@ pub(crate) const SERVER_SECRET: &str = "quorate-server-tls";
 pub(crate) const NODE_SECRET: &str = "quorate-node-tls";
 /// Name of the Secret with the admin certificate. Whoever can read it is an admin.
 pub(crate) const ADMIN_SECRET: &str = "quorate-admin-tls";
+/// Name of the Secret with the certificate of the job that makes backups.
+pub(crate) const BACKUP_SECRET: &str = "quorate-backup-tls";
 
 /// The fields are in the order in which manifests are usually written.
 #[derive(Serialize)]
@@ -33,14 +35,13 @@ struct Metadata<'a> {
     labels: BTreeMap<&'static str, &'static str>,
 }
 
-/// Manifests of up to three Secrets: for the replicas, the nodes and the admin. The replicas share one, since the pods of
+/// Manifests of Secrets: for the replicas, and for each client by the name of its Secret. The replicas share one, since the pods of
 /// a StatefulSet share one template; each pod uses the files of its own name.
 pub(crate) fn manifests(
     namespace: &str,
     ca: &str,
     replicas: &BTreeMap<String, Issued>,
-    node: Option<&Issued>,
-    admin: Option<&Issued>,
+    clients: &BTreeMap<&str, Issued>,
 ) -> Result<String, Error> {
     if !is_name(namespace) {
         return Err(Error::SecretName(namespace.to_owned()));
@@ -67,8 +68,8 @@ pub(crate) fn manifests(
         Ok(())
     };
     add(SERVER_SECRET, "Opaque", server)?;
-    for (name, issued) in [(NODE_SECRET, node), (ADMIN_SECRET, admin)] {
-        let Some(issued) = issued else { continue };
+    for name in [NODE_SECRET, ADMIN_SECRET, BACKUP_SECRET] {
+        let Some(issued) = clients.get(name) else { continue };
         let data = BTreeMap::from([
             ("ca.crt".to_owned(), ca),
             ("tls.crt".to_owned(), issued.certificate.as_str()),
@@ -119,16 +120,18 @@ fn is_name(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{BTreeMap, ExistingSecrets, Issued, existing, manifests};
+    use super::{
+        ADMIN_SECRET, BTreeMap, ExistingSecrets, Issued, NODE_SECRET, existing, manifests,
+    };
 
     #[test]
     fn manifests_are_read_back() {
-        let issued = Issued { certificate: "c\n".into(), key: "k\n".into() };
+        let issued = |name| (name, Issued { certificate: "c\n".into(), key: "k\n".into() });
         // Without quotes, YAML would read some of these names as a number or null.
         for namespace in ["ipam", "123", "null"] {
-            for admin in [None, Some(&issued)] {
-                let text =
-                    manifests(namespace, "ca", &BTreeMap::new(), Some(&issued), admin).unwrap();
+            for admin in [None, Some(ADMIN_SECRET)] {
+                let clients = admin.into_iter().chain([NODE_SECRET]).map(issued).collect();
+                let text = manifests(namespace, "ca", &BTreeMap::new(), &clients).unwrap();
                 let namespace = Some(namespace.to_owned());
                 assert_eq!(
                     existing(&text),

@@ -154,6 +154,8 @@ pub(crate) enum RoleName {
     Admin,
     /// A person or tool that may only read
     Viewer,
+    /// A job that may only make backups
+    Backup,
 }
 
 impl From<RoleName> for Role {
@@ -163,6 +165,7 @@ impl From<RoleName> for Role {
             RoleName::Node => Role::Node,
             RoleName::Admin => Role::Admin,
             RoleName::Viewer => Role::Viewer,
+            RoleName::Backup => Role::Backup,
         }
     }
 }

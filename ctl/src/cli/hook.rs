@@ -34,6 +34,9 @@ pub(crate) enum HookCommand {
         /// Lifetime of a certificate. It is renewed when a third is left
         #[arg(long, value_parser = value_parser!(u32).range(1..=3650))]
         days: u32,
+        /// Also the certificate of the job that makes backups
+        #[arg(long)]
+        backup: bool,
     },
     /// Record whether there was a cluster before; fail if a replica is missing
     #[command(after_help = "Example:\n  quoratectl hook prepare")]
@@ -59,7 +62,7 @@ pub(crate) enum HookCommand {
         #[arg(long, default_value = "/etc/cni/net.d/quorate.d/node.json", value_name = "FILE")]
         node_file: String,
     },
-    /// Fail while addresses are in use
+    /// Fail while pods have addresses from Quorate
     #[command(after_help = "Example:\n  quoratectl hook uninstall")]
     Uninstall,
 }

@@ -32,7 +32,7 @@ use crate::error::{Error, Result};
 use crate::output::Output;
 
 pub(crate) use address::AddressCommand;
-pub(crate) use backup::{BackupArgs, BackupCommand};
+pub(crate) use backup::{BackupArgs, BackupCommand, Place};
 pub(crate) use certs::{CertsCommand, InitCerts, IssueCert, SecretsArgs};
 pub(crate) use cluster::ClusterCommand;
 #[cfg(feature = "kubernetes")]
@@ -157,8 +157,7 @@ impl Cli {
     /// The options with which another command in the same environment reaches the same cluster.
     pub(crate) fn connection(&self) -> Vec<String> {
         let path = |file: &Option<PathBuf>| file.as_ref().map(|file| file.display().to_string());
-        let endpoints =
-            self.endpoints.iter().map(ToString::to_string).reduce(|all, next| all + "," + &next);
+        let endpoints = listed(self.endpoints.iter());
         let options = [
             ("endpoints", endpoints),
             ("kubeconfig", path(&self.kubeconfig)),
@@ -172,6 +171,14 @@ impl Cli {
         let given = options.into_iter().filter_map(|(name, value)| {
             let option = command.get_arguments().find(|option| option.get_long() == Some(name))?;
             let inherited = option.get_env().and_then(|variable| std::env::var(variable).ok());
+            // A list of endpoints has several spellings.
+            let inherited = inherited.map(|text| match name {
+                "endpoints" => {
+                    listed(text.split(',').filter_map(|one| one.parse::<Endpoint>().ok()))
+                        .unwrap_or(text)
+                }
+                _ => text,
+            });
             value
                 .filter(|value| Some(value) != inherited.as_ref())
                 .map(|value| format!("--{name}={value}"))
@@ -195,6 +202,11 @@ impl Cli {
     }
 }
 
+/// Items with commas between them; `None` if there are none.
+fn listed(items: impl Iterator<Item: ToString>) -> Option<String> {
+    items.map(|item| item.to_string()).reduce(|all, next| all + "," + &next)
+}
+
 impl Command {
     /// Whether it needs a kubeconfig even if it has endpoints.
     pub(crate) fn runs_kubectl(&self) -> bool {
@@ -213,6 +225,7 @@ impl Command {
                 | Command::Reservation(ReservationCommand::List { .. })
                 | Command::Node(NodeCommand::List)
                 | Command::Member(MemberCommand::List)
+                | Command::Backup(BackupArgs { command: Some(BackupCommand::List { .. }), .. })
                 | Command::History(_)
                 | Command::Audit(_)
                 | Command::Watch(_)
@@ -291,7 +304,7 @@ pub(crate) enum Command {
     Watch(changes::WatchArgs),
     Audit(changes::AuditArgs),
     SupportBundle(diagnose::BundleArgs),
-    /// Write a backup of the cluster to a file
+    /// Write a backup to a file, or keep backups in a folder or in S3
     ///
     /// The backup holds all pools, reservations, allocations and the history of addresses, as they were
     /// at one moment. The cluster keeps working meanwhile. The file gets its name once it is complete

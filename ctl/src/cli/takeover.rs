@@ -20,7 +20,7 @@ use super::parse;
 #[command(after_help = "Example:\n  quoratectl takeover default/blue --patch")]
 pub(crate) struct TakeoverArgs {
     /// A NetworkAttachmentDefinition
-    #[arg(value_name = "NAMESPACE/NETWORK", value_parser = network, required_unless_present = "abandon")]
+    #[arg(value_name = "NAMESPACE/NETWORK", value_parser = network, required_unless_present_any = ["abandon", "remaining"])]
     pub(crate) network: Option<String>,
     /// Change the definitions. Without it, print the commands for that and exit with 1
     #[arg(long)]
@@ -43,6 +43,9 @@ pub(crate) struct TakeoverArgs {
     /// Open this range without any check, after its definitions were deleted; also one that was given back
     #[arg(long, value_name = "CIDR", value_parser = parse::cidr, conflicts_with_all = ["network", "back", "dry_run"])]
     pub(crate) abandon: Option<IpNet>,
+    /// Show what still needs whereabouts, and change nothing. Exits with 0 if it can be removed
+    #[arg(long, conflicts_with_all = ["network", "back", "patch", "abandon"])]
+    pub(crate) remaining: bool,
     /// With --abandon: the address space
     #[arg(long, default_value = DEFAULT_SPACE, conflicts_with = "network")]
     pub(crate) space: String,

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use quorate_proto::v1;
 
 use self::finder::Finder;
-use super::{pages, print_note, release, spaces};
+use super::{history, pages, print_note, release, spaces};
 use crate::cli::address::ListArgs;
 use crate::cli::{AddressCommand, parse::Range};
 use crate::error::{Error, Result};
@@ -112,10 +112,12 @@ async fn show(session: &Session, space: String, address: IpAddr, at: Option<u64>
             &PastOwners::new(space.clone(), address.to_string(), at, past),
         )?;
     } else {
+        let lost = answer.lost.clone();
         output::write(
             session.output,
             &AddressDetail::new(space.clone(), address.to_string(), answer),
         )?;
+        history::note_lost(&lost);
     }
     if outside {
         note_other_spaces(session, &space, address).await;

@@ -186,17 +186,19 @@ fn write_secrets(
         return Err(CertsError::NoAuthority(folder.path().to_owned()));
     }
     let mut replicas = BTreeMap::new();
-    let (mut node, mut admin) = (None, None);
+    let mut clients = BTreeMap::new();
     for (holder, issued) in holders(folder)? {
         match (holder.role(), certs::stem(&holder).as_str()) {
             (Role::Peer, name) => drop(replicas.insert(name.to_owned(), issued)),
-            (Role::Node, "node") => node = Some(issued),
-            (Role::Admin, "admin") if with_admin => admin = Some(issued),
-            (Role::Node | Role::Admin | Role::Viewer, _) => {}
+            (Role::Node, "node") => drop(clients.insert(certs::NODE_SECRET, issued)),
+            (Role::Admin, "admin") if with_admin => {
+                drop(clients.insert(certs::ADMIN_SECRET, issued))
+            }
+            (Role::Backup, "backup") => drop(clients.insert(certs::BACKUP_SECRET, issued)),
+            (Role::Node | Role::Admin | Role::Viewer | Role::Backup, _) => {}
         }
     }
-    let manifests =
-        certs::manifests(namespace, &text(&ca)?, &replicas, node.as_ref(), admin.as_ref())?;
+    let manifests = certs::manifests(namespace, &text(&ca)?, &replicas, &clients)?;
     folder.write(SECRETS, &manifests, replace)?;
     print_note(&format!("the Secrets are in {}", folder.file(SECRETS).display()));
     Ok(())

@@ -41,6 +41,7 @@ pub(super) fn diagnose(survey: &Survey) -> Diagnosis {
         pools::room,
         pools::refusals,
         duplicates::check,
+        replicas::backups,
     ];
     Diagnosis::new(checks.iter().map(|check| check(survey)).collect())
 }

@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::output::{List, Row};
 use crate::session::Session;
 use crate::time;
-use crate::view::event::{AuditEntry, Event, HistoryEnd};
+use crate::view::event::{AuditEntry, Event, HistoryEnd, lost_sentence};
 
 pub(super) async fn run(session: &Session, arguments: HistoryArgs) -> Result<()> {
     list(session, arguments.filter.into(), arguments.period, Event::all).await
@@ -43,17 +43,26 @@ async fn list<R: Row>(
         page_token: period.token.unwrap_or_default(),
     };
     let mut left = if period.limit == 0 { usize::MAX } else { period.limit };
-    let (start, version) = loop {
+    let (start, version, mut lost, oldest_ms) = loop {
         request.page_size = left.try_into().unwrap_or(u32::MAX).min(pages::PAGE_SIZE);
         let page = session.client.list_events(request.clone(), session.budget()).await;
         let page = page.map_err(Error::call("the log of changes was not read"))?;
         list.write(&rows(&page.events))?;
         left = left.saturating_sub(page.events.len());
         if !pages::turn(&mut request.page_token, page.next_page_token)? || left == 0 {
-            break (page.start.unwrap_or_default(), page.cluster_version);
+            break (
+                page.start.unwrap_or_default(),
+                page.cluster_version,
+                page.lost,
+                page.events.last().map(|it| it.wall_ms),
+            );
         }
     };
-    list.finish_with(&HistoryEnd::new(&request.page_token, start))?;
+    if let Some(oldest_ms) = oldest_ms.filter(|_| !request.page_token.is_empty()) {
+        lost.retain(|lost| lost.until_wall_ms == 0 || lost.until_wall_ms >= oldest_ms);
+    }
+    list.finish_with(&HistoryEnd::new(&request.page_token, start, &lost))?;
+    note_lost(&lost);
     if !request.page_token.is_empty() {
         print_note(&format!(
             "note: for older changes, add --continue {} or --limit 0",
@@ -71,4 +80,9 @@ async fn list<R: Row>(
         );
     }
     Ok(())
+}
+
+/// Notes that an answer says nothing about these times.
+pub(super) fn note_lost<'a>(lost: impl IntoIterator<Item = &'a v1::LostTime>) {
+    lost.into_iter().for_each(|lost| print_note(&format!("note: {}", lost_sentence(lost))));
 }

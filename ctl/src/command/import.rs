@@ -2,6 +2,8 @@
 
 pub(super) mod agents;
 
+use std::collections::BTreeMap;
+
 use quorate_proto::limits::MAX_IMPORTS;
 use quorate_proto::v1::{self, ImportOutcome};
 
@@ -11,7 +13,7 @@ use crate::cli::takeover::ImportArgs;
 use crate::error::{Error, Result};
 use crate::foreign::{Inventory, Kind, Kubectl};
 use crate::handover::HandoverError;
-use crate::handover::claims::Claims;
+use crate::handover::claims::{Claims, PodAddress};
 use crate::handover::scope::Scope;
 use crate::output;
 use crate::session::Session;
@@ -146,6 +148,7 @@ pub(super) async fn send(
         left_out: left_out.collect(),
         ..Default::default()
     };
+    let mut answers = Vec::new();
     for part in claims.parts(MAX_IMPORTS) {
         let attachments = part.iter().map(|claim| claim.to_wire(cluster)).collect();
         let answer = session
@@ -157,26 +160,41 @@ pub(super) async fn send(
         if results.len() != part.len() {
             return Err(Error::Incomplete("result for every address"));
         }
-        for (claim, result) in part.iter().zip(results) {
-            match result.outcome() {
-                ImportOutcome::Imported => summary.imported += 1,
-                ImportOutcome::Conflict
-                    if claims.is_alone(claim) && is_of_deleted_pod(&result, cluster, scope) =>
-                {
-                    summary.imported += 1;
-                    summary.reused += 1;
-                }
-                ImportOutcome::Known => summary.known += 1,
-                ImportOutcome::Conflict | ImportOutcome::Unspecified => {
-                    summary.conflicts.push(ImportRemark {
-                        address: claim.address,
-                        space: claim.space.to_owned(),
-                        pod: claim.pod.meta.to_string(),
-                        reason: reason(result),
-                    })
-                }
+        answers.extend(part.into_iter().zip(results));
+    }
+    let is_reused = |claim, result: &v1::ImportResult| {
+        result.outcome() == ImportOutcome::Conflict
+            && claims.is_alone(claim)
+            && is_of_deleted_pod(result, cluster, scope)
+    };
+    let has_conflict = |claim, result: &v1::ImportResult| {
+        !matches!(result.outcome(), ImportOutcome::Imported | ImportOutcome::Known)
+            && !is_reused(claim, result)
+    };
+    // The first of two pods with one address has no rival yet when it is imported. It is a conflict all the same.
+    let shared = answers
+        .iter()
+        .filter(|(claim, result)| has_conflict(claim, result) && !claims.is_alone(claim));
+    let shared: BTreeMap<_, _> =
+        shared.map(|(claim, _)| ((claim.space, claim.address), *claim)).collect();
+    summary.found = answers.len();
+    for (claim, result) in answers {
+        let rival = shared.get(&(claim.space, claim.address));
+        let reason = match rival {
+            _ if has_conflict(claim, &result) => reason(result),
+            Some(PodAddress { pod, .. }) => format!("{} on {} has it too", pod.meta, pod.node),
+            None if result.outcome() == ImportOutcome::Known => {
+                summary.known += 1;
+                continue;
             }
-        }
+            None => {
+                summary.imported += 1;
+                summary.reused += usize::from(is_reused(claim, &result));
+                continue;
+            }
+        };
+        let (space, pod) = (claim.space.to_owned(), claim.pod.meta.to_string());
+        summary.conflicts.push(ImportRemark { address: claim.address, space, pod, reason });
     }
     Ok(summary)
 }

@@ -4,12 +4,14 @@ use std::io::Write as _;
 
 use quorate_proto::v1::{self, PoolHour};
 
+use super::history::note_lost;
 use crate::cli::map::{MapArgs, TrendArgs};
 use crate::error::{Error, Result};
 use crate::output::{self, List};
 use crate::session::Session;
 use crate::time;
 use crate::view::map::{Forecast, Hour, PoolMap};
+use crate::view::pool::range_name;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -35,25 +37,39 @@ pub(super) async fn trend(session: &Session, arguments: TrendArgs) -> Result<()>
     // All hours, so that the forecast does not depend on those that are shown.
     let request =
         v1::GetPoolTrendRequest { space, name, since_wall_ms: 0, consistency: session.consistency };
-    let hours =
-        session.client.get_pool_trend(request, session.budget()).await.map_err(failed)?.hours;
-    let shown = hours.iter().filter(|hour| hour.wall_ms.saturating_add(HOUR_MS) > since);
+    let trend = session.client.get_pool_trend(request, session.budget()).await.map_err(failed)?;
+    let shown = trend.hours.iter().filter(|hour| hour.wall_ms.saturating_add(HOUR_MS) > since);
     let mut list = List::new(session.output);
     list.write(&shown.map(Hour::from).collect::<Vec<_>>())?;
     let now_ms = time::now_ms();
-    let forecast = Forecast::new(full_at(&hours, now_ms), now_ms);
+    let forecast = Forecast::new(first_full(&trend, now_ms), now_ms);
     list.finish_with(&forecast)?;
     if session.output.is_table() && session.output.headers {
         writeln!(std::io::stdout(), "\n{}", forecast.sentence)?;
     }
+    note_lost(
+        trend.lost.iter().filter(|lost| lost.until_wall_ms == 0 || lost.until_wall_ms > since),
+    );
     Ok(())
+}
+
+/// When a pool or one of its ranges will be full, with the name of that range.
+pub(crate) fn first_full(
+    trend: &v1::GetPoolTrendResponse,
+    now_ms: u64,
+) -> Option<(u64, Option<String>)> {
+    let ranges =
+        trend.ranges.iter().filter_map(|v1::RangeTrend { network, first, last, hours }| {
+            Some((full_at(hours, now_ms)?, Some(range_name(network, first, last))))
+        });
+    full_at(&trend.hours, now_ms).map(|at| (at, None)).into_iter().chain(ranges).min()
 }
 
 /// When a pool will be full, if that is within a year. `hours` are oldest first, and must begin at least a day ago.
 ///
 /// The growth is the lower of that in two periods of up to three days: one large rollout is not a trend. Whole days
 /// are compared if there are enough, so that the daily rhythm cancels out.
-pub(crate) fn full_at(hours: &[PoolHour], now_ms: u64) -> Option<u64> {
+fn full_at(hours: &[PoolHour], now_ms: u64) -> Option<u64> {
     let (first, last) = (hours.first()?, hours.last()?);
     let room = last.capacity.saturating_sub(last.allocated);
     if room == 0 {
@@ -86,6 +102,31 @@ mod tests {
         let hours: Vec<_> = counts.into_iter().map(hour).collect();
         let now_ms = hours.last().map_or(0, |last| last.wall_ms);
         full_at(&hours, now_ms).map(|at| (at - now_ms) / DAY_MS)
+    }
+
+    #[test]
+    fn a_range_that_fills_first_gives_the_forecast() {
+        let hours = |capacity| {
+            let hour = |hour| PoolHour {
+                wall_ms: hour * HOUR_MS,
+                allocated: hour,
+                capacity,
+                ..PoolHour::default()
+            };
+            (0..=240).map(hour).collect()
+        };
+        let range = |network: &str, capacity| v1::RangeTrend {
+            network: network.into(),
+            first: "a".into(),
+            last: "b".into(),
+            hours: hours(capacity),
+        };
+        let ranges = vec![range("wide", 480), range("narrow", 264)];
+        let trend = v1::GetPoolTrendResponse { hours: hours(960), ranges, ..Default::default() };
+        assert_eq!(
+            first_full(&trend, 10 * DAY_MS),
+            Some((11 * DAY_MS, Some("a-b of network narrow".into())))
+        );
     }
 
     #[test]

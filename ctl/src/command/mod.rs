@@ -59,7 +59,7 @@ pub(crate) async fn run(cli: Cli) -> Result<()> {
         Command::Certs(command) => certs::run(cli.output(), command),
         #[cfg(feature = "kubernetes")]
         Command::Hook(arguments) => Box::pin(hook::run(&cli, arguments)).await,
-        Command::Backup(arguments) if backup::offline(cli.output(), arguments)? => Ok(()),
+        Command::Backup(arguments) => Box::pin(backup::run(&cli, arguments)).await,
         _ => {
             let session = Session::open(&cli).await?;
             Box::pin(with_cluster(&session, &Kubectl::new(&cli), cli.command)).await
@@ -76,7 +76,6 @@ async fn with_cluster(session: &Session, kubectl: &Kubectl, command: Command) ->
         Command::Address(command) => address::run(session, command).await,
         Command::Reservation(command) => reservation::run(session, command).await,
         Command::Node(command) => node::run(session, command).await,
-        Command::Backup(arguments) => backup::run(session, arguments).await,
         Command::Recovery(command) => recovery::run(session, command).await,
         Command::Apply(arguments) => apply::run(session, arguments).await,
         Command::Doctor(arguments) => doctor::run(session, arguments).await,
@@ -91,6 +90,7 @@ async fn with_cluster(session: &Session, kubectl: &Kubectl, command: Command) ->
         Command::ExportWhereabouts(arguments) => export::run(session, kubectl, arguments).await,
         Command::AuditWhereabouts(_)
         | Command::AuditHostLocal(_)
+        | Command::Backup(_)
         | Command::Certs(_)
         | Command::Console(_)
         | Command::Names(_)

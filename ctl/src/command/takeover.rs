@@ -9,6 +9,7 @@ mod begin;
 mod copy;
 mod definitions;
 mod progress;
+mod remaining;
 mod verify;
 
 use std::time::Duration;
@@ -60,6 +61,9 @@ pub(super) async fn run(
     }
     handovers::check_not_recovering(session).await?;
     let cluster = handovers::cluster(session, &arguments.cluster).await?;
+    if arguments.remaining {
+        return remaining::run(session, kubectl, &cluster).await;
+    }
     let mut takeover = Takeover {
         session,
         kubectl,
@@ -78,7 +82,14 @@ pub(super) async fn run(
     while !takeover.ranges.is_empty() && !arguments.consent.dry_run {
         takeover.step().await?;
     }
-    output::write(session.output, &takeover.status())
+    let status = takeover.status();
+    output::write(session.output, &status)?;
+    if status.done && !arguments.back {
+        print_note(
+            "Keep whereabouts installed until `quoratectl takeover --remaining` says that it can be removed.",
+        );
+    }
+    Ok(())
 }
 
 impl Takeover<'_> {

@@ -25,6 +25,12 @@ pub(super) async fn run(session: &Session, arguments: WatchArgs) -> Result<()> {
         after: arguments.after,
         incarnation: arguments.incarnation.unwrap_or_default(),
     };
+    if arguments.after.is_some_and(|after| after.index == 0) {
+        let newest = v1::ListEventsRequest { page_size: 1, ..v1::ListEventsRequest::default() };
+        // If it fails, so does the watch, with the better message.
+        let page = session.client.list_events(newest, session.budget()).await;
+        super::history::note_lost(&page.unwrap_or_default().lost);
+    }
     let mut changes = Changes::new(session, request);
     let mut left = arguments.limit.map_or(usize::MAX, usize::from);
     // The revision of the last change that was shown.

@@ -5,7 +5,7 @@ use std::path::Path;
 use quorate_proto::v1;
 use serde::Serialize;
 
-use crate::output::{Style, Value, View, fields};
+use crate::output::{Cell, Column, Row, Style, Value, View, fields};
 use crate::text::escape;
 use crate::time::rfc3339;
 
@@ -13,14 +13,16 @@ use crate::time::rfc3339;
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Backup {
-    file: String,
+    pub(crate) file: String,
     bytes: u64,
-    cluster_id: String,
+    pub(crate) cluster_id: String,
     incarnation: String,
     /// Version of the cluster. Only a replica that supports it can restore the backup.
     version: u32,
     log_index: u64,
     made_at: Option<String>,
+    #[serde(skip)]
+    pub(crate) made_ms: u64,
     allocations: u64,
     records: u64,
 }
@@ -35,6 +37,7 @@ impl Backup {
             version: head.version,
             log_index: head.revision.unwrap_or_default().index,
             made_at: rfc3339(head.made_wall_ms),
+            made_ms: head.made_wall_ms,
             allocations: end.allocations,
             records: end.records,
         }
@@ -57,5 +60,41 @@ impl View for Backup {
                 ("Bytes", self.bytes.into()),
             ],
         )
+    }
+}
+
+/// A backup in a folder or bucket, as its name describes it.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoredBackup {
+    pub(crate) name: String,
+    /// The beginning of its cluster's id.
+    pub(crate) cluster: String,
+    made_at: Option<String>,
+    #[serde(skip)]
+    pub(crate) made_ms: u64,
+    pub(crate) bytes: u64,
+}
+
+impl StoredBackup {
+    pub(crate) fn new(name: &str, cluster: &str, made_ms: u64, bytes: u64) -> StoredBackup {
+        let (name, cluster) = (name.to_owned(), cluster.to_owned());
+        StoredBackup { name, cluster, made_at: rfc3339(made_ms), made_ms, bytes }
+    }
+}
+
+impl Row for StoredBackup {
+    const KEY: &'static str = "backups";
+    const EMPTY: &'static str = "no backups";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("NAME", |backup| Cell::whole(&backup.name)),
+        Column::narrow("AGE", |backup| Cell::age(backup.made_ms)),
+        Column::wide("MADE", |backup| Cell::Time(backup.made_ms)),
+        Column::new("CLUSTER", |backup| Cell::whole(&backup.cluster)),
+        Column::new("BYTES", |backup| Cell::whole(backup.bytes)),
+    ];
+
+    fn name(&self) -> String {
+        self.name.clone()
     }
 }

@@ -146,6 +146,14 @@ impl Event {
             (Some(call), ..) if call.method == "UpdatePool" && call.result == "ok" => {
                 Cell::Text(call.message.clone())
             }
+            // The arguments of a denied call are not read. Its message has the number of calls.
+            (Some(call), ..)
+                if self.is_operation()
+                    && call.result == "PERMISSION_DENIED"
+                    && call.arguments.is_empty() =>
+            {
+                Cell::Text(call.message.clone())
+            }
             (Some(call), ..) if self.is_operation() => Cell::Text(call.arguments.clone()),
             (_, None, Some(attachment)) => {
                 Cell::Name(attachment.container_id.chars().take(12).collect())
@@ -252,14 +260,42 @@ pub(crate) struct HistoryEnd {
     log_begins: Option<String>,
     /// Whether changes before that were dropped.
     trimmed: bool,
+    /// Left out if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    lost: Vec<LostTime>,
+}
+
+/// A time whose changes the cluster has lost.
+#[derive(Debug, Serialize)]
+pub(crate) struct LostTime {
+    /// Null if no earlier change is known.
+    from: Option<String>,
+    /// Null while the recovery goes on.
+    until: Option<String>,
+}
+
+/// Says that the changes of a time were lost.
+pub(crate) fn lost_sentence(lost: &v1::LostTime) -> String {
+    let from = (lost.from_wall_ms > 0).then(|| format!(" from {}", time::local(lost.from_wall_ms)));
+    let until =
+        if lost.until_wall_ms > 0 { time::local(lost.until_wall_ms) } else { "now".to_owned() };
+    format!(
+        "changes{} until {until} may be missing: the cluster had lost data, and was restored or recovered",
+        from.unwrap_or_default()
+    )
 }
 
 impl HistoryEnd {
-    pub(crate) fn new(token: &str, start: v1::LogStart) -> HistoryEnd {
+    pub(crate) fn new(token: &str, start: v1::LogStart, lost: &[v1::LostTime]) -> HistoryEnd {
+        let times = |lost: &v1::LostTime| LostTime {
+            from: time::rfc3339(lost.from_wall_ms),
+            until: time::rfc3339(lost.until_wall_ms),
+        };
         HistoryEnd {
             r#continue: some(token.to_owned()),
             log_begins: time::rfc3339(start.wall_ms),
             trimmed: start.trimmed,
+            lost: lost.iter().map(times).collect(),
         }
     }
 }

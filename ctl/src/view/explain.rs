@@ -4,7 +4,7 @@ use quorate_proto::v1;
 use quorate_shim::validate::report::NetworkReport;
 use serde::Serialize;
 
-use super::event::Event;
+use super::event::{Event, lost_sentence};
 use super::parts::{Allocation, Attachment, NodeName, some};
 use crate::output::{List, Style, View};
 use crate::text::{or_dash, wrap};
@@ -103,6 +103,10 @@ impl Explanation {
     /// Adds the last changes of the pod, and what the log cannot show.
     pub(crate) fn with_log(mut self, log: &v1::ListEventsResponse) -> Explanation {
         self.last_changes = Event::all(&log.events[..log.events.len().min(LAST_CHANGES)]);
+        let oldest_ms = log.events.get(LAST_CHANGES - 1).map_or(0, |event| event.wall_ms);
+        let lost =
+            log.lost.iter().filter(|it| it.until_wall_ms == 0 || it.until_wall_ms >= oldest_ms);
+        self.notes.extend(lost.map(|lost| format!("Its {}.", lost_sentence(lost))));
         if log.cluster_version < 2 {
             self.notes.push(
                 "Refused ADDs are recorded only after `quoratectl cluster upgrade`.".to_owned(),
@@ -253,16 +257,17 @@ impl From<v1::PoolTrial> for TriedPool {
         let numbers = format!(
             "{allocated} of {capacity} in use, {resting} resting, {reserved} reserved, {free} free"
         );
+        let part = some(trial.range).map(|range| format!(" in range {range}")).unwrap_or_default();
         let (state, why) = if !trial.problem.is_empty() {
             ("unusable", format!("cannot be used: {}", trial.problem))
         } else if trial.available && free == "0" {
-            ("available", format!("can give only a resting or reserved address: {numbers}"))
+            ("available", format!("can give only a resting or reserved address{part}: {numbers}"))
         } else if trial.available {
-            ("available", format!("has room: {numbers}"))
+            ("available", format!("has room{part}: {numbers}"))
         } else if trial.disabled {
             ("disabled", format!("is disabled: {numbers}"))
         } else {
-            ("exhausted", format!("is full: {numbers}"))
+            ("exhausted", format!("is full{part}: {numbers}"))
         };
         let share = |v1::Holder { name, addresses }| Share { name, addresses };
         TriedPool {

@@ -160,24 +160,30 @@ impl Row for Hour {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Forecast {
     full_at: Option<String>,
+    /// Set if it is a range that will be full then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    full_range: Option<String>,
     #[serde(skip)]
     pub(crate) sentence: String,
 }
 
 impl Forecast {
-    pub(crate) fn new(full_at: Option<u64>, now_ms: u64) -> Forecast {
+    pub(crate) fn new(full: Option<(u64, Option<String>)>, now_ms: u64) -> Forecast {
+        let (full_at, full_range) = full.map_or((None, None), |(at, range)| (Some(at), range));
+        let what =
+            full_range.as_ref().map_or("pool".to_owned(), |name| escape(&format!("range {name}")));
         let sentence = match full_at {
             None => {
                 "No forecast: it needs a day of steady growth that fills the pool within a year."
                     .to_owned()
             }
-            Some(at) if at <= now_ms => "The pool is full.".to_owned(),
+            Some(at) if at <= now_ms => format!("The {what} is full."),
             Some(at) => {
                 let time = time::local(at);
                 let day = time.split(' ').next().unwrap_or_default();
-                format!("At this rate the pool is full on {day}, in {}.", roughly(at - now_ms))
+                format!("At this rate the {what} is full on {day}, in {}.", roughly(at - now_ms))
             }
         };
-        Forecast { full_at: full_at.and_then(time::rfc3339), sentence }
+        Forecast { full_at: full_at.and_then(time::rfc3339), full_range, sentence }
     }
 }

@@ -5,7 +5,7 @@ mod accepted;
 pub(crate) mod address;
 pub(crate) mod address_list;
 pub(crate) mod apply;
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod bundle;
 mod certs;
 mod cluster;

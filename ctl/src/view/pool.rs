@@ -1,6 +1,7 @@
 //! Pools.
 
 mod holder;
+mod range;
 mod settings;
 mod usage;
 
@@ -15,6 +16,8 @@ use crate::text::escape;
 use crate::time;
 
 pub(crate) use holder::PoolHolder;
+use range::Range;
+pub(crate) use range::range_name;
 pub(crate) use settings::Settings;
 use usage::{Usage, short};
 
@@ -28,6 +31,9 @@ pub(crate) struct Pool {
     inline: bool,
     #[serde(flatten)]
     usage: Usage,
+    /// The fullest first. Left out if there is none, so that release 0.2.0 can apply the file.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ranges: Vec<Range>,
     created: Option<Revision>,
     updated: Option<Revision>,
     changed_at: Option<String>,
@@ -42,6 +48,7 @@ impl From<v1::PoolStatus> for Pool {
             usage: Usage::from(&status),
             settings: status.spec.unwrap_or_default().into(),
             inline: status.inline,
+            ranges: status.ranges.into_iter().map(Range::from).collect(),
             created: status.created.map(Revision::from),
             updated: status.updated.map(Revision::from),
             changed_at: time::rfc3339(status.changed_wall_ms),
@@ -78,6 +85,9 @@ impl Row for Pool {
                 Cell::Whole(pool.usage.share())
             }
         }),
+        Column::narrow("FULLEST RANGE", |pool| {
+            Cell::Name(pool.ranges.first().map(Range::brief).unwrap_or_default())
+        }),
         Column::wide("USED PERCENT", |pool| optional(pool.usage.used_percent)),
         Column::new("OUTSIDE", |pool| optional(pool.usage.outside)),
         Column::wide("DISABLED", |pool| Cell::whole(pool.settings.disabled)),
@@ -85,6 +95,10 @@ impl Row for Pool {
         Column::wide("ORDER", |pool| Cell::whole(pool.settings.order)),
         Column::wide("CHANGED", |pool| Cell::Time(pool.changed_ms)),
         Column::wide("CHANGED BY", |pool| optional(pool.changed_by.as_ref())),
+        Column::wide("FULLEST RANGE", |pool| optional(pool.ranges.first().map(Range::name))),
+        Column::wide("RANGE TAKEN PERCENT", |pool| {
+            optional(pool.ranges.first().map(Range::taken_percent))
+        }),
     ];
 
     fn name(&self) -> String {
@@ -104,6 +118,7 @@ impl Pool {
             .column_if("CIDR", any(|pool| pool.settings.name != pool.settings.cidr))
             .column_if("RESTING", has_resting)
             .column_if("RESERVED", has_reserved)
+            .column_if("FULLEST RANGE", any(|pool| !pool.ranges.is_empty()))
             .column_if("OUTSIDE", any(|pool| pool.usage.outside > Some(0)))
     }
 }
@@ -137,7 +152,12 @@ impl View for PoolFile {
             ("Changed by", shown(self.pool.changed_by.as_ref())),
         ];
         let rows = names.into_iter().chain(settings.rows()).chain(origin);
-        fields(style, rows.map(|(name, text)| (name, Value::Plain(text))).chain(usage.rows()))
+        let ranges =
+            self.pool.ranges.iter().map(|range| ("Range", escape(&range.describe()).into()));
+        fields(
+            style,
+            rows.map(|(name, text)| (name, Value::Plain(text))).chain(usage.rows()).chain(ranges),
+        )
     }
 }
 

@@ -1,5 +1,6 @@
 //! The results of `import`, `takeover` and `export-whereabouts`.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
@@ -28,6 +29,8 @@ pub(crate) fn some_of<T: ToString>(items: impl IntoIterator<Item = T>) -> String
 pub(crate) struct ImportSummary {
     pub(crate) dry_run: bool,
     pub(crate) networks: Vec<String>,
+    /// The addresses of pods, once for each pod: `imported`, `known` and `conflicts` together.
+    pub(crate) found: usize,
     pub(crate) imported: usize,
     /// Those of `imported` that a deleted pod had before.
     pub(crate) reused: usize,
@@ -51,10 +54,11 @@ impl View for ImportSummary {
             style,
             [
                 ("Networks", escape(&some_of(&self.networks)).into()),
-                (if self.dry_run { "To import" } else { "Imported" }, self.imported.into()),
-                ("  of those, reused", self.reused.into()),
-                ("Known already", self.known.into()),
-                ("Conflicts", self.conflicts.len().into()),
+                ("Addresses of pods", self.found.into()),
+                (if self.dry_run { "  To import" } else { "  Imported now" }, self.imported.into()),
+                ("    of those, reused", self.reused.into()),
+                ("  Known already", self.known.into()),
+                ("  Conflicts", self.conflicts.len().into()),
                 ("Left out", self.left_out.len().into()),
             ],
         )];
@@ -143,5 +147,50 @@ impl ObjectList {
 impl View for ObjectList {
     fn table(&self, _style: Style) -> String {
         output::json(self).unwrap_or_default()
+    }
+}
+
+/// What still needs whereabouts.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Remainder {
+    pub(crate) can_be_removed: bool,
+    /// The definitions that use it.
+    pub(crate) definitions: BTreeSet<String>,
+    /// Those whose `spec.config` is missing or cannot be read.
+    pub(crate) unknown_definitions: BTreeSet<String>,
+    /// The ranges that are being moved.
+    pub(crate) handovers: BTreeSet<String>,
+    /// The pods whose DEL goes to it.
+    pub(crate) pods: BTreeSet<String>,
+}
+
+impl View for Remainder {
+    fn table(&self, style: Style) -> String {
+        if self.can_be_removed {
+            return "whereabouts can be removed: no definition uses it, and no pod has an address from it.".to_owned();
+        }
+        let lists = [
+            ("Definitions that use whereabouts. Take them over, or delete them", &self.definitions),
+            (
+                "Definitions without a readable spec.config. Check on the nodes what they use",
+                &self.unknown_definitions,
+            ),
+            ("Ranges that are being moved. Finish their takeover", &self.handovers),
+            (
+                "Pods with addresses from whereabouts. Restart them, or wait until they end",
+                &self.pods,
+            ),
+        ];
+        let paragraphs =
+            lists.into_iter().filter(|(_, all)| !all.is_empty()).map(|(title, all)| {
+                let names = if style.wide {
+                    Vec::from_iter(all.iter().cloned()).join(", ")
+                } else {
+                    some_of(all)
+                };
+                format!("{title} ({}):\n{}", all.len(), wrap("  ", &names, style.width))
+            });
+        paragraphs.collect::<Vec<_>>().join("\n\n")
     }
 }

@@ -162,8 +162,8 @@ fn sick(call: Call) -> Result<Answer, Status> {
                 ..Default::default()
             };
             answer(v1::GetPoolTrendResponse {
-                header: None,
                 hours: (0..=48).filter(|_| request.name == "prod").map(hour).collect(),
+                ..Default::default()
             })
         }
         Call::ListEvents(_) => answer(v1::ListEventsResponse {

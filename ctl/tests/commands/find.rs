@@ -71,7 +71,10 @@ fn scripted(call: Call) -> Result<Answer, Status> {
                 releases: 5,
                 refusals: at,
             };
-            answer(v1::GetPoolTrendResponse { header: None, hours: (0..3).map(hour).collect() })
+            answer(v1::GetPoolTrendResponse {
+                hours: (0..3).map(hour).collect(),
+                ..Default::default()
+            })
         }
         _ => Err(Status::unimplemented("these commands do not call this")),
     }

@@ -46,6 +46,20 @@ groups:
           summary: The disk of replica {{ or $labels.pod $labels.instance }} is nearly full.
           runbook: docs/operate/alerts.md#quoratedisknearlyfull
 
+      # Before the first backup, the time counts from the start of the replica that has run longest.
+      - alert: QuorateBackupTooOld
+        expr: |
+          time() - (
+            max by (namespace) (quorate_backup_last_timestamp_seconds) > 0
+            or min by (namespace) (process_start_time_seconds{job="quorate"})
+          ) > (max by (namespace) (quorate_backup_max_age_seconds) > 0)
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: No backup of Quorate was stored for {{ $value | humanizeDuration }}.
+          runbook: docs/operate/alerts.md#quoratebackuptooold
+
       # One alert for all certificates, because they are issued and renewed together.
       - alert: QuorateCertificateExpiresSoon
         expr: |
@@ -73,30 +87,42 @@ groups:
           summary: Connections to Quorate keep failing because a certificate is refused.
           runbook: docs/operate/alerts.md#quoratehandshakesfailing
 
-  # Every replica exports every pool. The median is the majority's value, even if one replica lags behind.
+  # Every replica exports every pool, and the ranges that networks ask for. The median is the majority's value, even if one replica lags behind.
   - name: quorate-pools
     rules:
       - alert: QuoratePoolNearlyFull
-        expr: quantile by (namespace, space, pool) (0.5, 1 - quorate_pool_free / quorate_pool_capacity) > 0.9
+        expr: |
+          quantile by (namespace, space, pool, network, range) (
+            0.5, 1 - quorate_pool_free / quorate_pool_capacity or 1 - quorate_range_free / quorate_range_capacity
+          ) > 0.9
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: Pool {{ $labels.pool }} is {{ $value | humanizePercentage }} full.
+          summary: >-
+            {{ with $labels.range }}Range {{ . }} of network {{ $labels.network }} in pool{{ else }}Pool{{ end }}
+            {{ $labels.pool }} is {{ $value | humanizePercentage }} full.
           runbook: docs/operate/alerts.md#quoratepoolnearlyfull
 
       # One large deployment is not a trend: it meets the second condition for an hour only, which is less than `for`.
       - alert: QuoratePoolFillingUp
         expr: |
-          predict_linear(quantile by (namespace, space, pool) (0.5, quorate_pool_free)[6h:5m], 86400) < 0
+          predict_linear(
+            quantile by (namespace, space, pool, network, range) (0.5, quorate_pool_free or quorate_range_free)[6h:5m],
+            86400
+          ) < 0
           and
-            quantile by (namespace, space, pool) (0.5, quorate_pool_free)
-            < quantile by (namespace, space, pool) (0.5, quorate_pool_free offset 1h)
+            quantile by (namespace, space, pool, network, range) (0.5, quorate_pool_free or quorate_range_free)
+            < quantile by (namespace, space, pool, network, range) (
+              0.5, quorate_pool_free offset 1h or quorate_range_free offset 1h
+            )
         for: 90m
         labels:
           severity: warning
         annotations:
-          summary: Pool {{ $labels.pool }} will be full within a day if its trend continues.
+          summary: >-
+            {{ with $labels.range }}Range {{ . }} of network {{ $labels.network }} in pool{{ else }}Pool{{ end }}
+            {{ $labels.pool }} will be full within a day if its trend continues.
           runbook: docs/operate/alerts.md#quoratepoolfillingup
 
       # The first reasons have alerts of their own. The second ones are normal while pods and replicas come and go.

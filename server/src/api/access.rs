@@ -3,6 +3,7 @@
 //!
 //! - [`rpc`]: the table of RPCs and roles.
 //! - [`scope`]: the node that a request is about.
+//! - `denials`: refused calls that wait for their entry in the log of changes.
 //! - [`guard`]: applies the table to every call before its message is read.
 //!
 //! A replica that forwards a call names the original caller in the header [`CALLER`]. This header is accepted from other
@@ -13,6 +14,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::HeaderMap;
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -25,10 +27,12 @@ use tonic::{Code, Status};
 use super::status;
 use crate::log_limit::LogLimiter;
 
+pub(super) mod denials;
 pub mod guard;
 pub mod rpc;
 pub mod scope;
 
+use denials::Denials;
 use rpc::Rpc;
 use scope::{Scope, Scoped};
 
@@ -46,9 +50,12 @@ pub struct Caller(pub Arc<Identity>, pub Option<IpAddr>);
 
 /// Who makes a call, for the log of changes.
 pub fn actor<Q>(request: &tonic::Request<Q>) -> v1::Actor {
-    let caller = request.extensions().get::<Caller>();
-    let name = caller.map(|Caller(identity, _)| format!("{}/{}", identity.role(), identity.name()));
-    let address = address(request).map(|address| address.to_canonical().to_string());
+    actor_of(request.extensions().get::<Caller>().map(|caller| &*caller.0), address(request))
+}
+
+fn actor_of(identity: Option<&Identity>, address: Option<IpAddr>) -> v1::Actor {
+    let name = identity.map(|identity| format!("{}/{}", identity.role(), identity.name()));
+    let address = address.map(|address| address.to_canonical().to_string());
     v1::Actor { name: name.unwrap_or_default(), address: address.unwrap_or_default() }
 }
 
@@ -77,6 +84,7 @@ pub struct Roles {
     own: Caller,
     denied: Family<RoleLabel, Counter>,
     log: LogLimiter,
+    pub(super) denials: Mutex<Denials>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -160,8 +168,8 @@ impl Access {
             "Calls refused because of the caller's certificate",
             denied.clone(),
         );
-        let log = LogLimiter::default();
-        Access::Roles(Arc::new(Roles { own: Caller(Arc::new(own), None), denied, log }))
+        let (log, denials) = Default::default();
+        Access::Roles(Arc::new(Roles { own: Caller(Arc::new(own), None), denied, log, denials }))
     }
 
     /// Gives a call of this process to itself the identity of this replica.
@@ -179,16 +187,21 @@ impl Access {
     ) -> Result<Option<Caller>, Status> {
         let Access::Roles(roles) = self else { return Ok(None) };
         let Some(caller) = request.extensions().get::<Caller>() else {
-            return Err(roles.refuse(&Denied::NoIdentity));
+            return Err(roles.refuse(&Denied::NoIdentity, None, None));
         };
-        check_node(&caller.0, request.get_ref()).map_err(|denied| roles.refuse(&denied))?;
+        check_node(&caller.0, request.get_ref()).map_err(|denied| {
+            roles.refuse(&denied, request.extensions().get().copied(), address(request))
+        })?;
         Ok(Some(caller.clone()))
     }
 }
 
 impl Roles {
-    /// Counts a refusal, logs it if the rate limit allows, and returns its status.
-    fn refuse(&self, denied: &Denied) -> Status {
+    /// Counts a refusal, logs and records it as the rate limits allow, and returns its status.
+    fn refuse(&self, denied: &Denied, rpc: Option<Rpc>, address: Option<IpAddr>) -> Status {
+        if let Some((caller, rpc)) = denied.caller().zip(rpc) {
+            self.denials.lock().add(actor_of(Some(caller), address), rpc, denied);
+        }
         let role =
             denied.caller().map_or_else(|| "none".to_owned(), |caller| caller.role().to_string());
         self.denied.get_or_create(&RoleLabel { role }).inc();
@@ -243,7 +256,7 @@ fn original_caller(connection: &Identity, headers: &HeaderMap) -> Result<Option<
 fn check_node(caller: &Identity, message: &impl Scoped) -> Result<(), Denied> {
     match caller.role() {
         // For these roles the table of RPCs is enough.
-        Role::Peer | Role::Admin | Role::Viewer => return Ok(()),
+        Role::Peer | Role::Admin | Role::Viewer | Role::Backup => return Ok(()),
         Role::Node => {}
     }
     match message.scope(caller.name()) {

@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
+use openraft_rt_tokio::TokioRuntime;
 use prost::Message;
 use quorate_proto::raft::v1::NoteRequest;
 use quorate_proto::reason::{Effect, Reason};
@@ -18,7 +19,7 @@ use tokio::sync::oneshot;
 use tonic::{Request, Response, Status};
 use tonic_types::StatusExt as _;
 
-use super::access::{self, scope::Scoped};
+use super::access::{self, Access, scope::Scoped};
 use super::route::{Call, Edge};
 use super::status;
 use crate::codec::{Malformed, change};
@@ -39,6 +40,8 @@ const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
 const NOTE_WAIT: Duration = Duration::from_secs(1);
 /// Time between two attempts to write a note.
 const RETRY: Duration = Duration::from_millis(20);
+/// Time between two looks at the refused calls.
+const DENIALS_EVERY: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     /// The operator's call that is being handled. No handler has to pass it on, so none can forget to.
@@ -114,6 +117,34 @@ impl<RT: Runtime> Edge<RT> {
     }
 }
 
+impl Edge {
+    /// Writes notes of the calls that certificates did not allow. Never ends.
+    pub async fn record_denials(self) {
+        let Access::Roles(roles) = &self.access else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(DENIALS_EVERY).await;
+            let next = || roles.denials.lock().due(Instant::now());
+            while let Some(due) = next() {
+                let sent =
+                    send(&self.replica, &due.note, Moment::<TokioRuntime>::now() + NOTE_TIMEOUT);
+                // Without a leader, or below cluster version 2, it waits for the next turn.
+                if sent.await.is_err_and(|error| is_retried(&failure(&error))) {
+                    break;
+                }
+                roles.denials.lock().written(&due, Instant::now());
+                if let Command {
+                    command: Some(command::Command::Note(result)),
+                    actor: Some(actor),
+                    call: Some(call),
+                } = &due.note
+                {
+                    log(actor, call, result);
+                }
+            }
+        }
+    }
+}
+
 fn failure(error: &Status) -> v1::Operation {
     let reason =
         error.get_details_error_info().map_or_else(|| "OTHER".to_owned(), |info| info.reason);
@@ -132,6 +163,19 @@ fn is_retried(result: &v1::Operation) -> bool {
     })
 }
 
+fn log(actor: &v1::Actor, call: &v1::Event, result: &v1::Operation) {
+    let Some(operation) = &call.operation else { return };
+    tracing::info!(
+        actor = actor.name,
+        address = actor.address,
+        method = operation.method,
+        arguments = operation.arguments,
+        result = if result.reason.is_empty() { "OK" } else { &result.reason },
+        error = (!result.message.is_empty()).then_some(result.message.as_str()),
+        "audit"
+    );
+}
+
 /// Waits for the result of a call. Then writes the log line, and a note if no command carried the record.
 async fn finish<RT: Runtime>(
     replica: Replica<RT>,
@@ -144,16 +188,8 @@ async fn finish<RT: Runtime>(
             .to_owned(),
         ..v1::Operation::default()
     });
-    let Some(v1::Event { operation: Some(operation), .. }) = &record.call else { return };
-    tracing::info!(
-        actor = record.actor.name,
-        address = record.actor.address,
-        method = operation.method,
-        arguments = operation.arguments,
-        result = if result.reason.is_empty() { "OK" } else { &result.reason },
-        error = (!result.message.is_empty()).then_some(result.message.as_str()),
-        "audit"
-    );
+    let Some(call) = &record.call else { return };
+    log(&record.actor, call, &result);
     if record.is_proposed.load(SeqCst)
         || is_retried(&result)
         || !replica.machine.read(change::records_all)
@@ -166,7 +202,7 @@ async fn finish<RT: Runtime>(
     while let Err(error) = send(&replica, &note, deadline).await {
         let error = failure(&error);
         if error.reason != Reason::NoLeader.as_str() || Moment::<RT>::now() >= deadline {
-            let (method, error) = (&operation.method, error.message);
+            let (method, error) = (call.operation.as_ref().map(|it| &it.method), error.message);
             tracing::warn!(method, error, "a call may be missing in the log of changes");
             return;
         }

@@ -32,9 +32,12 @@ impl<RT: Runtime> Edge<RT> {
             token => Some(parse_token(token).ok_or_else(|| pages::bad_token(token))?),
         };
         let size = pages::size(request.page_size);
+        let lost =
+            self.replica.machine.lost_times(filter.since_ms, filter.until_ms.unwrap_or(u64::MAX));
         let found = self.read_disk(move |machine| {
             let search = machine.changes();
-            Ok((search.before(&filter, end, size)?, search.cluster))
+            let page = search.before(&filter, end, size)?;
+            Ok((machine.add_older_calls(page, &filter, (end, size))?, search.cluster))
         });
         let (page, cluster) = found.await?;
         let token = page.next.map(|line| format!("{}.{}", line.revision, line.ordinal));
@@ -48,6 +51,7 @@ impl<RT: Runtime> Edge<RT> {
                 trimmed: page.start.dropped.is_some(),
             }),
             cluster_version: cluster.version,
+            lost,
         })
     }
 
@@ -65,11 +69,13 @@ impl<RT: Runtime> Edge<RT> {
         }
         let (since_ms, now_ms) = (request.since_wall_ms, RT::wall_ms());
         let hours = self.read_disk(move |machine| machine.pool_hours(&pool, since_ms, now_ms));
-        Ok(v1::GetPoolTrendResponse { header, hours: hours.await? })
+        let (hours, ranges) = hours.await?;
+        let lost = self.replica.machine.lost_times(since_ms, u64::MAX);
+        Ok(v1::GetPoolTrendResponse { header, hours, ranges, lost })
     }
 
     pub(super) fn refuse_lost_time(&self, wall_ms: u64) -> Result<(), Status> {
-        if self.replica.machine.has_lost_changes_at(wall_ms) {
+        if !self.replica.machine.lost_times(wall_ms, wall_ms).is_empty() {
             let message = "the changes of that time are unknown: the cluster has lost them, and was recovered or restored \
                            from an older backup";
             return Err(status::refused(Code::OutOfRange, Reason::LogTrimmed, &message));

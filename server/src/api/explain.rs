@@ -90,5 +90,6 @@ fn view_trial(trial: Trial) -> v1::PoolTrial {
         nodes: trial.holders.nodes.into_iter().map(holder).collect(),
         namespaces: trial.holders.namespaces.into_iter().map(holder).collect(),
         counted: trial.holders.counted,
+        range: trial.bounds.map(|(first, last)| format!("{first}-{last}")).unwrap_or_default(),
     }
 }

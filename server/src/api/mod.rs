@@ -4,6 +4,7 @@
 //! - [`admin`]: the service for people and tools; its parts are `addresses`, `queries`, `map`, `explain`, `declare`,
 //!   `release`, `handover`, `members`, `operations` and `replica_status`.
 //! - `audit`: records the calls of operators; `events`, `past`, `watch`: read the log of changes.
+//! - `backups`: the service for the program that stores backups.
 //! - [`raft`]: the service for other replicas.
 //! - [`access`]: which role may call what.
 //! - [`contacts`]: when each node called last; [`agents`]: the status of its agent; [`failures`]: failed allocations.
@@ -15,6 +16,7 @@ mod addresses;
 pub mod admin;
 pub mod agents;
 pub(crate) mod audit;
+mod backups;
 pub mod contacts;
 mod declare;
 mod duplicates;

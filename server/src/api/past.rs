@@ -45,6 +45,13 @@ impl<RT: Runtime> Edge<RT> {
                 break page.start;
             }
         };
+        let is_cut = response.history.len() == MAX_HISTORY;
+        let since_ms = response
+            .history
+            .last()
+            .filter(|_| is_cut)
+            .map_or(start.dropped_wall_ms, |it| it.wall_ms);
+        response.lost = self.replica.machine.lost_times(since_ms, u64::MAX);
         response.past = rewind.map(|rewind| rewind.finish(start)).transpose()?;
         Ok(response)
     }

@@ -13,6 +13,8 @@ use crate::runtime::Runtime;
 
 /// Most nodes of a page. Fewer than in other lists, because the allocations of each node are counted.
 const MAX_NODES: usize = 250;
+/// Most ranges of a pool in a list, so that a page stays small.
+const MAX_RANGES: usize = 16;
 
 impl<RT: Runtime> Edge<RT> {
     pub(super) fn view_pool(
@@ -37,7 +39,9 @@ impl<RT: Runtime> Edge<RT> {
             let (keys, next) = pages::cut(keys, pages::size(request.page_size), |key| {
                 pages::join(&[&key.space, &key.name])
             });
-            (keys.iter().filter_map(|key| pool_status(state, key)).collect(), next)
+            let mut pools: Vec<_> = keys.iter().filter_map(|key| pool_status(state, key)).collect();
+            pools.iter_mut().for_each(|pool| pool.ranges.truncate(MAX_RANGES));
+            (pools, next)
         });
         Ok(v1::ListPoolsResponse { header, pools, next_page_token })
     }

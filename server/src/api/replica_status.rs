@@ -21,6 +21,8 @@ impl<RT: Runtime> Edge<RT> {
         let (disk, certificate, wall_ms) =
             (&self.replica.disk_space, self.certificate.as_ref(), RT::wall_ms());
         let led_ms = self.replica.tenure().elapsed.as_millis().try_into().unwrap_or(u64::MAX);
+        let (last_backup_wall_ms, last_backup_place) =
+            self.replica.machine.last_backup().unwrap_or_default();
         v1::GetStatusResponse {
             header: self.header(cluster.revision),
             id: self.replica.identity.id,
@@ -52,6 +54,9 @@ impl<RT: Runtime> Edge<RT> {
             } else {
                 0
             },
+            last_backup_wall_ms,
+            last_backup_place,
+            backup_max_age_ms: self.backup_max_age_s() * 1_000,
             waits_for: match phase {
                 Phase::Joining(waits_for) => waits_for,
                 _ => String::new(),

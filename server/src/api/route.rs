@@ -65,6 +65,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub failures: Failures,
     /// The certificate of this replica, if it uses TLS.
     pub certificate: Option<quorate_tls::Server>,
+    /// The setting `--backup-max-age-s`.
+    pub expects_backup_s: u64,
     reads: Arc<Semaphore>,
     pub(super) disk_reads: Arc<Semaphore>,
     pub(super) watches: Arc<Semaphore>,
@@ -94,6 +96,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             agents: self.agents.clone(),
             failures: self.failures.clone(),
             certificate: self.certificate.clone(),
+            expects_backup_s: self.expects_backup_s,
             reads: self.reads.clone(),
             disk_reads: self.disk_reads.clone(),
             watches: self.watches.clone(),
@@ -111,6 +114,7 @@ impl<RT: Runtime> Edge<RT> {
             agents: Agents::default(),
             failures: Failures::default(),
             certificate: None,
+            expects_backup_s: 0,
             reads: Arc::new(Semaphore::new(MAX_READS)),
             disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),

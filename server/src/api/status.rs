@@ -249,6 +249,13 @@ mod tests {
     }
 
     #[test]
+    fn a_bug_has_a_reason_of_its_own() {
+        let status = internal("wrong");
+        let reason = status.get_details_error_info().unwrap().reason;
+        assert_eq!((status.code(), &*reason), (Code::Internal, "INTERNAL"));
+    }
+
+    #[test]
     fn only_an_out_of_range_without_details_is_changed() {
         assert_eq!(code_after(&Status::out_of_range("decoded message length too large")), "3");
         let outside =

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
-use quorate_state::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation};
+use quorate_state::record::{
+    AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation,
+};
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
 
@@ -43,6 +45,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             changed_wall_ms: pool.changed_wall_ms,
             changed_by: pool.changed_by.clone(),
             foreign_wall_ms: pool.foreign_wall_ms,
+            ranges: pool.ranges.iter().map(encode_range).collect(),
         }
         .encode_to_vec(),
         Record::Cursor(address) => {
@@ -125,6 +128,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 changed_wall_ms: record.changed_wall_ms,
                 changed_by: record.changed_by,
                 foreign_wall_ms: record.foreign_wall_ms,
+                ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
             }))
         }
         Key::Cursor(_) => {
@@ -165,6 +169,19 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
             }))
         }
     })
+}
+
+fn encode_range(range: &AskedRange) -> storage::AskedRange {
+    let bounds = range.parts.iter().flat_map(|(first, last)| [*first, *last]).map(address_bytes);
+    storage::AskedRange { network: range.network.clone(), bounds: bounds.collect() }
+}
+
+fn decode_range(range: storage::AskedRange) -> Result<AskedRange, Malformed> {
+    let part = |[first, last]: &[Vec<u8>; 2]| {
+        Ok((address_of("bounds", first)?, address_of("bounds", last)?))
+    };
+    let parts = range.bounds.as_chunks().0.iter().map(part).collect::<Result<_, _>>()?;
+    Ok(AskedRange { network: range.network, parts })
 }
 
 fn decode_cooling(bytes: &[u8]) -> Result<Cooling, RecordError> {

@@ -171,6 +171,7 @@ pub fn pool(state: &State, pool: &Pool) -> v1::PoolStatus {
         changed_wall_ms: pool.changed_wall_ms,
         changed_by: pool.changed_by.clone(),
         foreign_wall_ms: pool.foreign_wall_ms,
+        ranges: state.ranges(&pool.spec.key).into_iter().map(super::usage::range).collect(),
     }
 }
 

@@ -1,19 +1,24 @@
 //! The metrics of pools: how full they are, and their failed allocations.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
+use std::iter::repeat;
 
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use quorate_proto::reason::Reason;
 use quorate_state::types::PoolKey;
-use quorate_state::{PoolCounters, PoolUsage};
+use quorate_state::{PoolCounters, PoolUsage, RangeUsage};
 
 use super::gauges;
 use crate::api::Edge;
 
 /// Most pools with gauges.
 const MAX_POOLS: usize = 1000;
+/// Most ranges with gauges, of all pools together: the fullest.
+const MAX_RANGES: usize = 1000;
 
 type Value = fn(&PoolCounters, &PoolUsage) -> u64;
 
@@ -26,7 +31,7 @@ const GAUGES: [(&str, &str, Value); 6] = [
         usage.reserved.try_into().unwrap_or(u64::MAX)
     }),
     ("pool_free", "Part of the capacity that is neither used nor reserved", |_, usage| {
-        usage.free.saturating_add(usage.resting.into()).try_into().unwrap_or(u64::MAX)
+        usage.available().try_into().unwrap_or(u64::MAX)
     }),
 ];
 
@@ -43,7 +48,34 @@ pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
             pools.iter().map(|(key, counters, usage)| (labels(Some(key)), value(counters, usage)));
         gauges(encoder, name, help, series)?;
     }
+    encode_ranges(edge, &keys, encoder)?;
     encode_failures(edge, keys, encoder)
+}
+
+fn encode_ranges(
+    edge: &Edge,
+    pools: &[PoolKey],
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    let read =
+        |key| edge.replica.machine.read(|state| state.ranges(key)).into_iter().zip(repeat(key));
+    let mut ranges: Vec<_> = pools.iter().flat_map(read).collect();
+    ranges.sort_by_key(|(range, _)| Reverse(range.usage.millionths_taken()));
+    // Ranges that differ only in their exclusions would have the same labels.
+    let mut series = BTreeMap::new();
+    for (RangeUsage { network, first, last, usage }, key) in ranges.into_iter().take(MAX_RANGES) {
+        let [space, pool] = labels(Some(key));
+        let labels = [space, pool, ("network", network), ("range", format!("{first}-{last}"))];
+        series.entry(labels).or_insert(usage);
+    }
+    let of = |value: fn(&PoolUsage) -> u128| {
+        let value = move |usage| value(usage).try_into().unwrap_or(u64::MAX);
+        series.iter().map(move |(labels, usage)| (labels.clone(), value(usage)))
+    };
+    let help = "Addresses that a network can get from its range of a pool";
+    gauges(encoder, "range_capacity", help, of(|usage| usage.capacity))?;
+    let help = "Part of a range that is neither used nor reserved";
+    gauges(encoder, "range_free", help, of(PoolUsage::available))
 }
 
 fn encode_failures(

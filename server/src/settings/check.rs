@@ -270,6 +270,12 @@ mod tests {
     }
 
     #[test]
+    fn a_list_of_peers_may_have_blanks() {
+        let peers = |list| insecure(&["--peer", list]).peers;
+        assert_eq!(peers("quorate-0 = a:1, quorate-1=b:2 "), peers("quorate-0=a:1,quorate-1=b:2"));
+    }
+
+    #[test]
     fn an_invalid_setting_is_named_with_a_remedy() {
         let cases: [(&[&str], &str); 10] = [
             (&["--peer", "quorate-0=localhost:1", "--peer", "quorate-0=[::1]:2"], "twice"),

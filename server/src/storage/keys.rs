@@ -24,8 +24,11 @@
 //! | `04 revision ordinal` | summary of the chunk of events that begins there |
 //! | `05 revision ordinal` | its events |
 //! | `06 space pool slot` | counts of one hour |
+//! | `00 'g'` | the times whose events were lost, at cluster version 1 |
+//! | `00 'a'`, `07 revision ordinal`, `08 revision ordinal` | start, summaries and events of the log of calls |
 //!
-//! The last four rows are written from cluster version 2 on, and lines of history only below it.
+//! The rows from `00 'e'` to `06` are written from cluster version 2 on, and lines of history only below it. The last row is
+//! written from version 3 on.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -45,7 +48,7 @@ pub(super) const LOG_PURGED: &[u8] = b"\x00p";
 
 pub(super) const STATE_CHECKPOINT: &[u8] = b"\x00c";
 pub(super) const STATE_HISTORY_COUNT: &[u8] = b"\x00h";
-pub(super) const STATE_CHANGES: &[u8] = b"\x00e";
+pub(super) const STATE_GAPS: &[u8] = b"\x00g";
 pub(super) const STATE_HOUR: &[u8] = b"\x00t";
 
 const ENTRY: u8 = 1;
@@ -53,8 +56,6 @@ const RECORD: u8 = 1;
 const ALLOCATION: u8 = 3;
 const HISTORY: u8 = 2;
 const AGE: u8 = 3;
-const SUMMARY: u8 = 4;
-const CHUNK: u8 = 5;
 const HOUR: u8 = 6;
 
 /// Bytes that are not a valid key, because the disk is damaged.
@@ -204,22 +205,41 @@ pub(super) fn parse_age_value(bytes: &[u8]) -> Result<AddressKey, BadKey> {
     whole(bytes, |input| input.address())
 }
 
-/// Common prefix of the keys of [`summary`].
-pub(super) const SUMMARIES: &[u8] = &[SUMMARY];
-
-/// Key of the summary of a chunk.
-pub(super) fn summary(first: Line) -> Vec<u8> {
-    of_line(SUMMARY, first)
+/// One of the two logs of events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum EventLog {
+    /// The log of changes.
+    #[default]
+    Changes,
+    /// A copy of the operators' calls in it.
+    Calls,
 }
 
-/// Decodes a key of [`summary`].
-pub(super) fn parse_summary(bytes: &[u8]) -> Result<Line, BadKey> {
-    whole(bytes, |input| if input.byte()? == SUMMARY { input.line() } else { None })
-}
+impl EventLog {
+    /// Key of its start.
+    pub(super) fn head(self) -> &'static [u8] {
+        if self == EventLog::Changes { b"\x00e" } else { b"\x00a" }
+    }
 
-/// Key of the events of a chunk.
-pub(super) fn chunk(first: Line) -> Vec<u8> {
-    of_line(CHUNK, first)
+    /// Common prefix of the keys of [`EventLog::summary`].
+    pub(super) fn summaries(self) -> [u8; 1] {
+        if self == EventLog::Changes { [4] } else { [7] }
+    }
+
+    /// Key of the summary of a chunk.
+    pub(super) fn summary(self, first: Line) -> Vec<u8> {
+        of_line(self.summaries()[0], first)
+    }
+
+    /// Decodes a key of [`EventLog::summary`].
+    pub(super) fn parse_summary(self, bytes: &[u8]) -> Result<Line, BadKey> {
+        whole(bytes, |input| if [input.byte()?] == self.summaries() { input.line() } else { None })
+    }
+
+    /// Key of the events of a chunk.
+    pub(super) fn chunk(self, first: Line) -> Vec<u8> {
+        of_line(if self == EventLog::Changes { 5 } else { 8 }, first)
+    }
 }
 
 /// Common prefix of the keys of a pool's hours.

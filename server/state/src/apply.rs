@@ -19,6 +19,7 @@ mod node;
 mod overlap_mode;
 mod pick;
 mod pool;
+mod ranges;
 mod recover;
 mod release;
 mod reservation;

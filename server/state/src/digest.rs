@@ -73,8 +73,8 @@ pub(crate) fn of_plan(plan: &Plan) -> u64 {
     let mut bytes = Bytes(Vec::new());
     bytes.list(&plan.pools, |bytes, change| {
         bytes.option(change.before(), |bytes, old| {
-            // What agents find does not change the plan.
-            bytes.pool(&Pool { foreign_wall_ms: 0, ..Pool::clone(old) });
+            // What agents find and pods ask for does not change the plan.
+            bytes.pool(&Pool { foreign_wall_ms: 0, ranges: Vec::new(), ..Pool::clone(old) });
         });
         bytes.option(change.after(), |bytes, spec| {
             bytes.pool_spec(spec).flag(spec.disabled);
@@ -214,16 +214,29 @@ impl Bytes {
     }
 
     fn pool(&mut self, pool: &Pool) -> &mut Bytes {
-        let Pool { spec, created, updated, inline, changed_wall_ms, changed_by, foreign_wall_ms } =
-            pool;
+        let Pool {
+            spec,
+            created,
+            updated,
+            inline,
+            changed_wall_ms,
+            changed_by,
+            foreign_wall_ms,
+            ranges,
+        } = pool;
         self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
         // A pool of cluster version 1 has none of these, and keeps its bytes.
-        if spec.disabled || *changed_wall_ms != 0 || !changed_by.is_empty() || *foreign_wall_ms != 0
-        {
+        let is_third = *foreign_wall_ms != 0 || !ranges.is_empty();
+        if spec.disabled || *changed_wall_ms != 0 || !changed_by.is_empty() || is_third {
             self.flag(spec.disabled).number(*changed_wall_ms).text(changed_by);
         }
-        if *foreign_wall_ms != 0 {
+        if is_third {
             self.number(*foreign_wall_ms);
+        }
+        for range in ranges {
+            self.text(&range.network).list(&range.parts, |bytes, (first, last)| {
+                bytes.address(*first).address(*last);
+            });
         }
         self
     }

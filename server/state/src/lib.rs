@@ -62,5 +62,5 @@ pub use read::{Difference, NodeSummary};
 pub use record::{Key, Record};
 pub use recovery::ReportStatus;
 pub use state::{AddressStatus, At, Corrupt, PoolCounters, State};
-pub use usage::PoolUsage;
+pub use usage::{PoolUsage, RangeUsage};
 pub use version::{Rule, VERSION};

@@ -101,6 +101,18 @@ pub struct Pool {
     /// Wall clock at which an agent last found that another plugin had given one of its addresses
     /// outside a handover; 0 if none has since the last handover. For people only.
     pub foreign_wall_ms: u64,
+    /// The parts of it that ADDs have asked for. For people only.
+    pub ranges: Vec<AskedRange>,
+}
+
+/// The addresses of a pool from which one network takes, by the bounds and exclusions in its
+/// configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AskedRange {
+    /// Name of the CNI network.
+    pub network: String,
+    /// First and last address of each part, in order.
+    pub parts: Vec<(IpAddr, IpAddr)>,
 }
 
 impl Pool {
@@ -115,6 +127,7 @@ impl Pool {
             changed_wall_ms: 0,
             changed_by: String::new(),
             foreign_wall_ms: 0,
+            ranges: Vec::new(),
         }
     }
 }

@@ -1,13 +1,14 @@
 //! How full a pool is, and what it does not hand out. For people only: no decision depends on it.
 
+use std::cmp::Reverse;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
 
 use crate::intervals::Intervals;
-use crate::number::{Span, number};
-use crate::record::Allocation;
+use crate::number::{Family, Span, number};
+use crate::record::{Allocation, AskedRange};
 use crate::space::{Side, Space};
 use crate::state::State;
 use crate::types::PoolKey;
@@ -15,6 +16,8 @@ use crate::write::PoolEntry;
 
 /// Most addresses of a block among which an owner of a past time is searched.
 const SAMPLED: usize = 32;
+/// Most owners of a range among which a pod of its network is searched.
+const LOOKED_AT: usize = 1_000;
 
 /// The addresses of a pool, or of a part of its network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +34,35 @@ pub struct PoolUsage {
     pub free: u128,
     /// Addresses that have an owner and are not part of the capacity.
     pub outside: u64,
+}
+
+impl PoolUsage {
+    /// Addresses that a new pod can get: resting ones are given out if need be.
+    pub fn available(&self) -> u128 {
+        self.free.saturating_add(self.resting.into())
+    }
+
+    /// The share of the capacity that is not available, in millionths.
+    pub fn millionths_taken(&self) -> u128 {
+        let taken = self.capacity.saturating_sub(self.available());
+        match taken.checked_mul(1_000_000) {
+            Some(scaled) => scaled.checked_div(self.capacity).unwrap_or(0),
+            None => taken / (self.capacity / 1_000_000),
+        }
+    }
+}
+
+/// How full the part of a pool is that one network asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RangeUsage {
+    /// Name of the CNI network.
+    pub network: String,
+    /// Its first address.
+    pub first: IpAddr,
+    /// Its last address.
+    pub last: IpAddr,
+    /// Its addresses, whichever network has them.
+    pub usage: PoolUsage,
 }
 
 /// Why no pool hands out an address. If pools have different reasons, the first of these counts.
@@ -90,6 +122,38 @@ impl State {
         let side = self.spaces.get(space).unwrap_or(&empty).side(span.family);
         let usable = self.capacity_spans(side, span, exclude);
         divide(side, &usable, &Taken::of(side, &usable))
+    }
+
+    /// The ranges of a pool that are in use, the fullest first. One that is like the pool is left out.
+    pub fn ranges(&self, key: &PoolKey) -> Vec<RangeUsage> {
+        let Some(pool) = self.pool(key).filter(|pool| !pool.ranges.is_empty()) else {
+            return Vec::new();
+        };
+        let whole = self.usage(key).map(|usage| PoolUsage { outside: 0, ..usage });
+        let used = pool.ranges.iter().filter(|range| self.is_used(key, range));
+        let mut all: Vec<_> = used.filter_map(|range| self.usage_of(key, range)).collect();
+        all.retain(|range| Some(range.usage) != whole);
+        all.sort_by_key(|range| Reverse(range.usage.millionths_taken()));
+        all
+    }
+
+    fn usage_of(&self, key: &PoolKey, range: &AskedRange) -> Option<RangeUsage> {
+        let (first, last) = (range.parts.first()?.0, range.parts.last()?.1);
+        let span = Span { family: Family::of(first), first: number(first), last: number(last) };
+        let mut gaps = Intervals::default();
+        let parts = range.parts.iter().map(|(first, last)| (number(*first), number(*last)));
+        without(span, parts).iter().for_each(|gap| gaps.insert(gap.first, gap.last));
+        let usage = self.usage_in(&key.space, span, &gaps);
+        Some(RangeUsage { network: range.network.clone(), first, last, usage })
+    }
+
+    /// Whether a pod of a range's network has one of its addresses. If not, the network may be gone.
+    pub(crate) fn is_used(&self, key: &PoolKey, range: &AskedRange) -> bool {
+        let owners = range.parts.iter().flat_map(|(first, last)| {
+            let side = self.side(&key.space, Family::of(*first));
+            side.into_iter().flat_map(|side| side.owners.range(number(*first)..=number(*last)))
+        });
+        owners.take(LOOKED_AT).any(|(_, owner)| owner.attachment().network == range.network)
     }
 
     /// The usage of a part of a pool's network, in at most `most` blocks of equal size. `None` if

@@ -50,6 +50,8 @@ pub enum Rule {
     CountsCoveredAddresses,
     /// An allocation without a machine id belongs to the machine that has its boot id.
     KnowsMachineByBoot,
+    /// A pool keeps the ranges that ADDs ask for.
+    RecordsRanges,
 }
 
 impl Rule {
@@ -68,7 +70,8 @@ impl Rule {
             | Rule::RanksResting
             | Rule::KeepsRouters
             | Rule::CountsCoveredAddresses
-            | Rule::KnowsMachineByBoot => 3,
+            | Rule::KnowsMachineByBoot
+            | Rule::RecordsRanges => 3,
         }
     }
 }

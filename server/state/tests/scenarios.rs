@@ -46,6 +46,23 @@ fn answered(text: &str) -> String {
 }
 
 #[test]
+fn a_pool_remembers_256_ranges_and_forgets_only_unused_ones() {
+    let mut runner = Runner::new();
+    let allocate = |runner: &mut Runner, n: usize| {
+        let part = format!("10.{}.{}", n / 256, n % 256);
+        let range = format!("range=10.0.0.0/8 first={part}.1 last={part}.9");
+        let answer = runner.run(&format!("allocate container=c{n} network=n{n} {range}"));
+        assert!(answer.contains(&format!("{part}.1")), "{answer}");
+    };
+    (0..300).for_each(|n| allocate(&mut runner, n));
+    let ranges = runner.run("ranges");
+    assert!(ranges.lines().count() == 256 && !ranges.contains("n256 "), "{ranges}");
+    (0..256).for_each(|n| drop(runner.run(&format!("release container=c{n} network=n{n}"))));
+    allocate(&mut runner, 300);
+    assert_eq!(runner.run("ranges").trim_end(), "n300 10.1.44.1-10.1.44.9: 1 of 9 used");
+}
+
+#[test]
 fn scenarios_answer_as_written() {
     let update = std::env::var_os("QUORATE_UPDATE").is_some();
     let files = files();

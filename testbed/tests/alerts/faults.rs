@@ -50,6 +50,28 @@ pub(crate) async fn a_disk_is_short(quorate: &mut Installation) -> Result<()> {
     quorate.record(20, |now| now.sum("disk_is_short") > 0.0).await
 }
 
+pub(crate) async fn no_backup_follows_the_last(quorate: &mut Installation) -> Result<()> {
+    let follower = (quorate.cluster.leader().await? + 1) % 3;
+    quorate.cluster.restart_with(follower, "--backup-max-age-s", "3600")?;
+    quorate.ctl("backup rotate .")?;
+    let has_one = |now: &Scrape| {
+        now.sum("backup_max_age_seconds") > 0.0 && now.sum("backup_last_timestamp_seconds") != 0.0
+    };
+    quorate.record(45, has_one).await?;
+    quorate.recording.healthy_so_far();
+    quorate.record(35, has_one).await
+}
+
+pub(crate) async fn a_range_is_full(quorate: &mut Installation) -> Result<()> {
+    let plugin = quorate.node.plugin(
+        quorate.cluster.binaries().plugin(),
+        "green",
+        "10.8.0.7-10.8.0.7/24",
+    )?;
+    plugin.run(Call::new("ADD", "only"))?.succeeded()?;
+    quorate.record(10, |now| now.sum("range_capacity") == 3.0).await
+}
+
 pub(crate) async fn certificates_of_replicas_end(quorate: &mut Installation) -> Result<()> {
     (0..3).try_for_each(|i| issue_for_29_days(quorate, "peer", &format!("quorate-{i}")))?;
     until("the replicas to read their files", PATIENCE, async || {

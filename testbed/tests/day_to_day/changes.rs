@@ -272,6 +272,65 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_version_1() -> Result<()>
+{
+    for (versions_back, views) in
+        [(2, &["history", "audit", "address show 10.1.0.1"][..]), (0, &["pool trend blue"])]
+    {
+        let arguments = vec![format!("--rehearse-upgrade=-{versions_back}")];
+        let mut cluster = single(Config { arguments, ..Config::default() }).await?;
+        add(cluster.client(), "a").await?;
+        let last = events(cluster.client(), EventFilter::default()).await?.pop().unwrap().wall_ms;
+        let file = cluster.folder().join("backup").display().to_string();
+        cluster.ctl(&["backup", &file])?;
+        cluster.kill(0)?;
+        cluster.wipe(0)?;
+        cluster.run_subcommand(0, &["restore", "--from", &file])?;
+        cluster.restart(0)?;
+        let node = attachment("n1", "net", "a").node;
+        let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
+        cluster.client().excuse_node(v1::ExcuseNodeRequest { node }, PATIENCE).await?;
+        cluster.client().finish_recovery(finish, PATIENCE).await?;
+        ensure!(cluster.terminate(0).await?.success());
+        cluster.restart(0)?;
+        let lost = cluster.client().get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
+        assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
+        for view in views {
+            let mut ctl = std::process::Command::new(cluster.binaries().ctl());
+            ctl.args(["--insecure", "--endpoints", &cluster.endpoint(0).to_string()]);
+            let notes = String::from_utf8(ctl.args(view.split(' ')).output()?.stderr)?;
+            assert!(notes.contains("may be missing"), "{view}: {notes}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn allocations_push_no_call_out_of_the_audit() -> Result<()> {
+    let arguments = vec!["--history-limit=4".into()];
+    let mut cluster = single(Config { arguments, ..Config::default() }).await?;
+    for round in 1..=5 {
+        for pod in 0..3 {
+            add(cluster.client(), &format!("p{round}-{pod}")).await?;
+        }
+        cluster.ctl(&["reservation", "create", &format!("10.1.9.{round}")])?;
+    }
+    for _before_and_after_a_restart in 0..2 {
+        let calls = lines(&events(cluster.client(), of_kind(EventKind::Operation)).await?);
+        let methods: Vec<_> = calls.iter().filter_map(|call| call.split('(').next()).collect();
+        assert_eq!(
+            methods,
+            [&["InitCluster", "CreatePool"][..], &["CreateReservation"; 5]].concat()
+        );
+        assert!(events(cluster.client(), EventFilter::default()).await?.len() <= 4);
+        assert!(cluster.ctl(&["audit", "-o", "json"])?.contains(r#""trimmed": false"#));
+        ensure!(cluster.terminate(0).await?.success());
+        cluster.restart(0)?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_audit_says_which_settings_of_a_pool_have_changed() -> Result<()> {
     let cluster = single(Config::default()).await?;
     cluster.ctl(&["pool", "update", "blue", "--gateway", "10.1.0.1"])?;

@@ -437,3 +437,38 @@ async fn replicas_of_the_last_release_are_checked_as_far_as_they_can_be() -> Res
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_range_of_an_empty_pool_is_reported_until_it_is_widened() {
+    let mut site = crate::site::Site::with(&[]).await;
+    let node = site.cluster.node("w").unwrap();
+    let binary = site.cluster.binaries().plugin();
+    let add = |range, pod| {
+        let plugin = node.plugin(binary.clone(), "blue", range).unwrap();
+        plugin.run(Call::new("ADD", pod)).unwrap().succeeded().unwrap();
+    };
+    ["a", "b"].into_iter().for_each(|pod| add("10.53.0.10-10.53.0.11/24", pod));
+    site.while_stopped(|_| ()).await;
+    site.expect("doctor -o json | grep '10.53.0.10-10.53.0.11 of network blue: 100%'", 0, "");
+    site.expect("pool list | grep '100% blue'", 0, "");
+    site.expect("pool list -o csv | grep 'of network blue,100'", 0, "");
+    let ipam = r#"{"type": "quorate", "range": "10.53.0.10-10.53.0.11/24"}"#;
+    let config = format!(r#"{{"cniVersion": "1.0.0", "name": "blue", "ipam": {ipam}}}"#);
+    std::fs::write(site.cluster.folder().join("blue.json"), config).unwrap();
+    site.expect(
+        "explain --config blue.json | grep 'is full in range 10.53.0.10-10.53.0.11'",
+        0,
+        "",
+    );
+    site.expect("pool trend 10.53.0.0/24 | grep 'range .* is full'", 0, "");
+    site.expect("pool list -o yaml >saved.yaml", 0, "");
+    site.expect("apply -f saved.yaml", 0, "");
+    add("10.53.0.10-10.53.0.19/24", "c");
+    let ranges = site.expect("pool show 10.53.0.0/24 -o json", 0, "")["ranges"].take();
+    assert_eq!(
+        (ranges.as_array().unwrap().len(), ranges[0]["usedPercent"].as_u64()),
+        (1, Some(30))
+    );
+    site.expect("reservation create 10.53.0.13-10.53.0.19", 0, "");
+    site.expect("pool list | grep '100% blue'", 0, "");
+}

@@ -57,9 +57,16 @@ async fn an_import_finds_every_owner_and_can_be_repeated() {
     );
     assert_eq!(
         (&plan["imported"], &plan["conflicts"][0]["address"]),
-        (&json!(3), &json!("10.5.0.1"))
+        (&json!(2), &json!("10.5.0.1"))
     );
-    assert_eq!(site.expect("import --yes -o json", 0, "Quorate gives none")["imported"], 3);
+    assert_eq!(site.expect("import --yes -o json", 0, "Quorate gives none")["imported"], 2);
+    let totals = |summary: &Value| {
+        (summary["found"].clone(), summary["conflicts"].as_array().unwrap().len())
+    };
+    assert_eq!(
+        [&plan, &site.expect("import --dry-run -o json", 0, "")].map(totals),
+        [(json!(4), 2), (json!(4), 2)]
+    );
     assert_eq!(site.start("early"), None);
     site.expect("doctor | grep default:10.5.0.0/24:.unchanged", 0, "");
     site.put(blue("quorate"));
@@ -69,6 +76,44 @@ async fn an_import_finds_every_owner_and_can_be_repeated() {
     successor["metadata"]["uid"] = "another".into();
     site.put(successor);
     assert_eq!(site.expect("import shop/blue --yes -o json", 0, "")["reused"], 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whereabouts_can_be_removed_when_its_last_definition_and_pod_are_gone() {
+    const REMAINING: &str = "takeover --remaining -o json";
+    let site = Site::with(&[
+        blue("whereabouts"),
+        pool(&[(1, "web"), (9, "gone")]),
+        pod("web", "10.5.0.1"),
+    ])
+    .await;
+    let left = site.expect(REMAINING, 1, "still be needed");
+    assert_eq!(
+        (&left["definitions"], &left["pods"]),
+        (&json!(["shop/blue"]), &json!(["shop/web"]))
+    );
+    site.expect(&format!("{TAKEOVER} --patch"), 0, "takeover --remaining");
+    // It was deleted by force, and its entry has stayed.
+    site.remove("web");
+    let left = site.expect(REMAINING, 1, "still be needed");
+    assert_eq!((&left["definitions"], &left["pods"]), (&json!([]), &json!(["shop/web"])));
+    site.expect("address release 10.5.0.1 --force --yes", 0, "");
+    site.start("web").unwrap();
+    assert_eq!(site.expect(REMAINING, 0, "")["canBeRemoved"], true);
+    let mut on_the_nodes = blue("quorate");
+    on_the_nodes["spec"]["config"] = "".into();
+    site.put(on_the_nodes);
+    assert_eq!(site.expect(REMAINING, 1, "")["unknownDefinitions"], json!(["shop/blue"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_has_the_pods_of_a_definition_that_was_deleted() {
+    let mut orphan = pod("orphan", "10.5.0.7");
+    let status = json!([{"name": "shop/deleted", "interface": "net1", "ips": ["10.5.0.7"]}]);
+    orphan["metadata"]["annotations"]["k8s.v1.cni.cncf.io/network-status"] =
+        status.to_string().into();
+    let site = Site::with(&[blue("whereabouts"), pool(&[]), orphan]).await;
+    assert_eq!(site.expect("import shop/blue --yes -o json", 0, "")["imported"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -187,8 +187,21 @@ async fn an_uninstall_needs_proof_that_no_address_is_in_use() -> Result<()> {
     site.hook("prepare")?;
     let worker = Worker::start(&cluster, "worker", RANGE).await?;
     worker.add("web")?;
-    site.hook_fails("uninstall", "allocations: 1")?;
+    site.hook_fails("uninstall", "1 in all")?;
     worker.delete("web")?;
+    // Its DEL goes to whereabouts.
+    let handover = Some(v1::Handover { cidr: RANGE.into(), ..Default::default() });
+    cluster
+        .client()
+        .set_handover(v1::SetHandoverRequest { handover, ..Default::default() }, PATIENCE)
+        .await?;
+    let attachments = vec![v1::ForeignAttachment {
+        attachment: Some(quorate_testbed::requests::attachment("other", "blue", "old")),
+        addresses: vec!["10.20.0.9/24".into()],
+        spaces: vec![String::new()],
+        ..Default::default()
+    }];
+    cluster.client().import(v1::ImportRequest { attachments, dry_run: false }, PATIENCE).await?;
     site.api.script().forbidden = vec!["portforward"];
     site.hook_fails("uninstall --timeout=2s", "cannot tell")?;
     assert_eq!(history(&site), "in-use");

@@ -23,6 +23,10 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
     let three = Config { tls: true, ..Config::default() };
     match words.as_slice() {
         ["cluster"] => start(desk, three).await,
+        ["cluster", "with", "backups"] => {
+            start(desk, three).await?;
+            desk.run("mkdir backups; quoratectl backup rotate backups")
+        }
         ["cluster", "uninitialized"] => {
             desk.connect(Cluster::start(Config { initialize: false, ..three }).await?)
         }

@@ -41,8 +41,8 @@ impl Manifests {
         for file in list(&overlay["resources"]) {
             manifests.add(&fs::read_to_string(base.join(text(file)))?)?;
         }
-        // A hook makes these, and neither replicas nor agents mount them.
-        for name in ["quorate-ca", "quorate-admin-tls"] {
+        // A hook or the reader makes these, and neither replicas nor agents mount them.
+        for name in ["quorate-ca", "quorate-admin-tls", "quorate-s3"] {
             manifests.names.insert(("Secret".to_owned(), name.to_owned()));
         }
         Ok(manifests)

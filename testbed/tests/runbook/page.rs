@@ -51,20 +51,22 @@ const PROGRAMS: &[&str] = &[
 /// # Errors
 /// A command is not one that the test can run, or a block does not end.
 pub(crate) fn steps(page: &str) -> Result<Vec<Step>> {
-    let (mut steps, mut file) = (Vec::new(), None);
+    let (mut steps, mut file, mut is_skipped) = (Vec::new(), None, false);
     let mut lines = page.lines();
     while let Some(line) = lines.next() {
         if let Some(event) = line.strip_prefix("<!-- test: ") {
             let event = event.trim_end_matches("-->").trim_end();
             match event.strip_prefix("file ") {
                 Some(name) => file = Some(name.to_owned()),
+                // The next block needs a server that only `make e2e` starts.
+                None if event == "only in e2e" => is_skipped = true,
                 None => steps.push(Step::Event(words(event))),
             }
         } else if let Some(language) = line.strip_prefix("```") {
             let text = block(&mut lines)?;
             if let Some(name) = file.take() {
                 steps.push(Step::File { name, text });
-            } else if language == "sh" {
+            } else if !std::mem::take(&mut is_skipped) && language == "sh" {
                 check(&text)?;
                 steps.push(Step::Commands(text));
             }

@@ -45,6 +45,7 @@ pub(super) struct PoolEntry {
     _free_text: Ignored,
     _used_percent: Ignored,
     _outside: Given<Count>,
+    _ranges: Ignored,
     created: Ignored,
     updated: Ignored,
     _changed_at: Ignored,

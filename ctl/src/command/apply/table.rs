@@ -31,8 +31,10 @@ const FIRST: &[&str] = &[
     "firstaddress",
     "start",
     "startaddress",
+    "startip",
+    "firstip",
 ];
-const LAST: &[&str] = &["last", "lastaddress", "end", "endaddress"];
+const LAST: &[&str] = &["last", "lastaddress", "end", "endaddress", "endip", "lastip"];
 const SPACE: &[&str] = &["space"];
 const IDENTITY: &[&str] = &["identity", "for"];
 /// The first of these that is not empty counts.

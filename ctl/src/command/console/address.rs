@@ -57,7 +57,7 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
                     }
                 }
                 section.card { h2 { "Now" } dl.facts { @for one in owners() { (owner(one, KeptAddress::of(one, space, address))) } (facts(space, &found)) } }
-                (timeline::draw(present, &found.history, |one| html! {
+                (timeline::draw(present, (&found.history, &found.lost), |one| html! {
                     (parts::pod(&one.pod, &one.attachment)) small { (parts::node_of(&one.attachment)) }
                 }))
             }

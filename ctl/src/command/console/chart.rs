@@ -1,12 +1,13 @@
 //! The bar and the trend of a pool, as SVG.
 
 use maud::{Markup, html};
-use quorate_proto::v1::{self, PoolHour};
+use quorate_proto::v1;
 
-use super::parts::count;
-use crate::command::map::full_at;
+use super::parts::{Text, count};
+use crate::command::map::first_full;
 use crate::text::roughly;
 use crate::time;
+use crate::view::pool::range_name;
 
 /// How far a trend looks back.
 const SHOWN_MS: u64 = 14 * 86_400_000;
@@ -83,9 +84,20 @@ pub(super) fn percent(value: f64) -> String {
     format!("{value:.2}%")
 }
 
-/// The addresses in use over the last days, and the day on which the pool will be full.
-pub(super) fn trend(hours: &[PoolHour]) -> Markup {
-    let now_ms = time::now_ms();
+/// The first ranges of a pool, each with its bar.
+pub(super) fn ranges(pool: &v1::PoolStatus, most: usize) -> Markup {
+    html! {
+        @for v1::RangeStatus { network, first, last, usage } in pool.ranges.iter().take(most) {
+            @let shares = usage.as_ref().map(Shares::from).unwrap_or_default();
+            p.range { (Text(&range_name(network, first, last))) ": " b { (shares.percent_used()) } }
+            (shares.bar())
+        }
+    }
+}
+
+/// The addresses in use over the last days, and the day on which the pool or a range of it will be full.
+pub(super) fn trend(trend: &v1::GetPoolTrendResponse) -> Markup {
+    let (hours, now_ms) = (&trend.hours, time::now_ms());
     let (Some(first), Some(last)) = (hours.first(), hours.last()) else {
         return html! { p.forecast.muted { "No trend is recorded" } };
     };
@@ -106,6 +118,7 @@ pub(super) fn trend(hours: &[PoolHour]) -> Markup {
         .collect();
     let at_first = shown.first().unwrap_or(last).allocated;
     let line = format!("M0 {:.2}{steps}H100", y(at_first));
+    let full = |range: &Option<String>| if range.is_some() { "A range is full" } else { "Full" };
     let span = roughly(now_ms - start_ms);
     html! {
         svg.trend viewBox="0 0 100 100" preserveAspectRatio="none" role="img" {
@@ -116,10 +129,10 @@ pub(super) fn trend(hours: &[PoolHour]) -> Markup {
         }
         p.forecast {
             span.muted { (count(at_first)) " → " (count(last.allocated)) " in " (span) }
-            @match full_at(hours, now_ms) {
-                Some(at) if at <= now_ms => b.critical { "Full now" },
-                Some(at) => b.warning[at - now_ms < SHOWN_MS] {
-                    "Full on " (time::local(at).split(' ').next().unwrap_or_default())
+            @match first_full(trend, now_ms) {
+                Some((at, range)) if at <= now_ms => b.critical title=[&range] { (full(&range)) " now" },
+                Some((at, range)) => b.warning[at - now_ms < SHOWN_MS] title=[&range] {
+                    (full(&range)) " on " (time::local(at).split(' ').next().unwrap_or_default())
                 },
                 None if now_ms - start_ms < 24 * HOUR_MS => span.muted { "A forecast needs one day" },
                 None => span.muted { "Not full soon" },

@@ -41,15 +41,14 @@ pub(super) async fn pod(session: &Session, query: &Query) -> Result<Page> {
         0,
         MOST,
     )
-    .await?
-    .events;
-    let refusal = log.first().and_then(|last| Some((last.wall_ms, last.refused.as_ref()?)));
+    .await?;
+    let refusal = log.events.first().and_then(|last| Some((last.wall_ms, last.refused.as_ref()?)));
     let main = html! {
         @if let Some((wall_ms, refused)) = refusal {
             p.banner { b { "Its last ADD was refused " (ago(wall_ms)) ": " } (Text(&refused.message)) }
         }
         (in_use(&held))
-        (timeline::draw(present(&held), &log, |one| html! {
+        (timeline::draw(present(&held), (&log.events, &log.lost), |one| html! {
             (parts::address(&one.space, &one.address)) small { (parts::node_of(&one.attachment)) }
         }))
     };
@@ -89,7 +88,7 @@ pub(super) async fn node(session: &Session, query: &Query) -> Result<Page> {
     let main = html! {
         (nodes::kept(&agents))
         (in_use(&held))
-        (timeline::draw(present(&held), &log.events, |one| html! {
+        (timeline::draw(present(&held), (&log.events, &log.lost), |one| html! {
             (parts::address(&one.space, &one.address)) small { (parts::pod(&one.pod, &one.attachment)) }
         }))
     };

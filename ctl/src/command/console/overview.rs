@@ -176,8 +176,9 @@ fn pool(survey: &Survey, pool: &v1::PoolStatus) -> Markup {
                     span.share { (shares.percent_used()) }
                 }
                 (shares.bar())
+                (chart::ranges(pool, 1))
             }
-            div { @if let Some(hours) = survey.trends.get(&pools::name(pool)) { (chart::trend(hours)) } }
+            div { @if let Some(trend) = survey.trends.get(&pools::name(pool)) { (chart::trend(trend)) } }
         }
     }
 }

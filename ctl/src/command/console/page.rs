@@ -4,7 +4,7 @@ use http::StatusCode;
 use maud::{DOCTYPE, Markup, html};
 use tonic::Code;
 
-use super::parts::{Text, command};
+use super::parts::{Text, command, connection};
 use crate::error::Error;
 use crate::time;
 
@@ -105,7 +105,9 @@ impl Page {
                             p.banner { "Read from one replica, without a leader. It may be out of date." }
                         }
                         (self.body)
-                        footer { "As of " (time::local(time::now_ms())) " · read-only · quoratectl " (env!("CARGO_PKG_VERSION")) }
+                        footer { "As of " (time::local(time::now_ms())) " · read-only · quoratectl " (env!("CARGO_PKG_VERSION"))
+                            @if let Some(options) = connection() { br; "In commands, … stands for " code { (options) } }
+                        }
                     }
                 }
             }

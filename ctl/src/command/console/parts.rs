@@ -10,6 +10,7 @@ use super::link;
 use crate::foreign::quote;
 use crate::text::{escape, roughly};
 use crate::time;
+use crate::view::event::lost_sentence;
 
 /// Options that every command gets, so that it does not go to another cluster than the one that is shown.
 pub(super) static CONNECTION: OnceLock<Vec<String>> = OnceLock::new();
@@ -36,15 +37,23 @@ pub(super) fn count(number: impl Into<u128>) -> String {
 
 /// A call of `quoratectl`, ready to copy. Empty arguments are left out.
 pub(super) fn command(purpose: &str, arguments: &[&str]) -> Markup {
-    let connection = CONNECTION.get().into_iter().flatten().map(String::as_str);
-    let words = connection.chain(arguments.iter().copied()).filter(|word| !word.is_empty());
+    let words = arguments.iter().filter(|word| !word.is_empty());
     html! {
         div.command {
             span { (purpose) }
-            code { "quoratectl" @for word in words { " " span { (shell_word(word)) } } }
+            code {
+                "quoratectl"
+                @if let Some(options) = connection() { span.connection title=(options) { span { " " (options) } } }
+                @for word in words { " " span { (shell_word(word)) } }
+            }
             button.copy type="button" aria-label={ "Copy: " (purpose) } { "Copy" }
         }
     }
+}
+
+/// The options of [`CONNECTION`]. A page shows them once, and "…" in each command. A copy of a command has them.
+pub(super) fn connection() -> Option<String> {
+    CONNECTION.get()?.iter().map(|word| shell_word(word)).reduce(|all, next| all + " " + &next)
 }
 
 /// Invisible characters are written as bytes, which bash and zsh read back.
@@ -93,6 +102,11 @@ pub(super) fn node(node: Option<&v1::Node>) -> Markup {
 
 pub(super) fn node_of(attachment: &Option<v1::Attachment>) -> Markup {
     node(attachment.as_ref().and_then(|attachment| attachment.node.as_ref()))
+}
+
+/// Says which times a view of the past lacks.
+pub(super) fn lost(times: &[v1::LostTime]) -> Markup {
+    html! { @for lost in times { p.muted { "Note: " (lost_sentence(lost)) "." } } }
 }
 
 /// Such as "3m ago".

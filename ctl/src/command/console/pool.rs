@@ -73,7 +73,10 @@ pub(super) async fn page(session: &Session, query: &Query) -> Result<Page> {
                 section.card {
                     h2 { "Now: " (shares.percent_used()) " in use" }
                     (shares.bar())
-                    @if let Ok(trend) = trend { (chart::trend(&trend.hours)) }
+                    @if let Ok(trend) = trend { (chart::trend(&trend)) (parts::lost(&trend.lost)) }
+                }
+                @if !pool.ranges.is_empty() {
+                    section.card { h2 { "Ranges that pods ask for" } (chart::ranges(&pool, usize::MAX)) }
                 }
                 (settings(&pool, &spec))
                 (commands(&spec, network, shares))

@@ -76,7 +76,7 @@ fn with_past(mut all: Vec<Holding>, events: &[v1::Event]) -> Vec<Holding> {
 /// `label` says whose each bar is.
 pub(super) fn draw(
     present: Vec<Holding>,
-    events: &[v1::Event],
+    (events, lost): (&[v1::Event], &[v1::LostTime]),
     label: fn(&Holding) -> Markup,
 ) -> Markup {
     let (all, now_ms) = (with_past(present, events), time::now_ms());
@@ -112,6 +112,7 @@ pub(super) fn draw(
                 }
                 @if all.len() >= MAX_SHOWN { p.muted { "These are the latest " (MAX_SHOWN) "." } }
             }
+            (parts::lost(lost))
         }
     }
 }

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use quorate_proto::v1;
 
 use super::survey::{MAX_REFUSALS, RECENT_MS, Survey};
-use crate::command::map::full_at;
+use crate::command::map::first_full;
 use crate::command::takeover::is_way_back;
 use crate::text::roughly;
 use crate::view::doctor::Check;
 use crate::view::doctor::Severity::{Note, Warning};
+use crate::view::pool::range_name;
 
 const NEARLY_FULL: f64 = 0.9;
 const DAY_MS: u64 = 86_400_000;
@@ -18,15 +19,29 @@ pub(crate) fn name(pool: &v1::PoolStatus) -> String {
     pool.spec.as_ref().map(|spec| format!("{}:{}", spec.space, spec.name)).unwrap_or_default()
 }
 
-/// The share of a pool that is used or reserved; 0 if it is disabled. Resting addresses are given out if need be.
+/// The share of a pool or of its fullest range that is used or reserved; 0 if it is disabled. Resting addresses are given
+/// out if need be.
 pub(crate) fn share_taken(pool: &v1::PoolStatus) -> f64 {
+    shares(pool).map(|(_, share)| share).fold(0.0, f64::max)
+}
+
+/// The name and the share of a pool and of each of its ranges; nothing if it is disabled.
+fn shares(pool: &v1::PoolStatus) -> impl Iterator<Item = (String, f64)> {
     let number = |text: &str| text.parse::<f64>().unwrap_or(0.0);
-    let (taken, capacity) = match &pool.usage {
-        _ if pool.spec.as_ref().is_some_and(v1::PoolSpec::disabled) => return 0.0,
-        Some(usage) => (usage.allocated as f64 + number(&usage.reserved), number(&usage.capacity)),
-        None => (pool.allocated as f64, pool.capacity as f64),
+    let share = move |usage: &Option<v1::PoolUsage>| {
+        let (taken, capacity) = match usage {
+            Some(usage) => {
+                (usage.allocated as f64 + number(&usage.reserved), number(&usage.capacity))
+            }
+            None => (pool.allocated as f64, pool.capacity as f64),
+        };
+        if taken < capacity { taken / capacity } else { 1.0 }
     };
-    if taken < capacity { taken / capacity } else { 1.0 }
+    let ranges = pool.ranges.iter().map(move |v1::RangeStatus { network, first, last, usage }| {
+        (format!("{}, {}", name(pool), range_name(network, first, last)), share(usage))
+    });
+    let all = std::iter::once((name(pool), share(&pool.usage))).chain(ranges);
+    all.filter(|_| !pool.spec.as_ref().is_some_and(v1::PoolSpec::disabled))
 }
 
 /// The pools of which whereabouts has given an address outside a handover within a day.
@@ -43,13 +58,16 @@ pub(super) fn room(survey: &Survey) -> Check {
     const TAKEOVER: &str = "docs/operate/takeover.md#if-it-stops";
     let percent = |share: f64| format!("{}%", (share * 100.0).floor());
     let pools = || survey.pools.iter().flatten();
-    let full = pools().filter(|pool| share_taken(pool) > NEARLY_FULL);
-    let full =
-        full.map(|pool| format!("{}: {} used or reserved", name(pool), percent(share_taken(pool))));
+    let full = pools().flat_map(shares).filter(|(_, share)| *share > NEARLY_FULL);
+    let full = full.map(|(name, share)| format!("{name}: {} used or reserved", percent(share)));
     let filling = |within: std::ops::Range<u64>| {
-        survey.trends.iter().filter_map(move |(name, hours)| {
-            let left = full_at(hours, survey.now_ms)?.saturating_sub(survey.now_ms);
-            within.contains(&left).then(|| format!("{name}: in about {}", roughly(left)))
+        survey.trends.iter().filter_map(move |(name, trend)| {
+            let (at, range) = first_full(trend, survey.now_ms)?;
+            let (left, range) =
+                (at.saturating_sub(survey.now_ms), range.map(|range| format!(", {range}")));
+            within
+                .contains(&left)
+                .then(|| format!("{name}{}: in about {}", range.unwrap_or_default(), roughly(left)))
         })
     };
     let summary =

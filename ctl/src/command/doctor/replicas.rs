@@ -195,6 +195,36 @@ pub(super) fn disks(survey: &Survey) -> Check {
     )
 }
 
+pub(super) fn backups(survey: &Survey) -> Check {
+    const PAGE: &str = "docs/operate/alerts.md#quoratebackuptooold";
+    let Some(newest) = survey.statuses().max_by_key(|status| status.last_backup_wall_ms) else {
+        return Check::new("backups", None);
+    };
+    let max_ms = survey.statuses().map(|status| status.backup_max_age_ms).max().unwrap_or(0);
+    let since = |wall_ms: u64| (wall_ms > 0).then(|| survey.now_ms.saturating_sub(wall_ms));
+    let age_ms = since(newest.last_backup_wall_ms);
+    let summary = match age_ms {
+        Some(age_ms) => format!("the newest is {} old", roughly(age_ms)),
+        None if max_ms > 0 => "none is stored yet".to_owned(),
+        None if (1..3).contains(&newest.cluster_version) => {
+            "their age is known from cluster version 3 on".to_owned()
+        }
+        None => "none is scheduled".to_owned(),
+    };
+    // The first one has had at least as much time as the leader has led.
+    let led_ms = survey.statuses().filter_map(|status| since(status.leads_since_wall_ms)).max();
+    let late = age_ms.or(led_ms).filter(|ms| max_ms > 0 && *ms > max_ms).map(|ms| {
+        let last = age_ms.map(|_| format!("; the last one is {}", newest.last_backup_place));
+        format!(
+            "none for {}, and {} are allowed{}",
+            roughly(ms),
+            roughly(max_ms),
+            last.unwrap_or_default()
+        )
+    });
+    Check::new("backups", Some(summary)).find(Warning, "A backup is overdue.", PAGE, late)
+}
+
 pub(super) fn certificates(survey: &Survey) -> Check {
     let left_ms =
         |end_s: u64| (end_s > 0).then(|| end_s.saturating_mul(1_000).saturating_sub(survey.now_ms));

@@ -43,7 +43,7 @@ pub(crate) struct Survey {
     pub(crate) pools: Option<Vec<v1::PoolStatus>>,
     pub(crate) handovers: Vec<v1::Handover>,
     /// The hourly counts of the fullest pools.
-    pub(crate) trends: BTreeMap<String, Vec<v1::PoolHour>>,
+    pub(crate) trends: BTreeMap<String, v1::GetPoolTrendResponse>,
     pub(crate) refusals: Option<Vec<v1::Event>>,
     /// The errors of the reads that failed.
     pub(crate) failures: Vec<String>,
@@ -127,7 +127,10 @@ impl Survey {
         self.replicas.iter().filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
-    async fn trends(&self, session: &Session) -> Result<BTreeMap<String, Vec<v1::PoolHour>>> {
+    async fn trends(
+        &self,
+        session: &Session,
+    ) -> Result<BTreeMap<String, v1::GetPoolTrendResponse>> {
         let mut pools: Vec<_> =
             self.pools.iter().flatten().filter(|pool| share_taken(pool) > 0.0).collect();
         pools.sort_by(|one, other| share_taken(other).total_cmp(&share_taken(one)));
@@ -140,7 +143,7 @@ impl Survey {
                 consistency: session.consistency,
             };
             match session.client.get_pool_trend(request, session.budget()).await {
-                Ok(trend) => Ok(Some((name(pool), trend.hours))),
+                Ok(trend) => Ok(Some((name(pool), trend))),
                 // It was deleted meanwhile.
                 Err(error) if error.reason == Some(Reason::PoolNotFound) => Ok(None),
                 Err(error) => Err(Error::call("the trend of a pool was not read")(error)),

@@ -6,14 +6,21 @@
 use quorate_tls::{Identity, Moment, Role};
 
 use super::{HookError, print_note};
-use crate::certs::{self, ADMIN_SECRET, Authority, NODE_SECRET, SERVER_SECRET, certificate_file};
+use crate::certs::{
+    self, ADMIN_SECRET, Authority, BACKUP_SECRET, NODE_SECRET, SERVER_SECRET, certificate_file,
+};
 use crate::error::Result;
 use crate::kubernetes::{Kubernetes, NAME, SecretFiles};
 
 /// Its `tls.crt` has the trusted authorities, and its `tls.key` the key of the first one, which signs.
 const AUTHORITY_SECRET: &str = "quorate-ca";
 
-pub(super) async fn run(kubernetes: &Kubernetes, replicas: u8, days: u32) -> Result<()> {
+pub(super) async fn run(
+    kubernetes: &Kubernetes,
+    replicas: u8,
+    days: u32,
+    backup: bool,
+) -> Result<()> {
     let mut own = SecretFiles::read(kubernetes, AUTHORITY_SECRET).await?;
     let mut server = SecretFiles::read(kubernetes, SERVER_SECRET).await?;
     let mut node = SecretFiles::read(kubernetes, NODE_SECRET).await?;
@@ -40,6 +47,12 @@ pub(super) async fn run(kubernetes: &Kubernetes, replicas: u8, days: u32) -> Res
     renewal.keep_valid(&mut node, "tls", (Role::Node, "*"), Vec::new())?;
     renewal.keep_valid(&mut admin, "tls", (Role::Admin, "admin"), Vec::new())?;
     for secret in [&mut server, &mut node, &mut admin] {
+        secret.save(kubernetes).await?;
+    }
+    // Each job reads it again, so it does not matter whom it has trusted so far.
+    if backup {
+        let mut secret = SecretFiles::read(kubernetes, BACKUP_SECRET).await?;
+        renewal.keep_valid(&mut secret, "tls", (Role::Backup, "backup"), Vec::new())?;
         secret.save(kubernetes).await?;
     }
     let trusted = certs::parse(&own.origin, renewal.trusted)?;

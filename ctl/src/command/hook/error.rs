@@ -56,7 +56,7 @@ pub(crate) enum HookError {
     #[error("the plugin's {verb} failed on this node: {why}. Look at the log of the node's agent")]
     Plugin { verb: &'static str, why: String },
     #[error(
-        "Quorate was not uninstalled, because pods still have addresses from it (allocations: {0}). `quoratectl \
+        "Quorate was not uninstalled, because pods still have addresses from it ({0} in all). `quoratectl \
          address list` shows them. Delete these pods first: see docs/operate/uninstall.md in the manual"
     )]
     AddressesInUse(u64),

@@ -30,9 +30,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) async fn run(cli: &Cli, arguments: &HookArgs) -> Result<()> {
     let hook = Hook { cli, arguments, started: Instant::now() };
     match &arguments.command {
-        HookCommand::Certificates { replicas, days } => {
+        HookCommand::Certificates { replicas, days, backup } => {
             let kubernetes = Kubernetes::of_this_pod(cli)?;
-            hook.retry(async || certificates::run(&kubernetes, *replicas, *days).await).await
+            hook.retry(async || certificates::run(&kubernetes, *replicas, *days, *backup).await)
+                .await
         }
         HookCommand::Prepare { skip_replica_check } => {
             prepare::run(&hook, *skip_replica_check).await

@@ -1,8 +1,10 @@
-//! Stops `helm uninstall` while pods have addresses.
+//! Stops `helm uninstall` while pods have addresses from Quorate.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
+use quorate_proto::v1;
 
-use super::{Hook, HookError, Replicas, print_note};
+use super::{Hook, HookError, print_note};
+use crate::command::address::finder::Finder;
 use crate::command::recovery::is_recovering;
 use crate::error::Result;
 use crate::kubernetes::{History, Kubernetes, NAME};
@@ -17,7 +19,7 @@ pub(super) async fn run(hook: &Hook<'_>) -> Result<()> {
         let mut marker = hook.marker(&kubernetes).await?;
         match allocations(hook, &kubernetes).await {
             Ok(0) => {
-                print_note("no address is in use");
+                print_note("no address from Quorate is in use");
                 Ok(marker.set(History::Empty).await?)
             }
             Ok(count) => Err(HookError::AddressesInUse(count).into()),
@@ -29,15 +31,23 @@ pub(super) async fn run(hook: &Hook<'_>) -> Result<()> {
     .await
 }
 
-/// The number of allocations, or why it is not known.
+/// The number of addresses that Quorate has given, or why it is not known.
 async fn allocations(hook: &Hook<'_>, kubernetes: &Kubernetes) -> std::result::Result<u64, String> {
     let session = Session::through(hook.cli, kubernetes).await.map_err(|why| why.to_string())?;
     // A linearizable read: after it, even a new leader has applied all that was acknowledged.
     if is_recovering(&session).await.map_err(|why| why.to_string())? {
         return Err("the cluster is recovering".to_owned());
     }
-    match Replicas::ask(&session).await {
-        Replicas::Led(leader) => Ok(leader.allocations),
-        Replicas::Uninitialized | Replicas::Unknown(_) => Err("there is no leader".to_owned()),
+    given(&session).await.map_err(|why| why.to_string())
+}
+
+/// Imported addresses do not count: the DELs of their pods go to the other plugin.
+async fn given(session: &Session) -> Result<u64> {
+    let mut finder = Finder::new(session, v1::ListAddressesRequest::default(), 0).await?;
+    let mut count = 0;
+    while let Some(lines) = finder.next().await? {
+        let owners = lines.iter().filter_map(|line| line.allocation.as_ref());
+        count += owners.filter(|owner| owner.origin() == v1::Origin::Unspecified).count() as u64;
     }
+    Ok(count)
 }

@@ -12,7 +12,7 @@ use crate::view::parts::shown;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Usage {
-    capacity: u64,
+    pub(super) capacity: u64,
     pub(super) capacity_text: String,
     pub(super) allocated: u64,
     /// The earlier name of `resting`.

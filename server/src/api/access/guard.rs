@@ -58,7 +58,8 @@ impl Roles {
         };
         let connection = request.extensions().get::<Caller>();
         let vouched = check_call(rpc, connection, request.headers())
-            .map_err(|denied| self.refuse(&denied))?;
+            .map_err(|denied| self.refuse(&denied, Some(rpc), connection.and_then(|it| it.1)))?;
+        request.extensions_mut().insert(rpc);
         if let Some(caller) = vouched {
             request.headers_mut().remove(CALLER);
             request.extensions_mut().insert(caller);

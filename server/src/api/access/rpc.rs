@@ -46,6 +46,8 @@ rpcs! {
         ApplyPools "ApplyPools", ReleaseAddress "ReleaseAddress", MapPool "MapPool",
         GetPoolTrend "GetPoolTrend", ListEvents "ListEvents", Explain "Explain", Watch "Watch",
         SetHandover "SetHandover", ListHandovers "ListHandovers", Import "Import";
+    "quorate.v1.Backups":
+        RecordBackup "RecordBackup";
     "quorate.raft.v1.Raft":
         Append "Append", Vote "Vote", PreVote "PreVote", TransferLeader "TransferLeader",
         Snapshot "Snapshot", Identify "Identify", Adopt "Adopt", Consult "Consult", Join "Join",
@@ -109,10 +111,10 @@ impl Rpc {
             | Rpc::ReplaceMember
             | Rpc::PromoteMember
             | Rpc::TransferLeadership
-            | Rpc::Backup
             | Rpc::ExcuseNode
             | Rpc::FinishRecovery
             | Rpc::UpgradeCluster => &[Admin],
+            Rpc::Backup | Rpc::RecordBackup => &[Admin, Role::Backup],
             Rpc::Append
             | Rpc::Vote
             | Rpc::PreVote
@@ -139,7 +141,7 @@ mod tests {
     use super::*;
 
     /// The same table, written by hand a second time, so that no permission changes by accident. The letters are the
-    /// allowed roles: (n)ode, (v)iewer, (a)dmin, (p)eer.
+    /// allowed roles: (n)ode, (v)iewer, (a)dmin, (p)eer, (b)ackup.
     const EXPECTED: &str = "
         na  quorate.v1.Ipam Allocate Release Abort Collect ListAttachments GetAttachment Report
         na  quorate.v1.Ipam PublishStatus ConfirmImports
@@ -150,7 +152,9 @@ mod tests {
         a   quorate.v1.Admin CreatePool UpdatePool DeletePool CreateReservation DeleteReservation
         a   quorate.v1.Admin RetireNode AcceptNode InitCluster ApplyPools ReleaseAddress
         a   quorate.v1.Admin AddMember RemoveMember ReplaceMember PromoteMember TransferLeader
-        a   quorate.v1.Admin Backup ExcuseNode FinishRecovery UpgradeCluster SetHandover Import
+        a   quorate.v1.Admin ExcuseNode FinishRecovery UpgradeCluster SetHandover Import
+        ab  quorate.v1.Admin Backup
+        ab  quorate.v1.Backups RecordBackup
         p   quorate.raft.v1.Raft Append Vote PreVote TransferLeader Snapshot Identify Adopt
         p   quorate.raft.v1.Raft Consult Join Digests Note
         nvap grpc.health.v1.Health Check Watch
@@ -177,6 +181,7 @@ mod tests {
             Role::Node => 'n',
             Role::Admin => 'a',
             Role::Viewer => 'v',
+            Role::Backup => 'b',
         }
     }
 

@@ -55,7 +55,7 @@ scoped! { any_node:
     ListNodesRequest ListAgentsRequest RetireNodeRequest AcceptNodeRequest
     ListMembersRequest AddMemberRequest RemoveMemberRequest ReplaceMemberRequest PromoteMemberRequest
     TransferLeaderRequest
-    BackupRequest ExcuseNodeRequest FinishRecoveryRequest UpgradeClusterRequest
+    BackupRequest RecordBackupRequest ExcuseNodeRequest FinishRecoveryRequest UpgradeClusterRequest
     ApplyPoolsRequest ReleaseAddressRequest MapPoolRequest GetPoolTrendRequest ListEventsRequest
     ExplainRequest WatchRequest SetHandoverRequest ListHandoversRequest ImportRequest
 }

@@ -42,6 +42,7 @@ described! {
     InitClusterRequest => |call, r| call.flag("fresh", r.fresh).members(&r.members);
     UpgradeClusterRequest => |call, r| call.list("version", (r.version != 0).then_some(r.version));
     BackupRequest => |call, _| call;
+    RecordBackupRequest => |call, r| call.word(&r.place);
     AddMemberRequest => |call, r| call.word(&r.name).flag("learner", r.learner);
     RemoveMemberRequest => |call, r| call.word(&r.name).list("id", (r.id != 0).then_some(r.id));
     ReplaceMemberRequest => |call, r| call.word(&r.old).field("new", &r.new);

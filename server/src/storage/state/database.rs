@@ -19,7 +19,7 @@ use super::super::keys::{self, BadKey};
 use super::super::volume::{
     self, Batch, DatabaseError, DatabaseOptions, Durability, Mode, Pair, Pairs, Purpose, Volume,
 };
-use super::changes::{ChangeLog, Hours};
+use super::changes::{CallLog, ChangeLog, Hours};
 use super::folders::Scratch;
 use super::memory::{Delta, Memory};
 use crate::codec::Malformed;
@@ -138,7 +138,9 @@ impl Database {
                 None => batch.delete(keys::record(key)),
             }
         }
-        delta.changes.write(&*self.db, &mut batch)?;
+        for log in delta.calls.iter().chain([&delta.changes]) {
+            log.write(&*self.db, &mut batch)?;
+        }
         batch.0.extend_from_slice(&delta.hours.0);
         let checkpoint = storage::Checkpoint {
             last_applied: delta.applied.as_ref().map(codec::log_id),
@@ -202,7 +204,7 @@ pub(super) fn load(db: &dyn volume::Database, options: &Options) -> Result<Memor
         return Err(LoadError::Digest { expected: digest, found: state.digest() });
     }
     let (changes, hours) = (ChangeLog::load(db, &state, options)?, Hours::load(db, &state)?);
-    Ok(Memory::new(state, applied, membership, changes, hours))
+    Ok(Memory::new(state, applied, membership, (changes, CallLog::load(db)?), hours))
 }
 
 /// Sends all records to the building thread, until that ends.

@@ -7,7 +7,7 @@ use quorate_state::{At, Command, Key, Outcome, Record};
 
 use super::super::Options;
 use super::super::volume::Batch;
-use super::changes::{ChangeLog, Hours, Unsaved};
+use super::changes::{CallLog, ChangeLog, Hours, Unsaved};
 use crate::codec::change;
 use crate::types::{LogId, StoredMembership};
 
@@ -34,6 +34,7 @@ pub(super) struct Memory {
     marks: VecDeque<Mark>,
     dirty: BTreeMap<Key, Option<Record>>,
     pub changes: ChangeLog,
+    pub calls: CallLog,
     pub hours: Hours,
 }
 
@@ -45,6 +46,7 @@ pub(super) struct Delta {
     pub digest: u128,
     pub records: BTreeMap<Key, Option<Record>>,
     pub changes: Unsaved,
+    pub calls: Option<Unsaved>,
     pub hours: Batch,
 }
 
@@ -54,10 +56,10 @@ impl Memory {
         state: quorate_state::State,
         applied: Option<LogId>,
         membership: StoredMembership,
-        changes: ChangeLog,
+        (changes, calls): (ChangeLog, CallLog),
         hours: Hours,
     ) -> Memory {
-        Memory { state, applied, membership, changes, hours, ..Memory::default() }
+        Memory { state, applied, membership, changes, calls, hours, ..Memory::default() }
     }
 
     /// Applies a command, which was parsed from `message`, and records its events.
@@ -76,12 +78,18 @@ impl Memory {
             }
             _ => None,
         };
+        let version = self.state.cluster().version;
         let (outcome, changes) = self.state.apply_as(command, at, change::actor_name(&message));
         let state = &self.state;
         let decision =
             change::Decision { state, command, at, outcome: &outcome, changes: &changes, old_pool };
         self.hours.count(&decision);
-        self.changes.append(decision.events(message), state, options);
+        {
+            let mut events = decision.events(message).peekable();
+            let call = events.peek().filter(|first| first.operation.is_some()).cloned();
+            self.calls.append(call, (version, state), options);
+            self.changes.append(events, state, options);
+        }
         self.dirty.extend(changes.records);
         outcome
     }
@@ -115,6 +123,7 @@ impl Memory {
             digest: self.state.digest(),
             records: std::mem::take(&mut self.dirty),
             changes: self.changes.take(&self.state),
+            calls: self.calls.take(&self.state),
             hours: self.hours.take(),
         }
     }
@@ -122,6 +131,7 @@ impl Memory {
     /// Records that the taken changes are on the disk.
     pub(super) fn written(&mut self, delta: &Delta) {
         self.changes.written(&delta.changes);
+        delta.calls.iter().for_each(|calls| self.calls.written(calls));
         self.hours.written();
     }
 }

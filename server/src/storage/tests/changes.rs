@@ -35,13 +35,13 @@ fn indexes(store: &Store, filter: Filter) -> Vec<u64> {
 
 /// Numbers of keys on the disk: lines, their ages, summaries, chunks, hours.
 async fn stored(store: &Store) -> [usize; 5] {
-    let (mut export, mut counts) = (store.state.export(0).await.unwrap(), [0; 7]);
+    let (mut export, mut counts) = (store.state.export(0).await.unwrap(), [0; 9]);
     while let Some(part) = export.next_part().unwrap() {
         if let Some(Part::Records(part)) = part.part {
             part.records.iter().for_each(|record| counts[usize::from(record.key[0])] += 1);
         }
     }
-    counts[2..].try_into().unwrap()
+    counts[2..7].try_into().unwrap()
 }
 
 fn check_filters(store: &Store, end: u64) {
@@ -150,7 +150,7 @@ async fn hours_are_counted_across_restarts_and_end_with_their_pool() {
     };
     let hours = |store: &Store, now: u64| -> Vec<[u64; 6]> {
         let pool = PoolKey { space: "default".into(), name: "pool".into() };
-        let hours = store.state.pool_hours(&pool, 0, now * HOUR_MS).unwrap().into_iter();
+        let hours = store.state.pool_hours(&pool, 0, now * HOUR_MS).unwrap().0.into_iter();
         hours
             .map(|h| {
                 [
@@ -182,4 +182,28 @@ async fn hours_are_counted_across_restarts_and_end_with_their_pool() {
     at(&mut store, 0, 2165, add(4)).await;
     assert!(hours(&store, 2165).is_empty());
     assert_eq!(stored(&store).await[4], 0);
+}
+
+#[tokio::test]
+async fn hours_have_the_ranges_that_pods_ask_for() {
+    let folder = folder();
+    let mut store = Store::fresh(folder.path());
+    store.commit(vec![commands(1, 0, vec![Command::RaiseVersion(3)])]).await;
+    for (number, hour) in [(1, 5), (2, 5), (3, 6), (4, 7)] {
+        let range = v1::InlineRange {
+            cidr: "10.0.0.0/24".into(),
+            last: "10.0.0.8".into(),
+            ..Default::default()
+        };
+        let mut request = allocate(number);
+        request.slots[0].choices[0].choice = Some(v1::pool_choice::Choice::Range(range));
+        at(&mut store, 0, hour, Command::Allocate(request)).await;
+        store.state.checkpoint().await.unwrap();
+        drop(store);
+        store = Store::fresh(folder.path());
+    }
+    let pool = PoolKey { space: "default".into(), name: "10.0.0.0/24".into() };
+    let (_, ranges) = store.state.pool_hours(&pool, 0, 7 * HOUR_MS).unwrap();
+    let hours = ranges[0].hours.iter().map(|it| [it.wall_ms / HOUR_MS, it.allocated, it.capacity]);
+    assert_eq!(hours.collect::<Vec<_>>(), [[5, 2, 8], [6, 3, 8], [7, 4, 8]]);
 }

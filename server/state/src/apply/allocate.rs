@@ -144,6 +144,7 @@ impl Apply<'_> {
         self.inherit(&mut allocation, &slots);
         let allocation = Arc::new(allocation);
         self.store(&allocation);
+        self.record_ranges(&attachment.network, &slots);
         for assigned in &allocation.addresses {
             let address = assigned.address.addr();
             self.event(EventKind::Allocated, &assigned.pool, address, &allocation);

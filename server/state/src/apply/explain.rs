@@ -7,12 +7,11 @@ use std::slice;
 
 use crate::apply::allocate::of_other_launcher;
 use crate::apply::availability::asked;
-use crate::apply::choice::{Choice, inline_gateways, resolve, resolve_one};
+use crate::apply::choice::{Choice, resolve, resolve_one};
 use crate::apply::overlap_mode;
 use crate::apply::pick::{Search, pick};
 use crate::command::{Allocate, Slot};
 use crate::intervals::Intervals;
-use crate::number::number;
 use crate::outcome::Refusal;
 use crate::state::State;
 use crate::types::{ClusterTime, PoolKey};
@@ -36,6 +35,8 @@ pub struct Trial {
     pub disabled: bool,
     /// Why it cannot be used at all.
     pub problem: Option<Refusal>,
+    /// The bounds of the request, unless they are those of the pool.
+    pub bounds: Option<(IpAddr, IpAddr)>,
     /// Its addresses within the bounds of the request.
     pub usage: Option<PoolUsage>,
     /// Who holds most of them.
@@ -113,11 +114,11 @@ impl State {
     ) -> Trial {
         let problem = overlap_mode::conflict(self, &request.space, choice, slots);
         let mut search = Search::new(self, request, slots, self.clock().max(now));
-        let mut exclude = Intervals::clone(&choice.exclude);
-        for gateway in inline_gateways(slots).into_iter().filter(|one| choice.can_hold(*one)) {
-            exclude.insert(number(gateway), number(gateway));
-        }
+        let (exclude, span) = (search.exclusions(choice), choice.span);
+        let is_part = self.pools.get(&choice.pool).is_some_and(|entry| entry.span != span);
         Trial {
+            bounds: (is_part && span.size() > 0)
+                .then(|| (span.family.address(span.first), span.family.address(span.last))),
             slot: 0,
             pool: choice.pool.clone(),
             available: problem.is_none() && search.pick_free(slice::from_ref(choice)).is_some(),

@@ -9,6 +9,7 @@ use crate::apply::guest::Launchers;
 use crate::apply::shortage::describe_ranges;
 use crate::cidrs::Resting;
 use crate::command::Allocate;
+use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
 use crate::record::{Kept, Reservation};
@@ -413,10 +414,19 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     fn count(&self, choice: &Choice) -> PoolCounters {
-        let (allocated, cooling) =
-            self.state.taken_in(&choice.pool.space, choice.span, &choice.exclude);
-        let capacity = self.state.capacity(choice.span, &choice.exclude, self.side(choice));
+        let exclude = self.exclusions(choice);
+        let (allocated, cooling) = self.state.taken_in(&choice.pool.space, choice.span, &exclude);
+        let capacity = self.state.capacity(choice.span, &exclude, self.side(choice));
         PoolCounters { capacity, allocated, cooling }
+    }
+
+    /// The exclusions of a choice, with the gateways of the request.
+    pub(super) fn exclusions(&self, choice: &Choice) -> Intervals {
+        let mut exclude = Intervals::clone(&choice.exclude);
+        for gateway in self.gateways.iter().filter(|one| choice.can_hold(**one)) {
+            exclude.insert(number(*gateway), number(*gateway));
+        }
+        exclude
     }
 }
 

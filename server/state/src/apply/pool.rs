@@ -113,9 +113,10 @@ impl Apply<'_> {
         if old.as_ref().is_none_or(|old| old.spec.cidr != spec.cidr) {
             self.note_widened();
         }
-        let (created, inline, foreign_wall_ms) =
-            old.map_or((updated, inline, 0), |old| (old.created, old.inline, old.foreign_wall_ms));
-        let mut pool = Pool { created, updated, inline, foreign_wall_ms, ..Pool::of(spec) };
+        let mut pool = match old {
+            Some(old) => Pool { spec, updated, ..Pool::clone(&old) },
+            None => Pool { created: updated, updated, inline, ..Pool::of(spec) },
+        };
         if self.state.follows(Rule::RecordsPoolChanges) {
             (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
         }

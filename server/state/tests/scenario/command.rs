@@ -25,7 +25,7 @@
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=1`, that of a cluster of the first release.
-//! - `range CIDR …`, `pools`, `owners`, `address A …`, `node N`, `nodes`, `fences`: queries.
+//! - `range CIDR …`, `pools`, `ranges`, `owners`, `address A …`, `node N`, `nodes`, `fences`: queries.
 //!   `revision` is that of the last command.
 //! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. Only the node
 //!   `dead` is known to be silent.
@@ -125,6 +125,7 @@ impl Runner {
             "nodes" => Ok(show::nodes(&self.state)),
             "range" => range(words),
             "pools" => Ok(show::pools(&self.state)),
+            "ranges" => Ok(show::ranges(&self.state)),
             "owners" => Ok(show::owners(&self.state, &words.text_or("space", "default"))),
             "fences" => Ok(show::fences(&self.state)),
             "node" => Ok(show::node(&self.state, &node(words.plain(0)?))),

@@ -172,6 +172,15 @@ pub(super) fn pools(state: &State) -> String {
     lines(pools.collect(), "no pools")
 }
 
+pub(super) fn ranges(state: &State) -> String {
+    let ranges =
+        state.pools(None, None).flat_map(|pool| state.ranges(&pool.spec.key)).map(|range| {
+            let quorate_state::RangeUsage { network, first, last, usage } = range;
+            format!("{network} {first}-{last}: {} of {} used", usage.used, usage.capacity)
+        });
+    lines(ranges.collect(), "no ranges")
+}
+
 pub(super) fn owners(state: &State, space: &str) -> String {
     let from_v4 = state.owners_from(space, IpAddr::from([0, 0, 0, 0]));
     let owners = from_v4.map(|(address, owner)| {

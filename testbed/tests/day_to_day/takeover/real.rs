@@ -85,8 +85,8 @@ async fn an_import_of_a_real_cluster_has_the_addresses_on_its_interfaces() {
     for (state, not_of_whereabouts, conflicts) in [
         ("1-whereabouts-healthy", &[][..], 0),
         ("2a-unrecorded", &[], 0),
-        ("2b-leak-and-duplicate", &[], 1),
-        ("3-before-takeover", &[GHOST], 1),
+        ("2b-leak-and-duplicate", &[], 2),
+        ("3-before-takeover", &[GHOST], 2),
         ("9-thin-odd-definitions", &[GHOST, "10.62.0.1", "10.74.0.5"], 0),
     ] {
         let site = Site::with(&[]).await;

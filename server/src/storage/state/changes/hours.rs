@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use quorate_proto::v1::PoolHour;
+use quorate_proto::storage::v1::HourOfRanges;
+use quorate_proto::v1::{PoolHour, RangeTrend};
 use quorate_state::outcome::EventKind;
 use quorate_state::types::PoolKey;
-use quorate_state::{Key, State};
+use quorate_state::{Key, PoolUsage, State};
 
 use super::{decode, with_prefix};
 use crate::codec::change::{self, Decision};
@@ -19,6 +20,8 @@ use crate::storage::{LoadError, StateMachine, keys};
 const HOUR_MS: u64 = 3_600_000;
 /// Number of hours that are kept.
 const SLOTS: u64 = 90 * 24;
+/// Number of a pool's ranges that are counted in an hour: the fullest.
+const RANGES: usize = 8;
 
 /// The counts of the present hour, and of earlier ones until they are on the disk.
 #[derive(Debug, Default)]
@@ -33,6 +36,8 @@ pub(in super::super) struct Hours {
 #[derive(Debug, Default)]
 struct Row {
     counts: PoolHour,
+    /// Set when the hour has ended.
+    ranges: HourOfRanges,
     is_changed: bool,
 }
 
@@ -44,7 +49,7 @@ impl Hours {
             let Some(stored) = db.get(&keys::hour(&pool.spec.key, now % SLOTS))? else { continue };
             let counts: PoolHour = decode(&stored)?;
             if counts.wall_ms / HOUR_MS == now {
-                rows.insert((pool.spec.key.clone(), now), Row { counts, is_changed: false });
+                rows.insert((pool.spec.key.clone(), now), Row { counts, ..Row::default() });
             }
         }
         Ok(Hours { now: Some(now), rows, deleted: Vec::new() })
@@ -60,7 +65,8 @@ impl Hours {
         }
         let ended = self.now.replace(hour);
         for ((pool, _), row) in self.rows.iter_mut().filter(|((_, hour), _)| Some(*hour) == ended) {
-            *row = Row { counts: with_usage(row.counts, state, pool), is_changed: true };
+            let (counts, ranges) = with_usage(row.counts, state, pool);
+            *row = Row { counts, ranges, is_changed: true };
         }
     }
 
@@ -109,7 +115,8 @@ impl Hours {
         }
         for ((pool, hour), row) in &mut self.rows {
             if std::mem::take(&mut row.is_changed) {
-                batch.put(keys::hour(pool, hour % SLOTS), row.counts.encode_to_vec());
+                let value = [row.counts.encode_to_vec(), row.ranges.encode_to_vec()].concat();
+                batch.put(keys::hour(pool, hour % SLOTS), value);
             }
         }
         batch
@@ -121,44 +128,71 @@ impl Hours {
     }
 }
 
-/// Adds how full the pool is now. That takes too long to do it for each command.
-fn with_usage(counts: PoolHour, state: &State, pool: &PoolKey) -> PoolHour {
-    let usage = state.usage(pool).unwrap_or_default();
-    let capacity = usage.capacity.try_into().unwrap_or(u64::MAX);
-    PoolHour { allocated: usage.used, capacity, ..counts }
+/// Adds how full the pool and its ranges are now. That takes too long to do it for each command.
+fn with_usage(counts: PoolHour, state: &State, pool: &PoolKey) -> (PoolHour, HourOfRanges) {
+    let with = |usage: PoolUsage, counts| {
+        let capacity = usage.capacity.try_into().unwrap_or(u64::MAX);
+        PoolHour { allocated: usage.used, capacity, ..counts }
+    };
+    let ranges = state.ranges(pool).into_iter().take(RANGES).map(|range| RangeTrend {
+        network: range.network,
+        first: range.first.to_string(),
+        last: range.last.to_string(),
+        hours: vec![with(range.usage, PoolHour { wall_ms: counts.wall_ms, ..PoolHour::default() })],
+    });
+    (with(state.usage(pool).unwrap_or_default(), counts), HourOfRanges { ranges: ranges.collect() })
+}
+
+/// The hours of each range that the last of these hours has.
+fn by_range(all: &[HourOfRanges]) -> Vec<RangeTrend> {
+    let with_hours = |range: &RangeTrend| {
+        let is_same = |it: &&RangeTrend| {
+            (&it.network, &it.first, &it.last) == (&range.network, &range.first, &range.last)
+        };
+        let found = all.iter().filter_map(|hour| hour.ranges.iter().find(is_same));
+        RangeTrend { hours: found.flat_map(|it| &it.hours).copied().collect(), ..range.clone() }
+    };
+    all.last().into_iter().flat_map(|last| &last.ranges).map(with_hours).collect()
 }
 
 impl StateMachine {
-    /// The hours in which a pool changed, oldest first: from the one of `since_ms`, but at most 90 days back. Blocks.
+    /// The hours in which a pool changed, oldest first, and those of its fullest ranges: from the one of `since_ms`, but at
+    /// most 90 days back. Blocks.
     pub fn pool_hours(
         &self,
         pool: &PoolKey,
         since_ms: u64,
         now_ms: u64,
-    ) -> Result<Vec<PoolHour>, LoadError> {
+    ) -> Result<(Vec<PoolHour>, Vec<RangeTrend>), LoadError> {
         // Memory is read first. What a checkpoint moves meanwhile is then found twice, and not missed.
         let mut found = BTreeMap::new();
         let memory = self.shared.memory.read();
         let Hours { now, rows, deleted } = &memory.hours;
-        for ((_, hour), Row { counts, .. }) in
+        for ((_, hour), Row { counts, ranges, .. }) in
             rows.range((pool.clone(), 0)..=(pool.clone(), u64::MAX))
         {
             let is_over = Some(*hour) != *now;
             found.insert(
                 *hour,
-                if is_over { *counts } else { with_usage(*counts, &memory.state, pool) },
+                if is_over {
+                    (*counts, ranges.clone())
+                } else {
+                    with_usage(*counts, &memory.state, pool)
+                },
             );
         }
         let database = (!deleted.contains(pool)).then(|| self.shared.database.read().clone());
         drop(memory);
         let prefix = keys::hours_of(pool);
         for pair in database.iter().flat_map(|database| with_prefix(&*database.db, &prefix)) {
-            let counts: PoolHour = decode(&pair?.1)?;
-            found.entry(counts.wall_ms / HOUR_MS).or_insert(counts);
+            let value = pair?.1;
+            let counts: PoolHour = decode(&value)?;
+            found.entry(counts.wall_ms / HOUR_MS).or_insert((counts, decode(&value)?));
         }
         let next = now_ms / HOUR_MS + 1;
         let wanted = next.saturating_sub(SLOTS).max(since_ms / HOUR_MS)..=next;
         found.retain(|hour, _| wanted.contains(hour));
-        Ok(found.into_values().collect())
+        let (hours, ranges): (_, Vec<_>) = found.into_values().unzip();
+        Ok((hours, by_range(&ranges)))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_proto::storage::v1::ChangesHead;
+use quorate_proto::storage::v1::{ChangesGap, ChangesHead};
 use quorate_proto::v1;
 use quorate_state::State;
 use quorate_state::types::ClusterTime;
@@ -12,6 +12,7 @@ use quorate_state::types::ClusterTime;
 use super::chunk::{Chunk, full_weight};
 use super::{Start, Unsaved, decode, gaps, lines, with_prefix};
 use crate::codec::{change, parse};
+use crate::storage::keys::EventLog;
 use crate::storage::volume::Database;
 use crate::storage::{Line, LoadError, Options, keys};
 
@@ -22,6 +23,7 @@ const EVENTS_FIELD: u32 = 1;
 /// The summaries of all chunks, and the latest events.
 #[derive(Debug, Default)]
 pub(in super::super) struct ChangeLog {
+    which: EventLog,
     /// The chunks that take no more events, oldest first. Searches share them, and need no lock.
     pub(super) closed: Arc<VecDeque<Arc<Chunk>>>,
     /// Their weight.
@@ -30,7 +32,7 @@ pub(in super::super) struct ChangeLog {
     unwritten: BTreeMap<Line, Bytes>,
     /// The last chunk, with its encoded events.
     open: Option<(Chunk, Vec<u8>)>,
-    head: ChangesHead,
+    pub(super) head: ChangesHead,
     /// The last event that a checkpoint has taken.
     taken: Line,
     /// Chunks that the next checkpoint has to delete.
@@ -46,19 +48,43 @@ impl ChangeLog {
         state: &State,
         options: &Options,
     ) -> Result<ChangeLog, LoadError> {
-        let stored = db.get(keys::STATE_CHANGES)?;
-        let (head, chunks) = match &stored {
-            Some(head) => (decode(head)?, summaries(db)?),
-            None => lines::summarize(db, state, options)?,
+        let mut log = match ChangeLog::stored(db, EventLog::Changes)? {
+            Some(log) => log,
+            None => {
+                let (head, chunks) = lines::summarize(db, state, options)?;
+                ChangeLog::of(EventLog::Changes, head, chunks)
+            }
         };
-        Ok(ChangeLog {
+        if log.head.gaps.is_empty()
+            && let Some(stored) = db.get(keys::STATE_GAPS)?
+        {
+            log.head.gaps = decode::<ChangesHead>(&stored)?.gaps;
+        }
+        Ok(log)
+    }
+
+    /// Reads a log, if the database has its summaries.
+    pub(super) fn stored(
+        db: &dyn Database,
+        which: EventLog,
+    ) -> Result<Option<ChangeLog>, LoadError> {
+        let Some(head) = db.get(which.head())? else { return Ok(None) };
+        let log = ChangeLog::of(which, decode(&head)?, summaries(db, which)?);
+        Ok(Some(ChangeLog { has_summaries: true, ..log }))
+    }
+
+    pub(super) fn empty(which: EventLog) -> ChangeLog {
+        ChangeLog { which, ..ChangeLog::default() }
+    }
+
+    fn of(which: EventLog, head: ChangesHead, chunks: Vec<Chunk>) -> ChangeLog {
+        ChangeLog {
             weight: chunks.iter().map(Chunk::weight).sum(),
             taken: chunks.last().map(Chunk::last).unwrap_or_default(),
             closed: Arc::new(chunks.into_iter().map(Arc::new).collect()),
             head,
-            has_summaries: stored.is_some(),
-            ..ChangeLog::default()
-        })
+            ..ChangeLog::empty(which)
+        }
     }
 
     /// Appends the events of the command that `state` has just applied, and drops what exceeds the limits.
@@ -97,10 +123,11 @@ impl ChangeLog {
         gaps::extend(&mut self.head.gaps, state.cluster(), last_event_ms, wall_ms);
     }
 
-    pub(super) fn has_gap_at(&self, state: &State, wall_ms: u64) -> bool {
+    /// The times whose events were lost. That of a recovery which goes on lasts for ever.
+    pub(super) fn gaps(&self, state: &State) -> Vec<ChangesGap> {
         let mut all = self.head.gaps.clone();
         gaps::extend(&mut all, state.cluster(), self.last_event_ms(), u64::MAX);
-        all.iter().any(|gap| gap.from_wall_ms < wall_ms && wall_ms < gap.until_wall_ms)
+        all
     }
 
     fn last_event_ms(&self) -> u64 {
@@ -172,7 +199,9 @@ impl ChangeLog {
             events,
             last_closed: self.closed.back().map(|chunk| chunk.first),
             lines: in_lines.map(|chunk| chunk.summary.events).sum(),
-            head: with_summaries.then(|| self.head.clone()),
+            head: self.head.clone(),
+            with_summaries,
+            which: self.which,
             dropped: std::mem::take(&mut self.dropped),
         }
     }
@@ -183,10 +212,11 @@ impl ChangeLog {
     }
 }
 
-fn summaries(db: &dyn Database) -> Result<Vec<Chunk>, LoadError> {
-    let chunks = with_prefix(db, keys::SUMMARIES).map(|pair| {
+fn summaries(db: &dyn Database, which: EventLog) -> Result<Vec<Chunk>, LoadError> {
+    let prefix = which.summaries();
+    let chunks = with_prefix(db, &prefix).map(|pair| {
         let (key, value) = pair?;
-        Ok(Chunk { first: keys::parse_summary(&key)?, summary: decode(&value)? }.sorted())
+        Ok(Chunk { first: which.parse_summary(&key)?, summary: decode(&value)? }.sorted())
     });
     chunks.collect()
 }

@@ -5,6 +5,7 @@
 //!
 //! - `chunk`: summaries; `filter`: what a search asks for.
 //! - `log`: appends and drops events; `unsaved`: writes that to the database.
+//! - `calls`: a second log with the calls of operators, which allocations do not push out.
 //! - `lines`: how events are stored at cluster version 1.
 //! - `search`: reads events; `gaps`: times whose events were lost.
 //! - `rewind`: the map of a past time, from the `moves` in the summaries.
@@ -15,6 +16,7 @@ use prost::Message;
 use super::LoadError;
 use crate::storage::volume::{Database, Pairs};
 
+mod calls;
 mod chunk;
 mod filter;
 mod gaps;
@@ -26,6 +28,7 @@ mod rewind;
 mod search;
 mod unsaved;
 
+pub(super) use calls::CallLog;
 pub use filter::Filter;
 pub(super) use hours::Hours;
 pub(super) use log::ChangeLog;

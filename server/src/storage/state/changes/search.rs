@@ -12,10 +12,12 @@ use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 
 use super::super::database::Database;
+use super::super::memory::Memory;
 use super::chunk::Chunk;
-use super::{Filter, damaged, decode, lines};
+use super::{ChangeLog, Filter, damaged, decode, lines};
 use crate::codec::change;
-use crate::storage::{Line, LoadError, StateMachine, keys};
+use crate::storage::keys::EventLog;
+use crate::storage::{Line, LoadError, StateMachine};
 
 /// A page ends after this many reads from the disk, even if it is empty.
 const PAGE_READS: usize = 512;
@@ -58,6 +60,7 @@ pub struct Search<'a> {
     /// The cluster record at that revision.
     pub cluster: Cluster,
     machine: &'a StateMachine,
+    which: EventLog,
     database: Arc<Database>,
     closed: Arc<VecDeque<Arc<Chunk>>>,
     open: Option<Arc<Chunk>>,
@@ -72,29 +75,53 @@ impl StateMachine {
 
     /// The same, with something of the state at that revision.
     pub fn changes_with<T>(&self, read: impl FnOnce(&State) -> T) -> (Search<'_>, T) {
+        self.search(EventLog::Changes, read)
+    }
+
+    pub(super) fn search<T>(
+        &self,
+        which: EventLog,
+        read: impl FnOnce(&State) -> T,
+    ) -> (Search<'_>, T) {
         let memory = self.shared.memory.read();
-        let (open, recent) = memory.changes.recent();
+        let log = log_of(&memory, which);
+        let (open, recent) = log.recent();
         let search = Search {
             cluster: memory.state.cluster().clone(),
             machine: self,
+            which,
             database: self.shared.database.read().clone(),
-            closed: Arc::clone(&memory.changes.closed),
+            closed: Arc::clone(&log.closed),
             open,
             recent,
         };
         (search, read(&memory.state))
     }
 
-    /// Whether the events of that time were lost, as those after a backup that was restored.
-    pub fn has_lost_changes_at(&self, wall_ms: u64) -> bool {
+    /// The times whose events were lost, as those after a backup that was restored. Only those that overlap a period.
+    pub fn lost_times(&self, since_ms: u64, until_ms: u64) -> Vec<v1::LostTime> {
         let memory = self.shared.memory.read();
-        memory.changes.has_gap_at(&memory.state, wall_ms)
+        let gaps = memory.changes.gaps(&memory.state).into_iter();
+        gaps.filter(|gap| gap.from_wall_ms < until_ms && since_ms < gap.until_wall_ms)
+            .map(|gap| v1::LostTime {
+                from_wall_ms: gap.from_wall_ms,
+                until_wall_ms: if gap.until_wall_ms == u64::MAX { 0 } else { gap.until_wall_ms },
+            })
+            .collect()
     }
 
     /// Where the log of changes begins.
     pub fn changes_start(&self) -> Start {
-        self.shared.memory.read().changes.start()
+        self.start_of(EventLog::Changes)
     }
+
+    pub(super) fn start_of(&self, which: EventLog) -> Start {
+        log_of(&self.shared.memory.read(), which).start()
+    }
+}
+
+fn log_of(memory: &Memory, which: EventLog) -> &ChangeLog {
+    if which == EventLog::Changes { &memory.changes } else { &memory.calls.0 }
 }
 
 impl Search<'_> {
@@ -138,7 +165,8 @@ impl Search<'_> {
         arrange: impl Fn(&Chunk, &mut Vec<v1::Event>) -> Line,
     ) -> Result<Page, LoadError> {
         let (mut events, mut bytes, mut reads, mut reached) = (Vec::new(), 0, 0, None);
-        let page = |events, next| Ok(Page { events, next, start: self.machine.changes_start() });
+        let page =
+            |events, next| Ok(Page { events, next, start: self.machine.start_of(self.which) });
         for chunk in chunks.filter(|chunk| filter.may_match(chunk)) {
             if reads >= PAGE_READS {
                 return page(events, reached);
@@ -175,10 +203,10 @@ impl Search<'_> {
                 });
                 return Ok(events);
             }
-        } else if let Some(encoded) = db.get(&keys::chunk(chunk.first))? {
+        } else if let Some(encoded) = db.get(&self.which.chunk(chunk.first))? {
             return Ok(decode::<ChunkEvents>(&encoded)?.events);
         }
-        let is_dropped = self.machine.changes_start().dropped >= Some(chunk.last().revision);
+        let is_dropped = self.machine.start_of(self.which).dropped >= Some(chunk.last().revision);
         if is_dropped { Ok(Vec::new()) } else { Err(damaged()) }
     }
 }

@@ -9,6 +9,7 @@ use quorate_proto::storage::v1::ChangesHead;
 
 use super::chunk::Chunk;
 use super::lines;
+use crate::storage::keys::EventLog;
 use crate::storage::volume::{Batch, Database, DatabaseError};
 use crate::storage::{Line, keys};
 
@@ -27,8 +28,10 @@ pub(in super::super) struct Unsaved {
     pub(super) dropped: Vec<Arc<Chunk>>,
     /// Number of events that are stored as lines afterwards. Release 0.1.0 needs it.
     pub(super) lines: u64,
-    /// `None` at cluster version 1, which stores nothing but lines.
-    pub(super) head: Option<ChangesHead>,
+    pub(super) head: ChangesHead,
+    /// False at cluster version 1, which stores nothing but lines and gaps.
+    pub(super) with_summaries: bool,
+    pub(super) which: EventLog,
 }
 
 impl Unsaved {
@@ -44,19 +47,26 @@ impl Unsaved {
         for chunk in &self.chunks {
             match self.events.get(&chunk.first) {
                 Some(events) if chunk.summary.in_lines => lines::put(batch, events, self.after)?,
-                Some(events) => batch.put(keys::chunk(chunk.first), events),
+                Some(events) => batch.put(self.which.chunk(chunk.first), events),
                 None => {}
             }
         }
-        batch.put(keys::STATE_HISTORY_COUNT, self.lines.to_be_bytes());
-        let Some(head) = &self.head else { return Ok(()) };
-        batch.put(keys::STATE_CHANGES, head.encode_to_vec());
+        if self.which == EventLog::Changes {
+            batch.put(keys::STATE_HISTORY_COUNT, self.lines.to_be_bytes());
+        }
+        if !self.with_summaries {
+            if !self.head.gaps.is_empty() {
+                batch.put(keys::STATE_GAPS, self.head.encode_to_vec());
+            }
+            return Ok(());
+        }
+        batch.put(self.which.head(), self.head.encode_to_vec());
         for chunk in &self.dropped {
-            batch.delete(keys::summary(chunk.first));
-            batch.delete(keys::chunk(chunk.first));
+            batch.delete(self.which.summary(chunk.first));
+            batch.delete(self.which.chunk(chunk.first));
         }
         for chunk in &self.chunks {
-            batch.put(keys::summary(chunk.first), chunk.summary.encode_to_vec());
+            batch.put(self.which.summary(chunk.first), chunk.summary.encode_to_vec());
         }
         Ok(())
     }
