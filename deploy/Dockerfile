@@ -25,10 +25,10 @@ RUN bash -euo pipefail -c '. scripts/env.sh; host="$(rustc -vV | sed -n "s/^host
   install -s -D -t /out/agent /target/release/quorate-agent; \
   install -s -D -t /out/server /target/release/quorate-server /target/release/quoratectl'
 
-# Replicas. Also contains quoratectl.
+# Replicas. Also contains quoratectl, which needs the public authorities for backups in S3.
 FROM debian:12-slim AS server
 RUN apt-get update \
- && apt-get install -y --no-install-recommends librocksdb7.8 \
+ && apt-get install -y --no-install-recommends ca-certificates librocksdb7.8 \
  && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/server/ /usr/local/bin/
 LABEL org.opencontainers.image.title=quorate-server \

@@ -13,11 +13,11 @@ case ":$PATH:" in
   *:/usr/sbin:*) ;;
   *) PATH="$PATH:/usr/sbin:/sbin" ;;
 esac
-# Where scripts/setup.sh installs programs that Debian lacks: Helm and Kubernetes.
+# Where scripts/setup.sh installs programs that Debian lacks: Helm, Kubernetes and MinIO.
 QUORATE_TOOLS="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/tools"
 case ":$PATH:" in
   *":$QUORATE_TOOLS/"*) ;;
-  *) PATH="$QUORATE_TOOLS/helm/bin:$QUORATE_TOOLS/kubernetes/bin:$PATH" ;;
+  *) PATH="$QUORATE_TOOLS/helm/bin:$QUORATE_TOOLS/kubernetes/bin:$QUORATE_TOOLS/minio/bin:$PATH" ;;
 esac
 export PATH
 

@@ -199,6 +199,7 @@ fi
 [ -z "$rust_is_missing" ] || install_rust
 case "$level" in
   helm | package | e2e) have helm || conda_install helm kubernetes-helm=4 ;;&
+  e2e) have minio || conda_install minio minio-server ;;&
   e2e) have kube-apiserver && have kubelet && have etcd ||
     conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;
 esac

@@ -21,6 +21,13 @@ k3d:
 k3s:
   cniBinDir: /var/lib/rancher/k3s/data/cni
   runtimes: { k3s: /run/k3s }
+# With --flannel-backend=none, k3s leaves containerd its default folder.
+k3s-no-flannel:
+  runtimes: { k3s: /run/k3s }
+# Before 1.28.15, 1.29.10, 1.30.6 and 1.31.2. Each upgrade of k3s makes a new folder, so restart the agents then.
+k3s-old:
+  cniBinDir: /var/lib/rancher/k3s/data/current/bin
+  runtimes: { k3s: /run/k3s }
 # The folder of the plugins belongs to the user `kube`.
 kubespray:
   capabilities: [DAC_OVERRIDE]

@@ -97,6 +97,31 @@ tls:
   # an admin of Quorate. Empty for a new authority.
   issuerRef: {}
 
+backup:
+  # -- Make backups, and keep them on this PersistentVolumeClaim of Quorate's namespace. You create the claim.
+  # @ {type: [string, "null"]}
+  claimName: ""
+  s3:
+    # -- Make backups, and keep them in this bucket, such as `s3://backups/quorate`.
+    # @ {type: [string, "null"], pattern: "^(s3://[^/:@ ]+(/.*)?)?$"}
+    url: ""
+    # -- Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION` and, unless the service is Amazon's,
+    # `AWS_ENDPOINT_URL`.
+    # @ {type: [string, "null"]}
+    secretName: ""
+    # -- ConfigMap with the file `ca.crt`, if the service has a certificate from a private authority.
+    # @ {type: [string, "null"]}
+    caConfigMap: ""
+  # -- When the CronJob makes a backup.
+  # @ {type: [string, "null"], pattern: "^(@.+|[^ ]+( +[^ ]+){4})$"}
+  schedule: "23 */6 * * *"
+  # -- How many backups stay.
+  # @ {type: [integer, "null"], minimum: 1, maximum: 10000}
+  keep: 28
+  # -- `doctor` and an alert report a newest backup that is older. Change it with `schedule`.
+  # @ {type: [integer, "null"], minimum: 1, maximum: 8784}
+  maxAgeHours: 13
+
 hooks:
   # -- Refuse an upgrade while a replica is missing.
   checkReplicas: true

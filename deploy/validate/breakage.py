@@ -123,6 +123,7 @@ BREAKS = {
         lambda o: remove(agent(o)["volumeMounts"], lambda m: m["name"] == "crio"),
     ],
     "the_agent_sees_the_node_at_its_own_paths": [
+        lambda o: o.agent.volumes()["node-file"]["hostPath"].update(type="DirectoryOrCreate"),
         lambda o: mount(agent(o), "netns").pop("mountPropagation"),
         lambda o: mount(agent(o), "containerd").update(mountPropagation="None"),
         lambda o: mount(agent(o), "cni-bin").update(mountPath="/host/opt/cni/bin"),

@@ -2,10 +2,11 @@
 
 import json
 import re
+from collections.abc import Iterator
 
 import chart
 import rules
-from objects import Objects, parse
+from objects import Objects, Workload, parse
 
 HOOK = "helm.sh/hook"
 EVERYTHING = ",".join([
@@ -15,6 +16,11 @@ EVERYTHING = ",".join([
     "server.extraArgs[0]=--min-free-mib=128", "agent.extraArgs[0]=--min-age=7m", "hooks.checkReplicas=false",
     "networkPolicy.enabled=true", "networkPolicy.clientsFrom[0].ipBlock.cidr=10.0.0.0/16",
     "podMonitor.enabled=true", "podMonitor.labels.release=x", "prometheusRule.enabled=true", "grafanaDashboard.enabled=true"])
+ON_CLAIM = "backup.claimName=backups"
+IN_S3 = "backup.s3.url=s3://backups/quorate,backup.s3.secretName=s3,backup.s3.caConfigMap=ca"
+# Where the container runtime of k3s looks for plugins.
+K3S_PLUGINS = {"k3s": "/var/lib/rancher/k3s/data/cni", "k3s-no-flannel": "/opt/cni/bin",
+               "k3s-old": "/var/lib/rancher/k3s/data/current/bin"}
 MORE_RIGHTS = {"containers_have_no_more_rights_than_they_need"}
 # Values to try, with the rules of `rules.py` that do not apply to them.
 VARIANTS = {
@@ -26,8 +32,11 @@ VARIANTS = {
     "agent.uninstall=true": set(),
     "nodes.multusCniDir=/var/lib/multus/": set(),
     "nodes.multusCniDir=/var/lib/cni": set(),
+    ON_CLAIM: set(),
+    f"{IN_S3},nodes.layout=openshift": set(),
+    f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},
     # As after `helm upgrade --reuse-values` from 0.2.0.
-    "nodes.multusCniDir=null": set(),
+    "nodes.multusCniDir=null,backup=null": set(),
     # The agent that answers the probes runs on the default port.
     "agent.port=7702": {"probes_use_existing_paths"},
     "server.spread=false,server.nodeSelector=null": {"replicas_are_on_different_nodes"},
@@ -40,6 +49,8 @@ REFUSED = {
     "nodes.layout=k3": "k3s", "tls.method=helm": "certManager", "image.registry=https://r": "registry",
     "clusterName=a/b": "clusterName", "hooks.checkReplicas=null": "checkReplicas", "server=null": "schema",
     "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
+    f"{ON_CLAIM},{IN_S3}": "choose one", "backup.s3.url=s3://b": "secretName", "backup.s3.url=https://b": "url",
+    "backup.keep=0": "keep", f"{ON_CLAIM},backup.schedule=@daily": "maxAgeHours",
     **{f"{old}=1": new for old, new in chart.read("moved.yaml").items()},
 }
 # Fields that Kubernetes refuses to change.
@@ -75,7 +86,8 @@ def only_jobs_have_rights(objects, facts):
         role = binding["roleRef"]
         if role["name"].startswith("system:openshift:scc:"):
             continue
-        allowed = "quorate-hooks" if events(binding) else "quorate-certificates"
+        of_hook = "quorate-uninstall" if "pre-delete" in events(binding) else "quorate-hooks"
+        allowed = of_hook if events(binding) else "quorate-certificates"
         if [subject["name"] for subject in binding["subjects"]] != [allowed] or not objects.named(role["kind"], role["name"]):
             yield f"{binding['metadata']['name']} must bind a role of the chart to {allowed} alone"
     for role in objects.kind("Role") + objects.kind("ClusterRole"):
@@ -83,7 +95,7 @@ def only_jobs_have_rights(objects, facts):
             if "secrets" in right["resources"] and "resourceNames" not in right and right["verbs"] != ["create"]:
                 yield f"{role['metadata']['name']} has rights on other people's Secrets"
     for workload in (objects.server, objects.agent):
-        if workload.pod["serviceAccountName"] in ("quorate-hooks", "quorate-certificates"):
+        if workload.pod["serviceAccountName"] in ("quorate-hooks", "quorate-uninstall", "quorate-certificates"):
             yield f"{workload} has the account of the jobs"
 
 
@@ -99,6 +111,32 @@ def hooks_can_run_again_and_in_order(objects, facts):
     after = sorted((job for job in objects.kind("Job") if "post-install" in events(job)), key=weight)
     if after and after[-1]["metadata"]["name"] != "quorate-check":
         yield "the last hook is not the one that gets an address"
+
+
+def argo_cd_can_install_and_delete(objects: Objects, facts: object) -> Iterator[str]:
+    for o in objects.all:
+        if "pre-delete" in events(o) and len(events(o)) > 1:
+            yield f"{o['kind']} {o['metadata']['name']} is a hook of pre-delete, so no sync would create it"
+    job = objects.named("Job", "quorate-initialize")
+    timing = [annotations(job).get(f"argocd.argoproj.io/{key}") for key in ("hook", "sync-wave")] if job else None
+    if timing not in (None, ["Sync", "0"]):
+        yield "one node that is not ready keeps the cluster from being initialized"
+
+
+def the_backup_job_can_do_nothing_else(objects: Objects, facts: object) -> Iterator[str]:
+    expected = "QUORATE_BACKUP_MAX_AGE_S" in objects.server.environment("quorate-0")
+    job = next((job for job in jobs(objects) if job.name == "quorate-backup"), None)
+    if expected != bool(job):
+        yield "the replicas must expect backups if a job makes them, and only then"
+    if not job:
+        return
+    secrets = [volume["secret"]["secretName"] for volume in job.volumes().values() if "secret" in volume]
+    if job.pod["automountServiceAccountToken"] or secrets != ["quorate-backup-tls"]:
+        yield f"{job} has an API token, or another certificate than its own"
+    issued = [c["spec"]["uris"] for c in objects.kind("Certificate") if c["spec"]["secretName"] == "quorate-backup-tls"]
+    renewals = [other for other in jobs(objects) if "--backup" in other.container["args"]]
+    if issued != [["quorate://backup/backup"]] and len(renewals) != 2:
+        yield f"the certificate of {job} is not made and renewed"
 
 
 def jobs_are_commands_of_quoratectl(objects, facts):
@@ -142,7 +180,7 @@ def the_last_release_moves_over_with_its_volumes(objects, facts):
 
 
 RULES = [only_jobs_have_rights, hooks_can_run_again_and_in_order, jobs_are_commands_of_quoratectl,
-         pods_get_the_certificates_of_cert_manager]
+         pods_get_the_certificates_of_cert_manager, argo_cd_can_install_and_delete, the_backup_job_can_do_nothing_else]
 
 
 def problems(variants, base, facts):
@@ -160,6 +198,11 @@ def problems(variants, base, facts):
     # Argo CD compares renderings, and knows nothing but the first install.
     if chart.render("", "--is-upgrade").all != variants[""].all:
         yield "the chart gives other objects when it is rendered again"
+    if chart.render(f"{ON_CLAIM},backup.schedule=null,backup.keep=null,backup.maxAgeHours=null").all != variants[ON_CLAIM].all:
+        yield "the templates have other defaults for backups than values.yaml"
+    for layout, folder in K3S_PLUGINS.items():
+        if variants[f"nodes.layout={layout}"].agent.volumes()["cni-bin"]["hostPath"]["path"] != folder:
+            yield f"layout {layout} does not install the plugin in {folder}"
     yield from _embedded(variants[EVERYTHING], facts)
     for values, word in REFUSED.items():
         try:
@@ -193,6 +236,14 @@ BREAKS = [
     (hooks_can_run_again_and_in_order, "", lambda o: annotations(o.kind("Job")[0]).pop(f"{HOOK}-delete-policy")),
     (hooks_can_run_again_and_in_order, "", lambda o: annotations(o.named("ServiceAccount", "quorate-hooks")).clear()),
     (hooks_can_run_again_and_in_order, "", lambda o: o.all.remove(o.named("Job", "quorate-check"))),
+    (argo_cd_can_install_and_delete, "",
+     lambda o: annotations(o.named("Role", "quorate-hooks")).update({HOOK: "pre-install,pre-delete"})),
+    (argo_cd_can_install_and_delete, "",
+     lambda o: annotations(o.named("Job", "quorate-initialize")).pop("argocd.argoproj.io/sync-wave")),
+    (the_backup_job_can_do_nothing_else, ON_CLAIM, lambda o: o.server.container["env"].pop()),
+    (the_backup_job_can_do_nothing_else, ON_CLAIM, lambda o: o.all.remove(o.named("CronJob", "quorate-certificates"))),
+    (the_backup_job_can_do_nothing_else, ON_CLAIM,
+     lambda o: Workload(o.named("CronJob", "quorate-backup")).volumes()["tls"]["secret"].update(secretName="quorate-admin-tls")),
     (jobs_are_commands_of_quoratectl, "", lambda o: jobs(o)[0].container["args"].append("--no-such-flag")),
     (jobs_are_commands_of_quoratectl, "", lambda o: jobs(o)[0].container["securityContext"].update(privileged=True)),
     (pods_get_the_certificates_of_cert_manager, "tls.method=certManager",

@@ -230,7 +230,10 @@ def the_agent_sees_the_node_at_its_own_paths(objects, facts):
         host[mount["mountPath"]] = mount
         if "run" in source["path"].split("/") and mount.get("mountPropagation") != "HostToContainer":
             yield f"{agent}: later mounts under {source['path']} are not visible, since mountPropagation is not HostToContainer"
-        if not source["type"].endswith("OrCreate"):
+        if source["path"].startswith("/etc/cni/") and "type" in source:
+            yield f"{agent}: its pod does not start on Talos, where the kubelet cannot create {source['path']}"
+        # Without a type, the container runtime creates a folder.
+        if "type" in source and not source["type"].endswith("OrCreate"):
             yield f"{agent}: its pod does not start on a node without {source['path']}"
     if "/run/netns" not in host or sum("run" in path.split("/") for path in host) < 2:
         yield f"{agent}: /run/netns or the folder of the container runtime is not mounted"

@@ -45,6 +45,12 @@ manual() {
   bash -euxo pipefail -c "${commands//=registry.example/=}"
 }
 
+# manual_file PAGE NAME: writes the file that a page of docs/operate shows.
+manual_file() {
+  awk -v RS='```' -v mark="test: file $2 " 'is_next { sub(/^yaml\n/, ""); print; exit } { is_next = index($0, mark) }' \
+    "$ROOT/docs/operate/$1" | sed 's|registry.example/||' >"$2"
+}
+
 # create_pod NAME N: creates a pod of the network blue on node N, even if that node is cordoned.
 create_pod() {
   kubectl run "$1" --image busybox:local --overrides \

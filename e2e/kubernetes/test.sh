@@ -42,7 +42,7 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall wrong-image-{helm,kustomize}
+    set -- install life reinstall backups wrong-image-{helm,kustomize}
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption; else not_run=adoption; fi
     ;;
   --quick) set -- install ;;

@@ -53,8 +53,28 @@ imagePullSecrets: {{ toJson . }}
 {{/* The node's files that the plugin uses. */}}
 {{- define "quorate.pluginVolumes" -}}
 - { name: cni-bin, hostPath: { path: {{ (include "quorate.layout" . | fromYaml).cniBinDir | quote }}, type: DirectoryOrCreate } }
-- { name: node-file, hostPath: { path: /etc/cni/net.d/quorate.d, type: DirectoryOrCreate } }
+# No type: the container runtime creates it. On Talos, the kubelet cannot write there.
+- { name: node-file, hostPath: { path: /etc/cni/net.d/quorate.d } }
 - { name: state, hostPath: { path: /var/lib/cni/quorate, type: DirectoryOrCreate } }
 # Nodes of k3d have no machine id. An empty file means the same.
 - { name: machine-id, hostPath: { path: /etc/machine-id, type: FileOrCreate } }
+{{- end }}
+
+{{/* The values under `backup` with their defaults, or nothing without a place. `--reuse-values` can leave any of them out. */}}
+{{- define "quorate.backup" -}}
+{{- $values := .Values.backup | default dict }}
+{{- $s3 := $values.s3 | default dict }}
+{{- if and $values.claimName $s3.url }}{{ fail "backup.claimName and backup.s3.url are both set: choose one" }}{{ end }}
+{{- if ne (empty $s3.url) (empty $s3.secretName) }}{{ fail "backup.s3.url and backup.s3.secretName need each other: set both, or neither" }}{{ end }}
+{{- $daily := regexMatch "^(@(daily|midnight|weekly|monthly|yearly|annually)|[0-9]+ +[0-9]+ .*)$" ($values.schedule | default "") }}
+{{- if and $daily (le (int ($values.maxAgeHours | default 13)) 24) }}
+{{- fail "backup.schedule makes at most one backup a day: set backup.maxAgeHours above the hours between two, such as 25" }}
+{{- end }}
+{{- if or $values.claimName $s3.url -}}
+claimName: {{ $values.claimName | default "" | quote }}
+s3: {{ toJson $s3 }}
+schedule: {{ $values.schedule | default "23 */6 * * *" | quote }}
+keep: {{ $values.keep | default 28 }}
+maxAgeHours: {{ $values.maxAgeHours | default 13 }}
+{{- end }}
 {{- end }}

@@ -9,7 +9,17 @@ annotations:
 
 {{/* The same for the hooks' account and rights. They come first, and are deleted when the hooks have succeeded. */}}
 {{- define "quorate.hookRights" -}}
-{{ include "quorate.hook" (list "pre-install,pre-upgrade,pre-rollback,post-install,post-upgrade,post-rollback,pre-delete" -1) }}
+{{ include "quorate.hook" (list "pre-install,pre-upgrade,pre-rollback,post-install,post-upgrade,post-rollback" -1) }}
+{{- end }}
+
+{{/* The same for the job that checks an uninstall. Argo CD leaves a hook with this event out of every sync. */}}
+{{- define "quorate.uninstallRights" -}}
+{{ include "quorate.hook" (list "pre-delete" -1) }}
+{{- end }}
+
+{{/* The Secrets with certificates that the jobs renew. */}}
+{{- define "quorate.renewed" -}}
+quorate-server-tls, quorate-node-tls, quorate-admin-tls{{ if include "quorate.backup" . }}, quorate-backup-tls{{ end }}
 {{- end }}
 
 {{/* The body of a binding. Takes a list: the root, the kind of role, its name, the account. */}}
@@ -21,21 +31,26 @@ subjects:
 
 {{/* The arguments of the job that makes and renews certificates. */}}
 {{- define "quorate.certificatesArgs" -}}
-certificates --replicas={{ .Values.server.replicas }} --days={{ .Values.tls.days }}
+certificates --replicas={{ .Values.server.replicas }} --days={{ .Values.tls.days }}{{ if include "quorate.backup" . }} --backup{{ end }}
 {{- end }}
 
 {{/*
-The spec of a Job that runs `quoratectl hook`. Takes a dict:
+The spec of a Job that runs `quoratectl hook`, or makes a backup. Takes a dict:
   root      the root
   args      the verb and its flags, separated by spaces
   account   the service account
   wait      seconds for which it tries again
   onNode    true if it runs the node's plugin. It then has the node's network and files, and no API token
+  backup    the values of a backup, in place of `args`. It has no API token either
 */}}
 {{- define "quorate.job" -}}
 {{- $root := .root -}}
+{{- if .backup -}}
+backoffLimit: 2
+{{- else -}}
 # The program tries again by itself, and knows when that is of no use.
 backoffLimit: 0
+{{- end }}
 activeDeadlineSeconds: {{ add .wait 600 }}
 template:
   metadata:
@@ -44,7 +59,7 @@ template:
   spec:
     restartPolicy: Never
     serviceAccountName: {{ .account }}
-    automountServiceAccountToken: {{ not .onNode }}
+    automountServiceAccountToken: {{ not (or .onNode .backup) }}
     enableServiceLinks: false
     {{- include "quorate.placement" $root | nindent 4 }}
     securityContext:
@@ -57,6 +72,9 @@ template:
       runAsNonRoot: true
       runAsUser: 65532
       runAsGroup: 65532
+      {{- if .backup }}
+      fsGroup: 65532
+      {{- end }}
       {{- end }}
     containers:
       - name: job
@@ -66,15 +84,23 @@ template:
           {{- range until (int $root.Values.server.replicas) }}
           - --endpoints=quorate-{{ . }}=quorate-{{ . }}.{{ $root.Release.Namespace }}.svc:7600
           {{- end }}
-          {{- if .onNode }}
+          {{- if or .onNode .backup }}
           - --tls-ca=/etc/quorate/tls/ca.crt
           - --tls-cert=/etc/quorate/tls/tls.crt
           - --tls-key=/etc/quorate/tls/tls.key
           {{- end }}
+          {{- with .backup }}
+          - --timeout=2m
+          - backup
+          - rotate
+          - {{ .s3.url | default "/backups" | quote }}
+          - --keep={{ .keep }}
+          {{- else }}
           - hook
           - --wait={{ .wait }}s
           - --marker-namespace={{ $root.Values.hooks.markerNamespace }}
           {{- splitList " " .args | toYaml | nindent 10 }}
+          {{- end }}
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -95,5 +121,29 @@ template:
     volumes:
       {{- include "quorate.pluginVolumes" $root | nindent 6 }}
       - { name: tls, secret: { secretName: quorate-admin-tls, defaultMode: 0400 } }
+    {{- end }}
+    {{- with .backup }}
+        {{- with .s3.secretName }}
+        envFrom: [{ secretRef: { name: {{ quote . }} } }]
+        {{- end }}
+        {{- if .s3.caConfigMap }}
+        env: [{ name: SSL_CERT_FILE, value: /etc/quorate/s3/ca.crt }]
+        {{- end }}
+        volumeMounts:
+          - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
+          - { name: backups, mountPath: {{ ternary "/tmp" "/backups" (empty .claimName) }} }
+          {{- if .s3.caConfigMap }}
+          - { name: s3-ca, mountPath: /etc/quorate/s3, readOnly: true }
+          {{- end }}
+    volumes:
+      - { name: tls, secret: { secretName: quorate-backup-tls, defaultMode: 0440 } }
+      {{- with .claimName }}
+      - { name: backups, persistentVolumeClaim: { claimName: {{ quote . }} } }
+      {{- else }}
+      - { name: backups, emptyDir: {} }
+      {{- end }}
+      {{- with .s3.caConfigMap }}
+      - { name: s3-ca, configMap: { name: {{ quote . }} } }
+      {{- end }}
     {{- end }}
 {{- end }}

@@ -31,6 +31,7 @@ spec:
   ca: { secretName: quorate-ca }
 {{- end }}
 {{- $holders := dict "quorate-node" "node/*" "quorate-admin" "admin/admin" }}
+{{- if include "quorate.backup" . }}{{ $_ := set $holders "quorate-backup" "backup/backup" }}{{ end }}
 {{- range until (int .Values.server.replicas) }}
 {{- $_ := set $holders (print "quorate-" .) (print "peer/quorate-" .) }}
 {{- end }}

@@ -19,7 +19,7 @@ rules:
   - { apiGroups: [""], resources: [secrets], verbs: [create] }
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [quorate-ca, quorate-server-tls, quorate-node-tls, quorate-admin-tls]
+    resourceNames: [quorate-ca, {{ include "quorate.renewed" . }}]
     verbs: [get, update]
   {{- else }}
   - { apiGroups: [""], resources: [secrets], resourceNames: [quorate-admin-tls], verbs: [get] }

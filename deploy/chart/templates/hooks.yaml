@@ -10,10 +10,10 @@
 {{- /* A rollback is often the repair of a missing replica. It still must not delete a member. */}}
 {{- $hooks = append $hooks (dict "events" "pre-rollback" "args" "prepare --skip-replica-check" "name" "rollback") }}
 {{- if not .Values.agent.uninstall }}
-{{- $hooks = append $hooks (dict "events" $after "args" (print "initialize --cluster=" .Values.clusterName) "wait" $wait) }}
+{{- $hooks = append $hooks (dict "events" $after "args" (print "initialize --cluster=" .Values.clusterName) "wait" $wait "duringSync" true) }}
 {{- $hooks = append $hooks (dict "events" $after "args" "check --plugin=/opt/cni/bin/quorate" "wait" $wait "onNode" true "account" "quorate-agent") }}
 {{- end }}
-{{- $hooks = append $hooks (dict "events" "pre-delete" "args" "uninstall") }}
+{{- $hooks = append $hooks (dict "events" "pre-delete" "args" "uninstall" "account" "quorate-uninstall") }}
 {{- range $weight, $hook := $hooks }}
 ---
 apiVersion: batch/v1
@@ -21,6 +21,11 @@ kind: Job
 metadata:
   {{- include "quorate.metadata" (list $ (print "quorate-" (.name | default (splitList " " .args | first))) "job") | nindent 2 }}
   {{- include "quorate.hook" (list .events $weight) | nindent 2 }}
+    {{- if .duringSync }}
+    # Argo CD begins a later wave or phase only when every agent is ready, also those of nodes that are down.
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/sync-wave: "0"
+    {{- end }}
 spec:
   {{- include "quorate.job" (set (merge $hook (dict "account" "quorate-hooks" "wait" 20)) "root" $) | nindent 2 }}
 {{- end }}

@@ -27,7 +27,7 @@ rules:
   - { apiGroups: [""], resources: [secrets], resourceNames: [quorate-ca], verbs: [get] }
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [quorate-server-tls, quorate-node-tls, quorate-admin-tls]
+    resourceNames: [{{ include "quorate.renewed" . }}]
     verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

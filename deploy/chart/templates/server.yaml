@@ -97,6 +97,10 @@ spec:
             # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
             - name: QUORATE_STOP_WAIT_S
               value: {{ .Values.server.stopWaitSeconds | quote }}
+            {{- with include "quorate.backup" . | fromYaml }}
+            - name: QUORATE_BACKUP_MAX_AGE_S
+              value: {{ mul .maxAgeHours 3600 | quote }}
+            {{- end }}
           ports:
             - { name: grpc, containerPort: 7600 }
             - { name: http, containerPort: 7601 }

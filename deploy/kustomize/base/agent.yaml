@@ -113,7 +113,8 @@ spec:
             - { name: crio, mountPath: /run/crio, readOnly: true, mountPropagation: HostToContainer }
       volumes:
         - { name: cni-bin, hostPath: { path: "/opt/cni/bin", type: DirectoryOrCreate } }
-        - { name: node-file, hostPath: { path: /etc/cni/net.d/quorate.d, type: DirectoryOrCreate } }
+        # No type: the container runtime creates it. On Talos, the kubelet cannot write there.
+        - { name: node-file, hostPath: { path: /etc/cni/net.d/quorate.d } }
         - { name: state, hostPath: { path: /var/lib/cni/quorate, type: DirectoryOrCreate } }
         # Nodes of k3d have no machine id. An empty file means the same.
         - { name: machine-id, hostPath: { path: /etc/machine-id, type: FileOrCreate } }

@@ -24,7 +24,7 @@ build_image() {
 }
 
 build_images() {
-  build_image server "$(rocksdb_package "$BIN/quorate-server")" \
+  build_image server "ca-certificates,$(rocksdb_package "$BIN/quorate-server")" \
     '{"User": "65532:65532", "ExposedPorts": {"7600/tcp": {}, "7601/tcp": {}}}' quorate-server quoratectl
   build_image agent '' '{}' quorate-agent quorate
   grep -q "^FROM debian:$(os_release / VERSION_ID)-slim " deploy/Dockerfile ||
