@@ -73,15 +73,23 @@ impl Guests {
         guest.had.entry(address).or_default();
     }
 
+    /// `in_recovery` is what the pod keeps, if its ADD met a recovery. The cluster may then have known only one of the
+    /// other launcher pods, so the pod must keep only what all of them have.
     pub(super) fn launcher_starts(
         &mut self,
         (vm, pod): (&str, &Attachment),
         has: &BTreeSet<IpAddr>,
         (began, at): (Moment, Moment),
+        in_recovery: Option<&BTreeSet<IpAddr>>,
     ) {
         let guest = self.running.entry(vm.to_owned()).or_default();
         let earlier = guest.had.iter().filter(|(_, since)| **since <= began);
-        let ledger = earlier.map(|(address, _)| address).chain(has).copied().collect();
+        let is_passed = |address: &&IpAddr| {
+            let all_have = || guest.launchers.values().all(|ledger| ledger.contains(address));
+            in_recovery.is_none_or(|kept| kept.contains(address) || all_have())
+        };
+        let ledger =
+            earlier.map(|(address, _)| address).filter(is_passed).chain(has).copied().collect();
         guest.launchers.insert(pod.clone(), ledger);
         for address in has {
             guest.had.entry(*address).or_insert(at);

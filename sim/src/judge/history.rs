@@ -144,13 +144,7 @@ impl RunHistory {
                     self.pod_gets(attachment, *address, false);
                 }
                 self.up.insert(attachment.clone(), (event.at, addresses.clone()));
-                if let Some(Identity::Vm(vm)) = self.identities.get(attachment)
-                    && self.keeps_promises
-                {
-                    let began = self.adds_of(attachment).map(|call| call.began).min();
-                    let times = (began.unwrap_or_default(), event.at);
-                    self.guests.launcher_starts((vm, attachment), addresses, times);
-                }
+                self.launcher_starts(attachment, addresses, event.at);
             }
             RunEvent::ForeignUp { attachment, address, identity } => {
                 self.identities.extend(identity.clone().map(|name| (attachment.clone(), name)));
@@ -204,6 +198,17 @@ impl RunHistory {
         self.outage = Some(Outage::new(all.collect()));
     }
 
+    fn launcher_starts(&mut self, pod: &Attachment, addresses: &BTreeSet<IpAddr>, at: Moment) {
+        if let Some(Identity::Vm(vm)) = self.identities.get(pod)
+            && self.keeps_promises
+        {
+            let began = self.adds_of(pod).map(|call| call.began).min().unwrap_or_default();
+            let kept = (!self.is_whole_since(began))
+                .then(|| self.kept.get(pod).cloned().unwrap_or_default());
+            self.guests.launcher_starts((vm, pod), addresses, (began, at), kept.as_ref());
+        }
+    }
+
     fn launcher_keeps(
         &mut self,
         attachment: &Attachment,
@@ -219,7 +224,7 @@ impl RunHistory {
             && self.keeps_promises
         {
             let has = addresses - &self.of_skipped;
-            self.guests.launcher_starts((&vm, attachment), &has, (at, at));
+            self.guests.launcher_starts((&vm, attachment), &has, (at, at), None);
         }
     }
 
