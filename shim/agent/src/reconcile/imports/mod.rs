@@ -122,12 +122,17 @@ impl Reconciler {
             let problem = problem.or_else(|| self.uncached(listed, &containers));
             return Ok(Imports { kept: left.kept, checked: None, problem });
         };
+        // The runtime's listing is newer than this revision only.
+        let compared = listed.header.revision.filter(|_| has_handovers && listed.is_complete);
         if !left.confirmations.is_empty() {
             if let Err(error) = cluster::confirm(session, &left.confirmations).await {
                 problem = Some(error.to_string());
             }
-            // ADDs that came after the listing are kept as young.
-            listed.allocations = cluster::list(session, &here.node).await?.allocations;
+            // ADDs that came after the listing are kept as young. An upgrade or a recovery may have
+            // come too, and the ledger must name the cluster that has confirmed.
+            let was_recovering = listed.is_recovering;
+            *listed = cluster::list(session, &here.node).await?;
+            listed.is_recovering |= was_recovering;
         }
         match record(session, listed, &containers, ledger) {
             Ok(()) => forget_replaced(session, stamp, &left.confirmations, listed, ledger),
@@ -153,7 +158,7 @@ impl Reconciler {
         let is_done =
             unconfirmed.is_empty() && problem.is_none() && !is_blind && listed.is_complete;
         self.unconfirmed = unconfirmed;
-        let checked = listed.header.revision.filter(|_| is_done && has_handovers);
+        let checked = compared.filter(|_| is_done);
         Ok(Imports { kept: left.kept, checked, problem: problem.or(uncached) })
     }
 

@@ -25,6 +25,7 @@ struct Shared {
     /// Answers for the addresses that begin with a text. The last one that fits counts.
     service: Mutex<Vec<(String, v1::Service)>>,
     recovering: Mutex<bool>,
+    version: Mutex<u32>,
     collected: Mutex<Vec<v1::CollectRequest>>,
     reports: Mutex<Vec<v1::ReportRequest>>,
     /// Differences for the next reports, one answer each. Then none.
@@ -64,6 +65,12 @@ impl Cluster {
     /// Gives this answer for foreign addresses that begin with a text.
     pub(crate) fn serve(&self, beginning: &str, service: v1::Service) {
         self.shared.service.lock().unwrap().push((beginning.into(), service));
+    }
+
+    /// A function that sets the cluster version.
+    pub(crate) fn upgrader(&self) -> impl Fn(u32) + Send + use<> {
+        let shared = Arc::clone(&self.shared);
+        move |version| *shared.version.lock().unwrap() = version
     }
 
     /// From now on wants foreign addresses in reports.
@@ -170,7 +177,8 @@ impl Shared {
         all.retain(|held| held.attachment.as_ref().unwrap().node == request.node);
         let (allocations, next_page_token) = page(&all, &request.page_token);
         let revision = Some(v1::Revision { index: 9, position: 0 });
-        let header = Some(v1::Header { revision, ..Default::default() });
+        let cluster_version = *self.version.lock().unwrap();
+        let header = Some(v1::Header { revision, cluster_version, ..Default::default() });
         let handovers = self.handovers.lock().unwrap().clone();
         let known = self.service.lock().unwrap();
         let service = |one: &v1::ForeignAddress| {
