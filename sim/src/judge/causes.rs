@@ -34,24 +34,23 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
     let is_outdated = history.replugged.contains(&owned.owner)
         && has_now.is_some_and(|has| !has.contains(&change.address));
     is_outdated
-        || (survived || may_keep_a_survivors_address(history, &owned.owner)) && has_now.is_none()
+        || (survived || may_have_a_survivors_address(history, &owned.owner)) && has_now.is_none()
 }
 
-/// Could a backup have a launcher pod with a kept address that another pod has got since? The claim of that pod ends
-/// the whole allocation.
-fn may_keep_a_survivors_address(history: &RunHistory, launcher: &Attachment) -> bool {
-    let is_in_backup = history.adds_of(launcher).any(|call| call.began < history.cluster_began);
-    let of_vm = || {
-        history.namesakes_of(launcher).into_iter().filter(|one| history.may_share(one, launcher))
-    };
+/// Could a backup have this owner with an address, its own or one that it keeps for a guest, that another pod has got
+/// since? The claim of that pod ends the whole allocation.
+fn may_have_a_survivors_address(history: &RunHistory, owner: &Attachment) -> bool {
+    let is_in_backup = history.adds_of(owner).any(|call| call.began < history.cluster_began);
+    let of_vm =
+        || history.namesakes_of(owner).into_iter().filter(|one| history.may_share(one, owner));
     let had = |address: &IpAddr| {
-        let mut adds = of_vm().flat_map(|one| history.adds_of(one));
-        history.kept.get(launcher).is_some_and(|kept| kept.contains(address))
+        let mut adds = of_vm().chain([owner]).flat_map(|one| history.adds_of(one));
+        history.kept.get(owner).is_some_and(|kept| kept.contains(address))
             || adds.any(|call| {
                 matches!(call.answer(), Some(Answer::Allocated { addresses, .. }) if addresses.contains(address))
             })
     };
-    let mut others = history.survivors.iter().filter(|(one, _)| !history.may_share(one, launcher));
+    let mut others = history.survivors.iter().filter(|(one, _)| !history.may_share(one, owner));
     is_in_backup
         && others.any(|(one, has)| history.kept.get(one).into_iter().flatten().chain(has).any(had))
 }

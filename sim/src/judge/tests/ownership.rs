@@ -154,6 +154,25 @@ fn a_container_that_survives_a_lost_cluster_keeps_its_address() {
 }
 
 #[test]
+fn the_claim_of_one_address_ends_a_whole_allocation_of_the_backup() {
+    let (old, survivor) = (container("old"), container("survivor"));
+    let recovered = |reused: u8| {
+        let mut run = ScriptedRun::new();
+        let addresses = vec![ip(10), ip(11)];
+        let answer = Answer::Allocated { addresses, revision: revision(3), fresh: true };
+        run.call(add_from(&old, "", 1, &["pods", "pods"]), answer);
+        run.del(&old, 2, &[10, 11], 4);
+        run.add_and_up(&survivor, 3, reused, 5);
+        run.record(RunEvent::AllDisksLost);
+        run.list(&[(10, &old), (11, &old)], 3);
+        run.list(&[(reused, &survivor)], 6);
+        run
+    };
+    recovered(10).is_fine();
+    recovered(12).breaks("G9", "no request had released it");
+}
+
+#[test]
 fn a_running_container_owns_its_address_after_a_recovery() {
     let survivor = container("a");
     let recovered = |rows: &[(u8, &Attachment)]| {
