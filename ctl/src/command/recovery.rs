@@ -88,6 +88,7 @@ async fn read(session: &Session) -> Result<Recovery> {
 }
 
 /// Asks the leader: a replica that is joining does not know it yet.
+#[cfg(feature = "kubernetes")]
 pub(super) async fn is_recovering(session: &Session) -> Result<bool> {
     Ok(standing(session).await?.0)
 }
