@@ -139,6 +139,18 @@ impl Guests {
         }
     }
 
+    /// A backup may keep for this machine what it has given up since. Other machines then lose those addresses, unless
+    /// they are their first ones, which the guests use.
+    pub(super) fn backup_may_keep(&mut self, keeper: &str) {
+        for (_, Guest { had, .. }) in self.running.iter_mut().filter(|(vm, _)| *vm != keeper) {
+            let first = had.values().min().copied();
+            had.retain(|address, since| {
+                Some(*since) == first
+                    || !self.users.get(address).is_some_and(|vms| vms.contains(keeper))
+            });
+        }
+    }
+
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
     pub(super) fn cluster_is_lost(&mut self) {
         for guest in self.running.values_mut() {

@@ -340,6 +340,10 @@ impl RunHistory {
         };
         self.range.cluster_is_lost();
         self.guests.cluster_is_lost();
+        let replugged = self.replugged.iter().filter(|pod| self.up.contains_key(pod));
+        for vm in replugged.filter_map(|pod| self.vm_of(pod)).collect::<Vec<_>>() {
+            self.guests.backup_may_keep(&vm);
+        }
         let next = RunHistory {
             range: self.range.clone(),
             guests: self.guests.clone(),

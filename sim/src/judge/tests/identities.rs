@@ -92,6 +92,30 @@ fn the_address_of_a_guest_is_safe_until_its_last_launcher_pod_ends() {
 }
 
 #[test]
+fn a_backup_can_take_a_spare_address_for_another_machine_but_not_that_of_a_guest() {
+    let (web, other) = (Identity::Vm("web".into()), Identity::Vm("other".into()));
+    let loses_101 = |is_replugged, [guest, spare]: [u8; 2]| {
+        let mut run = ScriptedRun::new();
+        run.leader_holds(3, RangeService::Unserved, false);
+        start_in(&mut run, ("a", &other), false, 101, 3);
+        run.down(&container("a"));
+        start_in(&mut run, (if is_replugged { "a" } else { "b" }, &other), false, 110, 5);
+        start_in(&mut run, ("c", &web), false, guest, 6);
+        start_in(&mut run, ("d", &web), false, spare, 7);
+        start_in(&mut run, ("e", &web), false, 103, 8);
+        run.down(&container("c"));
+        run.down(&container("d"));
+        run.record(RunEvent::AllDisksLost);
+        run.leader_holds(3, RangeService::Unserved, false);
+        run.up(&container("f"), &[101]);
+        run.findings().iter().any(|one| one.guarantee == "G14")
+    };
+    assert!(!loses_101(true, [102, 101]));
+    assert!(loses_101(false, [102, 101]));
+    assert!(loses_101(true, [101, 102]));
+}
+
+#[test]
 fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher_pods() {
     let launcher = |run: &mut ScriptedRun, name, address| {
         let (attachment, identity) = (container(name), Some(Identity::Vm("web".into())));
