@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -214,10 +215,20 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
 /// openraft (0.10.0-alpha.37) checks its vote first, and reads the commit index afterwards. If its thread stalls in
 /// between until this replica leads again, the request has the old vote with the new commit index, and a follower could
 /// apply entries of the old term that were replaced. Here the vote is read after the commit index.
+///
+/// It is also read before each poll. A stream that wakes up late would find the log of the new leader, and fail one of
+/// openraft's debug assertions if that is shorter than what it has sent.
 fn until_superseded<RT: Runtime>(
-    requests: impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin,
-    stored: impl Fn() -> Option<Vote>,
+    mut requests: impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin,
+    stored: impl Fn() -> Option<Vote> + Clone,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin {
+    let (before, began) = (stored.clone(), stored().map(|vote| vote.leader_id.term));
+    let requests = futures::stream::poll_fn(move |context| {
+        if before().map(|vote| vote.leader_id.term) > began {
+            return Poll::Ready(None);
+        }
+        requests.poll_next_unpin(context)
+    });
     requests.take_while(move |request| {
         let term = request.vote.leader_id.term;
         std::future::ready(stored().is_none_or(|vote| vote.leader_id.term <= term))
