@@ -60,9 +60,10 @@ impl FileContent {
 }
 
 fn put(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
-    let end = offset + bytes.len();
-    if !bytes.is_empty() && content.len() < end {
-        content.resize(end, 0);
+    if bytes.is_empty() {
+        return;
     }
-    content[offset.min(end)..end].copy_from_slice(bytes);
+    let end = offset + bytes.len();
+    content.resize(content.len().max(end), 0);
+    content[offset..end].copy_from_slice(bytes);
 }
