@@ -24,6 +24,8 @@ pub(super) struct Guests {
     running: BTreeMap<String, Guest>,
     /// The machines that have ever had an address.
     users: BTreeMap<IpAddr, BTreeSet<String>>,
+    /// The addresses that the first launcher pod of each machine got from Quorate, and that its guest uses.
+    first: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The addresses that whereabouts has given to a machine.
     foreign: BTreeSet<IpAddr>,
 }
@@ -42,6 +44,13 @@ impl Guests {
     pub(super) fn vm_gets(&mut self, vm: &str, address: IpAddr, is_foreign: bool) {
         self.users.entry(address).or_default().insert(vm.to_owned());
         self.foreign.extend(is_foreign.then_some(address));
+    }
+
+    /// Before [`Guests::launcher_starts`] for a new pod: notes its addresses if its machine has had none.
+    pub(super) fn note_if_first(&mut self, vm: &str, has: &BTreeSet<IpAddr>) {
+        if self.running.get(vm).is_none_or(|guest| guest.had.is_empty()) {
+            self.first.insert(vm.to_owned(), has.clone());
+        }
     }
 
     /// Whether whereabouts has given an address to a machine.
@@ -142,10 +151,9 @@ impl Guests {
     /// A backup may keep for this machine what it has given up since. Other machines then lose those addresses, unless
     /// they are their first ones, which the guests use.
     pub(super) fn backup_may_keep(&mut self, keeper: &str) {
-        for (_, Guest { had, .. }) in self.running.iter_mut().filter(|(vm, _)| *vm != keeper) {
-            let first = had.values().min().copied();
-            had.retain(|address, since| {
-                Some(*since) == first
+        for (vm, Guest { had, .. }) in self.running.iter_mut().filter(|(vm, _)| *vm != keeper) {
+            had.retain(|address, _| {
+                self.first.get(vm).is_some_and(|first| first.contains(address))
                     || !self.users.get(address).is_some_and(|vms| vms.contains(keeper))
             });
         }

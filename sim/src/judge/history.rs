@@ -205,6 +205,7 @@ impl RunHistory {
             let began = self.adds_of(pod).map(|call| call.began).min().unwrap_or_default();
             let kept = (!self.is_whole_since(began))
                 .then(|| self.kept.get(pod).cloned().unwrap_or_default());
+            self.guests.note_if_first(vm, addresses);
             self.guests.launcher_starts((vm, pod), addresses, (began, at), kept.as_ref());
         }
     }
