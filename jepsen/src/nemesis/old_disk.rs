@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::process::tail;
 use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
 
@@ -17,6 +18,10 @@ use crate::lab::rules::Rules;
 use crate::lab::world::World;
 
 const NAME: &str = "old-disk";
+/// Exit code of a replica that could not start.
+const NOT_STARTED: i32 = 1;
+/// Part of each message with which a replica refuses such a disk.
+const REFUSAL: &str = "an older copy of the volume";
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
@@ -111,7 +116,10 @@ impl Fault for OldDisk {
             .await?;
             let text = match stopped {
                 Some(status) => {
-                    ensure!(status.code() == Some(STOPPED), "{name} ended: {status}");
+                    // If the leader is back before the replica is up, the replica does not even start.
+                    let is_expected = matches!(status.code(), Some(STOPPED | NOT_STARTED));
+                    let log = tail(world.cluster.log(old), 5);
+                    ensure!(is_expected && log.contains(REFUSAL), "{name} ended: {status}: {log}");
                     // As its last message advises.
                     world.cluster.wipe(old)?;
                     format!("{name} stopped with an old disk, and rejoined with an empty one")
