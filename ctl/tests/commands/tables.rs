@@ -1,4 +1,4 @@
-//! `apply` with reservations in CSV.
+//! `apply` with reservations as other tools write them.
 
 use serde_json::Value;
 
@@ -35,6 +35,18 @@ async fn tables_of_all_tools_mean_the_same_as_yaml() {
          10.0.0.8/24,10.0.0.15/24,8,\r",
     ] {
         assert_eq!(sent(file).await, expected, "{file}");
+    }
+}
+
+#[tokio::test]
+async fn yaml_that_only_libyaml_allows_means_the_same() {
+    for file in [
+        "version: 1\nreservations:\n  [\n\t{address: 10.0.0.5,\n\tnote: 12}\n\t]\n",
+        "version: 1\nreservations:\n- address: \"10.0.0.5\"#printer\n  note: 12\n",
+        // PyYAML writes this if it is told to quote everything.
+        "\"version\": !!int \"1\"\n\"reservations\":\n- \"address\": \"10.0.0.5\"\n  \"note\": !!int \"12\"\n",
+    ] {
+        assert_eq!(sent(file).await, ["|10.0.0.5|10.0.0.5||12"], "{file}");
     }
 }
 

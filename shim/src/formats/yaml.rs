@@ -1,9 +1,11 @@
 //! Reads and writes YAML. The reader takes JSON too, and keeps no more of a document than its caller does.
 
+mod repair;
+
 use std::io::Read;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_saphyr::budget::BudgetBreach;
 use serde_saphyr::{
@@ -88,18 +90,29 @@ fn options(scalar_bytes: usize, aliases: usize) -> Options {
     }
 }
 
-fn options_for(text: &str) -> Options {
-    options(text.len().saturating_add(MAX_REPEATED), usize::MAX)
+/// Reads all documents. What only libyaml would take is repaired, and read again.
+fn read<T: DeserializeOwned, C: Default + Extend<T>>(
+    text: &str,
+    duplicate_keys: DuplicateKeyPolicy,
+) -> Result<C, Error> {
+    use serde_saphyr::Error::{ExternalMessage, TaggedScalarCannotDeserializeIntoString};
+    let mut options = options(text.len().saturating_add(MAX_REPEATED), usize::MAX);
+    options.duplicate_keys = duplicate_keys;
+    let read = |text: &str| serde_saphyr::from_str_multiple_with_options(text, options.clone());
+    match read(text) {
+        Err(ExternalMessage { .. } | TaggedScalarCannotDeserializeIntoString { .. }) => {
+            Ok(read(&repair::repaired(text))?)
+        }
+        result => Ok(result?),
+    }
 }
 
 /// Collects the documents of a text that are not empty.
 ///
 /// # Errors
 /// At the first mistake. A key that occurs twice is one.
-pub fn documents<'a, T: Deserialize<'a>, C: Default + Extend<T>>(
-    text: &'a str,
-) -> Result<C, Error> {
-    Ok(serde_saphyr::from_str_multiple_with_options(text, options_for(text))?)
+pub fn documents<T: DeserializeOwned, C: Default + Extend<T>>(text: &str) -> Result<C, Error> {
+    read(text, DuplicateKeyPolicy::Error)
 }
 
 /// The same for documents of any kind. If a key occurs twice, the later one counts, as in JSON.
@@ -107,9 +120,7 @@ pub fn documents<'a, T: Deserialize<'a>, C: Default + Extend<T>>(
 /// # Errors
 /// If the text is not YAML.
 pub fn values(text: &str) -> Result<Vec<Value>, Error> {
-    let mut options = options_for(text);
-    options.duplicate_keys = DuplicateKeyPolicy::LastWins;
-    Ok(serde_saphyr::from_str_multiple_with_options(text, options)?)
+    read(text, DuplicateKeyPolicy::LastWins)
 }
 
 /// The documents of a text that is too large to be held in memory. It must not have aliases.

@@ -1,0 +1,167 @@
+//! Rewrites what libyaml allows and YAML 1.2 does not. Most tools read with libyaml or a port of it, as `kubectl` and our
+//! releases up to 0.2.0 do, so people have such files.
+//!
+//! The same characters can be part of a value, and only a parser can tell. So all changes are first made in a copy, and
+//! the tokens of that copy show which of them to keep.
+
+use std::ops::Range;
+
+use serde_saphyr::granit_parser::{ScalarStyle, Scanner, StrInput, TokenType};
+
+/// Something that libyaml allows.
+#[derive(Clone, Copy)]
+enum Liberty {
+    /// A tab as indentation. It is allowed only inside brackets.
+    Tab,
+    /// A comment without a blank before it: `"a"#note`.
+    Comment,
+    /// A line break of YAML 1.1, such as U+2028.
+    LineBreak,
+    /// A number or a boolean with its tag, where a text is expected: `!!int "12"`.
+    Tag,
+}
+
+struct Change<'a> {
+    liberty: Liberty,
+    bytes: Range<usize>,
+    replacement: &'a str,
+}
+
+/// The text in YAML 1.2, with the same values on the same lines.
+pub(super) fn repaired(text: &str) -> String {
+    let copy = changed(text, changes(text));
+    let tokens = Scanner::new(StrInput::new(&copy)).map_while(Result::ok).filter_map(|token| {
+        let (span, kind) = token.into_parts();
+        Some((span.byte_range()?, kind))
+    });
+    let mut tokens = tokens.peekable();
+    let (mut added, mut removed, mut brackets) = (0, 0, 0_usize);
+    let mut last_value = (0, false);
+    let kept = changes(text).filter(|change| {
+        let at = change.bytes.start + added - removed;
+        added += change.replacement.len();
+        removed += change.bytes.len();
+        while let Some((bytes, kind)) = tokens.next_if(|(bytes, _)| bytes.start < at) {
+            match kind {
+                TokenType::FlowSequenceStart | TokenType::FlowMappingStart => brackets += 1,
+                TokenType::FlowSequenceEnd | TokenType::FlowMappingEnd => {
+                    brackets = brackets.saturating_sub(1);
+                }
+                TokenType::Scalar(style, _) => {
+                    last_value = (bytes.end, style == ScalarStyle::Plain)
+                }
+                _ => {}
+            }
+        }
+        let (end, is_plain) = last_value;
+        match change.liberty {
+            Liberty::Tab => brackets > 0,
+            // Without quotes, `a,#b` is one value.
+            Liberty::Comment if is_plain => at > end,
+            Liberty::Comment | Liberty::LineBreak | Liberty::Tag => at >= end,
+        }
+    });
+    changed(text, kept)
+}
+
+/// Each place that may need a change, in order.
+fn changes(text: &str) -> impl Iterator<Item = Change<'_>> {
+    let mut is_indentation = true;
+    text.char_indices().filter_map(move |(at, character)| {
+        let (before, rest) = text.split_at(at);
+        let was_indentation = is_indentation;
+        is_indentation = character == '\n' || was_indentation && matches!(character, ' ' | '\t');
+        let (liberty, length, replacement) = match character {
+            '\t' if was_indentation => (Liberty::Tab, 1, " "),
+            '#' if ends_with_punctuation(before) => (Liberty::Comment, 0, " "),
+            '\u{85}' | '\u{2028}' | '\u{2029}' => (Liberty::LineBreak, character.len_utf8(), "\n"),
+            '!' => tagged(rest).map(|(length, word)| (Liberty::Tag, length, word))?,
+            _ => return None,
+        };
+        Some(Change { liberty, bytes: at..at + length, replacement })
+    })
+}
+
+/// Whether a quote, a bracket, a comma or the header of a block such as `|-` comes last.
+fn ends_with_punctuation(text: &str) -> bool {
+    let header = text.strip_suffix(['-', '+']).unwrap_or(text);
+    text.ends_with(['"', '\'', '[', ']', '{', '}', ',']) || header.ends_with(['|', '>'])
+}
+
+/// If the text begins like `!!int "12"`: the length of that part, and `12`.
+fn tagged(text: &str) -> Option<(usize, &str)> {
+    let value = ["!!int ", "!!float ", "!!bool "].iter().find_map(|tag| text.strip_prefix(tag))?;
+    let quote = ["\"", "'"].into_iter().find(|quote| value.starts_with(quote)).unwrap_or_default();
+    let value = value.strip_prefix(quote)?;
+    let rest =
+        value.trim_start_matches(|it: char| it.is_ascii_alphanumeric() || ".+-".contains(it));
+    let word = value.strip_suffix(rest).filter(|word| !word.is_empty())?;
+    Some((text.len() - rest.strip_prefix(quote)?.len(), word))
+}
+
+fn changed<'a>(text: &str, changes: impl Iterator<Item = Change<'a>>) -> String {
+    let (mut result, mut copied) = (String::with_capacity(text.len()), 0);
+    for Change { bytes, replacement, .. } in changes {
+        result.push_str(&text[copied..bytes.start]);
+        result.push_str(replacement);
+        copied = bytes.end;
+    }
+    result + &text[copied..]
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize as _;
+    use serde_json::Value;
+
+    use super::super::values;
+
+    /// What libyaml reads.
+    fn expected(text: &str) -> Option<Vec<Value>> {
+        let documents = serde_norway::Deserializer::from_str(text);
+        documents.map(|document| Value::deserialize(document).ok()).collect()
+    }
+
+    #[test]
+    fn what_libyaml_takes_has_the_same_values() {
+        for text in [
+            "a:\n  b: [\n\t1,\n\t\t{c: d,\n \te: f},\n\t]\n",
+            "a: \"b\"#c\nd: [e,#f\n  'g'#h\n  ]#i\nj: |-#k\n  l\n",
+            "a: \"b\"\u{2028}c: [d]\u{85}e: 'f'\u{2029}",
+            "!!int \"1\": [!!bool 'true', !!float \"1.5\"]\n",
+        ] {
+            assert_eq!(values(text).unwrap(), expected(text).unwrap(), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_repair_changes_no_value() {
+        let text = "é: [\n\tü]#\nplain: a,#b\nsingle: 'a,#b \"#c !!int \"1\"'\ndouble: \"[#]\"#\n\
+                    block: |\n  {\n  \t\"a\"#b !!int 1\n  }\nlast: a !!int \"1\"\n";
+        assert_eq!(values(text).unwrap(), expected(text).unwrap());
+    }
+
+    /// Tries a tab and a comment at each place.
+    #[test]
+    fn tabs_and_comments_are_taken_wherever_libyaml_takes_them() {
+        let text = "a:\n- b: \"c\"\n  d: [e, 'f',\n    {g: h i}]\n  j: |\n    k\n    l\n  m: \"n\n    o\"\n";
+        let mut taken = 0;
+        for (before, after) in (1..=text.len()).map(|at| text.split_at(at)) {
+            for added in ["\t", "\n\t", "\r\n \t", "#", "#x\n"] {
+                let text = [before, added, after].concat();
+                let Some(expected) = expected(&text).filter(|_| text.ends_with('\n')) else {
+                    continue;
+                };
+                assert_eq!(values(&text).ok(), Some(expected), "{text:?}");
+                taken += 1;
+            }
+        }
+        assert!(taken > 100, "{taken}");
+    }
+
+    #[test]
+    fn a_later_mistake_has_its_own_line() {
+        let error = values("a: [\n\tb]\nc: \"d\"#e\nf:\n\tg: h\n").unwrap_err();
+        assert_eq!(error.place.map(|(line, _)| line), Some(5), "{error}");
+    }
+}
