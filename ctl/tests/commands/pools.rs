@@ -182,6 +182,8 @@ async fn a_mistake_in_a_file_is_named_with_its_line() {
         "[".repeat(100_000),
         pool("  gatway: 10.0.0.1"),
         pool("\tname: a"),
+        pool("  exclude: [10.0.0.1,\n\t10.0.0.7/28]"),
+        "\tversion: 1\n\tcidr: 10.0.0.0/24\n\texclude: [10.0.0.1, 10.0.0.2, 10.0.0.3]\n".into(),
         pool("  exclude: [10.0.0.7/28]"),
         pool("  coolDown: 30"),
         pool("  cooling: 5m"),

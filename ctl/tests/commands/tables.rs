@@ -51,6 +51,25 @@ async fn yaml_that_only_libyaml_allows_means_the_same() {
 }
 
 #[tokio::test]
+async fn a_date_with_its_tag_is_a_note() {
+    let file = "version: 1\nreservations:\n- first: 10.0.0.5\n  note: !!timestamp \"2024-01-02\"\n";
+    assert_eq!(sent(file).await, ["|10.0.0.5|10.0.0.5||2024-01-02"]);
+}
+
+#[tokio::test]
+async fn an_address_on_a_line_of_its_own_does_not_make_yaml_a_table() {
+    for file in [
+        "\"version\": 1\n\"pools\":\n- \"cidr\":\n    \"10.0.0.0/24\"\n",
+        "'pools' :\n- 'cidr': |-\n    10.0.0.0/24\n'version': 1\n",
+        "--- {version: 1, cidr:\n  10.0.0.0/24\n}\n",
+        "exclude: [\n  10.0.0.7/32,\n]\ncidr: 10.0.0.0/24\nversion: 1\n",
+        "gateway:\n  10.0.0.1\ncidr: 10.0.0.0/24\nversion: 1\n",
+    ] {
+        assert_eq!(sent(file).await, [""; 0], "{file}");
+    }
+}
+
+#[tokio::test]
 async fn the_lists_of_quoratectl_are_read_back() {
     let csv = "space,range,for,note\nlab,fd00::1-fd00::2,shop/db-0,'=a;'+b\n";
     assert_eq!(sent(csv).await, ["lab|fd00::1|fd00::2|shop/db-0|=a;+b"]);

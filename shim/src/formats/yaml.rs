@@ -12,6 +12,7 @@ use serde_saphyr::{
     DuplicateKeyPolicy, MessageFormatter as _, NonFiniteFloatPolicy, Options, UserMessageFormatter,
 };
 
+pub use repair::repaired;
 pub use serde_saphyr::SerializeError as WriteError;
 
 /// Most lists and mappings inside each other. The objects of Kubernetes have about twenty.
@@ -99,9 +100,15 @@ fn read<T: DeserializeOwned, C: Default + Extend<T>>(
     let mut options = options(text.len().saturating_add(MAX_REPEATED), usize::MAX);
     options.duplicate_keys = duplicate_keys;
     let read = |text: &str| serde_saphyr::from_str_multiple_with_options(text, options.clone());
+    // These can change a value without an error.
+    if text.contains(repair::OLD_LINE_BREAKS)
+        && let Ok(all) = read(&repaired(text))
+    {
+        return Ok(all);
+    }
     match read(text) {
         Err(ExternalMessage { .. } | TaggedScalarCannotDeserializeIntoString { .. }) => {
-            Ok(read(&repair::repaired(text))?)
+            Ok(read(&repaired(text))?)
         }
         result => Ok(result?),
     }
@@ -154,8 +161,20 @@ mod tests {
             assert_eq!(written, format!("note: \"{text}\"\n"));
         }
         let long = "word ".repeat(100) + "end";
-        for text in ["", " a", "a\n", "\n a\n\nb \n\n", "a: b", "- a", "\u{1b}[2J", "\u{85}", &long]
-        {
+        for text in [
+            "",
+            " a",
+            "a\n",
+            "\n a\n\nb \n\n",
+            "a: b",
+            "- a",
+            "\u{1b}[2J",
+            "\u{85}",
+            "a\u{2028}",
+            "a\nb\u{2028}\n",
+            "\u{feff}a",
+            &long,
+        ] {
             let value = json!([{"note": text, "list": [text]}]);
             assert_eq!(values(&write(&value).unwrap()).unwrap(), [value], "{text:?}");
         }

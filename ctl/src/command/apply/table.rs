@@ -102,6 +102,10 @@ impl<'a> Table<'a> {
                     return Ok(Some(found));
                 }
                 if found.header.iter().any(|cell| parse::range(cell).is_ok()) {
+                    // In YAML, an address can come before the first key that gives it away.
+                    if rest.lines().any(|line| key_of(line) == Some("version")) {
+                        return Ok(None);
+                    }
                     let list = Table::new(rest, skipped, separator, vec!["address"].into());
                     return (found.header.len() == 1)
                         .then_some(Some(list))
@@ -203,9 +207,17 @@ impl<'a> Table<'a> {
 
 /// Whether a line starts with a bracket, or with a key that a document can start with.
 fn is_yaml(line: &str) -> bool {
-    let key = line.trim_start_matches([' ', '-']).split_once(':').map(|(key, _)| key);
+    let start = line.trim_start_matches([' ', '\t', '-']);
     let keys = ["version", "pools", "reservations", "space", "name", "cidr"];
-    line.trim_start().starts_with('{') || key.is_some_and(|key| keys.contains(&key))
+    start.starts_with('{')
+        || start.starts_with("!!map")
+        || key_of(line).is_some_and(|key| keys.contains(&key))
+}
+
+/// The key in a line of YAML, without its quotes.
+fn key_of(line: &str) -> Option<&str> {
+    let (key, _) = line.split_once(':')?;
+    Some(key.trim_matches([' ', '\t', '-', '"', '\'']))
 }
 
 /// A dash stands for nothing.

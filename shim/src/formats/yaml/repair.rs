@@ -8,6 +8,10 @@ use std::ops::Range;
 
 use serde_saphyr::granit_parser::{ScalarStyle, Scanner, StrInput, TokenType};
 
+/// These end a line in YAML 1.1, and are ordinary characters in 1.2.
+pub(super) const OLD_LINE_BREAKS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
+const TIMESTAMP: &str = "!!timestamp ";
+
 /// Something that libyaml allows.
 #[derive(Clone, Copy)]
 enum Liberty {
@@ -15,9 +19,9 @@ enum Liberty {
     Tab,
     /// A comment without a blank before it: `"a"#note`.
     Comment,
-    /// A line break of YAML 1.1, such as U+2028.
-    LineBreak,
-    /// A number or a boolean with its tag, where a text is expected: `!!int "12"`.
+    /// A line break of YAML 1.1, or the byte-order mark of a file that was appended.
+    Invisible,
+    /// A number, a boolean or a date with its tag, where a text is expected: `!!int "12"`.
     Tag,
 }
 
@@ -28,7 +32,7 @@ struct Change<'a> {
 }
 
 /// The text in YAML 1.2, with the same values on the same lines.
-pub(super) fn repaired(text: &str) -> String {
+pub fn repaired(text: &str) -> String {
     let copy = changed(text, changes(text));
     let tokens = Scanner::new(StrInput::new(&copy)).map_while(Result::ok).filter_map(|token| {
         let (span, kind) = token.into_parts();
@@ -58,7 +62,7 @@ pub(super) fn repaired(text: &str) -> String {
             Liberty::Tab => brackets > 0,
             // Without quotes, `a,#b` is one value.
             Liberty::Comment if is_plain => at > end,
-            Liberty::Comment | Liberty::LineBreak | Liberty::Tag => at >= end,
+            Liberty::Comment | Liberty::Invisible | Liberty::Tag => at >= end,
         }
     });
     changed(text, kept)
@@ -70,11 +74,16 @@ fn changes(text: &str) -> impl Iterator<Item = Change<'_>> {
     text.char_indices().filter_map(move |(at, character)| {
         let (before, rest) = text.split_at(at);
         let was_indentation = is_indentation;
-        is_indentation = character == '\n' || was_indentation && matches!(character, ' ' | '\t');
+        is_indentation =
+            matches!(character, '\n' | '\r') || was_indentation && matches!(character, ' ' | '\t');
         let (liberty, length, replacement) = match character {
             '\t' if was_indentation => (Liberty::Tab, 1, " "),
             '#' if ends_with_punctuation(before) => (Liberty::Comment, 0, " "),
-            '\u{85}' | '\u{2028}' | '\u{2029}' => (Liberty::LineBreak, character.len_utf8(), "\n"),
+            '\u{feff}' if was_indentation => (Liberty::Invisible, character.len_utf8(), ""),
+            _ if OLD_LINE_BREAKS.contains(&character) => {
+                (Liberty::Invisible, character.len_utf8(), "\n")
+            }
+            '!' if rest.starts_with(TIMESTAMP) => (Liberty::Tag, TIMESTAMP.len(), ""),
             '!' => tagged(rest).map(|(length, word)| (Liberty::Tag, length, word))?,
             _ => return None,
         };
@@ -128,6 +137,9 @@ mod tests {
             "a:\n  b: [\n\t1,\n\t\t{c: d,\n \te: f},\n\t]\n",
             "a: \"b\"#c\nd: [e,#f\n  'g'#h\n  ]#i\nj: |-#k\n  l\n",
             "a: \"b\"\u{2028}c: [d]\u{85}e: 'f'\u{2029}",
+            "a: b\u{2028}\nc: d # e\u{2028}f: g\n",
+            "a:\r  b: [\r\tc]\r",
+            "a: b\n\u{feff}# c\n---\nd: e\n",
             "!!int \"1\": [!!bool 'true', !!float \"1.5\"]\n",
         ] {
             assert_eq!(values(text).unwrap(), expected(text).unwrap(), "{text:?}");
