@@ -63,10 +63,17 @@ async fn an_address_on_a_line_of_its_own_does_not_make_yaml_a_table() {
         "'pools' :\n- 'cidr': |-\n    10.0.0.0/24\n'version': 1\n",
         "--- {version: 1, cidr:\n  10.0.0.0/24\n}\n",
         "exclude: [\n  10.0.0.7/32,\n]\ncidr: 10.0.0.0/24\nversion: 1\n",
-        "gateway:\n  10.0.0.1\ncidr: 10.0.0.0/24\nversion: 1\n",
+        "gateway:\r  10.0.0.1\rcidr: 10.0.0.0/24\rversion: 1\r",
+        "? version\n: 1\n? cidr\n:\n  10.0.0.0/24\n",
+        "!!str \"version\": !!int |-\n  1\n!!str \"cidr\":\n  10.0.0.0/24\n",
+        "dns:\n  search:\n    [a, ip, b]\ncidr: 10.0.0.0/24\nversion: 1\n",
     ] {
         assert_eq!(sent(file).await, [""; 0], "{file}");
     }
+    let broken = run("apply -f FILE", b"\"version\": [1\n\"cidr\":\n  10.0.0.0/24\n").await;
+    assert!(broken.code == 1 && broken.stderr.contains(": line "), "{}", broken.stderr);
+    let table = "\"name: printers\",\naddress,note\n10.0.0.5,version: 2\n";
+    assert_eq!(sent(table).await, ["|10.0.0.5|10.0.0.5||version: 2"]);
 }
 
 #[tokio::test]

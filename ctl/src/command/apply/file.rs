@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use quorate_proto::v1;
 use quorate_shim::formats::file::{self, Limited};
 use quorate_shim::formats::yaml;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use super::document::{Declared, Excess};
 use super::table::{self, Table};
@@ -60,12 +62,24 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<v1::ApplyPoolsRequest> {
 
 fn read_one(path: &Path) -> std::result::Result<Declared, Problem> {
     let text = file::open(path, MAX_MIB).and_then(Limited::into_text)?;
-    let Some(table) = Table::find(&text)? else { return documents(&text) };
+    let table = Table::find(&text).transpose().filter(|_| !is_versioned_yaml(&text));
+    let Some(table) = table.transpose()? else { return documents(&text) };
     let declared = table.reservations()?;
     if let Some(ignored) = table.ignored_columns() {
         print_note(&format!("note: these columns of {} are ignored: {ignored}", path.display()));
     }
     Ok(declared)
+}
+
+/// A line of YAML can look like a table's header or like a list of addresses.
+fn is_versioned_yaml(text: &str) -> bool {
+    #[derive(Deserialize)]
+    struct Versioned {
+        #[serde(rename = "version")]
+        _version: IgnoredAny,
+    }
+    text.contains("version")
+        && yaml::documents::<Versioned, Vec<_>>(text).is_ok_and(|all| !all.is_empty())
 }
 
 /// The documents of one file. After the first fault, further ones are dropped.

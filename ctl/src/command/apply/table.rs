@@ -102,8 +102,8 @@ impl<'a> Table<'a> {
                     return Ok(Some(found));
                 }
                 if found.header.iter().any(|cell| parse::range(cell).is_ok()) {
-                    // In YAML, an address can come before the first key that gives it away.
-                    if rest.lines().any(|line| key_of(line) == Some("version")) {
+                    // YAML with a mistake must not pass for titles and an address.
+                    if text.split(['\n', '\r']).any(has_version) {
                         return Ok(None);
                     }
                     let list = Table::new(rest, skipped, separator, vec!["address"].into());
@@ -207,17 +207,15 @@ impl<'a> Table<'a> {
 
 /// Whether a line starts with a bracket, or with a key that a document can start with.
 fn is_yaml(line: &str) -> bool {
-    let start = line.trim_start_matches([' ', '\t', '-']);
+    let key = line.trim_start_matches([' ', '\t', '-']).split_once(':').map(|(key, _)| key);
     let keys = ["version", "pools", "reservations", "space", "name", "cidr"];
-    start.starts_with('{')
-        || start.starts_with("!!map")
-        || key_of(line).is_some_and(|key| keys.contains(&key))
+    line.trim_start().starts_with('{') || key.is_some_and(|key| keys.contains(&key))
 }
 
-/// The key in a line of YAML, without its quotes.
-fn key_of(line: &str) -> Option<&str> {
-    let (key, _) = line.split_once(':')?;
-    Some(key.trim_matches([' ', '\t', '-', '"', '\'']))
+/// Whether a line has the key `version`, with quotes or without.
+fn has_version(line: &str) -> bool {
+    line.split_once(':')
+        .is_some_and(|(key, _)| key.trim_matches([' ', '\t', '"', '\'']) == "version")
 }
 
 /// A dash stands for nothing.

@@ -10,7 +10,6 @@ use serde_saphyr::granit_parser::{ScalarStyle, Scanner, StrInput, TokenType};
 
 /// These end a line in YAML 1.1, and are ordinary characters in 1.2.
 pub(super) const OLD_LINE_BREAKS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
-const TIMESTAMP: &str = "!!timestamp ";
 
 /// Something that libyaml allows.
 #[derive(Clone, Copy)]
@@ -83,7 +82,6 @@ fn changes(text: &str) -> impl Iterator<Item = Change<'_>> {
             _ if OLD_LINE_BREAKS.contains(&character) => {
                 (Liberty::Invisible, character.len_utf8(), "\n")
             }
-            '!' if rest.starts_with(TIMESTAMP) => (Liberty::Tag, TIMESTAMP.len(), ""),
             '!' => tagged(rest).map(|(length, word)| (Liberty::Tag, length, word))?,
             _ => return None,
         };
@@ -97,15 +95,21 @@ fn ends_with_punctuation(text: &str) -> bool {
     text.ends_with(['"', '\'', '[', ']', '{', '}', ',']) || header.ends_with(['|', '>'])
 }
 
-/// If the text begins like `!!int "12"`: the length of that part, and `12`.
+/// If the text begins like `!!int "12"`: the length of that part, and `12`. Before a longer value, only the tag goes.
 fn tagged(text: &str) -> Option<(usize, &str)> {
-    let value = ["!!int ", "!!float ", "!!bool "].iter().find_map(|tag| text.strip_prefix(tag))?;
-    let quote = ["\"", "'"].into_iter().find(|quote| value.starts_with(quote)).unwrap_or_default();
-    let value = value.strip_prefix(quote)?;
-    let rest =
-        value.trim_start_matches(|it: char| it.is_ascii_alphanumeric() || ".+-".contains(it));
-    let word = value.strip_suffix(rest).filter(|word| !word.is_empty())?;
-    Some((text.len() - rest.strip_prefix(quote)?.len(), word))
+    let tags = ["!!int ", "!!float ", "!!bool ", "!!timestamp "];
+    let value = tags.iter().find_map(|tag| text.strip_prefix(tag))?;
+    let (word, rest) = quoted_word(value).unwrap_or(("", value));
+    Some((text.len() - rest.len(), word))
+}
+
+/// The word in quotes with which a text begins, and the rest.
+fn quoted_word(text: &str) -> Option<(&str, &str)> {
+    let quote = text.chars().next().filter(|it| matches!(it, '"' | '\''))?;
+    let text = text.strip_prefix(quote)?;
+    let end = text.find(|it: char| !it.is_ascii_alphanumeric() && !".+-".contains(it))?;
+    let (word, rest) = text.split_at(end);
+    Some((word, rest.strip_prefix(quote)?))
 }
 
 fn changed<'a>(text: &str, changes: impl Iterator<Item = Change<'a>>) -> String {
