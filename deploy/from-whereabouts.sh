@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Moves a network from whereabouts to Quorate: reserves the addresses that running pods have, and deletes the reservations
-# later. For a new move, use `quoratectl takeover`, during which pods can start: docs/operate/from-whereabouts.md.
+# later. For a new move, use `quoratectl takeover`, during which pods can start: docs/operate/takeover.md.
 #
 #   from-whereabouts.sh keep NAMESPACE/NAME...    reserve addresses; name every NetworkAttachmentDefinition of the range
 #   from-whereabouts.sh back                      delete these reservations, once no pod needs them

@@ -83,6 +83,8 @@ impl Desk {
             "nodes" => "node/worker-17\nnode/worker-18\n".to_owned(),
             file => fs::read_to_string(self.here().join(file))?,
         };
+        // An earlier section of the page may have installed the `kubectl` of a takeover.
+        self.install("kubectl", KUBECTL)?;
         Ok(fs::write(self.folder.path().join("printed"), text)?)
     }
 
