@@ -9,4 +9,4 @@ metadata:
     app.kubernetes.io/name: quorate
 value: 1000000000
 preemptionPolicy: PreemptLowerPriority
-description: For Quorate, which gives pods their addresses.
+description: For Quorate, which assigns addresses to pods.

@@ -88,7 +88,7 @@ pub(super) fn room(survey: &Survey) -> Check {
             "whereabouts gives addresses of these pools outside a takeover, so two pods can get the \
              same one. Run `quoratectl takeover`, or with --back to return the range. If both share a \
              subnet on purpose, reserve the part of whereabouts: this warning then ends within a day.",
-            "docs/operate/diagnose.md#whereabouts-gives-addresses-of-a-pool",
+            "docs/operate/diagnose.md#whereabouts-assigns-addresses-of-a-pool",
             used_by_whereabouts(survey),
         )
         .find(
