@@ -2,8 +2,9 @@
 
 use std::io::{self, BufRead, IsTerminal as _, Write};
 
+use quorate_text::words::escape;
+
 use crate::error::{Error, Result};
-use crate::text::escape;
 
 /// No name is longer. Bounds what is read from the terminal.
 const MAX_ANSWER: u64 = 1_024;

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use quorate_client::{CallError, Effect, Endpoint, OptionsError};
 use quorate_proto::backup::BackupError;
+use quorate_text::words::escape;
 use tonic::Code;
 
 use crate::certs;
-use crate::text::escape;
 
 pub(crate) use member::MemberError;
 
@@ -255,15 +255,9 @@ pub(crate) enum Error {
         "the replica sends the same page of a list again and again. This is a bug: please report it"
     )]
     PageLoop,
-    /// stdout cannot be written to.
-    #[error("cannot write the result: {0}")]
-    Write(#[from] io::Error),
-    /// The result cannot be written as JSON.
-    #[error("cannot write the result as JSON: {0}")]
-    Json(#[from] serde_json::Error),
-    /// The result cannot be written as YAML.
-    #[error("cannot write the result as YAML: {0}")]
-    Yaml(#[from] quorate_shim::formats::yaml::WriteError),
+    /// The result cannot be written.
+    #[error(transparent)]
+    Output(#[from] quorate_text::view::Error),
     /// The async runtime cannot start.
     #[error("cannot start: {0}")]
     Runtime(#[source] io::Error),
@@ -275,6 +269,18 @@ fn outcome(what: &str, error: &CallError) -> String {
     match error.effect {
         Effect::Unknown if done != what => format!("it is unknown whether {done}"),
         _ => what.to_owned(),
+    }
+}
+
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Error {
+        Error::Output(error.into())
+    }
+}
+
+impl From<serde_json::Error> for Error {
+    fn from(error: serde_json::Error) -> Error {
+        Error::Output(error.into())
     }
 }
 
@@ -360,9 +366,7 @@ impl Error {
             | Error::Incomplete(_)
             | Error::LeaderTooOld(_)
             | Error::PageLoop
-            | Error::Write(_)
-            | Error::Json(_)
-            | Error::Yaml(_)
+            | Error::Output(_)
             | Error::Runtime(_) => 1,
         }
     }

@@ -25,7 +25,6 @@ mod handover;
 mod kubernetes;
 mod output;
 mod session;
-mod text;
 mod time;
 mod view;
 
@@ -48,7 +47,9 @@ fn main() -> ExitCode {
     match runtime.block_on(command::run(cli)) {
         Ok(()) => ExitCode::SUCCESS,
         // The reader has closed the pipe, as `head` does.
-        Err(Error::Write(error)) if error.kind() == std::io::ErrorKind::BrokenPipe => {
+        Err(Error::Output(quorate_text::view::Error::Write(error)))
+            if error.kind() == std::io::ErrorKind::BrokenPipe =>
+        {
             ExitCode::SUCCESS
         }
         Err(error) => fail(&error),

@@ -67,7 +67,9 @@ async fn commands_that_messages_advise_exist() {
     let all = help_of_all().await;
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = Vec::new();
-    for folder in ["client", "ctl", "deploy", "proto", "scripts", "server", "shim", "tls"] {
+    for folder in
+        ["client", "ctl", "deploy", "netconf", "proto", "scripts", "server", "shim", "text", "tls"]
+    {
         sources(&root.join(folder), &mut files);
     }
     let mut count = 0;

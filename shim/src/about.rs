@@ -2,9 +2,11 @@
 
 use std::ffi::OsString;
 
-use crate::cni::Version;
-use crate::config::error::cut;
-use crate::{node, statedir};
+use quorate_netconf::cni::Version;
+use quorate_netconf::config::error::cut;
+use quorate_netconf::config::settings::NODE_FILE;
+
+use crate::statedir;
 
 /// The text for `--version` or `--help`. Other arguments are ignored if the environment has a verb, as by the
 /// reference plugins; runtimes pass none.
@@ -76,7 +78,7 @@ Try it:  echo '{{}}' | CNI_COMMAND=VERSION quorate
 ",
         version = env!("CARGO_PKG_VERSION"),
         spoken = spoken(),
-        node_file = node::DEFAULT,
+        node_file = NODE_FILE,
         state_dir = statedir::DEFAULT,
     )
 }

@@ -3,16 +3,14 @@
 //!
 //! The file is only a hint. It is not synced, and a damaged one or one of another boot is ignored.
 
-use std::fs;
-use std::io;
 use std::time::Duration;
+use std::{fs, io};
 
+use quorate_text::bounded;
 use serde::{Deserialize, Serialize};
 
-use crate::bounded;
-use crate::durable;
-use crate::kernel;
 use crate::statedir::StateDir;
+use crate::{durable, kernel};
 
 /// How long calls are cut short after one that failed.
 pub const OPEN_FOR: Duration = Duration::from_secs(10);
@@ -22,7 +20,6 @@ pub const ADD_BUDGET: Duration = Duration::from_millis(800);
 pub const DEL_BUDGET: Duration = Duration::from_millis(200);
 /// How long the cluster must have been unreachable until STATUS fails.
 pub const STATUS_AFTER: Duration = Duration::from_secs(60);
-
 const FILE: &str = "breaker";
 const MAX_BYTES: usize = 4096;
 

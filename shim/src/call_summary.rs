@@ -2,7 +2,8 @@
 
 use std::time::Instant;
 
-use crate::cni::{Env, Failure};
+use quorate_netconf::cni::{Env, Failure};
+
 use crate::notice::{self, Notice};
 use crate::session::Session;
 use crate::statedir::{self, StateDir};

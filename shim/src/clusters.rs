@@ -11,10 +11,10 @@
 use std::fs;
 
 use quorate_client::Endpoint;
+use quorate_netconf::config::servers::Servers;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::attachment::Attachment;
-use crate::config::servers::Servers;
 use crate::durable::{self, Kind};
 use crate::ledger;
 use crate::node::NodeFile;

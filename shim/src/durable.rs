@@ -22,15 +22,15 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::{bounded, lock};
+use quorate_text::bounded;
+
+use crate::lock;
 
 /// Prefix of files that are being written. Listings of a folder skip them.
 pub const TEMPORARY_PREFIX: &str = ".tmp-";
-
 const VERSION: u32 = 1;
 /// Most bytes of a file. Usual ones have a few hundred.
 const MAX_BYTES: usize = 256 << 10;
-
 /// How long to wait for a file that another run has locked to write or remove it.
 const HOLD_WAIT: Duration = Duration::from_millis(200);
 /// How often a file may be replaced while it is being locked before that fails.

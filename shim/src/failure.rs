@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use quorate_client::CallError;
 use quorate_client::error::name;
+use quorate_netconf::cni::{Code, Failure};
+use quorate_netconf::config::error::cut;
 use quorate_proto::limits::MAX_REMEDY_CHARS;
 use quorate_proto::reason::Reason;
 
 use crate::breaker::ADD_BUDGET;
-use crate::cni::{Code, Failure};
-use crate::config::error::cut;
 
 /// Most characters of the pool names in a message, to leave room for reason and remedy in the first 120.
 const LABEL_CHARS: usize = 32;

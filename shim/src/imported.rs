@@ -10,8 +10,8 @@ use std::{fs, io};
 
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
+use quorate_text::bounded;
 
-use crate::bounded;
 use crate::statedir::StateDir;
 
 /// Longest wait of an ADD. It lasts that long if the predecessor still runs, or the agent does not.

@@ -1,40 +1,32 @@
 //! The CNI IPAM plugin of Quorate. A container runtime starts it for each interface, and it runs for a few
 //! milliseconds.
 //!
-//! In reading order:
-//! - [`cni`]: the contract with the runtime: environment, versions, results, errors, stdout.
-//! - [`config`]: the network configuration on stdin.
+//! The contract with the runtime and the network configuration are in `quorate_netconf`. In reading order:
 //! - [`verbs`]: ADD, DEL, CHECK, GC, STATUS, VERSION, one file each.
 //! - [`session`]: the connection to the cluster; [`failure`]: turns its errors into CNI errors; [`rewind`]: handles a
 //!   virtual machine that was restored from a snapshot with memory.
 //! - [`node`]: the node file; [`machine`]: detects a clone that still has the original's node file.
 //! - [`statedir`]: the plugin's state folder. In it are [`epoch`], [`ledger`], [`spool`] (delivered by [`deliver`])
 //!   and [`breaker`]. [`owner`] finds the node name that an attachment belongs to, and [`clusters`] the folders for
-//!   other clusters. [`durable`], [`bounded`] and [`lock`] read, write and lock the files; [`attachment`] has types
+//!   other clusters. [`durable`] and [`lock`] read, write and lock the files; [`attachment`] has types
 //!   that they share; `sweep` removes half-written ones.
 //! - [`kernel`]: boot id, boot time, network namespaces; [`reclaim`]: decides which containers are gone, for GC and
 //!   for the node's agent.
 //! - [`call_summary`]: the outcome of a call, for the log and, as a [`notice`], for the agent.
-//! - [`validate`]: `quorate validate`, which explains a configuration without a cluster.
-//! - [`formats`]: files, YAML and durations, as all programs for operators read them.
-//! - [`program`]: the binary; [`stdin`], [`log`], [`about`]: its input, log and help text.
+//! - [`program`]: the binary; [`stdin`], [`output`], [`log`], [`about`]: its input, result, log and help text.
 //!
 //! Deliberately absent: daemons, the Kubernetes API, and any decision about which address to assign, which is the
 //! cluster's alone.
 
 pub mod about;
 pub mod attachment;
-pub mod bounded;
 pub mod breaker;
 pub mod call_summary;
 pub mod clusters;
-pub mod cni;
-pub mod config;
 pub mod deliver;
 pub mod durable;
 pub mod epoch;
 pub mod failure;
-pub mod formats;
 pub mod imported;
 pub mod kernel;
 pub mod ledger;
@@ -43,6 +35,7 @@ pub mod log;
 pub mod machine;
 pub mod node;
 pub mod notice;
+pub mod output;
 pub mod owner;
 mod planted;
 pub mod program;
@@ -53,5 +46,4 @@ pub mod spool;
 pub mod statedir;
 pub mod stdin;
 mod sweep;
-pub mod validate;
 pub mod verbs;

@@ -2,16 +2,14 @@
 //! frozen or a pipe is at its path.
 
 use std::fs::{self, File, OpenOptions};
-use std::io;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
+use quorate_text::bounded;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
-
-use crate::bounded;
 
 const RETRY: Duration = Duration::from_millis(5);
 const LOCKS: &str = "/proc/locks";

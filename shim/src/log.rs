@@ -8,19 +8,19 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::sync::Arc;
 
+use quorate_netconf::config::Network;
+use quorate_netconf::config::remark::Level;
+use quorate_netconf::config::settings::log_level;
+use quorate_text::bounded::nonblocking;
 use rustix::fs::FileType;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::fmt::MakeWriter;
-
-use crate::bounded::nonblocking;
-use crate::config::Network;
-use crate::config::remark::Level;
 
 /// Opens the log. If the configured file cannot be opened, stderr is used.
 pub fn open(network: &Network) {
     let (level, level_known) = match network.log_level.as_deref() {
         None => (LevelFilter::WARN, true),
-        Some(text) => match level(text) {
+        Some(text) => match log_level(text) {
             Some(level) => (level, true),
             None => (LevelFilter::WARN, false),
         },
@@ -85,17 +85,4 @@ where
         .finish();
     // This fails only if a subscriber is installed already.
     drop(tracing::subscriber::set_global_default(subscriber));
-}
-
-/// Parses a log level, including the names that whereabouts uses.
-pub fn level(text: &str) -> Option<LevelFilter> {
-    match text.to_ascii_lowercase().as_str() {
-        "off" => Some(LevelFilter::OFF),
-        "panic" | "error" => Some(LevelFilter::ERROR),
-        "warn" | "warning" => Some(LevelFilter::WARN),
-        "info" | "verbose" => Some(LevelFilter::INFO),
-        "debug" => Some(LevelFilter::DEBUG),
-        "trace" => Some(LevelFilter::TRACE),
-        _ => None,
-    }
 }

@@ -9,9 +9,9 @@
 use std::path::Path;
 
 use quorate_proto::limits::MAX_NAME_BYTES;
+use quorate_text::bounded;
 use serde::{Deserialize, Serialize};
 
-use crate::bounded;
 use crate::durable::{self, Kind};
 use crate::node::NodeFile;
 use crate::statedir::StateDir;

@@ -3,25 +3,21 @@
 //! What every call needs is here and not in the network configuration, because that may be nearly empty: Multus sends
 //! such a DEL.
 
-use std::fmt;
-use std::io;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, io};
 
 use quorate_client::{Endpoint, ParseError};
+use quorate_netconf::config::servers::{self, Servers};
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
+use quorate_text::bounded;
 use quorate_tls::Pem;
 use serde::{Deserialize, Serialize};
 
-use crate::bounded;
-use crate::config::servers::Servers;
 use crate::statedir::{self, StateDir};
 use crate::{clusters, durable, machine};
 
-/// The default path.
-pub const DEFAULT: &str = "/etc/cni/net.d/quorate.d/node.json";
 /// Enough for a large bundle of CA certificates. A usual node file has a few kilobytes.
 const MAX_BYTES: usize = 256 << 10;
 
@@ -288,7 +284,7 @@ impl NodeFile {
         }
         for (position, endpoint) in self.endpoints.iter().enumerate() {
             endpoint.check()?;
-            if ip(endpoint).is_none() {
+            if servers::ip(endpoint).is_none() {
                 return Err(Problem::HostName(endpoint.to_string()));
             }
             if self.endpoints[..position].iter().any(|other| other.name == endpoint.name) {
@@ -370,15 +366,10 @@ impl NodeFile {
     }
 }
 
-pub(crate) fn ip(endpoint: &Endpoint) -> Option<IpAddr> {
-    let (host, _port) = endpoint.address.rsplit_once(':')?;
-    host.trim_start_matches('[').trim_end_matches(']').parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::{NodeFile, Servers, Tls};
-    use crate::config::servers::TlsFiles;
+    use quorate_netconf::config::servers::TlsFiles;
     use serde_json::{Value, json};
 
     fn load(change: impl FnOnce(&mut Value)) -> Result<NodeFile, String> {

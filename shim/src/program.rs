@@ -4,8 +4,10 @@ use std::io::{self, Write as _};
 use std::process::ExitCode;
 use std::time::Instant;
 
-use crate::cni::{Env, Failure, output};
-use crate::{about, validate, verbs};
+use quorate_netconf::cni::{Env, Failure};
+use quorate_netconf::validate;
+
+use crate::{about, output, verbs};
 
 /// Exit code for invalid arguments.
 const USAGE_ERROR: u8 = 2;

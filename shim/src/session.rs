@@ -4,18 +4,17 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorate_client::{CallError, Client, Options, OptionsError};
+use quorate_netconf::cni::env::Trace;
 use quorate_proto::reason::{Effect, Reason};
 use quorate_proto::v1;
 use tonic::Code;
 
 use crate::attachment::Stamp;
 use crate::breaker::Breaker;
-use crate::cni::env::Trace;
-use crate::epoch;
-use crate::kernel;
 use crate::ledger::{self, End};
 use crate::node::{self, NodeFile, Tls};
 use crate::statedir::StateDir;
+use crate::{epoch, kernel};
 
 /// Raising a stale epoch once is enough, unless other runs raise it at the same time.
 const MAX_RAISES: u32 = 3;

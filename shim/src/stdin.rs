@@ -3,12 +3,9 @@
 use std::io::{self, Read as _};
 use std::time::{Duration, Instant};
 
+use quorate_netconf::cni::{Code, Failure};
+use quorate_netconf::config::settings::{MAX_BYTES, TooLong};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-
-use crate::cni::{Code, Failure};
-
-/// Most bytes of a configuration. A GC with a list of 5,000 attachments has half of that.
-pub const MAX_BYTES: usize = 1 << 20;
 
 /// Why the configuration could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -20,15 +17,15 @@ pub enum Error {
     #[error("stdin was not closed within {0:?}: the runtime must close it after the configuration")]
     Timeout(Duration),
     /// The configuration is longer than [`MAX_BYTES`].
-    #[error("the network configuration on stdin is longer than {MAX_BYTES} bytes: shorten it")]
-    TooLong,
+    #[error(transparent)]
+    TooLong(TooLong),
 }
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         let code = match error {
             Error::Io(_) | Error::Timeout(_) => Code::Io,
-            Error::TooLong => Code::Decoding,
+            Error::TooLong(_) => Code::Decoding,
         };
         Failure::new(code, error.to_string())
     }
@@ -63,7 +60,7 @@ pub fn read(within: Duration) -> Result<Vec<u8>, Error> {
             Err(error) => return Err(error.into()),
         }
         if bytes.len() > MAX_BYTES {
-            return Err(Error::TooLong);
+            return Err(Error::TooLong(TooLong));
         }
     }
 }

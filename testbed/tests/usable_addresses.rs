@@ -4,8 +4,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use quorate_shim::config::range::Rules;
-use quorate_shim::config::usable::Usable;
+use quorate_netconf::config::range::Rules;
+use quorate_netconf::config::usable::{between, count};
 use quorate_state::command::{Command, PoolSpec};
 use quorate_state::range::{Bounds, usable};
 use quorate_state::state::{At, State};
@@ -63,13 +63,13 @@ fn both_find_the_same_first_and_last_address() {
         let (first, last) = (some(&mut random, first), some(&mut random, last));
         let whole_prefix = random.random();
         let rules = Rules { whole_prefix, ..Rules::default() };
-        let ours = Usable::of(net, first, last, rules);
+        let ours = between(net, first, last, rules);
         for lenient in [false, true] {
             let bounds = Bounds { first, last, whole_prefix, lenient };
             match usable(net, bounds) {
                 Ok(theirs) => {
                     let ours = ours.unwrap_or_else(|| panic!("{net} {bounds:?}: {theirs:?}"));
-                    let ours = (ours.first(), ours.last());
+                    let ours = (ours.first, ours.last);
                     assert_eq!(ours, (theirs.first, theirs.last), "{net} {bounds:?}");
                     agreed += 1;
                 }
@@ -122,7 +122,7 @@ fn both_count_the_same_number_of_addresses() {
         }
         let rules = Rules { whole_prefix, ..Rules::default() };
         let gateways: Vec<IpAddr> = gateway.into_iter().collect();
-        let ours = Usable::of(net, None, None, rules).unwrap().count(&exclude, &gateways);
+        let ours = count(between(net, None, None, rules).unwrap(), &exclude, &gateways);
         let theirs = state.counters(&key).unwrap().capacity;
         let ours = u64::try_from(ours).unwrap_or(u64::MAX);
         assert_eq!(ours, theirs, "{net} without {exclude:?} {gateway:?} {whole_prefix}");

@@ -107,7 +107,7 @@ pub(crate) enum Error {
     SecretName(String),
     /// The manifests cannot be written.
     #[error("cannot write the Secrets as YAML: {0}")]
-    Yaml(#[from] quorate_shim::formats::yaml::WriteError),
+    Yaml(#[from] quorate_text::yaml::WriteError),
 }
 
 impl Error {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_shim::formats::yaml;
+use quorate_text::yaml;
 use serde::{Deserialize, Serialize};
 
 use super::authority::Issued;

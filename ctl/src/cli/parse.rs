@@ -6,10 +6,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::v1;
-use quorate_shim::formats::duration;
+use quorate_text::duration;
 
-pub(crate) use address::{OrNone, Range, Route, address, cidr, exclusion, host, range, route};
-pub(crate) use quorate_shim::formats::duration::parse as duration;
+pub(crate) use address::{OrNone, Route, address, cidr, exclusion, host, range, route};
+pub(crate) use quorate_text::duration::parse as duration;
 
 /// Why a value is wrong. clap puts the option and the value before the message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

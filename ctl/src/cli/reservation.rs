@@ -1,6 +1,7 @@
 //! `quoratectl reservation …`
 
 use clap::Subcommand;
+use quorate_netconf::addresses::Span;
 
 use super::parse;
 
@@ -28,7 +29,7 @@ Example:
     Create {
         /// One address, a range such as 10.20.0.8-10.20.0.15, or a network such as 10.20.0.8/29
         #[arg(value_parser = parse::range, value_name = "ADDRESS|FIRST-LAST")]
-        range: parse::Range,
+        range: Span,
         /// Address space of the reservation
         #[arg(long, default_value = "default")]
         space: String,
@@ -45,7 +46,7 @@ Example:
     Delete {
         /// The same address or range as when the reservation was created
         #[arg(value_parser = parse::range, value_name = "ADDRESS|FIRST-LAST")]
-        range: parse::Range,
+        range: Span,
         /// Address space of the reservation
         #[arg(long, default_value = "default")]
         space: String,

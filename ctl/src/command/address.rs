@@ -10,8 +10,8 @@ use quorate_proto::v1;
 
 use self::finder::Finder;
 use super::{history, pages, print_note, release, spaces};
+use crate::cli::AddressCommand;
 use crate::cli::address::ListArgs;
-use crate::cli::{AddressCommand, parse::Range};
 use crate::error::{Error, Result};
 use crate::output::{self, List, Row};
 use crate::session::Session;
@@ -133,7 +133,7 @@ async fn note_other_spaces(session: &Session, space: &str, address: IpAddr) {
             return print_note(&format!("note: other spaces could not be checked: {error}"));
         }
     };
-    let mut others = spaces::with_pool_for(&pools, Range { first: address, last: address });
+    let mut others = spaces::with_pool_for(&pools, address.into());
     others.remove(space);
     if !others.is_empty() {
         let others = spaces::joined(&others);

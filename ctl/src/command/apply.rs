@@ -7,13 +7,13 @@ mod table;
 
 use std::collections::BTreeSet;
 
+use quorate_netconf::addresses::Span;
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 
 use super::pool::{note_if_widened, warn_about_outsiders};
 use super::reservation::warn_if_outside;
 use crate::cli::apply::ApplyArgs;
-use crate::cli::parse::Range;
 use crate::cli::pool::PoolName;
 use crate::error::{Error, Result};
 use crate::output;
@@ -46,7 +46,7 @@ async fn warn_about_reservations(
 ) {
     let reservations = file.reservations.iter().filter_map(|one| {
         let first = one.first.parse().ok()?;
-        Some((or_default(&one.space), Range { first, last: one.last.parse().unwrap_or(first) }))
+        Some((or_default(&one.space), Span { first, last: one.last.parse().unwrap_or(first) }))
     });
     let deleted = changes.iter().filter(|change| change.after.is_none());
     let deleted: BTreeSet<_> = deleted

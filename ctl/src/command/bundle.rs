@@ -10,6 +10,7 @@ use std::path::Path;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use quorate_proto::v1;
+use quorate_text::view;
 use serde_json::{Value, json};
 
 use super::doctor::survey::{Survey, addresses, newest_events};
@@ -50,7 +51,7 @@ pub(super) async fn run(session: &Session, arguments: BundleArgs) -> Result<()> 
         anonymize.then(|| aliases::replace(parts.iter_mut().map(|(_, part)| part).collect()));
     save(&file, &pack(&parts)?)?;
     if let Some(path) = &names_file {
-        save(path, output::json(&names)?.as_bytes())?;
+        save(path, view::json(&names)?.as_bytes())?;
     }
     let written = Bundle {
         file: file.display().to_string(),
@@ -133,7 +134,7 @@ async fn reservations(session: &Session) -> Result<Vec<Reservation>> {
 fn pack(parts: &Parts) -> Result<Vec<u8>> {
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     for (name, part) in parts {
-        let text = output::json(part)? + "\n";
+        let text = view::json(part)? + "\n";
         let mut header = tar::Header::new_gnu();
         header.set_size(text.len() as u64);
         header.set_mode(0o600);

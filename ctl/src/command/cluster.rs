@@ -2,15 +2,15 @@
 
 use quorate_client::Reason;
 use quorate_proto::v1;
+use quorate_text::view::{Style, View as _};
 
 use super::replicas::ask_responsive;
 use super::{init, print_note};
 use crate::cli::ClusterCommand;
-use crate::confirm;
 use crate::error::{Error, Result};
-use crate::output::{self, Style, View as _};
 use crate::session::Session;
 use crate::view::{ClusterStatus, ClusterVersions, Message};
+use crate::{confirm, output};
 
 pub(super) async fn run(session: &Session, command: ClusterCommand) -> Result<()> {
     match command {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use quorate_netconf::validate::pod::PodName;
+use quorate_netconf::validate::report::NetworkReport;
+use quorate_netconf::validate::{self, source};
 use quorate_proto::v1::{self, EventKind};
-use quorate_shim::validate::pod::PodName;
-use quorate_shim::validate::report::NetworkReport;
-use quorate_shim::validate::{self, source};
 
 use super::doctor::survey::{addresses, newest_events};
 use crate::cli::diagnose::ExplainArgs;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use quorate_netconf::addresses::AddressSet;
 use quorate_proto::v1;
+use quorate_text::words::some_of;
 use serde_json::json;
 
 use super::{handovers, print_note, spaces};
@@ -12,11 +14,10 @@ use crate::foreign::{Inventory, Kind, Kubectl};
 use crate::handover::export::{Export, Schema};
 use crate::handover::owners::Holding;
 use crate::handover::scope::{Scope, SharedRange, overlap};
-use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, edit};
 use crate::output;
 use crate::session::Session;
-use crate::view::takeover::{ObjectList, some_of};
+use crate::view::takeover::ObjectList;
 
 const DRY_RUN: &str = "--dry-run=server";
 
@@ -38,7 +39,7 @@ pub(super) async fn run(session: &Session, kubectl: &Kubectl, arguments: ExportA
         export.add(
             range,
             handovers::holdings(session, range, &cluster).await?,
-            &Spans::of_nets(&[range.net]),
+            &AddressSet::of([range.net]),
         );
         warn_of_reservations(session, range).await?;
     }

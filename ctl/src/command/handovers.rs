@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 use quorate_proto::limits::{MAX_HANDOVER_BYTES, MAX_HANDOVERS};
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
+use quorate_text::words::some_of;
 
 use super::{leaks, pages, print_note};
 use crate::cli::takeover::{ClusterName, Consent};
@@ -13,13 +15,10 @@ use crate::error::{Error, Result};
 use crate::handover::HandoverError;
 use crate::handover::owners::Holding;
 use crate::handover::scope::{SharedRange, overlap};
-use crate::output::{Style, View};
 use crate::session::Session;
-use crate::view::takeover::some_of;
 
 /// What the cluster counts for each network of a part.
 const NETWORK_BYTES: usize = 45;
-
 /// From this cluster version on, the state has the agents' checks and the ranges that were given back.
 pub(super) const WATCHING_VERSION: u32 = 3;
 

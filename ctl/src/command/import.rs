@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use quorate_proto::limits::MAX_IMPORTS;
 use quorate_proto::v1::{self, ImportOutcome};
+use quorate_text::words::some_of;
 
 use self::agents::{Agents, Wait};
 use super::{handovers, print_note};
@@ -17,7 +18,7 @@ use crate::handover::claims::{Claims, PodAddress};
 use crate::handover::scope::Scope;
 use crate::output;
 use crate::session::Session;
-use crate::view::takeover::{ImportRemark, ImportSummary, some_of};
+use crate::view::takeover::{ImportRemark, ImportSummary};
 
 /// Pods come last, so that the pod of every entry is listed unless it is gone.
 pub(super) const KINDS: [Kind; 3] = [Kind::Definitions, Kind::Pools, Kind::Pods];

@@ -7,11 +7,13 @@ mod claims;
 mod hostlocal;
 mod owners;
 mod ranges;
-mod runs;
+mod sets;
 mod show;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+
+use quorate_text::words::counted;
 
 use self::claims::Claims;
 use self::show::Show;
@@ -90,7 +92,7 @@ fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
         "Read {}, {} with {}, {} and {}.",
         counted(definitions.len(), "definition"),
         counted(pools.len(), "pool"),
-        counted(pools.iter().map(|pool| pool.entries.len()).sum(), "allocation"),
+        counted(pools.iter().map(|pool| pool.entries.len()).sum::<usize>(), "allocation"),
         counted(reservations.len(), "reservation"),
         counted(pods.len(), "pod"),
     );
@@ -101,8 +103,4 @@ fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
         );
     }
     Ok(Reading { summary, ranges, findings })
-}
-
-fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -109,5 +109,5 @@ fn until(deadline: Instant) -> Duration {
 /// Writes a line to stderr: stdout is for results only.
 pub(crate) fn print_note(line: &str) {
     // A closed stderr must not fail the command.
-    drop(writeln!(std::io::stderr(), "{}", crate::text::escape(line)));
+    drop(writeln!(std::io::stderr(), "{}", quorate_text::words::escape(line)));
 }

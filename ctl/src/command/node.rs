@@ -1,6 +1,7 @@
 //! `quoratectl node …`
 
 use quorate_proto::v1;
+use quorate_text::words::escape;
 
 use super::{address, pages};
 use crate::cli::NodeCommand;
@@ -8,7 +9,6 @@ use crate::confirm;
 use crate::error::{Error, Result};
 use crate::output::{self, List};
 use crate::session::Session;
-use crate::text::escape;
 use crate::view::{KnownMachine, Node, NodeAccepted, NodeDetail, NodeRetired};
 
 pub(super) async fn run(session: &Session, command: NodeCommand) -> Result<()> {

@@ -5,16 +5,15 @@ use std::path::Path;
 
 use quorate_proto::limits::MAX_NODES;
 use quorate_proto::v1;
-use quorate_shim::formats::file::{self, Limited};
+use quorate_text::file::{self, Limited};
 
 use super::handovers::WATCHING_VERSION;
 use super::{node, print_note};
 use crate::cli::{RecoveryCommand, parse};
-use crate::confirm;
 use crate::error::{Error, Result};
-use crate::output;
 use crate::session::Session;
 use crate::view::{Message, Recovery};
+use crate::{confirm, output};
 
 /// Largest list of nodes in MiB.
 const MAX_LIST_MIB: u64 = 16;

@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep};
 use super::handovers::WATCHING_VERSION;
 use super::{leaks, print_note, spaces};
 use crate::cli::diagnose::ReleaseArgs;
-use crate::cli::parse::Range;
 use crate::error::{Error, Result};
 use crate::session::Session;
 use crate::view::opinion::{Conclusion, Opinion};
@@ -151,7 +150,7 @@ async fn holders(session: &Session, address: IpAddr, space: Option<String>) -> R
     let mut names = BTreeSet::from([space.as_deref().unwrap_or(DEFAULT_SPACE).to_owned()]);
     if space.is_none() {
         let pools = spaces::pools(session, "", session.budget()).await?;
-        names.extend(spaces::with_pool_for(&pools, Range { first: address, last: address }));
+        names.extend(spaces::with_pool_for(&pools, address.into()));
     }
     let mut holders = Vec::new();
     for space in names {

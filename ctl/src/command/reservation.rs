@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_netconf::addresses::Span;
 use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin};
 use quorate_proto::v1;
 
 use super::{node, pages, print_note, spaces};
-use crate::cli::{ReservationCommand, parse::Range};
+use crate::cli::ReservationCommand;
 use crate::error::{Error, Result};
 use crate::output::{self, List};
 use crate::session::Session;
@@ -97,7 +98,7 @@ async fn create(session: &Session, reservation: v1::Reservation) -> Result<()> {
 /// created later. `change` turns the stored pools into those that count.
 pub(super) async fn warn_if_outside(
     session: &Session,
-    reservations: &[(&str, Range)],
+    reservations: &[(&str, Span)],
     change: impl FnOnce(&mut Vec<v1::PoolStatus>),
 ) {
     if reservations.is_empty() {
@@ -183,7 +184,7 @@ fn warn_about_vm_name(name: &str) {
     }
 }
 
-async fn delete(session: &Session, range: Range, space: String) -> Result<()> {
+async fn delete(session: &Session, range: Span, space: String) -> Result<()> {
     let (first, last) = (range.first.to_string(), range.last.to_string());
     let deleted = format!("reservation {} of space {space}", range_text(&first, &last));
     let request = v1::DeleteReservationRequest { space, first, last };

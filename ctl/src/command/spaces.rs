@@ -1,17 +1,14 @@
 //! Address spaces. The service has no list of them: a space exists as long as a pool belongs to it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::{AddressSet, Span};
 use quorate_proto::v1;
 
 use super::pages;
-use crate::cli::parse::Range;
 use crate::error::{Error, Result};
-use crate::foreign::number;
-use crate::handover::spans::Spans;
 use crate::session::Session;
 
 /// The pools of a space, or of all spaces if `space` is empty.
@@ -43,33 +40,30 @@ pub(super) fn names<'a>(pools: impl IntoIterator<Item = &'a v1::PoolStatus>) -> 
 }
 
 /// Names of the spaces with a pool whose network has any address of the range.
-pub(super) fn with_pool_for(pools: &[v1::PoolStatus], range: Range) -> BTreeSet<String> {
+pub(super) fn with_pool_for(pools: &[v1::PoolStatus], range: Span) -> BTreeSet<String> {
     names(pools.iter().filter(|pool| pool.spec.as_ref().is_some_and(|spec| overlaps(spec, range))))
 }
 
-fn overlaps(spec: &v1::PoolSpec, Range { first, last }: Range) -> bool {
-    let Ok(net) = spec.cidr.parse::<IpNet>() else { return false };
-    let (lowest, highest): (IpAddr, IpAddr) = (net.network(), net.broadcast());
-    lowest.is_ipv4() == first.is_ipv4() && lowest <= last && first <= highest
+fn overlaps(spec: &v1::PoolSpec, range: Span) -> bool {
+    spec.cidr.parse::<IpNet>().is_ok_and(|net| range.overlaps(net.into()))
 }
 
-/// The networks of many pools, by space and family, for testing many ranges.
-pub(super) struct Covered<'a>(BTreeMap<(&'a str, bool), Spans>);
+/// The networks of many pools, by space, for testing many ranges.
+pub(super) struct Covered<'a>(BTreeMap<&'a str, AddressSet>);
 
 impl<'a> Covered<'a> {
     pub(super) fn by(pools: &'a [v1::PoolStatus]) -> Covered<'a> {
         let mut nets = BTreeMap::<_, Vec<_>>::new();
         for spec in pools.iter().filter_map(|pool| pool.spec.as_ref()) {
             let Ok(net) = spec.cidr.parse::<IpNet>() else { continue };
-            nets.entry((spec.space.as_str(), net.addr().is_ipv4())).or_default().push(net);
+            nets.entry(spec.space.as_str()).or_default().push(net);
         }
-        Covered(nets.into_iter().map(|(key, nets)| (key, Spans::of_nets(&nets))).collect())
+        Covered(nets.into_iter().map(|(key, nets)| (key, AddressSet::of(nets))).collect())
     }
 
     /// Whether a pool of the space has any address of the range.
-    pub(super) fn has(&self, space: &'a str, Range { first, last }: Range) -> bool {
-        let range = Spans::new([(number(first), number(last))]);
-        self.0.get(&(space, first.is_ipv4())).is_some_and(|nets| !range.within(nets).is_empty())
+    pub(super) fn has(&self, space: &str, range: Span) -> bool {
+        self.0.get(space).is_some_and(|nets| nets.overlaps(range))
     }
 }
 

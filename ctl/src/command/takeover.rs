@@ -15,8 +15,8 @@ mod verify;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_text::duration::roughly;
 
-pub(super) use self::progress::is_way_back;
 use self::progress::{MovingRange, Stage};
 use self::verify::Copied;
 use super::import::agents::Agents;
@@ -29,9 +29,10 @@ use crate::handover::owners::order;
 use crate::handover::scope::{Scope, SharedRange};
 use crate::output;
 use crate::session::Session;
-use crate::text::roughly;
 use crate::view::Message;
 use crate::view::takeover::{DividedRange, TakeoverStatus};
+
+pub(super) use self::progress::is_way_back;
 
 /// How often the definitions are read during a wait.
 const POLL: Duration = Duration::from_secs(5);

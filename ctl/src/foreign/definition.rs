@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
+use quorate_netconf::config::address::parse_ip_of;
+use quorate_netconf::config::fields::{Fields, spelling_in};
+use quorate_netconf::config::range::{Rules, same_family};
+use quorate_netconf::config::{Error, whereabouts};
 use quorate_proto::space::{DEFAULT_SPACE, own_space};
-use quorate_shim::config::address::parse_ip_of;
-use quorate_shim::config::fields::{Fields, spelling_in};
-use quorate_shim::config::range::{Rules, same_family};
-use quorate_shim::config::{Error, whereabouts};
 use serde_json::Value;
 
 use super::{ADDED_KEY, DefinedRange, Meta, OtherPool};

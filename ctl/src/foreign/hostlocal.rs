@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use quorate_shim::formats::file::{self, Limited};
+use quorate_text::file::{self, Limited};
 
 use super::kubectl;
 use crate::error::{Error, Result};
@@ -134,7 +134,7 @@ impl RunningIds {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            if !quorate_shim::cni::env::is_identifier(line) {
+            if !quorate_netconf::cni::env::is_identifier(line) {
                 let remedy = "Give what `crictl pods --quiet --state ready` prints";
                 return Err(io::Error::other(format!("line {number} is not one id. {remedy}")));
             }

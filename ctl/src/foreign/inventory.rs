@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use ipnet::IpNet;
-use quorate_shim::formats::file;
+use quorate_text::file;
 
 use super::objects::{self, Object};
 use super::pool::splits;

@@ -27,4 +27,4 @@ pub(crate) use naming::OtherPool;
 pub(crate) use objects::Meta;
 pub(crate) use pod::{Interface, Phase, Pod, Workload};
 pub(crate) use pool::{Entry, IpPool, IpReservation, pool_name, reservation_name};
-pub(crate) use range::{ADDED_KEY, DefinedRange, address, number};
+pub(crate) use range::{ADDED_KEY, DefinedRange};

@@ -4,10 +4,10 @@
 use std::fmt;
 use std::io::{self, BufRead as _, BufReader, Read};
 
+use quorate_netconf::config::address::{parse_cidr, parse_ip};
 use quorate_proto::identity::{Identity, Origin};
-use quorate_shim::config::address::{parse_cidr, parse_ip};
-use quorate_shim::config::encoding;
-use quorate_shim::formats::{excerpt, yaml};
+use quorate_text::words::excerpt;
+use quorate_text::{encoding, yaml};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use super::{Entry, Inventory, IpPool, address, number};
+use quorate_netconf::addresses::{address, number};
+
+use super::{Entry, Inventory, IpPool};
 
 /// Corrects the entries, by their pods or else by the bounds of their definitions.
 pub(super) fn complete(inventory: &mut Inventory) {
@@ -28,7 +30,7 @@ fn meant(inventory: &Inventory, pool: &IpPool, entry: &Entry) -> Option<IpAddr> 
     shown.find(|ip| pool.range.contains(ip) && distance(*ip) == 0).or_else(|| {
         inventory.users(pool).find_map(|(_, range)| {
             let next = number(range.first).checked_add(distance(range.first))?;
-            (next <= number(range.last)).then(|| address(pool.range, next))
+            (next <= number(range.last)).then(|| address(pool.range.addr(), next))
         })
     })
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use quorate_shim::config::address::parse_ip_of;
+use quorate_netconf::config::address::parse_ip_of;
 use serde::Deserialize;
 
 use super::Meta;

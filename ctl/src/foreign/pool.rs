@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::{address, number};
 use serde::Deserialize;
 
+use super::Meta;
 use super::lenient::{Fields, Text};
-use super::{Meta, address, number};
 
 /// An IPPool.
 #[derive(Clone, Debug)]
@@ -58,7 +59,7 @@ impl IpPool {
             match key.parse().or_else(|_| key.parse().map(i64::cast_unsigned)) {
                 Ok(offset) if u128::from(offset) <= room => entries.push(Entry {
                     key,
-                    address: address(range, first + u128::from(offset)),
+                    address: address(range.addr(), first + u128::from(offset)),
                     container_id: id.0,
                     pod: podref.0,
                     ifname: ifname.0,

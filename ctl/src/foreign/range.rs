@@ -1,9 +1,10 @@
 //! The addresses that a range of another plugin gives.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_shim::config::range::{Range, Rules};
+use quorate_netconf::addresses::{AddressSet, Span};
+use quorate_netconf::config::range::{Range, Rules};
 
 /// The key beside `exclude` that lists what a takeover has added to it. A restore can lose the handover, but not this.
 /// whereabouts ignores keys that it does not know.
@@ -33,8 +34,8 @@ impl DefinedRange {
         let usable = range.usable(rules)?;
         Some(DefinedRange {
             net: range.net,
-            first: usable.first(),
-            last: usable.last(),
+            first: usable.first,
+            last: usable.last,
             exclude: range.exclude,
             added: Vec::new(),
             gateway: range.gateway,
@@ -43,39 +44,9 @@ impl DefinedRange {
         })
     }
 
-    /// The first and last [`number`] of each run of addresses that it gives, in ascending order.
-    pub(crate) fn spans(&self) -> Vec<(u128, u128)> {
-        let ends = |net: &IpNet| (number(net.network()), number(net.broadcast()));
-        let mut holes: Vec<_> = self.exclude.iter().map(ends).collect();
-        holes.sort_unstable();
-        let (mut next, last) = (number(self.first), number(self.last));
-        let mut spans = Vec::new();
-        for (start, end) in holes {
-            if start > next {
-                spans.push((next, last.min(start - 1)));
-            }
-            if end >= last {
-                return spans;
-            }
-            next = next.max(end + 1);
-        }
-        spans.push((next, last));
-        spans
-    }
-}
-
-/// An address as a number.
-pub(crate) fn number(ip: IpAddr) -> u128 {
-    match ip {
-        IpAddr::V4(ip) => ip.to_bits().into(),
-        IpAddr::V6(ip) => ip.to_bits(),
-    }
-}
-
-/// The address with this number, in the family of `like`.
-pub(crate) fn address(like: IpNet, number: u128) -> IpAddr {
-    match like {
-        IpNet::V4(_) => u32::try_from(number).map_or(Ipv4Addr::BROADCAST, Ipv4Addr::from).into(),
-        IpNet::V6(_) => Ipv6Addr::from(number).into(),
+    /// The addresses between its bounds that are not excluded.
+    pub(crate) fn addresses(&self) -> AddressSet {
+        let bounds = AddressSet::of([Span { first: self.first, last: self.last }]);
+        bounds.without(&AddressSet::of(self.exclude.iter().copied()))
     }
 }

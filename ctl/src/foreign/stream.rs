@@ -2,7 +2,7 @@
 
 use std::io::{self, Cursor, Read};
 
-use quorate_shim::config::encoding;
+use quorate_text::encoding;
 
 /// Bytes that are decoded at once. Even, because of UTF-16.
 const PIECE: u64 = 64 << 10;

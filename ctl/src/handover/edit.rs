@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 
 use ipnet::IpNet;
+use quorate_netconf::cni::Verb;
+use quorate_netconf::cni::args::Args;
+use quorate_netconf::config::fields::spelling_in;
+use quorate_netconf::config::{Addressing, Network};
 use quorate_proto::limits::MAX_LIST;
-use quorate_shim::cni::Verb;
-use quorate_shim::cni::args::Args;
-use quorate_shim::config::fields::spelling_in;
-use quorate_shim::config::{Addressing, Network};
 use serde_json::{Map, Value, json};
 
 use super::HandoverError;
 use super::scope::unfit;
-use super::spans::Spans;
 use crate::foreign::{ADDED_KEY, DefinedRange, Definition};
 
 /// What a definition is to become.
@@ -67,12 +66,8 @@ impl Division {
 
     /// The networks of the part from which whereabouts would give addresses.
     fn not_excluded(&self, defined: &DefinedRange) -> Vec<IpNet> {
-        let given = Spans::new(defined.spans());
-        self.part
-            .iter()
-            .copied()
-            .filter(|net| !Spans::of_nets(&[*net]).within(&given).is_empty())
-            .collect()
+        let given = defined.addresses();
+        self.part.iter().copied().filter(|net| given.overlaps((*net).into())).collect()
     }
 
     /// Release 0.2.0, and people who edit by hand, add the part without a note in the definition.
@@ -164,6 +159,6 @@ fn spelling(object: &Map<String, Value>, key: &str) -> String {
 /// The arguments of kubectl for a merge patch, or for a list of operations.
 pub(crate) fn patch(kind: &str, namespace: &str, name: &str, patch: &Value) -> [String; 9] {
     let form = if patch.is_array() { "json" } else { "merge" };
-    let patch = crate::text::escape_json(&patch.to_string());
+    let patch = quorate_text::words::escape_json(&patch.to_string());
     ["patch", kind, name, "-n", namespace, "--type", form, "-p", &patch].map(str::to_owned)
 }

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::{AddressSet, number};
 use quorate_proto::v1;
 use serde_json::{Map, Value, json};
 
 use super::HandoverError;
 use super::owners::Holding;
 use super::scope::{Scope, SharedRange, unfit};
-use super::spans::Spans;
 use crate::foreign::{
-    Definition, Entry, Inventory, IpPool, IpReservation, number, pool_name, reservation_name,
+    Definition, Entry, Inventory, IpPool, IpReservation, pool_name, reservation_name,
 };
 
 const API_VERSION: &str = "whereabouts.cni.cncf.io/v1alpha1";
@@ -163,7 +163,7 @@ impl<'a> Export<'a> {
         &mut self,
         range: &SharedRange,
         mut holdings: Vec<Holding>,
-        excluded: &Spans,
+        excluded: &AddressSet,
     ) {
         let (scope, schema) = (self.scope, self.schema);
         // An entry has one owner. Of the launcher pods of a VM, the newest lives longest.

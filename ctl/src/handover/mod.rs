@@ -2,7 +2,7 @@
 //! `export-whereabouts` carry the plans out.
 //!
 //! - `scope`: the definitions and ranges that move together.
-//! - `part`: where Quorate gives addresses while both plugins run; `spans`: sets of addresses.
+//! - `part`: where Quorate gives addresses while both plugins run.
 //! - `owners`: who has an address, according to Kubernetes and to Quorate.
 //! - `edit`: changes of definitions.
 //! - `claims`: what an import writes; `export`: what whereabouts needs on the way back.
@@ -14,6 +14,5 @@ pub(crate) mod export;
 pub(crate) mod owners;
 pub(crate) mod part;
 pub(crate) mod scope;
-pub(crate) mod spans;
 
 pub(crate) use error::HandoverError;

@@ -3,33 +3,32 @@
 use std::collections::BTreeSet;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::{AddressSet, Span, address, number};
 
 use super::HandoverError;
 use super::scope::{Scope, SharedRange};
-use super::spans::Spans;
-use crate::foreign::number;
 
 /// Chooses Quorate's part: about the upper half of the free addresses of each definition.
 pub(crate) fn choose(
     scope: &Scope<'_>,
     range: &SharedRange,
-    used: &Spans,
+    used: &AddressSet,
 ) -> Result<Vec<IpNet>, HandoverError> {
-    let free_of = |spans| Spans::new(spans).without(used);
-    let windows: BTreeSet<_> = scope.users(range).map(|(_, defined)| defined.spans()).collect();
-    let free = free_of(windows.iter().flatten().copied().collect::<Vec<_>>());
+    let windows: BTreeSet<_> = scope.users(range).map(|(_, defined)| defined.addresses()).collect();
     // Between two of these edges, the same definitions give addresses.
-    let edges = windows
-        .iter()
-        .filter_map(|spans| Some([spans.first()?.0, spans.last()?.1.saturating_add(1)]));
+    let edges = windows.iter().map(AddressSet::spans).filter_map(|spans| {
+        Some([number(spans.first()?.first), number(spans.last()?.last).saturating_add(1)])
+    });
     let edges = Vec::from_iter(edges.flatten().collect::<BTreeSet<_>>());
+    let free = AddressSet::union(windows).without(used);
     let halves = edges.iter().zip(edges.iter().skip(1)).filter_map(|(&first, &end)| {
         // With the broadcast address, the part is one network instead of many.
-        upper_half(&free, first, if end == number(range.net.broadcast()) { end } else { end - 1 })
+        let last = if end == number(range.net.broadcast()) { end } else { end - 1 };
+        upper_half(&free, range.net, first, last)
     });
-    let part = Spans::new(halves);
+    let part = AddressSet::of(halves);
     for (definition, defined) in scope.users(range) {
-        let free = free_of(defined.spans());
+        let free = defined.addresses().without(used);
         for (plugin, left) in
             [("Quorate", free.within(&part)), ("whereabouts", free.without(&part))]
         {
@@ -42,16 +41,17 @@ pub(crate) fn choose(
             }
         }
     }
-    Ok(part.nets(range.net))
+    Ok(part.nets())
 }
 
-fn upper_half(free: &Spans, first: u128, last: u128) -> Option<(u128, u128)> {
+fn upper_half(free: &AddressSet, net: IpNet, first: u128, last: u128) -> Option<Span> {
     // An IPPool cannot record the upper half of a /64, which would block the way back.
     let last = last.min(first.saturating_add(1 << 31) | u128::from(u32::MAX));
-    let free = Spans::new([(first, last)]).within(free);
+    let from = |first| Span { first: address(net.addr(), first), last: address(net.addr(), last) };
+    let free = AddressSet::of([from(first)]).within(free);
     let (half, slack) = (free.count() / 2, free.count() / 8);
-    let (low, high) = (free.nth(half - slack)?, free.nth(half + slack)?);
+    let (low, high) = (number(free.nth(half - slack)?), number(free.nth(half + slack)?));
     // The roundest address near the middle keeps `exclude` short.
     let cut = (0..128).rev().map(|bits| high >> bits << bits).find(|cut| *cut >= low)?;
-    Some((cut, last))
+    Some(from(cut))
 }

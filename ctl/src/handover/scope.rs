@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::AddressSet;
 
 use super::HandoverError;
-use super::spans::Spans;
 use crate::foreign::{DefinedRange, Definition, Inventory, IpPool, OtherPool};
 
 /// The network of one handover.
@@ -132,9 +132,9 @@ impl<'a> Scope<'a> {
     }
 
     /// The addresses that the definitions of one of the two plugins give.
-    pub(crate) fn given_by(&self, range: &SharedRange, whereabouts: bool) -> Spans {
+    pub(crate) fn given_by(&self, range: &SharedRange, whereabouts: bool) -> AddressSet {
         let users = self.users(range).filter(|(user, _)| user.is_whereabouts() == whereabouts);
-        Spans::new(users.flat_map(|(_, defined)| defined.spans()))
+        AddressSet::union(users.map(|(_, defined)| defined.addresses()))
     }
 
     pub(crate) fn check_movable(&self) -> Result<(), HandoverError> {
@@ -174,10 +174,8 @@ impl<'a> Scope<'a> {
 
     /// The addresses for which whereabouts has an entry. It gives such an address to the next pod of the entry's name,
     /// whatever `exclude` says.
-    pub(crate) fn recorded(&self, range: &SharedRange) -> Spans {
-        Spans::of_addresses(
-            self.pools(range).flat_map(|pool| &pool.entries).map(|entry| entry.address),
-        )
+    pub(crate) fn recorded(&self, range: &SharedRange) -> AddressSet {
+        AddressSet::of(self.pools(range).flat_map(|pool| &pool.entries).map(|entry| entry.address))
     }
 
     /// The networks that an earlier run has excluded in the definitions of a range.

@@ -6,7 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::Uri;
 use kube::Config;
 use kube::config::{Cluster, Kubeconfig};
-use quorate_shim::formats::file::{self, Limited};
+use quorate_text::file::{self, Limited};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 

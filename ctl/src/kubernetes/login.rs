@@ -108,7 +108,7 @@ fn run(program: &str, exec: &ExecConfig) -> std::result::Result<Credential, Stri
         return Err(output.status.to_string());
     }
     let text = String::from_utf8_lossy(&output.stdout);
-    let answers = quorate_shim::formats::yaml::documents::<Answer, Vec<_>>(&text);
+    let answers = quorate_text::yaml::documents::<Answer, Vec<_>>(&text);
     let answer = answers.ok().and_then(|mut answers| answers.pop());
     answer.map(|answer| answer.status).ok_or("its output is not an ExecCredential".to_owned())
 }

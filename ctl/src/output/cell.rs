@@ -1,8 +1,9 @@
 //! The columns and cells of lists.
 
+use quorate_text::duration::roughly;
+use quorate_text::words::{escape, or_dash};
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
-use crate::text::{escape, or_dash, roughly};
 use crate::time;
 
 /// A column of a list of `R`.

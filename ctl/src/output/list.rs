@@ -1,15 +1,16 @@
 //! Writes a list page by page, so that output starts at once and memory does not grow with it.
 
-use std::io::{self, Write as _};
+use std::io;
 
-use quorate_shim::formats::yaml;
+use quorate_text::view::{self, Style, json, print};
+use quorate_text::words::{escape, escape_json, is_invisible};
+use quorate_text::yaml;
 use serde::Serialize;
 use unicode_width::UnicodeWidthStr as _;
 
-use super::{Cell, Column, Output, Style, json};
+use super::{Cell, Column, Output};
 use crate::cli::Format;
 use crate::error::Result;
-use crate::text::{escape, escape_json, is_invisible};
 
 /// Blanks between two columns.
 const GAP: usize = 2;
@@ -46,7 +47,7 @@ struct Width {
 
 impl<R: Row> List<R> {
     pub(crate) fn new(output: Output) -> Self {
-        List::with_style(output, Style::of_stdout(output))
+        List::with_style(output, output.style())
     }
 
     fn with_style(output: Output, style: Style) -> Self {
@@ -75,7 +76,7 @@ impl<R: Row> List<R> {
 
     /// Writes the next items.
     pub(crate) fn write(&mut self, rows: &[R]) -> Result<()> {
-        print(&self.page(rows)?)
+        Ok(print(&self.page(rows)?)?)
     }
 
     /// Ends the list. Without this, its JSON is not valid, so that a list that broke off does not pass for a whole one.
@@ -85,7 +86,7 @@ impl<R: Row> List<R> {
 
     /// The same, with the fields of `more` as further keys of JSON and YAML.
     pub(crate) fn finish_with(self, more: &impl Serialize) -> Result<()> {
-        print(&self.end(more)?)
+        Ok(print(&self.end(more)?)?)
     }
 
     /// Writes a whole list.
@@ -159,9 +160,9 @@ impl<R: Row> List<R> {
             if self.started || self.endless { String::new() } else { format!("{}:\n", R::KEY) };
         for row in rows {
             let (item, mark) = if self.endless {
-                (format!("---\n{}", yaml::write(row)?), "---")
+                (format!("---\n{}", yaml::write(row).map_err(view::Error::from)?), "---")
             } else {
-                (yaml::write(&[row])?, "-")
+                (yaml::write(&[row]).map_err(view::Error::from)?, "-")
             };
             // JSON is YAML too, and escapes what the YAML writer does not.
             text += &if item.contains(is_invisible) {
@@ -251,12 +252,6 @@ fn line(cells: &[Cell], widths: &[usize]) -> String {
 
 fn json_line(value: &impl Serialize) -> Result<String> {
     Ok(escape_json(&serde_json::to_string(value)?))
-}
-
-pub(super) fn print(text: &str) -> Result<()> {
-    let mut stdout = io::stdout().lock();
-    stdout.write_all(text.as_bytes())?;
-    Ok(stdout.flush()?)
 }
 
 #[cfg(test)]

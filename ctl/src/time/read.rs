@@ -3,7 +3,7 @@
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::rfc2822;
 use jiff::{Timestamp, ToSpan as _, Zoned};
-use quorate_shim::formats::duration;
+use quorate_text::duration;
 
 use crate::cli::parse::ParseError;
 

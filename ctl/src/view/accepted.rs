@@ -1,13 +1,13 @@
 //! The result of `node accept`.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
+use quorate_text::words::{counted, escape};
 use serde::Serialize;
 
 use super::Node;
-use super::node::{Machine, attachments, full_name};
+use super::node::{Machine, full_name};
 use super::parts::Revision;
-use crate::output::{Style, View};
-use crate::text::escape;
 
 /// What the cluster knew of a node and a machine before the node was accepted as that machine.
 #[derive(Debug)]
@@ -112,7 +112,7 @@ impl View for NodeAccepted {
             "node {} is now machine {}; its agent will release {} of earlier machines",
             full_name(&self.cluster, &self.name),
             escape(&self.machine_id),
-            attachments(self.accepted)
+            counted(self.accepted, "attachment")
         );
         if !self.machines_before.is_empty() {
             text.push_str("\nbefore this command:");

@@ -1,13 +1,15 @@
 //! One address, with its owners and its history.
 
 use quorate_proto::v1;
+use quorate_text::duration::roughly;
+use quorate_text::view::{Style, Value, View, fields};
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 
 use super::event::Event;
 use super::parts::{Allocation, Attachment, KeptAddress, Pod, Rest, shown, some};
 use super::reservation::Reservation;
-use crate::output::{List, Style, Value, View, fields};
-use crate::text::{escape, or_dash, roughly};
+use crate::output::List;
 use crate::time;
 
 /// Everything that the cluster knows about an address.

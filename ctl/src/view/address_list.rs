@@ -1,10 +1,11 @@
 //! Lists of addresses: those in use, those that rest, and free ones.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
 use serde::Serialize;
 
 use super::parts::{Allocation, Rest, some};
-use crate::output::{Cell, Column, List, Row, Style, View};
+use crate::output::{Cell, Column, List, Row};
 
 /// An address that is in use.
 #[derive(Clone, Debug, Serialize)]

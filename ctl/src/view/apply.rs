@@ -2,12 +2,12 @@
 
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 
 use super::Reservation;
 use super::pool::Settings;
-use crate::output::{Style, View};
-use crate::text::{escape, or_dash};
 
 /// Most reservations in a table, unless it is wide or of a dry run.
 const LISTED: usize = 50;

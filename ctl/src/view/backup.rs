@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, fields};
+use quorate_text::words::escape;
 use serde::Serialize;
 
-use crate::output::{Cell, Column, Row, Style, Value, View, fields};
-use crate::text::escape;
+use crate::output::{Cell, Column, Row};
 use crate::time::rfc3339;
 
 /// A backup that was read from beginning to end, and found undamaged.

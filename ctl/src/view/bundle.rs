@@ -1,13 +1,13 @@
 //! The support bundle, and those of its parts that no other command shows.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
+use quorate_text::words::escape;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::leaks::node_of;
 use super::parts::Allocation;
-use crate::output::{Style, View};
-use crate::text::escape;
 
 /// A bundle that was written.
 #[derive(Debug, Serialize)]

@@ -1,11 +1,11 @@
 //! Certificates.
 
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::escape;
 use quorate_tls::Moment;
 use serde::Serialize;
 
 use crate::certs::CertificateInfo;
-use crate::output::{Style, Value, View, grid};
-use crate::text::escape;
 
 /// A certificate in a file.
 #[derive(Clone, Debug, Serialize)]

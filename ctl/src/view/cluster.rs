@@ -2,14 +2,14 @@
 
 use quorate_client::{CallError, Endpoint};
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 use tonic::Code;
 
 use super::member::Member;
 use super::parts::some;
 use crate::error::{Error, Result};
-use crate::output::{Style, Value, View, grid};
-use crate::text::{escape, or_dash};
 
 /// The status that a replica reports of itself.
 #[derive(Clone, Debug, Serialize)]

@@ -1,9 +1,8 @@
 //! The findings of `doctor`.
 
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::wrap;
 use serde::Serialize;
-
-use crate::output::{Style, Value, View, grid};
-use crate::text::wrap;
 
 /// Most subjects of a finding in the narrow table.
 const NAMED: usize = 5;

@@ -1,13 +1,14 @@
 //! Why a pod gets no address, or which one it would get.
 
+use quorate_netconf::validate::report::NetworkReport;
 use quorate_proto::v1;
-use quorate_shim::validate::report::NetworkReport;
+use quorate_text::view::{Style, View};
+use quorate_text::words::{or_dash, wrap};
 use serde::Serialize;
 
 use super::event::{Event, lost_sentence};
 use super::parts::{Allocation, Attachment, NodeName, some};
-use crate::output::{List, Style, View};
-use crate::text::{or_dash, wrap};
+use crate::output::List;
 use crate::time;
 
 /// Most changes of a pod that are shown.

@@ -1,10 +1,10 @@
 //! The result of `cluster init`.
 
+use quorate_text::view::{Style, Value, View, fields, grid};
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 
 use super::member::Member;
-use crate::output::{Style, Value, View, fields, grid};
-use crate::text::{escape, or_dash};
 
 /// A cluster that is initialized, by this command or before.
 #[derive(Debug, Serialize)]

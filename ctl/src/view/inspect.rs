@@ -4,11 +4,11 @@ mod problem;
 
 use std::net::IpAddr;
 
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::{escape, wrap};
 use serde::Serialize;
 
 use super::doctor::Severity;
-use crate::output::{Style, Value, View, grid};
-use crate::text::{escape, wrap};
 
 pub(crate) use problem::Problem;
 

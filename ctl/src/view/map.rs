@@ -1,10 +1,12 @@
 //! The map of a pool, and its trend.
 
 use quorate_proto::v1;
+use quorate_text::duration::roughly;
+use quorate_text::view::{Style, View};
+use quorate_text::words::escape;
 use serde::Serialize;
 
-use crate::output::{Cell, Column, Row, Style, View};
-use crate::text::{escape, roughly};
+use crate::output::{Cell, Column, Row};
 use crate::time;
 
 /// Blocks in a line, which leaves room for the longest address.

@@ -1,10 +1,11 @@
 //! Members of the cluster.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
+use quorate_text::words::escape;
 use serde::Serialize;
 
-use crate::output::{Cell, Column, List, Row, Style, View};
-use crate::text::escape;
+use crate::output::{Cell, Column, List, Row};
 
 /// A member, as the cluster's membership has it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -28,10 +28,9 @@ mod reservation;
 pub(crate) mod takeover;
 mod version;
 
+use quorate_text::view::{Style, View};
+use quorate_text::words::escape;
 use serde::Serialize;
-
-use crate::output::{Style, View};
-use crate::text::escape;
 
 pub(crate) use accepted::{KnownMachine, NodeAccepted};
 pub(crate) use backup::Backup;

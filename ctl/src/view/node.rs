@@ -1,12 +1,13 @@
 //! Nodes.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, fields, grid};
+use quorate_text::words::{counted, escape, or_dash};
 use serde::Serialize;
 
 use super::address_list::AddressList;
 use super::parts::{Attachment, Revision, some};
-use crate::output::{Cell, Column, Row, Style, Value, View, fields, grid};
-use crate::text::{escape, or_dash};
+use crate::output::{Cell, Column, Row};
 use crate::time::rfc3339;
 
 /// A machine that is named in allocations of a node.
@@ -19,7 +20,11 @@ pub(super) struct Machine {
 
 impl Machine {
     pub(super) fn line(&self) -> String {
-        format!("\n  machine {}: {}", or_dash(&self.machine_id), attachments(self.attachments))
+        format!(
+            "\n  machine {}: {}",
+            or_dash(&self.machine_id),
+            counted(self.attachments, "attachment")
+        )
     }
 }
 
@@ -122,7 +127,7 @@ impl Node {
     /// What it holds, for an operator who has to confirm a command.
     pub(crate) fn summary(&self) -> String {
         let machines: String = self.machines.iter().map(Machine::line).collect();
-        format!("{} holds {}{machines}", self.full_name(), attachments(self.attachments))
+        format!("{} holds {}{machines}", self.full_name(), counted(self.attachments, "attachment"))
     }
 
     /// Whether one of its allocations names that machine.
@@ -175,10 +180,6 @@ impl Node {
 
 pub(super) fn full_name(cluster: &str, name: &str) -> String {
     format!("{}/{}", or_dash(cluster), or_dash(name))
-}
-
-pub(super) fn attachments(count: u64) -> String {
-    if count == 1 { "1 attachment".to_owned() } else { format!("{count} attachments") }
 }
 
 impl Row for Node {
@@ -253,7 +254,7 @@ impl View for NodeRetired {
     fn table(&self, style: Style) -> String {
         let count = u64::try_from(self.released.len()).unwrap_or(u64::MAX);
         let node = full_name(&self.cluster, &self.name);
-        let summary = format!("node {node} retired, {} released", attachments(count));
+        let summary = format!("node {node} retired, {} released", counted(count, "attachment"));
         if self.released.is_empty() {
             return summary;
         }

@@ -2,9 +2,9 @@
 
 use quorate_proto::v1;
 use quorate_shim::reclaim::Keep;
+use quorate_text::duration::roughly;
 
 use super::leaks::{OUTDATED_MS, because, findings_of};
-use crate::text::roughly;
 
 /// An agent reports every minute, and 15 s after a failure. One that has not done so for this long is silent.
 const SILENT_MS: u64 = 90_000;

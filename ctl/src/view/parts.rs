@@ -4,9 +4,9 @@ use std::fmt;
 
 use ipnet::IpNet;
 use quorate_proto::v1;
+use quorate_text::words::or_dash;
 use serde::Serialize;
 
-use crate::text::or_dash;
 use crate::time;
 
 /// An empty text of the wire becomes null.

@@ -7,19 +7,20 @@ mod usage;
 
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, fields};
+use quorate_text::words::escape;
 use serde::Serialize;
 
 use super::apply::FileVersion;
 use super::parts::{Revision, shown, some};
-use crate::output::{Cell, Column, List, Output, Row, Style, Value, View, fields};
-use crate::text::escape;
+use crate::output::{Cell, Column, List, Output, Row};
 use crate::time;
+use range::Range;
+use usage::{Usage, short};
 
 pub(crate) use holder::PoolHolder;
-use range::Range;
 pub(crate) use range::range_name;
 pub(crate) use settings::Settings;
-use usage::{Usage, short};
 
 /// A pool, with its settings and how full it is. `quoratectl apply` must know each of its keys.
 #[derive(Clone, Debug, Serialize)]

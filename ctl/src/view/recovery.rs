@@ -1,11 +1,11 @@
 //! The progress of a recovery.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::or_dash;
 use serde::Serialize;
 
 use super::Node;
-use crate::output::{Style, Value, View, grid};
-use crate::text::or_dash;
 
 /// The nodes, and which of them have reported the addresses that they hold.
 #[derive(Debug, Serialize)]

@@ -2,13 +2,13 @@
 
 use quorate_proto::identity::{Identity, Origin};
 use quorate_proto::v1;
+use quorate_text::view::{Style, View};
+use quorate_text::words::{escape, wrap};
 use serde::Serialize;
 
 use super::leaks::holder_name;
 use super::opinion::Opinion;
 use super::parts::{Allocation, Revision};
-use crate::output::{Style, View};
-use crate::text::{escape, wrap};
 use crate::time;
 
 /// An allocation that has the address.

@@ -1,11 +1,12 @@
 //! Reservations.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, fields};
+use quorate_text::words::escape;
 use serde::Serialize;
 
 use super::parts::{Revision, shown, some};
-use crate::output::{Cell, Column, Row, Style, Value, View, fields};
-use crate::text::escape;
+use crate::output::{Cell, Column, Row};
 
 /// A range of addresses that is kept back.
 #[derive(Clone, Debug, Serialize)]

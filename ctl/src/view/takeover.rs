@@ -4,24 +4,9 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_text::view::{self, Style, Value, View, fields, grid};
+use quorate_text::words::{NAMED, escape, or_dash, some_of, wrap};
 use serde::Serialize;
-
-use crate::output::{self, Style, Value, View, fields, grid};
-use crate::text::{escape, or_dash, wrap};
-
-/// Most items of a list in a narrow table or a message.
-const NAMED: usize = 10;
-
-/// The first items, and how many more there are.
-pub(crate) fn some_of<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    let mut items = items.into_iter();
-    let named: Vec<_> = items.by_ref().take(NAMED).map(|item| item.to_string()).collect();
-    match items.count() {
-        0 if named.is_empty() => "none".to_owned(),
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
-}
 
 /// The plan or the result of an import.
 #[derive(Debug, Default, Serialize)]
@@ -146,7 +131,7 @@ impl ObjectList {
 
 impl View for ObjectList {
     fn table(&self, _style: Style) -> String {
-        output::json(self).unwrap_or_default()
+        view::json(self).unwrap_or_default()
     }
 }
 

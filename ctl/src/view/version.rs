@@ -1,10 +1,9 @@
 //! Versions of the cluster and of its replicas.
 
 use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
-
-use crate::output::{Style, Value, View, grid};
-use crate::text::{escape, or_dash};
 
 /// The build of a replica.
 #[derive(Debug, Serialize)]

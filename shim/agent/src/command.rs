@@ -4,14 +4,16 @@ mod reconcile;
 mod status;
 mod uninstall;
 
-pub use reconcile::reconcile;
-pub use status::status;
-pub use uninstall::uninstall;
+use quorate_text::view::{self, Style, View};
 
 use crate::error::Error;
 use crate::install::Plugin;
 use crate::nodefile::{self, NodeFileWriter};
-use crate::settings::Install;
+use crate::settings::{Format, Install};
+
+pub use reconcile::reconcile;
+pub use status::status;
+pub use uninstall::uninstall;
 
 /// Rejects settings that can never work.
 ///
@@ -35,4 +37,13 @@ pub fn install(settings: &Install) -> Result<(), Error> {
     let written = node_file_writer.refresh()?.written;
     tracing::info!(path = %node_file_writer.path().display(), written, "node file is in place");
     Ok(())
+}
+
+/// Writes a result to stdout. Logs go to stderr.
+fn write(format: Format, result: &impl View) -> Result<(), Error> {
+    Ok(view::print_line(&match format {
+        Format::Table => result.table(Style::PLAIN),
+        Format::Json => view::json(result)?,
+        Format::Yaml => view::yaml(result)?,
+    })?)
 }

@@ -102,15 +102,9 @@ pub enum Error {
     /// The ledger could not be compared with the cluster.
     #[error("cannot report the ledger to the cluster: {0}")]
     Report(#[source] Box<report::Error>),
-    /// stdout cannot be written.
-    #[error("cannot write the result: {0}")]
-    Write(#[source] io::Error),
-    /// The result cannot be written as JSON.
-    #[error("cannot write the result as JSON: {0}")]
-    Json(#[from] serde_json::Error),
-    /// The result cannot be written as YAML.
-    #[error("cannot write the result as YAML: {0}")]
-    Yaml(#[from] quorate_shim::formats::yaml::WriteError),
+    /// The result cannot be written.
+    #[error(transparent)]
+    Output(#[from] quorate_text::view::Error),
 }
 
 impl Error {
@@ -151,9 +145,7 @@ impl Error {
             | Error::Unchecked { .. }
             | Error::Session(_)
             | Error::Epoch(_)
-            | Error::Write(_)
-            | Error::Json(_)
-            | Error::Yaml(_) => 1,
+            | Error::Output(_) => 1,
         }
     }
 }

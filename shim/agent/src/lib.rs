@@ -32,7 +32,6 @@ pub mod lock;
 pub mod metrics;
 pub mod nodefile;
 pub mod notices;
-pub mod output;
 pub mod publish;
 pub mod reconcile;
 pub mod reconcile_loop;

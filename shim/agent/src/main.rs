@@ -6,7 +6,8 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser as _};
 use quorate_agent::error::Error;
 use quorate_agent::settings::{Cli, Command, LogFormat};
-use quorate_agent::{command, output, run};
+use quorate_agent::{command, run};
+use quorate_text::view;
 use tracing_subscriber::EnvFilter;
 
 /// Log level if QUORATE_LOG is not set.
@@ -20,7 +21,9 @@ fn main() -> ExitCode {
     match start(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         // The reader of our output has closed the pipe, as `head` does.
-        Err(Error::Write(error)) if error.kind() == std::io::ErrorKind::BrokenPipe => {
+        Err(Error::Output(view::Error::Write(error)))
+            if error.kind() == std::io::ErrorKind::BrokenPipe =>
+        {
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -34,11 +37,11 @@ fn main() -> ExitCode {
 fn start(command: Command) -> Result<(), Error> {
     match command {
         Command::Run(settings) if settings.print_config => {
-            output::settings(&*settings)?;
+            view::print_line(&view::json(&*settings)?)?;
             run::check(&settings)
         }
         Command::Install(settings) if settings.print_config => {
-            output::settings(&*settings)?;
+            view::print_line(&view::json(&*settings)?)?;
             command::check(&settings)
         }
         Command::Run(settings) => block_on(run::run(&settings)),
@@ -49,7 +52,7 @@ fn start(command: Command) -> Result<(), Error> {
         Command::Completion { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "quorate-agent", &mut script);
-            output::bytes(&script)
+            Ok(view::print(&String::from_utf8_lossy(&script))?)
         }
     }
 }

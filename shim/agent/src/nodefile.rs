@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use quorate_client::Endpoint;
 use quorate_proto::limits::MAX_NAME_BYTES;
-use quorate_shim::bounded;
 use quorate_shim::node::{self, Name, NodeFile, Problem, Tls};
+use quorate_text::bounded;
 use quorate_tls::{Client, Identity as Certificate, Moment, Pem, Role};
 
 use crate::endpoints;

@@ -4,14 +4,14 @@
 //! Any process that can open the socket can send anything. So sizes are limited, invalid messages
 //! are only counted, and metric labels take a limited set of values.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
+use quorate_netconf::cni;
+use quorate_shim::durable;
 use quorate_shim::notice::{self, Notice};
 use quorate_shim::statedir::StateDir;
-use quorate_shim::{cni, durable};
 use tokio::net::UnixDatagram;
 
 const MODE: u32 = 0o600;

@@ -135,7 +135,7 @@ pub struct Paths {
 
     /// Node file, which the plugin reads
     #[arg(long, env = "QUORATE_AGENT_NODE_FILE", value_name = "FILE",
-          default_value = quorate_shim::node::DEFAULT)]
+          default_value = quorate_netconf::config::settings::NODE_FILE)]
     pub node_file: PathBuf,
 
     /// Folder of the ledger, the spool and the epoch. Plugin and agent must see it at the same path

@@ -6,34 +6,32 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use quorate_client::{CallError, Effect};
+use quorate_netconf::cni::args::Args;
+use quorate_netconf::cni::result::{AddResult, Dns, Ip, Route};
+use quorate_netconf::cni::{Code, Failure, Version};
+use quorate_netconf::config::address::{parse_cidr, parse_ip};
+use quorate_netconf::config::error::cut;
+use quorate_netconf::config::remark::Level;
+use quorate_netconf::config::settings::ADD_BUDGET;
+use quorate_netconf::config::{Addressing, range};
 use quorate_proto::v1;
 use serde_json::Value;
 
-use super::{ADD_BUDGET, Invocation};
+use super::Invocation;
 use crate::attachment::Attachment;
-use crate::breaker;
 use crate::call_summary::CallSummary;
-use crate::cni::args::Args;
-use crate::cni::result::{AddResult, Dns, Ip, Route};
-use crate::cni::{Code, Failure, Version};
-use crate::config::address::{parse_cidr, parse_ip};
-use crate::config::error::cut;
-use crate::config::remark::Level;
-use crate::config::{Addressing, range};
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
 use crate::ledger::{self, End, Record};
-use crate::machine::Changed;
+use crate::machine::{self, Changed};
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{clusters, epoch, failure, imported, kernel, log, machine, owner, planted, rewind};
+use crate::{breaker, clusters, epoch, failure, imported, kernel, log, owner, planted, rewind};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
-
 /// Most epochs that one ADD begins. More than one is needed if another run raises the epoch at the same time.
 const MAX_EPOCHS: u32 = 2;
-
 /// Most older sandboxes that one ADD names. More than one is needed if a late ADD of another one comes in between.
 const MAX_TAKEOVERS: u32 = 3;
 

@@ -6,15 +6,15 @@
 
 use std::net::IpAddr;
 
+use quorate_netconf::cni::args::Args;
+use quorate_netconf::cni::{Code, Failure};
+use quorate_netconf::config::address::parse_ip_of;
+use quorate_netconf::config::{Addressing, prev_result};
 use quorate_proto::v1;
 
 use super::{CHECK_BUDGET, Invocation};
 use crate::attachment::Attachment;
 use crate::call_summary::CallSummary;
-use crate::cni::args::Args;
-use crate::cni::{Code, Failure};
-use crate::config::address::parse_ip_of;
-use crate::config::{Addressing, prev_result};
 use crate::statedir::StateDir;
 use crate::{breaker, failure, ledger, log, owner};
 
@@ -96,7 +96,7 @@ fn by_ledger(
 fn compare(previous: &[IpAddr], fixed: &[IpAddr], recorded: &[String]) -> Result<(), Failure> {
     let cidrs = recorded.iter().map(String::as_str);
     let nets: Vec<ipnet::IpNet> =
-        cidrs.clone().filter_map(crate::config::address::parse_cidr).collect();
+        cidrs.clone().filter_map(quorate_netconf::config::address::parse_cidr).collect();
     let recorded: Vec<IpAddr> = cidrs.filter_map(parse_ip_of).collect();
     missing(previous, &recorded)?;
     let foreign = previous.iter().find(|ip| {

@@ -5,21 +5,21 @@
 
 use std::time::{Duration, Instant};
 
+use quorate_netconf::config::prev_result;
+use quorate_netconf::config::settings::DEL_BUDGET;
 use quorate_proto::v1;
 
-use super::{DEL_BUDGET, Invocation};
+use super::Invocation;
 use crate::attachment::{Attachment, Stamp};
-use crate::breaker;
 use crate::call_summary::CallSummary;
-use crate::config::prev_result;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{self, End};
-use crate::machine::Changed;
+use crate::machine::{self, Changed};
 use crate::node::NodeFile;
 use crate::session::{EpochPolicy, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
 use crate::statedir::StateDir;
-use crate::{clusters, epoch, failure, kernel, machine, owner, rewind};
+use crate::{breaker, clusters, epoch, failure, kernel, owner, rewind};
 
 /// How many other spooled calls a DEL delivers.
 const DELIVERY: Bounds = Bounds { entries: 32, time: Duration::from_millis(500) };

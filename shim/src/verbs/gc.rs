@@ -6,22 +6,22 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use quorate_netconf::cni::{Code, Failure};
+use quorate_netconf::config::Error;
+use quorate_netconf::config::fields::objects;
 use quorate_proto::limits::MAX_VICTIMS;
 use quorate_proto::v1;
 
 use super::{GC_BUDGET, Invocation, gc_decisions};
 use crate::attachment::{Attachment, Stamp};
-use crate::breaker;
 use crate::call_summary::CallSummary;
-use crate::cni::{Code, Failure};
-use crate::config::{Error, fields::objects};
 use crate::deliver::{self, Bounds};
 use crate::ledger::{End, Record};
 use crate::reclaim::cluster::{self, Listed};
 use crate::reclaim::{self, Release, Verdict, records};
 use crate::session::{EpochPolicy, Session, StampedError};
 use crate::statedir::StateDir;
-use crate::{epoch, failure};
+use crate::{breaker, epoch, failure};
 
 /// Most elements in the runtime's list.
 const MAX_VALID: usize = 100_000;

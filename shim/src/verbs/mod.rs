@@ -11,21 +11,20 @@ mod version;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use quorate_netconf::cni::{Code, Env, Failure, Verb};
+use quorate_netconf::config::Network;
+use quorate_netconf::config::settings::{ADD_BUDGET, DEL_BUDGET, NODE_FILE};
 use serde_json::Value;
 
 use crate::attachment::Attachment;
 use crate::call_summary::{self, CallSummary};
-use crate::cni::{Code, Env, Failure, Verb};
-use crate::config::Network;
-use crate::machine::Changed;
+use crate::machine::{self, Changed};
 use crate::node::{self, NodeFile};
 use crate::session::{CallContext, Session};
 use crate::statedir::{self, StateDir};
-use crate::{failure, kernel, log, machine, stdin};
+use crate::{failure, kernel, log, output, stdin};
 
-/// Time limits of the verbs (`docs/develop/agent.md`). The configuration can change those of ADD and DEL.
-pub(crate) const ADD_BUDGET: Duration = Duration::from_secs(10);
-pub(crate) const DEL_BUDGET: Duration = Duration::from_secs(5);
+/// Time limits of the verbs that a configuration cannot change (`docs/develop/agent.md`).
 const CHECK_BUDGET: Duration = Duration::from_secs(5);
 const GC_BUDGET: Duration = Duration::from_secs(10);
 const STATUS_BUDGET: Duration = Duration::from_secs(1);
@@ -95,7 +94,7 @@ impl Invocation {
     }
 
     fn node_file(&self) -> PathBuf {
-        self.network.node_file.clone().unwrap_or_else(|| Path::new(node::DEFAULT).to_owned())
+        self.network.node_file.clone().unwrap_or_else(|| Path::new(NODE_FILE).to_owned())
     }
 
     /// The state folder if the node file cannot be read.
@@ -126,9 +125,14 @@ pub fn run(env: Env, started: Instant) -> Result<Option<Value>, Failure> {
         Verb::Del | Verb::Check => DEL_BUDGET,
         Verb::Status => STATUS_BUDGET,
     };
-    let network = stdin::read(within / 2)
-        .map_err(Failure::from)
-        .and_then(|stdin| Ok(Network::parse(verb, &stdin)?));
+    let network = stdin::read(within / 2).map_err(Failure::from).and_then(|stdin| {
+        let parsed = Network::parse(verb, &stdin);
+        let version = parsed
+            .as_ref()
+            .map_or_else(|_| Network::version_of(&stdin), |network| Some(network.version));
+        version.into_iter().for_each(output::use_version);
+        Ok(parsed?)
+    });
     let network = match network {
         Ok(network) => network,
         Err(failure) => {

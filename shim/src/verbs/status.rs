@@ -6,19 +6,19 @@
 use std::time::{Duration, Instant};
 
 use quorate_client::Reason;
+use quorate_netconf::cni::args::Args;
+use quorate_netconf::cni::{Code, Failure};
+use quorate_netconf::config::Addressing;
+use quorate_netconf::config::error::cut;
 use quorate_proto::v1;
 
 use super::{Invocation, STATUS_BUDGET};
 use crate::breaker::STATUS_AFTER;
 use crate::call_summary::CallSummary;
-use crate::cni::args::Args;
-use crate::cni::{Code, Failure};
-use crate::config::Addressing;
-use crate::config::error::cut;
 use crate::deliver::{self, Bounds};
-use crate::machine::Changed;
+use crate::machine::{self, Changed};
 use crate::session::{EpochPolicy, Reached, Session, reached};
-use crate::{durable, failure, log, machine};
+use crate::{durable, failure, log};
 
 /// How many spooled calls a STATUS delivers. Runtimes call it every few seconds, and no pod waits for it.
 const DELIVERY: Bounds = Bounds { entries: 32, time: Duration::from_millis(300) };

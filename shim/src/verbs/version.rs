@@ -1,8 +1,7 @@
 //! VERSION: lists the supported CNI versions.
 
+use quorate_netconf::cni::Version;
 use serde_json::{Value, json};
-
-use crate::cni::Version;
 
 /// The result. Its `cniVersion` is that of the configuration on stdin, if there is one.
 pub(super) fn document(stdin: &[u8]) -> Value {

@@ -200,7 +200,7 @@ fn a_release_that_is_refused_for_now_is_spooled() {
 #[test]
 fn a_panic_in_a_separate_process() {
     if std::env::var_os("QUORATE_TEST_PANIC").is_some() {
-        quorate_shim::cni::output::report_panics();
+        quorate_shim::output::report_panics();
         panic!("on purpose");
     }
 }

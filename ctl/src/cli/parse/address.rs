@@ -3,10 +3,11 @@
 use std::net::IpAddr;
 
 use ipnet::{IpNet, ip_mask_to_prefix};
-use quorate_shim::config::address::{parse_cidr, parse_ip};
+use quorate_netconf::addresses::Span;
+use quorate_netconf::config::address::{parse_cidr, parse_ip};
+use quorate_text::words::is_invisible;
 
 use super::ParseError;
-use crate::text::is_invisible;
 
 /// A value, or `None` if the text is empty, which clears a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,13 +18,6 @@ pub(crate) struct OrNone<T>(pub(crate) Option<T>);
 pub(crate) struct Route {
     pub(crate) dst: IpNet,
     pub(crate) gw: Option<IpAddr>,
-}
-
-/// A range of addresses of one family, in order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Range {
-    pub(crate) first: IpAddr,
-    pub(crate) last: IpAddr,
 }
 
 /// The text without what comes along when it is copied from a log, a web page or JSON.
@@ -99,11 +93,11 @@ pub(crate) fn route(text: &str) -> Result<OrNone<Route>, ParseError> {
 
 /// `ADDRESS`, `FIRST-LAST` or a network. `10.0.0.8/29` is a network, and `10.0.0.9/29` one address. So is `10.0.0.8/31`,
 /// which an interface can have.
-pub(crate) fn range(text: &str) -> Result<Range, ParseError> {
+pub(crate) fn range(text: &str) -> Result<Span, ParseError> {
     if let Ok(net) = cidr(text)
         && net.prefix_len() + 1 < net.max_prefix_len()
     {
-        return Ok(Range { first: net.network(), last: net.broadcast() });
+        return Ok(net.into());
     }
     let (first, last) = text.split_once(['-', '–']).unwrap_or((text, text));
     let first = host(first).or(Err(ParseError::Range))?;
@@ -114,7 +108,7 @@ pub(crate) fn range(text: &str) -> Result<Range, ParseError> {
     if first.is_ipv4() != last.is_ipv4() || last < first {
         return Err(ParseError::RangeOrder { first, last });
     }
-    Ok(Range { first, last })
+    Ok(Span { first, last })
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_proto::v1;
-use quorate_shim::formats::file::{self, Limited};
-use quorate_shim::formats::yaml;
+use quorate_text::file::{self, Limited};
+use quorate_text::yaml;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 

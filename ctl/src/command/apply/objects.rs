@@ -5,13 +5,15 @@ use std::marker::PhantomData;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::Span;
 use quorate_proto::limits::{MAX_LIST, MAX_TEXT_BYTES};
 use quorate_proto::v1;
-use quorate_shim::formats::{duration, excerpt};
+use quorate_text::duration;
+use quorate_text::words::excerpt;
 use serde::de::{self, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::cli::parse::{self, Range};
+use crate::cli::parse;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -78,7 +80,7 @@ struct DnsEntry {
 pub(super) struct ReservationEntry {
     space: Given<String>,
     #[serde(alias = "address")]
-    first: Parsed<Range>,
+    first: Parsed<Span>,
     last: Given<AddressOrNone>,
     identity: Given<String>,
     note: Given<String>,
@@ -135,7 +137,7 @@ impl From<ReservationEntry> for v1::Reservation {
 }
 
 /// A reservation of a range, or from its start to `last`.
-pub(super) fn reservation(range: Range, last: Option<IpAddr>) -> v1::Reservation {
+pub(super) fn reservation(range: Span, last: Option<IpAddr>) -> v1::Reservation {
     let last = last.or(Some(range.last).filter(|last| *last != range.first));
     let (first, last) = (range.first.to_string(), AddressOrNone(last).text());
     v1::Reservation { first, last, ..Default::default() }
@@ -172,8 +174,11 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Short<T> {
 pub(super) struct Parsed<T>(T);
 
 type Given<T> = Option<Parsed<T>>;
+
 type Several<T> = Option<Short<Parsed<T>>>;
+
 pub(super) type Version = Given<FirstVersion>;
+
 type Ignored = Option<IgnoredAny>;
 
 fn value<T: Default>(given: Given<T>) -> T {
@@ -253,7 +258,7 @@ impl Scalar for IpAddr {
     }
 }
 
-impl Scalar for Range {
+impl Scalar for Span {
     fn read(text: &str) -> Result<Self, Advice> {
         Ok(parse::range(text)?)
     }

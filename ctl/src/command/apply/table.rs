@@ -5,12 +5,11 @@ use std::cmp::Reverse;
 use csv::{ReaderBuilder, StringRecord, Trim};
 use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::v1;
-use quorate_shim::formats::excerpt;
+use quorate_text::words::{excerpt, some_of};
 
 use super::document::{Declared, Excess};
 use crate::cli::parse::{self, ParseError};
 use crate::output::restored;
-use crate::view::takeover::some_of;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The row with the names of the columns must be among so many lines.
@@ -19,7 +18,6 @@ const MAX_TITLE_LINES: usize = 30;
 const MAX_HEADER_BYTES: usize = 16 << 10;
 /// Most characters of a cell in a message.
 const SHOWN: usize = 50;
-
 // The names of each column, in lower case and without blanks and dashes.
 const FIRST: &[&str] = &[
     "address",

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use quorate_proto::v1::{self, AddressState, Withheld};
+use quorate_text::duration::roughly;
 
 use super::link::{self, Query};
 use super::page::Page;
@@ -11,7 +12,6 @@ use crate::command::doctor::duplicates;
 use crate::command::leaks;
 use crate::error::{Error, Result};
 use crate::session::Session;
-use crate::text::roughly;
 use crate::time;
 use crate::view::leaks::{because, findings_of};
 use crate::view::parts::KeptAddress;

@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 use quorate_proto::v1;
+use quorate_text::duration::roughly;
 
 use super::parts::{Text, count};
 use crate::command::map::first_full;
-use crate::text::roughly;
 use crate::time;
 use crate::view::pool::range_name;
 

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use quorate_proto::v1::AgentInfo;
+use quorate_text::duration::roughly;
 
 use super::link;
 use super::page::Page;
@@ -9,7 +10,6 @@ use super::parts::{self, Text, command, table};
 use crate::command::leaks;
 use crate::error::Result;
 use crate::session::Session;
-use crate::text::roughly;
 use crate::view::leaks::{OUTDATED_MS, because, findings_of};
 
 /// Most nodes and most kept attachments on the screen.

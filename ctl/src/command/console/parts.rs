@@ -5,10 +5,11 @@ use std::sync::OnceLock;
 use maud::{Markup, Render, html};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
+use quorate_text::duration::roughly;
+use quorate_text::words::escape;
 
 use super::link;
 use crate::foreign::quote;
-use crate::text::{escape, roughly};
 use crate::time;
 use crate::view::event::lost_sentence;
 

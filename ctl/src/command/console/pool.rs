@@ -3,6 +3,7 @@
 use ipnet::IpNet;
 use maud::{Markup, html};
 use quorate_proto::v1;
+use quorate_text::duration::duration_ms;
 
 use super::chart::{self, Shares};
 use super::link::{self, Query};
@@ -11,7 +12,6 @@ use super::page::Page;
 use super::parts::{self, Text, ago, command};
 use crate::error::{Error, Result};
 use crate::session::Session;
-use crate::text::duration_ms;
 use crate::time;
 
 /// Positions of the slider.

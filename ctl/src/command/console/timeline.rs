@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 
 use maud::{Markup, html};
 use quorate_proto::v1::{self, EventKind};
+use quorate_text::duration::roughly;
 
 use super::chart::percent;
 use super::parts;
-use crate::text::roughly;
 use crate::time;
 use crate::view::event::kind_name;
 

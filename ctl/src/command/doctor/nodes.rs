@@ -2,9 +2,9 @@
 
 use quorate_proto::v1::{AgentInfo, AgentStatus};
 use quorate_shim::reclaim::Keep;
+use quorate_text::duration::roughly;
 
 use super::survey::Survey;
-use crate::text::roughly;
 use crate::view::doctor::Check;
 use crate::view::doctor::Severity::{Critical, Note, Warning};
 use crate::view::leaks::{OUTDATED_MS, node_of};

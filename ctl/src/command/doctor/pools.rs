@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_proto::v1;
+use quorate_text::duration::roughly;
 
 use super::survey::{MAX_REFUSALS, RECENT_MS, Survey};
 use crate::command::map::first_full;
 use crate::command::takeover::is_way_back;
-use crate::text::roughly;
 use crate::view::doctor::Check;
 use crate::view::doctor::Severity::{Note, Warning};
 use crate::view::pool::range_name;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use quorate_proto::v1::{self, GetStatusResponse};
+use quorate_text::duration::roughly;
 
 use super::nodes::of_agents;
 use super::survey::Survey;
-use crate::text::roughly;
 use crate::view::doctor::Check;
 use crate::view::doctor::Severity::{Critical, Note, Warning};
 use crate::view::leaks::node_of;

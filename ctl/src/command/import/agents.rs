@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
+use quorate_text::words::some_of;
 use tokio::time::Instant;
 
 use crate::command::handovers::{self, WATCHING_VERSION};
@@ -14,7 +15,6 @@ use crate::handover::HandoverError;
 use crate::handover::claims::Claims;
 use crate::handover::owners::order;
 use crate::session::Session;
-use crate::view::takeover::some_of;
 
 /// Agents check their containers, and send their status, once a minute each.
 const PATIENCE: Duration = Duration::from_secs(600);

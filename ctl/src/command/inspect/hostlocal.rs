@@ -6,14 +6,17 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::runs::{Runs, overlapping};
-use super::{Reading, counted};
+use quorate_netconf::addresses::AddressSet;
+use quorate_text::words::counted;
+
+use super::Reading;
+use super::sets::{self, overlapping};
 use crate::cli::inspect::HostLocalArgs;
 use crate::command::print_note;
 use crate::error::{Error, Result};
 use crate::foreign::cache::{self, LocalResult};
 use crate::foreign::hostlocal::{self, Lease, RunningIds, short};
-use crate::foreign::quote;
+use crate::foreign::{DefinedRange, quote};
 use crate::view::inspect::{AuditFinding, Problem, RangeUsage};
 
 /// A runtime lists a sandbox only after its ADD, which can take this long.
@@ -121,7 +124,7 @@ pub(super) fn read(arguments: &HostLocalArgs) -> Result<Reading> {
     for (name, network) in &networks {
         findings.extend(network.check(&sandboxes));
         ranges.extend(network.usage(name, &mut findings));
-        sets.extend(network.sets().into_keys().map(|runs| (runs, (name, network))));
+        sets.extend(network.sets().into_keys().map(|addresses| (addresses, (name, network))));
     }
     if leases.is_empty() && networks.values().all(|network| network.results.is_empty()) {
         let detail = "there are no allocations, and no cached results to show whether sandboxes have \
@@ -158,7 +161,10 @@ pub(super) fn read(arguments: &HostLocalArgs) -> Result<Reading> {
         "Read {} with {} and {}.",
         counted(networks.len(), "network"),
         counted(leases.len(), "allocation"),
-        counted(networks.values().map(|network| network.results.len()).sum(), "cached result"),
+        counted(
+            networks.values().map(|network| network.results.len()).sum::<usize>(),
+            "cached result"
+        ),
     );
     Ok(Reading { summary, ranges, findings })
 }
@@ -227,13 +233,13 @@ impl LocalNetwork<'_> {
     }
 
     /// The sets of ranges of the latest ADD, each with its networks as text.
-    fn sets(&self) -> BTreeMap<Runs, String> {
+    fn sets(&self) -> BTreeMap<AddressSet, String> {
         let written =
             |one: &&&LocalResult| one.path.metadata().and_then(|file| file.modified()).ok();
         let sets = self.results.iter().max_by_key(written).into_iter().flat_map(|one| &one.sets);
         sets.map(|set| {
             let nets: Vec<String> = set.iter().map(|range| range.net.to_string()).collect();
-            (Runs::union(set.iter().map(Runs::of)), nets.join(","))
+            (AddressSet::union(set.iter().map(DefinedRange::addresses)), nets.join(","))
         })
         .collect()
     }
@@ -241,7 +247,9 @@ impl LocalNetwork<'_> {
     fn usage(&self, name: &str, findings: &mut Vec<AuditFinding>) -> Vec<RangeUsage> {
         let taken: Vec<IpAddr> = self.leases.keys().copied().collect();
         let networks = vec![name.to_owned()];
-        let count = |(runs, nets): (Runs, String)| runs.usage(networks.clone(), nets, &taken);
+        let count = |(addresses, nets): (AddressSet, String)| {
+            sets::usage(&addresses, networks.clone(), nets, &taken)
+        };
         let mut rows: Vec<_> = self.sets().into_iter().map(count).collect();
         let mut found: Vec<_> = rows.iter().filter_map(RangeUsage::finding).collect();
         if rows.is_empty() && !taken.is_empty() {

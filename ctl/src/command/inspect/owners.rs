@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::AddressSet;
 
 use super::claims::{Claim, Claims, Scope, User};
-use super::runs::Runs;
+use super::sets;
 use super::show::Show;
 use crate::foreign::{DefinedRange, Definition, Inventory, Phase};
 use crate::view::inspect::{AuditFinding, Problem};
@@ -22,9 +23,9 @@ struct Case<'a> {
 /// What the definitions of one scope give.
 #[derive(Default)]
 struct Supply {
-    given: Runs,
+    given: AddressSet,
     /// What those give that do not look at the reservations.
-    unreserved: Runs,
+    unreserved: AddressSet,
     gateways: BTreeSet<IpAddr>,
 }
 
@@ -37,11 +38,13 @@ fn supplies<'a>(inventory: &'a Inventory, claims: &Claims<'a>) -> BTreeMap<Scope
         }
     }
     let supply = |all: &[(&Definition, &DefinedRange)]| {
-        let runs =
-            |(definition, range): &(&Definition, &DefinedRange)| Runs::given(definition, range);
+        let addresses =
+            |(definition, range): &(&Definition, &DefinedRange)| sets::assigned(definition, range);
         Supply {
-            given: Runs::union(all.iter().map(runs)),
-            unreserved: Runs::union(all.iter().filter(|(one, _)| !one.overlapping).map(runs)),
+            given: AddressSet::union(all.iter().map(addresses)),
+            unreserved: AddressSet::union(
+                all.iter().filter(|(one, _)| !one.overlapping).map(addresses),
+            ),
             gateways: all.iter().filter_map(|(_, range)| range.gateway).collect(),
         }
     };

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
 
 use ipnet::IpNet;
+use quorate_text::words::some_of;
 
 use super::claims::Claims;
 use super::owners;
-use super::runs::{Runs, overlapping};
+use super::sets::{self, overlapping};
 use super::show::Show;
 use crate::foreign::{Definition, Inventory};
 use crate::view::inspect::{AuditFinding, Problem, RangeUsage};
-use crate::view::takeover::some_of;
 
 /// One range of a definition.
 type Side<'a> = (&'a Definition, IpNet);
@@ -32,7 +32,7 @@ pub(super) fn usage(
     let mut groups: BTreeMap<_, Vec<&Definition>> = BTreeMap::new();
     for one in inventory.definitions.iter().filter(|one| one.is_whereabouts() && !one.sliced) {
         for range in &one.ranges {
-            let key = (one.network_name.as_str(), range.net, Runs::of(range));
+            let key = (one.network_name.as_str(), range.net, range.addresses());
             groups.entry(key).or_default().push(one);
         }
     }
@@ -44,14 +44,14 @@ pub(super) fn usage(
         if pool.slice_of.is_some() || is_undefined {
             let names = vec![format!("pool {}", pool.meta.name)];
             let taken = taken(&pool.network_name, pool.defined_net());
-            let row = Runs::whole(pool.range).usage(names, pool.range.to_string(), taken);
+            let row = sets::usage(&sets::whole(pool.range), names, pool.range.to_string(), taken);
             findings.extend(row.finding().map(|finding| finding.shown_by([show.pool(pool)])));
             rows.push(row);
         }
     }
-    for ((name, net, runs), definitions) in groups {
+    for ((name, net, addresses), definitions) in groups {
         let names = definitions.iter().map(|one| one.meta.to_string()).collect();
-        let row = runs.usage(names, net.to_string(), taken(name, net));
+        let row = sets::usage(&addresses, names, net.to_string(), taken(name, net));
         findings.extend(row.finding().map(|finding| {
             finding
                 .shown_by(definitions.first().map(|one| show.definition(&one.meta)))
@@ -73,7 +73,7 @@ pub(super) fn overlaps(
     let mut by_link: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for definition in &inventory.definitions {
         for range in &definition.ranges {
-            let set = (Runs::given(definition, range), (definition, range.net));
+            let set = (sets::assigned(definition, range), (definition, range.net));
             if let Some(link) = definition.link.as_ref().filter(|_| definition.is_whereabouts()) {
                 by_link.entry(link).or_default().push(set.clone());
             }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::{AddressSet, Span};
 use quorate_proto::v1;
 use tokio::time::{Instant, sleep};
 
@@ -12,8 +13,6 @@ use crate::cli::parse;
 use crate::cli::pool::PoolName;
 use crate::command::{pages, print_note};
 use crate::error::{Error, Result};
-use crate::foreign::number;
-use crate::handover::spans::Spans;
 use crate::output::List;
 use crate::session::Session;
 use crate::view::pool::PoolHolder;
@@ -29,7 +28,7 @@ const NAMED: usize = 10;
 enum Selection {
     /// Those that it has given, and these, whichever pool gave them: after a recovery without a backup, the addresses
     /// of a pool's pods belong to a pool that is named after the network.
-    Covered(Spans),
+    Covered(AddressSet),
     /// Those that it has given and would no longer give. The cluster selects them.
     Outside,
 }
@@ -37,12 +36,14 @@ enum Selection {
 impl Selection {
     /// The addresses between the bounds of a pool, without its exclusions.
     fn covered_by(spec: &v1::PoolSpec) -> Selection {
-        let bound = |text: &str, default| text.parse().map_or(default, number);
-        let bounds = Spans::new([(bound(&spec.first, 0), bound(&spec.last, u128::MAX))]);
+        let all = Span::from(spec.cidr.parse::<IpNet>().unwrap_or_default());
+        let (first, last) =
+            (spec.first.parse().unwrap_or(all.first), spec.last.parse().unwrap_or(all.last));
+        let bounds = AddressSet::of([Span { first, last }]);
         let excluded = spec.exclude.iter().filter_map(|text| {
             text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
         });
-        Selection::Covered(bounds.without(&Spans::of_nets(&Vec::from_iter(excluded))))
+        Selection::Covered(bounds.without(&AddressSet::of(excluded)))
     }
 
     fn has(&self, pool: &PoolName, line: &v1::AddressInfo) -> bool {

@@ -2,20 +2,20 @@
 
 use ipnet::IpNet;
 use quorate_proto::space::DEFAULT_SPACE;
-use quorate_proto::v1::{self, pool_choice::Choice};
+use quorate_proto::v1;
+use quorate_proto::v1::pool_choice::Choice;
+use quorate_text::words::some_of;
 
 use super::Takeover;
 use super::progress::{MovingRange, Returned};
-use crate::command::handovers::WATCHING_VERSION;
-use crate::command::{export, handovers, print_note, spaces};
+use crate::command::handovers::{self, WATCHING_VERSION};
+use crate::command::{export, print_note, spaces};
 use crate::error::Result;
 use crate::foreign::{DefinedRange, Definition};
 use crate::handover::export::Export;
 use crate::handover::owners::Holding;
 use crate::handover::scope::{Scope, overlap, unfit};
-use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, edit};
-use crate::view::takeover::some_of;
 
 impl Takeover<'_> {
     pub(super) fn prepare_export<'a>(&self, scope: &'a Scope<'a>) -> Result<Export<'a>> {
@@ -132,7 +132,7 @@ fn obstacle(scope: &Scope<'_>, pools: &[v1::PoolSpec], definition: &Definition) 
     if addressing.space != definition.network_name {
         return Some("whereabouts does not read `space`. Write `network_name`".to_owned());
     }
-    let given = |one: &DefinedRange| one.gateway.filter(|ip| Spans::new(one.spans()).contains(*ip));
+    let given = |one: &DefinedRange| one.gateway.filter(|ip| one.addresses().contains(*ip));
     let gateway = IpNet::from(definition.ranges.iter().find_map(given)?);
     Some(format!("whereabouts would give its gateway to a pod. Add {gateway} to `exclude`"))
 }

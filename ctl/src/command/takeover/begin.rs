@@ -1,5 +1,7 @@
 //! Plans a takeover, or finds the one that has begun.
 
+use quorate_netconf::addresses::AddressSet;
+
 use super::Takeover;
 use super::progress::{MovingRange, Returned, Stage};
 use super::verify::Copied;
@@ -8,7 +10,6 @@ use crate::error::Result;
 use crate::handover::claims::Claims;
 use crate::handover::edit::{self, Division, Form};
 use crate::handover::scope::{Scope, overlap};
-use crate::handover::spans::Spans;
 use crate::handover::{HandoverError, part};
 
 impl Takeover<'_> {
@@ -105,7 +106,7 @@ impl Takeover<'_> {
     async fn divide(&self, scope: &Scope<'_>, moving: &mut MovingRange) -> Result<()> {
         let range = &moving.range.clone();
         let given = self.arguments.part.iter().copied().filter(|net| range.net.contains(net));
-        let given = Spans::of_nets(&Vec::from_iter(given));
+        let given = AddressSet::of(given);
         if moving.has_begun() {
             let is_same = given.is_empty() || given == moving.part();
             return if is_same { Ok(()) } else { Err(HandoverError::OtherPart(range.net).into()) };
@@ -114,7 +115,7 @@ impl Takeover<'_> {
         let recorded = scope.recorded(range);
         let added = scope.added(range);
         let part = if !given.is_empty() {
-            given.nets(range.net)
+            given.nets()
         } else if !added.is_empty() {
             added
         } else {
@@ -123,7 +124,7 @@ impl Takeover<'_> {
             part::choose(
                 scope,
                 range,
-                &Spans::of_addresses(holdings.iter().map(|one| one.address).chain(entries)),
+                &AddressSet::of(holdings.iter().map(|one| one.address).chain(entries)),
             )?
         };
         moving.progress.division = Division::new(part, scope.users(range));

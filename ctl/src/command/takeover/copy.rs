@@ -1,5 +1,6 @@
 //! Steps 3 and 5: one plugin learns the addresses of the other.
 
+use quorate_netconf::addresses::AddressSet;
 use quorate_proto::v1;
 
 use super::Takeover;
@@ -10,7 +11,6 @@ use crate::error::Result;
 use crate::foreign::Kind;
 use crate::handover::claims::Claims;
 use crate::handover::export::Export;
-use crate::handover::spans::Spans;
 
 /// An export fails if whereabouts changes one of the same entries or reservations meanwhile.
 const EXPORT_ATTEMPTS: usize = 20;
@@ -100,7 +100,7 @@ impl Takeover<'_> {
                 // With an entry, whereabouts could give an address that Quorate gives too.
                 let open = moving.open();
                 holdings.retain(|holding| !open.contains(holding.address));
-                let excluded = Spans::of_nets(&[moving.range.net])
+                let excluded = AddressSet::of([moving.range.net])
                     .without(&scope.given_by(&moving.range, true));
                 // The others were exported in step 3. If the reconciler has deleted them, it would do so again.
                 holdings

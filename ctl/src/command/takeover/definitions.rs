@@ -2,6 +2,8 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use quorate_netconf::addresses::AddressSet;
+use quorate_text::words::some_of;
 use serde_json::json;
 
 use super::Takeover;
@@ -12,9 +14,8 @@ use crate::foreign::{DefinedRange, Definition, Kind, Meta, quote};
 use crate::handover::HandoverError;
 use crate::handover::edit::{self, Division, Form};
 use crate::handover::scope::Scope;
-use crate::handover::spans::Spans;
 use crate::output;
-use crate::view::takeover::{TakeoverStatus, some_of};
+use crate::view::takeover::TakeoverStatus;
 
 /// How often one run repairs definitions that were changed back.
 const MAX_SETBACKS: usize = 3;
@@ -75,13 +76,10 @@ impl Takeover<'_> {
         Ok(false)
     }
 
-    fn gives_from(&self, guarded: &[Spans], definition: &Definition) -> bool {
+    fn gives_from(&self, guarded: &[AddressSet], definition: &Definition) -> bool {
         let reaches = |defined: &DefinedRange| {
-            let given = if definition.sliced {
-                Spans::of_nets(&[defined.net])
-            } else {
-                Spans::new(defined.spans())
-            };
+            let given =
+                if definition.sliced { AddressSet::of([defined.net]) } else { defined.addresses() };
             self.ranges.iter().zip(guarded).any(|(moving, guarded)| {
                 moving.range.overlaps(defined) && !given.within(guarded).is_empty()
             })

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ipnet::IpNet;
+use quorate_netconf::addresses::AddressSet;
 use quorate_proto::limits::MAX_PARTS;
 use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
@@ -16,7 +17,6 @@ use crate::handover::HandoverError;
 use crate::handover::edit::Division;
 use crate::handover::owners::order;
 use crate::handover::scope::{SharedRange, overlap};
-use crate::handover::spans::Spans;
 use crate::session::Session;
 
 /// What comes next. Each stage can be repeated.
@@ -141,7 +141,7 @@ impl MovingRange {
         session: &Session,
         agents: &mut Agents<'_>,
         since: Option<v1::Revision>,
-        open: &Spans,
+        open: &AddressSet,
     ) -> Result<bool> {
         let mut opened = self.clone();
         opened.set_open(open);
@@ -181,20 +181,18 @@ impl MovingRange {
     }
 
     /// The addresses that whereabouts is to exclude.
-    pub(super) fn part(&self) -> Spans {
-        Spans::of_nets(&self.progress.division.part)
+    pub(super) fn part(&self) -> AddressSet {
+        AddressSet::of(self.progress.division.part.iter().copied())
     }
 
     /// The addresses of the part that Quorate gives.
-    pub(super) fn open(&self) -> Spans {
-        Spans::of_nets(&Vec::from_iter(
-            self.handover.part.iter().filter_map(|net| net.parse().ok()),
-        ))
+    pub(super) fn open(&self) -> AddressSet {
+        AddressSet::of(self.handover.part.iter().filter_map(|net| net.parse::<IpNet>().ok()))
     }
 
     /// Of a set with too many holes, only the largest pieces are opened.
-    pub(super) fn set_open(&mut self, open: &Spans) {
-        let mut nets = open.nets(self.range.net);
+    pub(super) fn set_open(&mut self, open: &AddressSet) {
+        let mut nets = open.nets();
         nets.sort_by_key(IpNet::prefix_len);
         let largest: BTreeSet<_> = nets.into_iter().take(MAX_PARTS).collect();
         self.handover.part = largest.iter().map(ToString::to_string).collect();

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use quorate_proto::v1;
+use quorate_text::words::some_of;
 use tokio::time::{Instant, sleep};
 
 use super::Takeover;
@@ -14,7 +15,6 @@ use crate::handover::HandoverError;
 use crate::handover::claims::Claims;
 use crate::handover::owners::{Holding, Owners, Sightings};
 use crate::handover::scope::{Scope, SharedRange};
-use crate::view::takeover::some_of;
 
 /// Longest wait for an agent. It checks its node, and sends its status, once a minute each.
 const PATIENCE: Duration = Duration::from_secs(150);

@@ -1,9 +1,10 @@
 //! The settings of a pool.
 
 use quorate_proto::v1;
+use quorate_text::duration::duration_ms;
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 
-use crate::text::{duration_ms, escape, or_dash};
 use crate::view::parts::{shown, some};
 
 /// Cool-down of a pool without one (see `PoolSpec.cool_down_ms`).

@@ -1,10 +1,10 @@
 //! How full a pool is.
 
 use quorate_proto::v1;
+use quorate_text::view::Value;
+use quorate_text::words::escape;
 use serde::Serialize;
 
-use crate::output::Value;
-use crate::text::escape;
 use crate::view::parts::shown;
 
 /// Capacity = allocated + resting + reserved + free. Numbers saturate at 2^64-1, and their texts are exact. What replicas

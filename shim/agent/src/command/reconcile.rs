@@ -2,9 +2,9 @@
 
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Session};
+use quorate_text::view::{self, Style, Value, View};
 
 use crate::error::Error;
-use crate::output::{self, View};
 use crate::reconcile::{Line, Outcome, Reconciler, Verdict};
 use crate::reconcile_loop;
 use crate::settings::Reconcile;
@@ -33,7 +33,7 @@ pub async fn reconcile(settings: &Reconcile) -> Result<(), Error> {
             );
         }
     }
-    output::write(settings.output, &outcome)?;
+    super::write(settings.output, &outcome)?;
     match (&outcome.runtime_problem, not_released(&outcome, &settings.gone)) {
         (Some(problem), containers) if !containers.is_empty() => {
             Err(Error::Unchecked { containers: containers.join(", "), problem: problem.clone() })
@@ -53,14 +53,19 @@ fn not_released(outcome: &Outcome, containers: &[String]) -> Vec<String> {
 }
 
 impl View for Outcome {
-    fn table(&self) -> String {
+    fn table(&self, style: Style) -> String {
         let mut parts = Vec::new();
         let rows: Vec<[String; 7]> = self.lines().map(|line| row(line, self.dry_run)).collect();
         if rows.is_empty() {
             parts.push("this node holds no addresses".to_owned());
         } else {
             let header = ["CONTAINER", "IFNAME", "NETWORK", "POD", "ADDRESSES", "WHAT", "WHY"];
-            parts.push(output::grid(header, rows));
+            parts.push(view::grid(
+                style,
+                header,
+                rows.into_iter().map(|row| row.map(Value::from)),
+                "",
+            ));
         }
         parts.push(String::new());
         // Without a runtime no namespaces can be checked either; one reason is enough.

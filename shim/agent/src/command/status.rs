@@ -18,7 +18,6 @@ use self::view::{
 use crate::error::Error;
 use crate::health::HealthReport;
 use crate::install;
-use crate::output;
 use crate::reconcile::records;
 use crate::settings::{Paths, Status};
 
@@ -48,7 +47,7 @@ pub fn status(settings: &Status) -> Result<(), Error> {
         agent,
         agent_problem,
     };
-    output::write(settings.output, &overview)
+    super::write(settings.output, &overview)
 }
 
 fn node_file(paths: &Paths) -> NodeFileView {

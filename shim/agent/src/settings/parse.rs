@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_shim::formats::duration;
+use quorate_text::duration;
 use serde::Serializer;
 
 /// Shorter intervals only cause load, and longer ones leave problems unnoticed.

@@ -6,10 +6,9 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use quorate_client::Reason;
-use quorate_shim::clusters;
-use quorate_shim::config::servers::Servers;
+use quorate_netconf::config::servers::Servers;
 use quorate_shim::notice::{self, Notice};
-use quorate_shim::spool;
+use quorate_shim::{clusters, spool};
 use rustix::process::Signal;
 use tonic::Code;
 

@@ -1,9 +1,9 @@
 //! The output of `status`: stable JSON keys, and a table for people.
 
+use quorate_text::view::{self, Style, Value, View};
 use serde::Serialize;
 
 use crate::health::HealthReport;
-use crate::output::{self, View};
 
 /// The whole output.
 #[derive(Debug, Serialize)]
@@ -93,11 +93,13 @@ pub(super) struct EntryView {
 }
 
 impl View for Overview {
-    fn table(&self) -> String {
-        let mut parts = vec![output::fields(self.rows())];
+    fn table(&self, style: Style) -> String {
+        let rows = self.rows().into_iter().map(|(name, value)| (name, value.into()));
+        let mut parts = vec![view::fields(style, rows)];
         if !self.spool.entries.is_empty() {
             let header = ["CALL", "CONTAINER", "IFNAME", "NETWORK", "AGE", "FILE"];
-            parts.push(output::grid(header, self.spool.entries.iter().map(EntryView::row)));
+            let rows = self.spool.entries.iter().map(|entry| entry.row().map(Value::from));
+            parts.push(view::grid(style, header, rows, ""));
         }
         if !self.spool.set_aside.is_empty() {
             let names = self.spool.set_aside.join("\n  ");

@@ -1,22 +1,20 @@
-//! Reads the results that libcni caches for each interface from its ADD to its DEL. They are the
-//! node's only record of the addresses that another plugin has given.
+//! Finds the addresses of other plugins in the results that libcni caches.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::error::Error;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
 use ipnet::IpNet;
+use quorate_netconf::cni::Verb;
+use quorate_netconf::cni::args::Args;
+use quorate_netconf::cni::cache::{CacheFile, MAX_BYTES, plugins};
+use quorate_netconf::config::fields::Fields;
+use quorate_netconf::config::{Addressing, Network};
 use quorate_proto::limits::{MAX_LIST, MAX_SLOTS};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
-use quorate_shim::bounded;
-use quorate_shim::cni::{Verb, args::Args};
-use quorate_shim::config::fields::Fields;
-use quorate_shim::config::{Addressing, Network, encoding};
-use serde::Deserialize;
+use quorate_text::bounded;
 use serde_json::Value;
 
 use super::Address;
@@ -25,8 +23,6 @@ use crate::reconcile::runtimes::Listing;
 /// Most files of containers that no runtime lists. A sandbox that is starting has such files, but so
 /// do dead ones, which Multus can leave by the hundred thousand. If there are more, none is read.
 const MAX_UNLISTED: usize = 1_000;
-/// Longest file. It can contain the annotations of its pod.
-const MAX_BYTES: usize = 4 << 20;
 /// Most parsed configurations that are kept for further files.
 const MAX_CONFIGS: usize = 16;
 /// The plugin that can give addresses of a range at any time. host-local counts only in an import:
@@ -71,20 +67,6 @@ struct Config {
     /// What it would mean to our plugin.
     addressing: Addressing,
     is_whereabouts: bool,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct File {
-    kind: String,
-    container_id: String,
-    if_name: String,
-    network_name: String,
-    /// The network configuration, in base64.
-    config: String,
-    netns: String,
-    cni_args: Option<Vec<(String, String)>>,
-    result: Value,
 }
 
 impl Cache {
@@ -144,7 +126,7 @@ impl Cache {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             other => other?,
         };
-        let file: File = serde_json::from_str(&encoding::text(&bytes)?)?;
+        let file = CacheFile::parse(&bytes)?;
         if file.kind != "cniCacheV1" {
             return Err("its format is not cniCacheV1".into());
         }
@@ -156,18 +138,23 @@ impl Cache {
             if self.configs.len() == MAX_CONFIGS {
                 self.configs.clear();
             }
-            self.configs.insert(file.config.clone(), config(&file.config, self.host_local)?);
+            self.configs.insert(file.config.clone(), config(&file, self.host_local)?);
         }
         let Some(Some(Config { addressing, is_whereabouts })) = self.configs.get(&file.config)
         else {
             return Ok(());
         };
-        let mut args: BTreeMap<String, String> = file.cni_args.into_iter().flatten().collect();
-        let mut arg = |key: &str| args.remove(key).unwrap_or_default();
-        let name = arg("K8S_POD_NAME");
+        let argument = |key| file.argument(key).unwrap_or_default().to_owned();
+        let name = argument("K8S_POD_NAME");
+        let pod = v1::Pod {
+            namespace: argument("K8S_POD_NAMESPACE"),
+            uid: argument("K8S_POD_UID"),
+            identity: addressing.identity.of(&name),
+            name,
+        };
         self.results.push(CachedResult {
-            addresses: addresses(&file.result, addressing)?,
-            routers: routers(&file.result),
+            addresses: addresses(&file, addressing)?,
+            routers: file.routers().iter().take(MAX_LIST).map(ToString::to_string).collect(),
             is_watched: *is_whereabouts,
             path: path.to_owned(),
             attachment: v1::Attachment {
@@ -176,12 +163,7 @@ impl Cache {
                 container_id: file.container_id,
                 ifname: file.if_name,
             },
-            pod: v1::Pod {
-                namespace: arg("K8S_POD_NAMESPACE"),
-                uid: arg("K8S_POD_UID"),
-                identity: addressing.identity.of(&name),
-                name,
-            },
+            pod,
             netns: file.netns,
         });
         Ok(())
@@ -196,8 +178,8 @@ fn container_ids(name: &str) -> impl Iterator<Item = &str> {
 }
 
 /// `Ok(None)` unless the configuration uses whereabouts, or host-local if that counts.
-fn config(encoded: &str, host_local: bool) -> Result<Option<Config>, Box<dyn Error>> {
-    let config: Value = serde_json::from_slice(&BASE64_STANDARD.decode(encoded)?)?;
+fn config(file: &CacheFile, host_local: bool) -> Result<Option<Config>, Box<dyn Error>> {
+    let config: Value = serde_json::from_str(&file.config()?)?;
     let with_kind = |plugin| {
         let kind = Fields::of("", Value::clone(plugin))
             .and_then(|mut top| top.object("ipam")?.string("type"));
@@ -207,31 +189,17 @@ fn config(encoded: &str, host_local: bool) -> Result<Option<Config>, Box<dyn Err
             .filter(|kind| kind == WHEREABOUTS || (host_local && kind == HOST_LOCAL))?;
         Some((plugin, kind))
     };
-    let mut plugins = config["plugins"].as_array().into_iter().flatten().chain([&config]);
-    let Some((plugin, kind)) = plugins.find_map(with_kind) else { return Ok(None) };
+    let Some((plugin, kind)) = plugins(&config).find_map(with_kind) else { return Ok(None) };
     // The other plugin has accepted it, so our objections do not matter.
     let (mut network, _errors) = Network::read(Verb::Add, plugin.to_string().as_bytes())?;
     let (addressing, _errors) = Addressing::read(&mut network, &Args::default());
     Ok(Some(Config { addressing, is_whereabouts: kind == WHEREABOUTS }))
 }
 
-/// The gateways and next hops of a result.
-fn routers(result: &Value) -> Vec<String> {
-    let list = |value: &'_ Value| value.as_array().cloned().unwrap_or_default();
-    let before_0_3 = [result["ip4"].clone(), result["ip6"].clone()];
-    let routes = before_0_3.iter().chain([result]).flat_map(|part| list(&part["routes"]));
-    let all = routes.chain(list(&result["ips"])).chain(before_0_3.iter().cloned());
-    let router = |one: Value| one.get("gw").or(one.get("gateway"))?.as_str()?.parse().ok();
-    let routers: BTreeSet<IpAddr> = all.filter_map(router).collect();
-    routers.iter().take(MAX_LIST).map(ToString::to_string).collect()
-}
-
 /// The addresses of a result, without the static ones that all pods of the network get.
-fn addresses(result: &Value, addressing: &Addressing) -> Result<Vec<Address>, Box<dyn Error>> {
-    let listed = result["ips"].as_array().into_iter().flatten().map(|ip| &ip["address"]);
-    let before_0_3 = [&result["ip4"]["ip"], &result["ip6"]["ip"]];
+fn addresses(file: &CacheFile, addressing: &Addressing) -> Result<Vec<Address>, Box<dyn Error>> {
     let mut addresses = Vec::new();
-    for text in listed.chain(before_0_3).filter_map(Value::as_str) {
+    for text in file.addresses() {
         let cidr: IpNet = text.parse()?;
         if !addressing.fixed.iter().any(|fixed| fixed.address == cidr) {
             addresses.push(Address { cidr, space: space(cidr, addressing).to_owned() });
