@@ -59,8 +59,8 @@ else
   step "Build replica, CNI plugin and admin CLI (takes some minutes the first time)"
   release=()
   [ "$PROFILE" != release ] || release=(--release)
-  # Without the Kubernetes client of quoratectl, which is not needed here and takes long to compile.
-  cargo build --locked "${release[@]}" --no-default-features -p quorate-server -p quorate-shim -p quorate-ctl
+  # With `--workspace`, dependencies get the features that they have in `make test`, which then reuses them.
+  cargo build --locked "${release[@]}" --workspace --bin quorate-server --bin quorate --bin quoratectl
   bin="${CARGO_TARGET_DIR:-target}/$PROFILE"
 fi
 bin="$(cd "$bin" && pwd)"

@@ -43,7 +43,7 @@ async fn yaml_that_only_libyaml_allows_means_the_same() {
     for file in [
         "version: 1\nreservations:\n  [\n\t{address: 10.0.0.5,\n\tnote: 12}\n\t]\n",
         "version: 1\nreservations:\n- address: \"10.0.0.5\"#printer\n  note: 12\n",
-        // PyYAML writes this if it is told to quote everything.
+        // PyYAML writes this with the option to quote everything.
         "\"version\": !!int \"1\"\n\"reservations\":\n- \"address\": \"10.0.0.5\"\n  \"note\": !!int \"12\"\n",
     ] {
         assert_eq!(sent(file).await, ["|10.0.0.5|10.0.0.5||12"], "{file}");

@@ -13,7 +13,7 @@
 //!   (releases the addresses of containers that no longer exist).
 //! - [`notices`]: notifications from the plugin; [`metrics`], [`health`], [`http`]: the agent's own
 //!   status; [`publish`]: sends it to the leader.
-//! - [`command`]: the other subcommands; [`output`]: prints their results.
+//! - [`command`]: the other subcommands.
 //!
 //! The agent does not use the Kubernetes API. It reads and writes the node file, the spool and the
 //! ledger with the code of the plugin (`quorate-shim`), so the two cannot disagree.

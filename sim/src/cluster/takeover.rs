@@ -1,5 +1,5 @@
 //! An operator who moves the network `blue` between whereabouts and Quorate, again and again. The model of
-//! `quoratectl takeover` and `quoratectl import`, in `ctl/src/command/`.
+//! `quoratectl takeover` and `quoratectl import`, in `ctl/migrate/`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -1,0 +1,137 @@
+//! The screens of a pod, a namespace and a node: what they hold, and what they held.
+
+use maud::{Markup, html};
+use quorate_ctl_core::error::Result;
+use quorate_ctl_core::query;
+use quorate_ctl_core::session::Session;
+use quorate_proto::v1;
+
+use crate::link::{self, Query};
+use crate::nodes;
+use crate::page::Page;
+use crate::parts::{self, Text, ago, command, table};
+use crate::timeline::{self, Holding};
+
+/// Most addresses and events that a screen reads.
+const MOST: usize = 250;
+
+pub(crate) async fn pod(session: &Session, query: &Query) -> Result<Page> {
+    let (namespace, name) = (query.get("namespace"), query.get("name"));
+    if namespace.is_empty() {
+        return Ok(Page::not_found());
+    }
+    let request = v1::ListAddressesRequest {
+        pod_namespace: namespace.into(),
+        pod_name: name.into(),
+        ..Default::default()
+    };
+    let held = query::addresses(session, request, MOST).await?;
+    if name.is_empty() {
+        let commands = command(
+            "List all its addresses",
+            &["address", "list", &format!("--namespace={namespace}")],
+        );
+        return Ok(page("Namespace", namespace, &in_use(&held), &html! {}, &commands));
+    }
+    let full = &format!("{namespace}/{name}");
+    let log = query::newest_events(
+        session,
+        v1::EventFilter { pod: full.clone(), ..Default::default() },
+        0,
+        MOST,
+    )
+    .await?;
+    let refusal = log.events.first().and_then(|last| Some((last.wall_ms, last.refused.as_ref()?)));
+    let main = html! {
+        @if let Some((wall_ms, refused)) = refusal {
+            p.banner { b { "Its last ADD was refused " (ago(wall_ms)) ": " } (Text(&refused.message)) }
+        }
+        (in_use(&held))
+        (timeline::draw(present(&held), (&log.events, &log.lost), |one| html! {
+            (parts::address(&one.space, &one.address)) small { (parts::node_of(&one.attachment)) }
+        }))
+    };
+    let option = &format!("--pod={full}");
+    let commands = html! {
+        (command("What it holds, and what it was refused", &["explain", option]))
+        (command("Its whole history", &["history", option, "--limit", "0"]))
+    };
+    let aside = html! { section.card { h2 { "Namespace" } a href=(link::pod(namespace, "")) { (Text(namespace)) } } };
+    Ok(page("Pod", full, &main, &aside, &commands))
+}
+
+pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
+    let node = v1::Node { cluster: query.get("cluster").into(), name: query.get("name").into() };
+    let full = &format!("{}/{}", node.cluster, node.name);
+    let (held, log, agents) = tokio::try_join!(
+        query::addresses(
+            session,
+            v1::ListAddressesRequest { node: Some(node.clone()), ..Default::default() },
+            MOST
+        ),
+        query::newest_events(
+            session,
+            v1::EventFilter { node: Some(node.clone()), ..Default::default() },
+            0,
+            MOST
+        ),
+        // Only a leader has the statuses of agents.
+        async {
+            if session.is_stale() {
+                Ok(Vec::new())
+            } else {
+                query::agents(session, Some(&node)).await
+            }
+        },
+    )?;
+    let main = html! {
+        (nodes::kept(&agents))
+        (in_use(&held))
+        (timeline::draw(present(&held), (&log.events, &log.lost), |one| html! {
+            (parts::address(&one.space, &one.address)) small { (parts::pod(&one.pod, &one.attachment)) }
+        }))
+    };
+    let commands = html! {
+        (command("List all its addresses", &["address", "list", "--node", full]))
+        (command("Its whole history", &["history", "--node", full, "--limit", "0"]))
+        @if agents.iter().all(nodes::is_silent) { (command("Release everything, if it is dead", &["node", "retire", full])) }
+    };
+    Ok(page(
+        "Node",
+        full,
+        &main,
+        &html! { @for agent in &agents { (nodes::agent(agent)) } },
+        &commands,
+    ))
+}
+
+fn page(kind: &str, name: &str, main: &Markup, aside: &Markup, commands: &Markup) -> Page {
+    let body = html! {
+        h1 { small { (kind) } (Text(name)) }
+        div.columns { div { (main) } aside { (aside) section.card { h2 { "Commands" } (commands) } } }
+    };
+    Page::new(format!("{kind} {name}"), body)
+}
+
+fn present(held: &[v1::AddressInfo]) -> Vec<Holding> {
+    held.iter()
+        .filter_map(|one| {
+            Some(Holding::present(&one.space, &one.address, one.allocation.as_ref()?))
+        })
+        .collect()
+}
+
+fn in_use(held: &[v1::AddressInfo]) -> Markup {
+    let rows = held.iter().filter_map(|one| {
+        let v1::Allocation { attachment, pod, made_wall_ms, .. } = one.allocation.as_ref()?;
+        let address =
+            html! { (parts::address(&one.space, &one.address)) (parts::space(&one.space)) };
+        Some([address, parts::pod(pod, attachment), parts::node_of(attachment), ago(*made_wall_ms)])
+    });
+    html! {
+        section.card {
+            h2 { "Addresses in use: " @if held.len() == MOST { "the first " } (held.len()) }
+            div.scroll { (table(["Address", "Pod", "Node", "Since"], rows, "It has none now.")) }
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The screen of all nodes: silent agents, waiting spools, and what agents keep.
+
+use maud::{Markup, html};
+use quorate_ctl_core::error::Result;
+use quorate_ctl_core::query;
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::findings::{OUTDATED_MS, because, findings_of};
+use quorate_proto::v1::AgentInfo;
+use quorate_text::duration::roughly;
+
+use crate::link;
+use crate::page::Page;
+use crate::parts::{self, Text, command, table};
+
+/// Most nodes and most kept attachments on the screen.
+const MOST: usize = 200;
+
+pub(crate) async fn page(session: &Session) -> Result<Page> {
+    if session.is_stale() {
+        return Ok(Page::new(
+            "Nodes",
+            html! { h1 { "Nodes" } p { "Only a leader has the reports of the agents." } },
+        )
+        .every(5));
+    }
+    let mut agents = query::agents(session, None).await?;
+    agents.sort_by_key(|agent| trouble(agent).is_none());
+    let troubled = agents.iter().filter_map(trouble).count();
+    let rows = agents.iter().take(MOST).map(|agent| {
+        [
+            parts::node(agent.node.as_ref()),
+            state(agent),
+            reported(agent),
+            spool(agent),
+            version(agent),
+        ]
+    });
+    let body = html! {
+        div.heading {
+            h1 { "Nodes" }
+            dl.figures { div { dt { "All" } dd { (agents.len()) } } div { dt { "To look at" } dd.warning[troubled > 0] { (troubled) } } }
+        }
+        (kept(&agents))
+        section.card {
+            h2 { "Agents" }
+            p.muted { "A spool has the releases of a node that the cluster has not confirmed yet." }
+            (table(["Node", "State", "Reported", "Spool", "Version"], rows, "No node has called yet."))
+            @if agents.len() > MOST { p.muted { "These are the first " (MOST) ". The search finds the others." } }
+        }
+    };
+    Ok(Page::new("Nodes", body).every(5))
+}
+
+pub(crate) fn is_silent(agent: &AgentInfo) -> bool {
+    agent.status.is_none() || agent.age_ms >= OUTDATED_MS
+}
+
+/// What is wrong with a node, if anything.
+fn trouble(agent: &AgentInfo) -> Option<&'static str> {
+    let status = match &agent.status {
+        _ if agent.age_ms >= OUTDATED_MS => return agent.has_addresses.then_some("silent"),
+        None => return agent.has_addresses.then_some("no report yet"),
+        Some(status) => status,
+    };
+    let findings = status.findings.as_ref();
+    let troubles = [
+        (status.incarnation_mismatch, "other incarnation"),
+        (status.ledger_differences > 0, "ledger differs"),
+        (!status.ready, "not ready"),
+        (status.spool.is_none_or(|spool| spool.entries > 0 || spool.set_aside > 0), "spool waits"),
+        (findings.is_some_and(|found| found.runtime_missing), "no runtime"),
+        (findings.is_some_and(|found| !found.attachments.is_empty()), "keeps addresses"),
+    ];
+    troubles.into_iter().find_map(|(has, name)| has.then_some(name))
+}
+
+fn state(agent: &AgentInfo) -> Markup {
+    html! {
+        @match trouble(agent) {
+            Some(trouble) => span.tag.warning { (trouble) },
+            None if is_silent(agent) => span.tag { "silent, holds nothing" },
+            None => span.tag.ok { "ok" },
+        }
+    }
+}
+
+fn reported(agent: &AgentInfo) -> Markup {
+    html! { @if agent.status.is_some() { (roughly(agent.age_ms)) " ago" } @else { "not in the last " (roughly(agent.age_ms.min(3_600_000))) } }
+}
+
+fn version(agent: &AgentInfo) -> Markup {
+    html! { @if let Some(status) = &agent.status { (Text(&status.version)) } }
+}
+
+fn spool(agent: &AgentInfo) -> Markup {
+    html! {
+        @match agent.status.as_ref().map(|status| status.spool) {
+            None => {},
+            Some(None) => "cannot be read",
+            Some(Some(spool)) => {
+                @if spool.entries == 0 { "empty" } @else { (spool.entries) " waiting, for up to " (roughly(spool.oldest_age_s.saturating_mul(1_000))) }
+                @if spool.set_aside > 0 { ", " (spool.set_aside) " set aside" }
+            }
+        }
+    }
+}
+
+/// The agent of one node.
+pub(crate) fn agent(agent: &AgentInfo) -> Markup {
+    html! {
+        section.card {
+            h2 { "Agent" }
+            dl.facts {
+                dt { "State" } dd { (state(agent)) }
+                dt { "Reported" } dd { (reported(agent)) }
+                @if agent.status.is_some() { dt { "Spool" } dd { (spool(agent)) } dt { "Version" } dd { (version(agent)) } }
+            }
+            @if trouble(agent).is_some() { p { a href=(link::manual("alerts-nodes.md")) { "What to do" } } }
+        }
+    }
+}
+
+/// The addresses whose containers may be gone, if there are any.
+pub(crate) fn kept(agents: &[AgentInfo]) -> Markup {
+    let all =
+        || agents.iter().filter_map(findings_of).flat_map(|(findings, _)| &findings.attachments);
+    let rows = all().take(MOST).map(|one| {
+        // A finding does not name its space; the search does.
+        let addresses = html! { @for address in &one.addresses { a.mono href=(link::to("search", [("q", address.as_str())])) { (Text(address)) } " " } };
+        let why = html! { @if one.release { "will be released: " } (because(&one.reason)) };
+        [addresses, parts::pod(&one.pod, &one.attachment), parts::node_of(&one.attachment), why]
+    });
+    html! {
+        @if all().next().is_some() {
+            section.card {
+                h2 { "Kept without a running pod: " (all().count()) }
+                div.scroll { (table(["Address", "Pod", "Node", "Why"], rows, "")) }
+                p { a href=(link::manual("monitoring.md#why-the-agent-keeps-an-address")) { "What each reason means" } }
+                (command("List all of them", &["leaks"]))
+            }
+        }
+    }
+}

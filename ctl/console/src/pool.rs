@@ -1,0 +1,148 @@
+//! The screen of a pool: its map, now or in the past, with its numbers and settings.
+
+use ipnet::IpNet;
+use maud::{Markup, html};
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::time;
+use quorate_proto::v1;
+use quorate_text::duration::duration_ms;
+
+use crate::chart::{self, Shares};
+use crate::link::{self, Query};
+use crate::map;
+use crate::page::Page;
+use crate::parts::{self, Text, ago, command};
+
+/// Positions of the slider.
+const STEPS: u64 = 200;
+
+pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
+    let (client, budget, consistency) = (&session.client, session.budget(), session.consistency);
+    let (space, name) = (query.space(), query.get("name"));
+    let moment = query.moment();
+    let at_ms = moment.as_ref().ok().copied().flatten();
+    let drawn = v1::MapPoolRequest {
+        space: space.into(),
+        name: name.into(),
+        cidr: query.get("cidr").into(),
+        blocks: map::CELLS,
+        consistency,
+        at_wall_ms: at_ms.unwrap_or(0),
+        samples: true,
+    };
+    let (pool, drawn, trend) = tokio::join!(
+        client.get_pool(
+            v1::GetPoolRequest { space: space.into(), name: name.into(), consistency },
+            budget
+        ),
+        client.map_pool(drawn, budget),
+        client.get_pool_trend(
+            v1::GetPoolTrendRequest {
+                space: space.into(),
+                name: name.into(),
+                since_wall_ms: 0,
+                consistency
+            },
+            budget
+        ),
+    );
+    let pool = pool.map_err(Error::call("the pool was not read"))?.pool.unwrap_or_default();
+    let (spec, shares) = (pool.spec.clone().unwrap_or_default(), Shares::of(&pool));
+    let network: IpNet = spec.cidr.parse().or(Err(Error::Incomplete("network")))?;
+    let body = html! {
+        div.heading {
+            h1 {
+                small { "Pool" } (Text(name)) (parts::space(space))
+                @if spec.disabled() { " " span.tag.warning { "disabled" } }
+            }
+            a href=(link::to("live", [("space", space), ("pool", name)])) { "Watch it live" }
+        }
+        div.columns {
+            section.card {
+                @if let Err(error) = moment { p.banner { "This is the pool now, not at " (Text(query.get("at"))) ": " (error) } }
+                @match drawn {
+                    Ok(drawn) => (map::draw(query, network, &drawn, at_ms, &slider(query, drawn.log_begins_wall_ms, at_ms))),
+                    Err(error) => {
+                        pre.error { (Error::call("the map was not drawn")(error).report()) }
+                        a href=(link::pool(space, name)) { "Show the whole pool, now" }
+                    }
+                }
+            }
+            aside {
+                section.card {
+                    h2 { "Now: " (shares.percent_used()) " in use" }
+                    (shares.bar())
+                    @if let Ok(trend) = trend { (chart::trend(&trend)) (parts::lost(&trend.lost)) }
+                }
+                @if !pool.ranges.is_empty() {
+                    section.card { h2 { "Ranges that pods ask for" } (chart::ranges(&pool, usize::MAX)) }
+                }
+                (settings(&pool, &spec))
+                (commands(&spec, network, shares))
+            }
+        }
+    };
+    Ok(Page { refresh_s: at_ms.is_none().then_some(3), ..Page::new(format!("Pool {name}"), body) })
+}
+
+fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Markup {
+    let now_ms = time::now_ms();
+    let step = (now_ms.saturating_sub(begins_ms) / STEPS).max(1);
+    let kept = html! { @for name in ["space", "name", "cidr", "colour"] { input type="hidden" name=(name) value=(query.get(name)); } };
+    html! {
+        @if begins_ms > 0 {
+            div.when {
+                form {
+                    (kept)
+                    span.muted { (ago(begins_ms)) }
+                    input #slider type="range" name="at" aria-label="Time" min=(now_ms.saturating_sub(STEPS * step)) max=(now_ms)
+                        step=(step) value=(at_ms.unwrap_or(now_ms));
+                    a #now href=(query.with("at", "")) { "now" }
+                }
+                form {
+                    (kept)
+                    input #moment name="at" aria-label="Show the pool at this time" placeholder="Go back: 2h, 3d, a date"
+                        value=[at_ms.map(time::local)];
+                }
+            }
+        }
+    }
+}
+
+fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Markup {
+    let excluded = spec.exclude.join(", ");
+    let rest = spec.cool_down_ms.map(duration_ms).unwrap_or_default();
+    let facts = [
+        ("Network", &spec.cidr),
+        ("First", &spec.first),
+        ("Last", &spec.last),
+        ("Gateway", &spec.gateway),
+        ("Excluded", &excluded),
+        ("Cool-down", &rest),
+    ];
+    html! {
+        section.card {
+            h2 { "Settings" }
+            dl.facts {
+                @for (name, value) in facts { @if !value.is_empty() { dt { (name) } dd.mono { (Text(value)) } } }
+                @if !pool.changed_by.is_empty() { dt { "Changed" } dd { (ago(pool.changed_wall_ms)) " by " (Text(&pool.changed_by)) } }
+            }
+        }
+    }
+}
+
+fn commands(spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Markup {
+    let (name, space) = (spec.name.as_str(), &parts::in_space(&spec.space));
+    html! {
+        section.card {
+            h2 { "Commands" }
+            (command("Export its addresses", &["address", "list", "--pool", name, space, "-o", "csv"]))
+            @if let Some(wider) = network.supernet().filter(|_| spec.name != spec.cidr && shares.free < shares.capacity / 2) {
+                (command("Double it, if those addresses are yours", &["pool", "update", name, space, "--cidr", &wider.to_string()]))
+            }
+            @if spec.disabled() { (command("Use it again", &["pool", "enable", name, space])) }
+            (command(if spec.disabled() { "List the pods to restart" } else { "Stop using it" }, &["pool", "drain", name, space]))
+        }
+    }
+}

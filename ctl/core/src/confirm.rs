@@ -1,0 +1,67 @@
+//! Asks the operator to confirm what the cluster cannot check.
+
+use std::io::{self, BufRead, IsTerminal as _, Write};
+
+use clap::Args;
+use quorate_text::words::escape;
+
+use crate::error::{Error, Result};
+
+/// No name is longer. Bounds what is read from the terminal.
+const MAX_ANSWER: u64 = 1_024;
+
+/// Fails if there is no terminal to ask on.
+pub fn require_terminal() -> Result<()> {
+    if io::stdin().is_terminal() && io::stderr().is_terminal() {
+        Ok(())
+    } else {
+        Err(Error::NoTerminal)
+    }
+}
+
+/// Asks the operator to type `name` to confirm the statement.
+pub fn ask(statement: &str, name: &str) -> Result<()> {
+    ask_on(&mut io::stdin().lock(), &mut io::stderr(), statement, name)
+}
+
+fn ask_on(
+    answers: &mut impl BufRead,
+    questions: &mut impl Write,
+    statement: &str,
+    name: &str,
+) -> Result<()> {
+    write!(questions, "{statement}\nType {} to confirm: ", escape(name))?;
+    questions.flush()?;
+    let mut answer = String::new();
+    io::Read::take(answers, MAX_ANSWER).read_line(&mut answer)?;
+    if answer.trim() == name { Ok(()) } else { Err(Error::NotConfirmed) }
+}
+
+/// Whether the operator has confirmed the command already.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct Confirmed {
+    /// Do not ask for confirmation. Required where there is no terminal to ask on
+    #[arg(long)]
+    pub yes: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Error, ask_on};
+
+    #[test]
+    fn only_the_name_itself_confirms() {
+        let ask = |answer: &str| {
+            let mut question = Vec::new();
+            let result = ask_on(&mut answer.as_bytes(), &mut question, "It is dead.", "east/w-1");
+            assert_eq!(question, b"It is dead.\nType east/w-1 to confirm: ");
+            result
+        };
+        assert!(ask("east/w-1\n").is_ok());
+        for answer in ["", "\n", "y\n", "yes\n", "w-1\n", "east/w-10\n"] {
+            assert!(matches!(ask(answer), Err(Error::NotConfirmed)), "{answer:?}");
+        }
+        let endless = "x".repeat(1 << 20);
+        assert!(matches!(ask(&endless), Err(Error::NotConfirmed)));
+    }
+}

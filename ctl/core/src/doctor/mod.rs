@@ -1,0 +1,30 @@
+//! Checks a cluster: [`survey`] reads it, and the other modules judge what it has read. Their limits are those of the
+//! alerts, without the time that an alert waits.
+
+pub mod diagnosis;
+pub mod duplicates;
+mod nodes;
+mod pools;
+mod replicas;
+pub mod survey;
+
+use diagnosis::Diagnosis;
+use survey::Survey;
+
+/// Runs all checks.
+pub fn diagnose(survey: &Survey) -> Diagnosis {
+    let checks = [
+        replicas::members,
+        replicas::versions,
+        replicas::disks,
+        replicas::certificates,
+        nodes::agents,
+        nodes::spools,
+        nodes::ledgers,
+        pools::room,
+        pools::refusals,
+        duplicates::check,
+        replicas::backups,
+    ];
+    Diagnosis::new(checks.iter().map(|check| check(survey)).collect())
+}

@@ -1,0 +1,270 @@
+//! Checks of the replicas: members, versions, disks and certificates.
+
+use std::collections::BTreeSet;
+
+use quorate_proto::v1::{self, GetStatusResponse};
+use quorate_text::duration::roughly;
+
+use super::diagnosis::Check;
+use super::diagnosis::Severity::{Critical, Note, Warning};
+use super::nodes::of_agents;
+use super::survey::Survey;
+use crate::view::findings::node_of;
+
+/// A busy follower is behind by far fewer log entries.
+const MAX_LAG: u64 = 10_000;
+const MAX_CLOCK_ERROR_MS: u64 = 60_000;
+const RENEW_BEFORE_MS: u64 = 30 * 86_400_000;
+
+/// The replicas about which `detail` has something to say.
+fn of_replicas(
+    survey: &Survey,
+    detail: impl Fn(&GetStatusResponse) -> Option<String>,
+) -> Vec<String> {
+    survey
+        .statuses()
+        .filter_map(|status| Some(format!("{}: {}", status.name, detail(status)?)))
+        .collect()
+}
+
+/// The same for the members that the leader knows.
+fn of_members(survey: &Survey, detail: impl Fn(&v1::Member) -> Option<String>) -> Vec<String> {
+    let members = survey.members.iter().flat_map(|list| &list.members);
+    members.filter_map(|member| Some(format!("{}: {}", member.name, detail(member)?))).collect()
+}
+
+/// Replicas that do not answer, lag behind, or have no part in the cluster.
+fn absent(survey: &Survey) -> Vec<String> {
+    let unreachable = survey.replicas.iter().filter_map(|(endpoint, answer)| {
+        Some(format!("{}: {}", endpoint.name, answer.as_ref().err()?.message))
+    });
+    let committed = survey.statuses().map(|status| status.committed_index).max().unwrap_or(0);
+    let missing = of_members(survey, |member| {
+        match committed.saturating_sub(member.matched.unwrap_or(committed)) {
+            _ if member.answers == Some(false) => Some("does not answer the leader".to_owned()),
+            lag => (lag > MAX_LAG).then(|| format!("is {lag} log entries behind")),
+        }
+    });
+    let idle = of_replicas(survey, |status| match status.role.as_str() {
+        "leader" | "follower" | "learner" | "disputed" => None,
+        "joining" => Some(format!("joining, waits for {}", status.waits_for)),
+        role => Some(role.to_owned()),
+    });
+    unreachable.chain(missing).chain(idle).collect()
+}
+
+/// Replicas of different clusters, or with different states at the same index.
+fn differing(survey: &Survey) -> Vec<String> {
+    of_replicas(survey, |status| {
+        let id = |one: &GetStatusResponse| {
+            one.header.clone().map(|header| header.cluster_id).filter(|id| !id.is_empty())
+        };
+        let differs = |other: &GetStatusResponse| {
+            let digests_differ =
+                other.applied_index == status.applied_index && other.digest != status.digest;
+            id(status).zip(id(other)).is_some_and(|(ours, theirs)| ours != theirs || digests_differ)
+        };
+        (status.role == "disputed" || survey.statuses().any(differs)).then(|| {
+            format!(
+                "cluster {}, digest {} at index {}",
+                id(status).unwrap_or_default(),
+                status.digest,
+                status.applied_index
+            )
+        })
+    })
+}
+
+/// Members that are at none of the endpoints.
+fn unasked(survey: &Survey) -> Vec<String> {
+    of_members(survey, |member| {
+        let was_asked = survey.statuses().any(|status| status.name == member.name)
+            || survey
+                .replicas
+                .iter()
+                .any(|(to, _)| to.name == member.name || to.address == member.address);
+        (!was_asked).then(|| member.address.clone())
+    })
+}
+
+pub(super) fn members(survey: &Survey) -> Check {
+    let leaderless = survey.cluster().verdict().err().map(|error| error.to_string());
+    let recovering = survey
+        .statuses()
+        .any(|status| status.recovering)
+        .then(|| "`quoratectl recovery status` shows what it waits for".to_owned());
+    let clocks = of_replicas(survey, |status| {
+        let error = status
+            .wall_ms
+            .saturating_sub(survey.now_ms)
+            .max(survey.asked_ms.saturating_sub(status.wall_ms));
+        (status.wall_ms > 0 && error > MAX_CLOCK_ERROR_MS).then(|| format!("by {}", roughly(error)))
+    });
+    let voters = of_members(survey, |member| member.voter.then(|| "voter".to_owned()));
+    let too_few = if voters.len() < 3 { voters } else { Vec::new() };
+    Check::new(
+        "replicas",
+        Some(format!("{} of {} answer", survey.statuses().count(), survey.replicas.len())),
+    )
+    .find(
+        Critical,
+        "No leader answers. Without one, new pods get no address.",
+        "docs/operate/replicas.md#no-majority-answers",
+        leaderless,
+    )
+    .find(
+        Critical,
+        "Replicas have different data.",
+        "docs/operate/replicas.md#replicas-disagree-about-the-data",
+        differing(survey),
+    )
+    .find(
+        Critical,
+        "The cluster is recovering, and assigns no new address.",
+        "docs/operate/backup-and-recovery.md#finish-the-recovery",
+        recovering,
+    )
+    .find(
+        Warning,
+        "Replicas are missing or do not take part.",
+        "docs/operate/alerts.md#quoratereplicamissing",
+        absent(survey),
+    )
+    .find(
+        Warning,
+        "Calls failed, so some checks are incomplete.",
+        "docs/operate/connect.md",
+        survey.failures.clone(),
+    )
+    .find(
+        Warning,
+        "Clocks differ from that of this machine.",
+        "docs/operate/diagnose.md#is-all-well",
+        clocks,
+    )
+    .find(
+        Note,
+        "Members are not in --endpoints, so their disks and certificates were not checked.",
+        "docs/operate/connect.md",
+        unasked(survey),
+    )
+    .find(
+        Note,
+        "With fewer than three voters, the loss of one stops new addresses.",
+        "docs/operate/replicas.md",
+        too_few,
+    )
+}
+
+pub(super) fn versions(survey: &Survey) -> Check {
+    const PAGE: &str = "docs/operate/upgrade.md";
+    let releases: BTreeSet<&String> = survey.statuses().map(|status| &status.version).collect();
+    let version =
+        survey.statuses().map(|status| status.cluster_version).max().filter(|version| *version > 0);
+    let supported = survey.statuses().map(|status| status.supports).min();
+    let mixed = of_replicas(survey, |status| (releases.len() > 1).then(|| status.version.clone()));
+    let pending = version.zip(supported).filter(|(version, supported)| version < supported);
+    let pending =
+        pending.map(|(version, supported)| format!("from version {version} to {supported}"));
+    let nodes = of_agents(survey, |v1::AgentStatus { version, plugin_version, .. }| {
+        let differs =
+            [version, plugin_version].iter().any(|one| !one.is_empty() && !releases.contains(one));
+        differs.then(|| format!("agent {version}, plugin {plugin_version}"))
+    });
+    let old = of_replicas(survey, |status| (status.wall_ms == 0).then(|| status.version.clone()));
+    Check::new("versions", version.map(|version| format!("cluster version {version}")))
+        .find(Warning, "Replicas run different releases.", PAGE, mixed)
+        .find(Note, "`quoratectl cluster upgrade` would enable new features.", PAGE, pending)
+        .find(Note, "Nodes run another release than the replicas.", PAGE, nodes)
+        .find(Note, "Replicas are too old for some of the checks.", PAGE, old)
+}
+
+pub(super) fn disks(survey: &Survey) -> Check {
+    let least = survey.statuses().filter_map(|status| Some(status.disk?.free_bytes)).min();
+    let short = of_replicas(survey, |status| {
+        let v1::DiskStatus { free_bytes, min_free_bytes } = status.disk?;
+        (free_bytes / 2 < min_free_bytes).then(|| {
+            format!("{} MiB free; it needs {} MiB", free_bytes >> 20, min_free_bytes >> 20)
+        })
+    });
+    Check::new("disks", least.map(|bytes| format!("at least {} MiB free", bytes >> 20))).find(
+        Warning,
+        "Disks are nearly full.",
+        "docs/operate/replicas.md#a-disk-is-full",
+        short,
+    )
+}
+
+pub(super) fn backups(survey: &Survey) -> Check {
+    const PAGE: &str = "docs/operate/alerts.md#quoratebackuptooold";
+    let Some(newest) = survey.statuses().max_by_key(|status| status.last_backup_wall_ms) else {
+        return Check::new("backups", None);
+    };
+    let max_ms = survey.statuses().map(|status| status.backup_max_age_ms).max().unwrap_or(0);
+    let since = |wall_ms: u64| (wall_ms > 0).then(|| survey.now_ms.saturating_sub(wall_ms));
+    let age_ms = since(newest.last_backup_wall_ms);
+    let summary = match age_ms {
+        Some(age_ms) => format!("the newest is {} old", roughly(age_ms)),
+        None if max_ms > 0 => "none is stored yet".to_owned(),
+        None if (1..3).contains(&newest.cluster_version) => {
+            "their age is known from cluster version 3 on".to_owned()
+        }
+        None => "none is scheduled".to_owned(),
+    };
+    // The first one has had at least as much time as the leader has led.
+    let led_ms = survey.statuses().filter_map(|status| since(status.leads_since_wall_ms)).max();
+    let late = age_ms.or(led_ms).filter(|ms| max_ms > 0 && *ms > max_ms).map(|ms| {
+        let last = age_ms.map(|_| format!("; the last one is {}", newest.last_backup_place));
+        format!(
+            "none for {}, and {} are allowed{}",
+            roughly(ms),
+            roughly(max_ms),
+            last.unwrap_or_default()
+        )
+    });
+    Check::new("backups", Some(summary)).find(Warning, "A backup is overdue.", PAGE, late)
+}
+
+pub(super) fn certificates(survey: &Survey) -> Check {
+    let left_ms =
+        |end_s: u64| (end_s > 0).then(|| end_s.saturating_mul(1_000).saturating_sub(survey.now_ms));
+    let replicas =
+        survey.statuses().map(|status| (status.name.clone(), status.certificate_expires_s));
+    let nodes =
+        survey.agents.iter().flatten().filter_map(|agent| {
+            Some((node_of(agent), agent.status.as_ref()?.certificate_expires_s))
+        });
+    let all = replicas.chain(nodes).chain([("yours".to_owned(), survey.own_certificate_expires_s)]);
+    let all: Vec<(String, u64)> =
+        all.filter_map(|(name, end_s)| Some((name, left_ms(end_s)?))).collect();
+    let expired = all.iter().filter(|(_, left)| *left == 0).map(|(name, _)| name.clone());
+    let soon = all.iter().filter(|(_, left)| (1..RENEW_BEFORE_MS).contains(left));
+    let soon = soon.map(|(name, left)| format!("{name}: {} left", roughly(*left)));
+    let authority =
+        survey.statuses().filter_map(|status| left_ms(status.authority_expires_s)).min();
+    let first = all.iter().map(|(_, left)| *left).chain(authority).min();
+    let summary = first.map_or_else(
+        || "TLS is off".to_owned(),
+        |left| format!("the first ends in {}", roughly(left)),
+    );
+    let authority = authority
+        .filter(|left| *left < RENEW_BEFORE_MS)
+        .map(|left| format!("{} left", roughly(left)));
+    Check::new(
+        "certificates",
+        survey.statuses().any(|status| status.wall_ms > 0).then_some(summary),
+    )
+    .find(Critical, "Certificates have expired.", "docs/operate/certificates.md#renew", expired)
+    .find(
+        Warning,
+        "Certificates expire within 30 days.",
+        "docs/operate/certificates.md#renew",
+        soon,
+    )
+    .find(
+        Warning,
+        "The certificate authority expires within 30 days.",
+        "docs/operate/certificates.md#a-key-was-stolen-or-the-authority-ends",
+        authority,
+    )
+}

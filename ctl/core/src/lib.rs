@@ -1,0 +1,23 @@
+//! What the verbs of `quoratectl`, its console and its hooks share.
+//!
+//! In reading order:
+//! - [`options`]: the flags that every verb takes; [`parse`]: single values of the command line; [`time`]: the clock.
+//! - [`session`]: the client that is made from them; [`query`]: reads of the cluster.
+//! - [`view`]: results that several verbs show; [`output`]: writes results; [`confirm`]: asks the operator.
+//! - [`error`]: error messages and exit codes.
+//! - [`doctor`]: checks a cluster; [`initialize`]: initializes one; [`certs`]: a certificate authority.
+//!
+//! Only results go to stdout; notes and errors go to stderr. Retries are up to `quorate-client`.
+
+pub mod certs;
+pub mod confirm;
+pub mod doctor;
+pub mod error;
+pub mod initialize;
+pub mod options;
+pub mod output;
+pub mod parse;
+pub mod query;
+pub mod session;
+pub mod time;
+pub mod view;

@@ -1,0 +1,137 @@
+//! Reads of the cluster that several verbs need.
+
+pub mod finder;
+pub mod forecast;
+pub mod pages;
+pub mod replicas;
+pub mod spaces;
+
+use quorate_proto::v1;
+
+use crate::error::{Error, Result};
+use crate::session::Session;
+use crate::view::duplicate::Duplicates;
+use crate::view::node::Node;
+use finder::Finder;
+
+/// From this cluster version on, the state has the agents' checks and the ranges that were given back.
+pub const WATCHING_VERSION: u32 = 3;
+
+/// All nodes.
+pub async fn nodes(session: &Session) -> Result<Vec<Node>> {
+    Ok(node_infos(session).await?.into_iter().map(Node::from).collect())
+}
+
+/// All nodes, as the cluster sends them.
+pub async fn node_infos(session: &Session) -> Result<Vec<v1::NodeInfo>> {
+    let nodes = pages::all(session.budget(), |page_token, left| {
+        let request = v1::ListNodesRequest {
+            page_size: pages::PAGE_SIZE,
+            page_token,
+            consistency: session.consistency,
+        };
+        async move {
+            let answer = session.client.list_nodes(request, left).await;
+            let answer = answer.map_err(Error::call("nodes were not listed"))?;
+            Ok((answer.nodes, answer.next_page_token))
+        }
+    });
+    nodes.await
+}
+
+/// The agents of all nodes, or of one, with their findings.
+pub async fn agents(session: &Session, node: Option<&v1::Node>) -> Result<Vec<v1::AgentInfo>> {
+    pages::all(session.budget(), |page_token, left| async move {
+        let request = v1::ListAgentsRequest {
+            page_size: pages::PAGE_SIZE,
+            page_token,
+            node: node.cloned(),
+            findings: true,
+            duplicates: false,
+        };
+        let page = session.client.list_agents(request, left).await;
+        let page = page.map_err(Error::call("agents were not listed"))?;
+        Ok((page.agents, page.next_page_token))
+    })
+    .await
+}
+
+/// Asks the leader: a replica that is joining does not know it yet.
+pub async fn is_recovering(session: &Session) -> Result<bool> {
+    Ok(standing(session).await?.0)
+}
+
+/// Whether the cluster recovers, and its version; 0 if the replica does not say.
+pub async fn standing(session: &Session) -> Result<(bool, u32)> {
+    let one = v1::ListNodesRequest { page_size: 1, ..v1::ListNodesRequest::default() };
+    let asked = session.client.list_nodes(one, session.budget()).await;
+    let answer = asked.map_err(Error::call("the state of the recovery was not read"))?;
+    Ok((answer.recovering, answer.header.unwrap_or_default().cluster_version))
+}
+
+/// The newest `most` events since a time, as one page.
+pub async fn newest_events(
+    session: &Session,
+    filter: v1::EventFilter,
+    since_wall_ms: u64,
+    most: usize,
+) -> Result<v1::ListEventsResponse> {
+    let mut request = v1::ListEventsRequest {
+        filter: Some(filter),
+        since_wall_ms,
+        consistency: session.consistency,
+        page_size: most.try_into().unwrap_or(u32::MAX).min(pages::PAGE_SIZE),
+        ..Default::default()
+    };
+    let mut events = Vec::new();
+    loop {
+        let page = session.client.list_events(request.clone(), session.budget()).await;
+        let mut page = page.map_err(Error::call("the log of changes was not read"))?;
+        events.append(&mut page.events);
+        if events.len() >= most
+            || !pages::turn(&mut request.page_token, page.next_page_token.clone())?
+        {
+            events.truncate(most);
+            return Ok(v1::ListEventsResponse { events, ..page });
+        }
+    }
+}
+
+/// The first `most` addresses that a request finds in all spaces.
+pub async fn addresses(
+    session: &Session,
+    request: v1::ListAddressesRequest,
+    most: usize,
+) -> Result<Vec<v1::AddressInfo>> {
+    let (mut finder, mut found) = (Finder::new(session, request, most).await?, Vec::new());
+    while let Some(lines) = finder.next().await? {
+        found.extend(lines);
+    }
+    Ok(found)
+}
+
+/// The handovers that are open.
+pub async fn handovers(session: &Session) -> Result<Vec<v1::Handover>> {
+    Ok(all_handovers(session).await?.handovers)
+}
+
+/// The handovers that are open, and the ranges that were given back.
+pub async fn all_handovers(session: &Session) -> Result<v1::ListHandoversResponse> {
+    let request = v1::ListHandoversRequest { consistency: session.consistency };
+    let answer = session.client.list_handovers(request, session.budget()).await;
+    answer.map_err(Error::call("handovers were not listed"))
+}
+
+/// Whether a handover is that of a way back. The rest of its progress is for the takeover alone.
+pub(crate) fn is_way_back(handover: &v1::Handover) -> bool {
+    let progress = serde_json::from_str::<serde_json::Value>(&handover.progress);
+    progress.is_ok_and(|progress| progress["back"] == true)
+}
+
+/// The addresses that several pods use. A leader of an earlier release finds none.
+pub async fn duplicates(session: &Session) -> Result<Duplicates> {
+    let request = v1::ListAgentsRequest { page_size: 1, duplicates: true, ..Default::default() };
+    let answer = session.client.list_agents(request, session.budget()).await;
+    let answer = answer.map_err(Error::call("duplicates were not listed"))?;
+    Ok(Duplicates { listed: answer.duplicates, count: answer.duplicate_count })
+}

@@ -1,0 +1,110 @@
+//! Keeps the certificates in the Secrets valid. Runs before an install or upgrade, and every day.
+//!
+//! **Invariant:** an authority signs only if every Secret trusts it already. Pods get changed Secrets at different
+//! times, and would otherwise refuse each other meanwhile.
+
+use quorate_ctl_core::certs::{
+    self, ADMIN_SECRET, Authority, BACKUP_SECRET, NODE_SECRET, SERVER_SECRET, certificate_file,
+};
+use quorate_ctl_core::error::Result;
+use quorate_ctl_core::output::print_note;
+use quorate_tls::{Identity, Moment, Role};
+
+use super::error::HookError;
+use crate::{Kubernetes, NAME, SecretFiles};
+
+/// Its `tls.crt` has the trusted authorities, and its `tls.key` the key of the first one, which signs.
+const AUTHORITY_SECRET: &str = "quorate-ca";
+
+pub(super) async fn run(
+    kubernetes: &Kubernetes,
+    replicas: u8,
+    days: u32,
+    backup: bool,
+) -> Result<()> {
+    let mut own = SecretFiles::read(kubernetes, AUTHORITY_SECRET).await?;
+    let mut server = SecretFiles::read(kubernetes, SERVER_SECRET).await?;
+    let mut node = SecretFiles::read(kubernetes, NODE_SECRET).await?;
+    let mut admin = SecretFiles::read(kubernetes, ADMIN_SECRET).await?;
+    if !own.exists() {
+        own.set_certificate("tls", &Authority::new()?.1);
+    }
+    let authority = Authority::open(&own.origin, own.get("tls.crt"), own.get("tls.key"))?;
+    for secret in [&server, &node, &admin].into_iter().filter(|secret| secret.exists()) {
+        let trusted = certs::parse(&secret.origin, secret.get("ca.crt")).unwrap_or_default();
+        if !trusted.iter().any(|trusted| trusted.public_key == authority.public_key()) {
+            return Err(HookError::OtherAuthority(secret.origin.display().to_string()).into());
+        }
+    }
+    // First, so that no certificate is ever stored without its authority.
+    own.save(kubernetes).await?;
+
+    let renewal = Renewal { authority, trusted: own.get("tls.crt"), days };
+    for name in (0..replicas).map(|ordinal| format!("{NAME}-{ordinal}")) {
+        // Prometheus needs a host name that all replicas have.
+        let dns = vec![name.clone(), format!("{NAME}.{}.svc", kubernetes.namespace)];
+        renewal.keep_valid(&mut server, &name, (Role::Peer, &name), dns)?;
+    }
+    renewal.keep_valid(&mut node, "tls", (Role::Node, "*"), Vec::new())?;
+    renewal.keep_valid(&mut admin, "tls", (Role::Admin, "admin"), Vec::new())?;
+    for secret in [&mut server, &mut node, &mut admin] {
+        secret.save(kubernetes).await?;
+    }
+    // Each job reads it again, so it does not matter whom it has trusted so far.
+    if backup {
+        let mut secret = SecretFiles::read(kubernetes, BACKUP_SECRET).await?;
+        renewal.keep_valid(&mut secret, "tls", (Role::Backup, "backup"), Vec::new())?;
+        secret.save(kubernetes).await?;
+    }
+    let trusted = certs::parse(&own.origin, renewal.trusted)?;
+    let left = trusted.first().map_or(0, |signer| signer.days_left(Moment::now()));
+    if renewal.is_due(left) {
+        return Err(HookError::AuthorityEnds(left).into());
+    }
+    let names: Vec<_> = trusted.into_iter().map(|authority| authority.common_name).collect();
+    print_note(&format!("all certificates are valid, and trust {}", names.join(" and ")));
+    Ok(())
+}
+
+struct Renewal<'a> {
+    authority: Authority,
+    /// The authorities that everybody must trust, in PEM.
+    trusted: &'a str,
+    /// Lifetime of a certificate.
+    days: u32,
+}
+
+impl Renewal<'_> {
+    fn is_due(&self, days_left: i64) -> bool {
+        days_left < i64::from(self.days / 3)
+    }
+
+    /// Replaces `STEM.crt` and its key, unless they are right and have enough time left.
+    fn keep_valid(
+        &self,
+        secret: &mut SecretFiles,
+        stem: &str,
+        (role, name): (Role, &str),
+        mut dns: Vec<String>,
+    ) -> Result<(), certs::Error> {
+        let holder = Identity::new(role, name)?;
+        secret.set("ca.crt", self.trusted);
+        let text = secret.get(&certificate_file(stem));
+        if let Some(old) = certs::parse(&secret.origin, text).unwrap_or_default().first() {
+            if old.identity.as_ref() == Some(&holder)
+                && dns.iter().all(|name| old.dns.contains(name))
+                && !self.is_due(old.days_left(Moment::now()))
+                && self.authority.has_signed(text)
+                && quorate_tls::Client::new(&secret.pem(stem)).is_ok()
+            {
+                return Ok(());
+            }
+            // Keeps the names that an operator gave to `certs init --dns`.
+            dns.retain(|name| !old.dns.contains(name));
+            dns.extend(old.dns.iter().cloned());
+        }
+        print_note(&format!("issuing a certificate for {holder}"));
+        secret.set_certificate(stem, &self.authority.issue(&holder, &dns, self.days)?);
+        Ok(())
+    }
+}

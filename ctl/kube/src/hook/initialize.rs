@@ -1,0 +1,97 @@
+//! Initializes empty replicas, in the way that the marker allows.
+//!
+//! **Invariant:** `--fresh` is sent at most once for a marker, since the marker is changed before the request.
+
+use std::collections::HashSet;
+
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::Node;
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::output::print_note;
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::{initialize, query};
+use quorate_proto::v1;
+
+use super::error::HookError;
+use super::{Hook, Replicas};
+use crate::{History, Kubernetes};
+
+pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
+    let kubernetes = Kubernetes::of_this_pod(hook.options)?;
+    let history = hook.retry(async || initialize(hook, &kubernetes, cluster).await).await?;
+    print_note("the cluster gives addresses");
+    // In an upgrade, nodes keep their plugin while their agents are replaced.
+    if history != History::InUse {
+        hook.retry(async || check_agents(&kubernetes).await).await?;
+        print_note("the agents are ready");
+    }
+    Ok(())
+}
+
+/// Returns the history that the marker had before.
+async fn initialize(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<History> {
+    let session = kubernetes.session(hook.options).await?;
+    let mut marker = hook.marker(kubernetes).await?;
+    let history = marker.history();
+    match Replicas::ask(&session).await {
+        Replicas::Unknown(states) => return Err(HookError::ReplicasNotReady(states).into()),
+        Replicas::Uninitialized => {
+            let fresh = history == History::New;
+            if fresh {
+                marker.set(History::Empty).await?;
+            }
+            initialize::run(&session, &[], fresh).await?;
+        }
+        Replicas::Led(_) => {}
+    }
+    let gives_addresses = !query::is_recovering(&session).await?
+        || (history != History::InUse && finish_if_empty(&session, kubernetes, cluster).await?);
+    marker.set(History::InUse).await?;
+    if gives_addresses { Ok(history) } else { Err(HookError::Recovering.into()) }
+}
+
+/// Finishes the recovery once every node has reported that it holds nothing. Returns false if one holds an address:
+/// then there was a cluster that the marker does not know, and it may have had reservations.
+async fn finish_if_empty(
+    session: &Session,
+    kubernetes: &Kubernetes,
+    cluster: &str,
+) -> Result<bool> {
+    let known = query::node_infos(session).await?;
+    if known.iter().any(|info| info.attachments > 0) {
+        return Ok(false);
+    }
+    let reported = known.into_iter().filter(|info| info.standing() == v1::ReportStanding::Reported);
+    let reported: HashSet<v1::Node> = reported.filter_map(|info| info.node).collect();
+    let node = |(name, _)| v1::Node { cluster: cluster.to_owned(), name };
+    let nodes: Vec<_> = linux_nodes(kubernetes).await?.into_iter().map(node).collect();
+    if let Some(silent) = nodes.iter().find(|node| !reported.contains(node)) {
+        return Err(HookError::NodeSilent(format!("{cluster}/{}", silent.name)).into());
+    }
+    let answer =
+        session.client.finish_recovery(v1::FinishRecoveryRequest { nodes }, session.budget());
+    answer.await.map_err(Error::call("the recovery was not finished"))?;
+    Ok(true)
+}
+
+/// Fails until every node that is ready has an agent that is.
+async fn check_agents(kubernetes: &Kubernetes) -> Result<()> {
+    let wanted = linux_nodes(kubernetes).await?.iter().filter(|(_, is_ready)| *is_ready).count();
+    let status = kubernetes.get::<DaemonSet>("quorate-agent").await?.and_then(|set| set.status);
+    let ready = status.and_then(|status| usize::try_from(status.number_ready).ok()).unwrap_or(0);
+    if ready < wanted {
+        return Err(HookError::AgentsNotReady { ready, wanted }.into());
+    }
+    Ok(())
+}
+
+/// The nodes that get an agent, and whether each one is ready.
+async fn linux_nodes(kubernetes: &Kubernetes) -> Result<Vec<(String, bool)>> {
+    let pick = |node: Node| {
+        let conditions = node.status.and_then(|status| status.conditions).unwrap_or_default();
+        let is_ready = conditions.iter().any(|is| is.type_ == "Ready" && is.status == "True");
+        let is_linux = node.metadata.labels?.get("kubernetes.io/os")? == "linux";
+        is_linux.then_some((node.metadata.name?, is_ready))
+    };
+    Ok(kubernetes.list(kubernetes.cluster_api(), pick).await?)
+}

@@ -1,0 +1,119 @@
+//! Reads a file of pools and reservations.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use quorate_ctl_core::error::{PartError, Result};
+use quorate_ctl_core::output::print_note;
+use quorate_proto::v1;
+use quorate_text::file::{self, Limited};
+use quorate_text::yaml;
+
+use super::document::{Declared, Excess};
+use super::form;
+use super::table::{self, Table};
+
+/// Largest file in MiB.
+const MAX_MIB: u64 = 16;
+
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+struct BadFile {
+    path: PathBuf,
+    problem: Problem,
+}
+
+impl PartError for BadFile {}
+
+#[derive(Debug, thiserror::Error)]
+enum Problem {
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    #[error("{}. `quoratectl apply --help` shows an example", explained(.0))]
+    Yaml(#[from] yaml::Error),
+    #[error(transparent)]
+    Table(#[from] table::Problem),
+    #[error(transparent)]
+    Excess(#[from] Excess),
+    #[error("line {0} has a tab or a no-break space: use plain spaces")]
+    Indentation(usize),
+    #[error("document {0} has no version: add the line `version: 1`")]
+    NoVersion(usize),
+    #[error(
+        "it has neither `pools` nor `reservations`. `quoratectl apply --help` shows an example"
+    )]
+    Empty,
+}
+
+/// The parser's message, without the keys that are accepted only to be ignored.
+fn explained(error: &yaml::Error) -> String {
+    let text = error.to_string();
+    text.split(", version, inline").next().unwrap_or_default().to_owned()
+}
+
+/// The objects of all files. `-` is standard input.
+pub(super) fn read(paths: &[PathBuf]) -> Result<v1::ApplyPoolsRequest> {
+    let mut all = Declared::default();
+    for path in paths {
+        let added = read_one(path).and_then(|declared| Ok(all.append(declared)?));
+        added.map_err(|problem| BadFile { path: path.clone(), problem })?;
+    }
+    Ok(all.into())
+}
+
+fn read_one(path: &Path) -> Result<Declared, Problem> {
+    let text = file::open(path, MAX_MIB).and_then(Limited::into_text)?;
+    let table = Table::find(&text).transpose().filter(|_| !form::is_versioned_yaml(&text));
+    let Some(table) = table.transpose()? else { return documents(&text) };
+    let declared = table.reservations()?;
+    if let Some(ignored) = table.ignored_columns() {
+        print_note(&format!("note: these columns of {} are ignored: {ignored}", path.display()));
+    }
+    Ok(declared)
+}
+
+/// The documents of one file. After the first fault, further ones are dropped.
+#[derive(Default)]
+struct Documents {
+    all: Declared,
+    count: usize,
+    has_lists: bool,
+    fault: Option<Problem>,
+}
+
+impl Extend<Declared> for Documents {
+    fn extend<I: IntoIterator<Item = Declared>>(&mut self, documents: I) {
+        for document in documents {
+            self.count += 1;
+            self.has_lists |= document.has_lists;
+            self.fault = match self.fault.take() {
+                None if !document.has_version => Some(Problem::NoVersion(self.count)),
+                None => self.all.append(document).err().map(Problem::from),
+                earlier => earlier,
+            };
+        }
+    }
+}
+
+fn documents(text: &str) -> Result<Declared, Problem> {
+    let documents = yaml::documents::<Declared, Documents>(text).map_err(|error| {
+        let is_odd = |(_, line): &(usize, &str)| {
+            line.trim_start_matches(' ').starts_with(['\t', '\u{a0}']) || line.contains(":\u{a0}")
+        };
+        // The parser can take such a line for the end of the one before it.
+        let before = error.place.map_or(0, |(line, _)| line.saturating_sub(1));
+        let find = |text: &str| Some((1..).zip(text.lines()).skip(before).take(2).find(is_odd)?.0);
+        // A tab inside brackets is not the cause.
+        let odd = find(text).and_then(|_| find(&yaml::repaired(text)));
+        match odd.filter(|_| !text.trim_start().starts_with('{')) {
+            Some(number) => Problem::Indentation(number),
+            None => error.into(),
+        }
+    })?;
+    match documents.fault {
+        Some(fault) => Err(fault),
+        // With --prune, the output of a generator that has failed would delete everything.
+        None if !documents.has_lists => Err(Problem::Empty),
+        None => Ok(documents.all),
+    }
+}

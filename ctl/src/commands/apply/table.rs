@@ -1,0 +1,212 @@
+//! Reads reservations from CSV, as spreadsheets, NetBox and `reservation list` write it.
+
+use std::cmp::Reverse;
+
+use csv::{ReaderBuilder, StringRecord, Trim};
+use quorate_ctl_core::output::restored;
+use quorate_ctl_core::parse::{self, ParseError};
+use quorate_proto::limits::MAX_TEXT_BYTES;
+use quorate_proto::v1;
+use quorate_text::words::{excerpt, some_of};
+
+use super::document::{Declared, Excess};
+use super::{form, objects};
+
+const SEPARATORS: [u8; 4] = *b",;\t|";
+/// The row with the names of the columns must be among so many lines.
+const MAX_TITLE_LINES: usize = 30;
+/// Most bytes of that row.
+const MAX_HEADER_BYTES: usize = 16 << 10;
+/// Most characters of a cell in a message.
+const SHOWN: usize = 50;
+// The names of each column, in lower case and without blanks and dashes.
+const FIRST: &[&str] = &[
+    "address",
+    "ipaddress",
+    "ip",
+    "range",
+    "iprange",
+    "first",
+    "firstaddress",
+    "start",
+    "startaddress",
+    "startip",
+    "firstip",
+];
+const LAST: &[&str] = &["last", "lastaddress", "end", "endaddress", "endip", "lastip"];
+const SPACE: &[&str] = &["space"];
+const IDENTITY: &[&str] = &["identity", "for"];
+/// The first of these that is not empty counts.
+const NOTE: &[&str] =
+    &["note", "notes", "description", "comment", "comments", "dnsname", "hostname", "name"];
+
+/// Why a table cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Problem {
+    #[error(
+        "it looks like CSV, but no row names its columns. Put one such as `address,note` above the addresses"
+    )]
+    NoHeader,
+    #[error("the columns {0:?} and {1:?} of this CSV mean the same: rename one")]
+    Twice(String, String),
+    #[error("line {0}: invalid value {1:?} ({2})")]
+    Value(u64, String, ParseError),
+    #[error("line {0} has no address: remove it, or fill it in")]
+    NoAddress(u64),
+    #[error("line {0} has more cells than there are columns: put quotes around a text with {1:?}")]
+    Cells(u64, char),
+    #[error("line {0} opens a quote that it does not close")]
+    Quote(u64),
+    #[error("line {0} has a cell of more than {MAX_TEXT_BYTES} bytes")]
+    Long(u64),
+    #[error(transparent)]
+    Excess(#[from] Excess),
+    #[error(transparent)]
+    Csv(#[from] csv::Error),
+}
+
+/// A text with a reservation in each row.
+pub(super) struct Table<'a> {
+    /// The text after the header.
+    rows: &'a str,
+    /// Number of lines before that.
+    skipped: u64,
+    separator: u8,
+    header: StringRecord,
+    /// The cells of the header, written like the names above.
+    names: Vec<String>,
+}
+
+fn records(text: &str, separator: u8) -> impl Iterator<Item = csv::Result<StringRecord>> {
+    let mut options = ReaderBuilder::new();
+    options.has_headers(false).flexible(true).trim(Trim::All).delimiter(separator);
+    options.from_reader(text.as_bytes()).into_records()
+}
+
+impl<'a> Table<'a> {
+    /// `None` if the text is not a table. A list with one address on each line needs no header.
+    pub(super) fn find(text: &'a str) -> Result<Option<Table<'a>>, Problem> {
+        let (mut rest, mut skipped) = (text, 0);
+        // A line end can be two characters.
+        let lines = text.split_inclusive(['\n', '\r']).take(2 * MAX_TITLE_LINES);
+        for line in
+            lines.take_while(|line| line.len() <= MAX_HEADER_BYTES && !form::begins_yaml(line))
+        {
+            let (after, lines) = (&rest[line.len()..], skipped + u64::from(line.ends_with('\n')));
+            let readings = SEPARATORS.map(|by| Some((records(line, by).next()?.ok()?, by)));
+            let mut readings: Vec<_> = readings.into_iter().flatten().collect();
+            readings.retain(|(cells, _)| !cells[0].starts_with('#') || cells[0].len() == 1);
+            readings.sort_by_key(|(cells, _)| Reverse(cells.len()));
+            for (cells, separator) in readings {
+                let found = Table::new(after, lines, separator, cells);
+                if found.column(FIRST)?.is_some() {
+                    return Ok(Some(found));
+                }
+                if found.header.iter().any(|cell| parse::range(cell).is_ok()) {
+                    // YAML with a mistake must not pass for titles and an address.
+                    if form::names_a_version(text) {
+                        return Ok(None);
+                    }
+                    let list = Table::new(rest, skipped, separator, vec!["address"].into());
+                    return (found.header.len() == 1)
+                        .then_some(Some(list))
+                        .ok_or(Problem::NoHeader);
+                }
+            }
+            (rest, skipped) = (after, lines);
+        }
+        Ok(None)
+    }
+
+    fn new(rows: &'a str, skipped: u64, separator: u8, header: StringRecord) -> Table<'a> {
+        let name = |cell: &str| cell.to_lowercase().replace([' ', '_', '-'], "");
+        Table { rows, skipped, separator, names: header.iter().map(name).collect(), header }
+    }
+
+    /// The position of the column with one of these names.
+    fn column(&self, names: &[&str]) -> Result<Option<usize>, Problem> {
+        let mut found = (0..self.names.len()).filter(|at| names.contains(&&*self.names[*at]));
+        match (found.next(), found.next()) {
+            (Some(one), Some(other)) => {
+                Err(Problem::Twice(self.header[one].to_owned(), self.header[other].to_owned()))
+            }
+            (one, _) => Ok(one),
+        }
+    }
+
+    /// The titles of the columns that are not read, if there are any.
+    pub(super) fn ignored_columns(&self) -> Option<String> {
+        let known = [FIRST, LAST, SPACE, IDENTITY, NOTE, &[""]].concat();
+        let all = self.header.iter().zip(&self.names);
+        let ignored = all.filter(|(_, name)| !known.contains(&name.as_str()));
+        let titles: Vec<_> = ignored.map(|(title, _)| excerpt(title, SHOWN)).collect();
+        (!titles.is_empty()).then(|| some_of(&titles))
+    }
+
+    pub(super) fn reservations(&self) -> Result<Declared, Problem> {
+        let columns = [self.column(FIRST)?, self.column(LAST)?];
+        let (space, identity) = (self.column(SPACE)?, self.column(IDENTITY)?);
+        let position = |note| self.names.iter().position(|name| name == note);
+        let notes: Vec<_> = NOTE.iter().map(position).collect();
+        let mut declared = Declared::default();
+        for row in records(self.rows, self.separator) {
+            let row = row?;
+            let is_comment =
+                row[0].starts_with('#') && row.iter().all(|it| parse::range(it).is_err());
+            if row.as_slice().is_empty() || is_comment {
+                continue;
+            }
+            let line = self.line_of(&row);
+            self.check(&row, line)?;
+            let cell =
+                |column: Option<usize>| column.and_then(|at| row.get(at)).map_or("", text_of);
+            let [first, last] = columns.map(cell);
+            if first.is_empty() {
+                return Err(Problem::NoAddress(line));
+            }
+            let invalid = |text: &str, error| Problem::Value(line, excerpt(text, SHOWN), error);
+            let range = parse::range(first).map_err(|error| invalid(first, error))?;
+            let last = parse::address(last).map_err(|error| invalid(last, error))?;
+            let note = notes.iter().map(|column| cell(*column)).find(|note| !note.is_empty());
+            declared.add_reservation(v1::Reservation {
+                space: cell(space).to_owned(),
+                identity: cell(identity).to_owned(),
+                note: restored(note.unwrap_or_default()),
+                ..objects::reservation(range, last.0)
+            })?;
+        }
+        Ok(declared)
+    }
+
+    /// The number of the line in which a row starts. The parser's position is before the line ends above it.
+    fn line_of(&self, row: &StringRecord) -> u64 {
+        let Some(start) = row.position() else { return 0 };
+        let rest = self.rows.bytes().skip(usize::try_from(start.byte()).unwrap_or(usize::MAX));
+        let ends = rest.take_while(|byte| b"\r\n".contains(byte)).filter(|byte| *byte == b'\n');
+        self.skipped + start.line() + ends.count() as u64
+    }
+
+    /// Refuses a row that the parser reads otherwise than it was meant.
+    fn check(&self, row: &StringRecord, line: u64) -> Result<(), Problem> {
+        let separator = char::from(self.separator);
+        let is_row = |text: &str| {
+            let mut cells = text.split(separator);
+            text.matches(separator).count() + 1 >= self.header.len()
+                && cells.any(|cell| parse::range(cell).is_ok())
+        };
+        if row.iter().any(|cell| cell.lines().skip(1).any(is_row)) {
+            Err(Problem::Quote(line))
+        } else if row.iter().skip(self.header.len()).any(|cell| !cell.is_empty()) {
+            Err(Problem::Cells(line, separator))
+        } else if row.iter().any(|cell| cell.len() > MAX_TEXT_BYTES) {
+            Err(Problem::Long(line))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// A dash stands for nothing.
+fn text_of(cell: &str) -> &str {
+    if ["-", "—"].contains(&cell) { "" } else { cell }
+}

@@ -1,0 +1,135 @@
+//! Downloads a backup into a file, and checks it.
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, IsTerminal as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use quorate_ctl_core::error::{Error, PartError, Result};
+use quorate_ctl_core::output::print_note;
+use quorate_ctl_core::session::Session;
+use quorate_proto::backup::{self, BackupError, Reader};
+use quorate_proto::v1::backup_part::Part;
+use tonic::Streaming;
+
+use super::view::Backup;
+
+/// Pause between two lines about the progress.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Why there is no good backup in a file.
+#[derive(Debug, thiserror::Error)]
+enum BackupFileError {
+    #[error(
+        "{} is not a regular file. The backup is written to a temporary file and renamed when complete, so the \
+         destination must be a file name",
+        .0.display()
+    )]
+    NotAFile(PathBuf),
+    #[error("{}: {source}", path.display())]
+    Backup { path: PathBuf, source: BackupError },
+    #[error("the backup broke off and its file was deleted ({}): repeat the command", .0.message())]
+    CutOff(#[source] tonic::Status),
+}
+
+impl PartError for BackupFileError {
+    fn exit_code(&self) -> u8 {
+        if matches!(self, BackupFileError::CutOff(_)) { 3 } else { 1 }
+    }
+}
+
+pub(super) async fn download(session: &Session, path: &Path) -> Result<()> {
+    let parts = session.client.backup(session.budget()).await;
+    receive(parts.map_err(Error::call("no backup was made"))?, path).await
+}
+
+/// The file of an incomplete backup. It is deleted unless it was renamed.
+pub(super) struct Partial(pub(super) PathBuf);
+
+impl Drop for Partial {
+    fn drop(&mut self) {
+        // Fails if the file was renamed, as it should be.
+        drop(std::fs::remove_file(&self.0));
+    }
+}
+
+impl Partial {
+    /// One that is to become `file`.
+    pub(super) fn beside(file: &Path, force: bool) -> Result<Partial> {
+        // The backup replaces whatever is there, even a device.
+        if file == Path::new("-") || (file.exists() && !file.is_file()) {
+            return Err(BackupFileError::NotAFile(file.to_owned()).into());
+        }
+        if file.exists() && !force {
+            return Err(Error::FileExists(file.to_owned()));
+        }
+        check_folder(folder_of(file))?;
+        let mut name = file.as_os_str().to_owned();
+        name.push(".partial");
+        Ok(Partial(PathBuf::from(name)))
+    }
+
+    /// Checks it, and gives it its name.
+    pub(super) fn complete(self, file: &Path) -> Result<Backup> {
+        let backup = verified(&self.0, file)?;
+        self.rename(file)?;
+        Ok(backup)
+    }
+
+    pub(super) fn rename(self, file: &Path) -> Result<()> {
+        let failed = |source| Error::File { path: file.to_owned(), source };
+        File::open(&self.0).and_then(|file| file.sync_all()).map_err(failed)?;
+        std::fs::rename(&self.0, file).map_err(failed)?;
+        File::open(folder_of(file)).and_then(|folder| folder.sync_all()).map_err(failed)
+    }
+}
+
+fn folder_of(file: &Path) -> &Path {
+    file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+async fn receive(mut parts: Streaming<quorate_proto::v1::BackupPart>, path: &Path) -> Result<()> {
+    let failed = |source| Error::File { path: path.to_owned(), source };
+    let mut file = BufWriter::new(File::create(path).map_err(failed)?);
+    file.write_all(&backup::opening()).map_err(failed)?;
+    let (mut bytes, mut expected, mut printed) = (0, 0, Instant::now());
+    let watched = io::stderr().is_terminal();
+    while let Some(part) = parts.message().await.map_err(BackupFileError::CutOff)? {
+        if let Some(Part::Head(head)) = &part.part {
+            expected = head.bytes;
+        }
+        let frame = backup::frame(&part);
+        bytes += frame.len() as u64;
+        file.write_all(&frame).map_err(failed)?;
+        if watched && printed.elapsed() >= PROGRESS_INTERVAL {
+            printed = Instant::now();
+            print_note(&format!("{} of about {} MB", bytes >> 20, expected >> 20));
+        }
+    }
+    file.flush().map_err(failed)
+}
+
+/// Reads a backup from beginning to end. Messages call it `name`.
+pub(super) fn verified(path: &Path, name: &Path) -> Result<Backup> {
+    let bad = |source| BackupFileError::Backup { path: name.to_owned(), source };
+    let failed = |source| Error::File { path: name.to_owned(), source };
+    let file = File::open(path).map_err(failed)?;
+    let bytes = file.metadata().map_err(failed)?.len();
+    let mut reader = Reader::open(BufReader::new(file)).map_err(bad)?;
+    while reader.next_records().map_err(bad)?.is_some() {}
+    let end = reader.end().copied().unwrap_or_default();
+    Ok(Backup::new(name, bytes, reader.head().clone(), end))
+}
+
+/// A missing folder is not created: it may be a mount that is missing.
+pub(super) fn check_folder(path: &Path) -> Result<()> {
+    if path.try_exists().is_ok_and(|exists| !exists) {
+        let why = "no such folder: create it, or mount its volume";
+        return Err(failed(path)(io::Error::new(io::ErrorKind::NotFound, why)));
+    }
+    Ok(())
+}
+
+pub(super) fn failed(path: &Path) -> impl Fn(io::Error) -> Error {
+    move |source| Error::File { path: path.to_owned(), source }
+}

@@ -1,0 +1,40 @@
+//! `quoratectl doctor`
+
+use clap::Args;
+use quorate_ctl_core::doctor::diagnose;
+use quorate_ctl_core::doctor::survey::Survey;
+use quorate_ctl_core::error::{PartError, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output;
+use quorate_ctl_kube::connect;
+
+use crate::verb::Verb;
+
+/// Check replicas, certificates, agents and pools, and say what to do
+///
+/// Each finding names the page of the manual that helps. The exit code is 1 if there is a warning or a critical
+/// finding; notes do not count. Without a leader it checks what it can.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  quoratectl doctor")]
+pub(crate) struct Doctor {}
+
+impl Verb for Doctor {
+    const CAN_BE_STALE: bool = true;
+
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        let survey = Survey::read(session).await;
+        let diagnosis = diagnose(&survey);
+        output::write(session.output, &diagnosis)?;
+        if survey.statuses().next().is_none() {
+            return survey.cluster().verdict();
+        }
+        if diagnosis.healthy { Ok(()) } else { Err(Unhealthy.into()) }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the cluster needs attention: see the findings above")]
+struct Unhealthy;
+
+impl PartError for Unhealthy {}

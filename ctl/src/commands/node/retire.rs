@@ -1,0 +1,166 @@
+//! `quoratectl node retire`
+
+use clap::Args;
+use quorate_ctl_core::confirm::{self, Confirmed};
+use quorate_ctl_core::error::{Error, PartError, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::node::full_name;
+use quorate_ctl_core::view::parts::{Attachment, Revision};
+use quorate_ctl_core::{output, parse, query};
+use quorate_ctl_kube::connect;
+use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::{counted, escape, or_dash};
+use serde::Serialize;
+
+use crate::verb::Verb;
+
+/// Confirm that a node is dead, and release all addresses that it holds
+///
+/// Use this only for a node that is switched off, wiped or taken away, so that none of its containers
+/// runs or will ever run again. The cluster cannot check that. A node that is merely unreachable may have
+/// running pods, and their addresses would be assigned to other pods as well.
+///
+/// If the node turns out to be alive, it gets no new address: end its pods, then run node accept.
+/// Requests that it sent before and that arrive late are refused.
+///
+/// If another machine has taken over the name of the node and is in use, give the id of the old machine
+/// as --machine-id. Only the addresses of the old machine are released then.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  quoratectl node retire east/worker-17")]
+pub(crate) struct Retire {
+    /// Cluster and name of the node, as node list shows them
+    #[arg(value_name = "CLUSTER/NODE", value_parser = parse::node)]
+    node: (String, String),
+    /// Release only what this machine of the node holds
+    // An empty value, as of an unset variable, must not mean all machines.
+    #[arg(long, value_name = "ID", value_parser = parse::machine_id)]
+    machine_id: Option<String>,
+    /// Retire the machine even if none of the node's allocations names it
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    confirmed: Confirmed,
+}
+
+impl Verb for Retire {
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        let Retire { node, machine_id, force, confirmed } = self;
+        if !confirmed.yes {
+            confirm::require_terminal()?;
+        }
+        let (name, summary) = to_retire(session, &node, machine_id.as_deref(), force).await?;
+        if !confirmed.yes {
+            let machine = machine_id.as_deref().map_or_else(
+                || "all its machines".to_owned(),
+                |id| format!("machine {}", escape(id)),
+            );
+            let statement = format!(
+                "{summary}\nYou confirm that {name} ({machine}) is dead: none of its containers \
+                     runs or will run again. The addresses are released at once."
+            );
+            confirm::ask(&statement, &name)?;
+        }
+        retire(session, node, machine_id).await
+    }
+}
+
+/// Why the request is not even sent.
+#[derive(Debug, thiserror::Error)]
+enum RetireError {
+    #[error(
+        "unknown node {0}: the cluster has nothing of it to release. `quoratectl node list` shows all nodes"
+    )]
+    NothingToRetire(String),
+    #[error(
+        "nothing was released: no allocation of node {node} names machine {machine} ({named}). Check the id, or add \
+         --force to retire that machine anyway"
+    )]
+    NotItsMachine { node: String, machine: String, named: String },
+}
+
+impl PartError for RetireError {}
+
+/// The name of a node that is to be retired, and a summary of what it holds, for the operator who confirms. Without
+/// `force`, refuses a machine that the node does not have: it is probably mistyped, and nothing would be released.
+async fn to_retire(
+    session: &Session,
+    (cluster, name): &(String, String),
+    machine_id: Option<&str>,
+    force: bool,
+) -> Result<(String, String)> {
+    let full = format!("{cluster}/{name}");
+    let nodes = query::nodes(session).await?;
+    let node = nodes.iter().find(|node| node.is(cluster, name));
+    match (node, machine_id) {
+        (None, _) => Err(RetireError::NothingToRetire(full).into()),
+        (Some(node), Some(machine)) if !force && !node.names(machine) => {
+            let named = node.machines_in_words();
+            Err(RetireError::NotItsMachine { node: full, machine: machine.to_owned(), named }
+                .into())
+        }
+        (Some(node), _) => Ok((full, node.summary())),
+    }
+}
+
+async fn retire(
+    session: &Session,
+    (cluster, name): (String, String),
+    machine_id: Option<String>,
+) -> Result<()> {
+    let what = format!("node {cluster}/{name} was not retired");
+    let request = v1::RetireNodeRequest {
+        node: Some(v1::Node { cluster: cluster.clone(), name: name.clone() }),
+        machine_id: machine_id.clone().unwrap_or_default(),
+    };
+    let answer = session.client.retire_node(request, session.budget()).await;
+    let answer = answer.map_err(Error::call(what))?;
+    output::write(session.output, &NodeRetired::new(cluster, name, machine_id, answer))
+}
+
+/// A node that was retired.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct NodeRetired {
+    cluster: String,
+    name: String,
+    /// The machine that was retired; null if all machines of the node were.
+    machine_id: Option<String>,
+    released: Vec<Attachment>,
+    revision: Option<Revision>,
+}
+
+impl NodeRetired {
+    pub(crate) fn new(
+        cluster: String,
+        name: String,
+        machine_id: Option<String>,
+        answer: v1::RetireNodeResponse,
+    ) -> NodeRetired {
+        let revision = answer.header.and_then(|header| header.revision).map(Into::into);
+        let released = answer.released.into_iter().map(Attachment::from).collect();
+        NodeRetired { cluster, name, machine_id, released, revision }
+    }
+}
+
+impl View for NodeRetired {
+    fn table(&self, style: Style) -> String {
+        let count = u64::try_from(self.released.len()).unwrap_or(u64::MAX);
+        let node = full_name(&self.cluster, &self.name);
+        let summary = format!("node {node} retired, {} released", counted(count, "attachment"));
+        if self.released.is_empty() {
+            return summary;
+        }
+        let row = |attachment: &Attachment| -> [Value; 3] {
+            [
+                or_dash(&attachment.network).into(),
+                escape(&attachment.container_id).into(),
+                or_dash(&attachment.ifname).into(),
+            ]
+        };
+        let rows = self.released.iter().map(row);
+        format!("{summary}\n{}", grid(style, ["NETWORK", "CONTAINER", "IFNAME"], rows, ""))
+    }
+}

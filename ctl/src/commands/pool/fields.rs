@@ -1,0 +1,135 @@
+//! The flags for the settings of a pool.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use quorate_ctl_core::parse::{self, OrNone};
+use quorate_proto::v1;
+
+/// Order in which free addresses are assigned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Order {
+    /// The lowest free address first
+    Lowest,
+    /// The next free address after the one assigned last, then from the beginning again
+    Sequential,
+}
+
+/// Settings of a pool that can change. `None` and `[]` mean "not given"; an empty value clears the setting.
+#[derive(Args, Clone, Debug, Default, PartialEq)]
+pub(crate) struct PoolFields {
+    /// First address that may be assigned
+    #[arg(long, value_parser = parse::address, value_name = "ADDRESS")]
+    first: Option<OrNone<IpAddr>>,
+    /// Last address that may be assigned
+    #[arg(long, value_parser = parse::address, value_name = "ADDRESS")]
+    last: Option<OrNone<IpAddr>>,
+    /// Address or network that is never assigned; repeat for more
+    #[arg(long, value_parser = parse::exclusion, value_name = "ADDRESS|CIDR")]
+    exclude: Vec<String>,
+    /// Gateway of the pods, which no pod of the space gets as its address. For IPv6 it may be link-local, such as
+    /// fe80::1
+    #[arg(long, value_parser = parse::address, value_name = "ADDRESS")]
+    gateway: Option<OrNone<IpAddr>>,
+    /// Assign the addresses of the gateway and of the routes' next hops too, for pods that are routers
+    #[arg(
+        long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
+        value_name = "BOOL"
+    )]
+    allocate_gateway: Option<bool>,
+    /// Assign the first and last address of the network too. Needed for /31, /32, /127 and /128
+    #[arg(
+        long, num_args = 0..=1, require_equals = true, default_missing_value = "true",
+        value_name = "BOOL"
+    )]
+    whole_prefix: Option<bool>,
+    /// Route for the pods, through the pool's gateway or another one; repeat for more
+    #[arg(long, value_parser = parse::route, value_name = "CIDR[,GATEWAY]")]
+    route: Vec<OrNone<parse::Route>>,
+    /// Name server for the pods; repeat for more
+    #[arg(long, value_parser = parse::address, value_name = "ADDRESS")]
+    dns_nameserver: Vec<OrNone<IpAddr>>,
+    /// Local domain for the pods
+    #[arg(long, value_name = "DOMAIN")]
+    dns_domain: Option<String>,
+    /// Search domain for the pods; repeat for more
+    #[arg(long, value_name = "DOMAIN")]
+    dns_search: Vec<String>,
+    /// Resolver option for the pods, such as ndots:2; repeat for more
+    #[arg(long, value_name = "OPTION")]
+    dns_option: Vec<String>,
+    /// Order in which free addresses are assigned
+    #[arg(long, value_enum)]
+    order: Option<Order>,
+    /// How long a released address stays unused before another pod gets it. With 0s, no address waits for a
+    /// StatefulSet or virtual machine either [default: 30s]
+    #[arg(long, value_parser = parse::duration, value_name = "DURATION")]
+    cool_down: Option<Duration>,
+}
+
+impl PoolFields {
+    /// Whether no setting was given.
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == PoolFields::default()
+    }
+
+    /// Applies the given settings to a pool's definition.
+    pub(crate) fn apply(self, spec: &mut v1::PoolSpec) {
+        set_address(&mut spec.first, self.first);
+        set_address(&mut spec.last, self.last);
+        set_address(&mut spec.gateway, self.gateway);
+        set(&mut spec.allocate_gateway, self.allocate_gateway);
+        set(&mut spec.whole_prefix, self.whole_prefix);
+        set_list(&mut spec.exclude, self.exclude);
+        if !self.route.is_empty() {
+            spec.routes = self.route.into_iter().filter_map(|given| given.0).map(route).collect();
+        }
+        let mut dns = spec.dns.take().unwrap_or_default();
+        if !self.dns_nameserver.is_empty() {
+            dns.nameservers =
+                self.dns_nameserver.into_iter().filter_map(|given| given.0).map(text).collect();
+        }
+        set(&mut dns.domain, self.dns_domain);
+        set_list(&mut dns.search, self.dns_search);
+        set_list(&mut dns.options, self.dns_option);
+        spec.dns = (dns != v1::Dns::default()).then_some(dns);
+        match self.order {
+            Some(Order::Lowest) => spec.set_order(v1::Order::Lowest),
+            Some(Order::Sequential) => spec.set_order(v1::Order::Sequential),
+            None => {}
+        }
+        if let Some(cool_down) = self.cool_down {
+            // Fits: it was parsed from a `u64` of milliseconds.
+            spec.cool_down_ms = Some(u64::try_from(cool_down.as_millis()).unwrap_or(u64::MAX));
+        }
+    }
+}
+
+fn set<T>(field: &mut T, given: Option<T>) {
+    if let Some(value) = given {
+        *field = value;
+    }
+}
+
+fn set_address(field: &mut String, given: Option<OrNone<IpAddr>>) {
+    set(field, given.map(|address| address.0.map(text).unwrap_or_default()));
+}
+
+fn set_list(field: &mut Vec<String>, given: Vec<String>) {
+    if !given.is_empty() {
+        *field = given.into_iter().filter(|item| !item.is_empty()).collect();
+    }
+}
+
+fn text(address: IpAddr) -> String {
+    address.to_string()
+}
+
+fn route(route: parse::Route) -> v1::Route {
+    v1::Route {
+        dst: route.dst.to_string(),
+        gw: route.gw.map(text).unwrap_or_default(),
+        ..v1::Route::default()
+    }
+}

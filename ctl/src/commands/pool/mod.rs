@@ -1,0 +1,34 @@
+//! `quoratectl pool …`
+
+mod create;
+mod delete;
+mod disable;
+mod drain;
+mod enable;
+mod fields;
+pub(crate) mod holders;
+mod list;
+mod map;
+mod show;
+pub(crate) mod stored;
+mod trend;
+pub(crate) mod update;
+pub(crate) mod view;
+
+use crate::verb::verbs;
+
+verbs! {
+    /// List, create and change pools of addresses
+    enum Pool {
+        List(list::List),
+        Show(show::Show),
+        Map(map::Map),
+        Trend(trend::Trend),
+        Create(create::Create),
+        Update(update::Update),
+        Disable(disable::Disable),
+        Enable(enable::Enable),
+        Drain(drain::Drain),
+        Delete(delete::Delete),
+    }
+}

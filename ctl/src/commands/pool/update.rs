@@ -1,0 +1,96 @@
+//! `quoratectl pool update`
+
+use clap::Args;
+use ipnet::IpNet;
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output::print_note;
+use quorate_ctl_core::parse;
+use quorate_ctl_kube::connect;
+use quorate_proto::v1;
+
+use super::fields::PoolFields;
+use super::holders::warn_about_outsiders;
+use super::stored::{PoolError, PoolName, definition, get, replace, show};
+use crate::verb::Verb;
+
+/// Change settings of a pool
+///
+/// Only the settings that you give change. A list that you give replaces the old list, and an empty value
+/// clears a setting. Space and name of a pool cannot change. Addresses in use keep their owners; a warning
+/// names those that are outside the pool afterwards.
+///
+/// If someone else changes the pool at the same moment, the command is refused. Look at the pool, and
+/// repeat it.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  quoratectl pool update prod --gateway '' --exclude 10.20.0.0/28")]
+pub(crate) struct Update {
+    #[command(flatten)]
+    pool: PoolName,
+    /// Widen the pool to a network that contains its present one. Not for a pool that is named after its network
+    #[arg(long, value_parser = parse::cidr, value_name = "CIDR")]
+    cidr: Option<IpNet>,
+    #[command(flatten)]
+    fields: PoolFields,
+}
+
+impl Verb for Update {
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        let Update { pool, cidr, fields } = self;
+        if fields.is_empty() && cidr.is_none() {
+            return Err(Error::Usage(
+                "nothing to change: give at least one setting, see `quoratectl pool update --help`",
+            ));
+        }
+        let before = get(session, &pool.space, &pool.name).await?;
+        let old = definition(&before)?;
+        let mut spec = old.clone();
+        fields.apply(&mut spec);
+        if let Some(cidr) = cidr {
+            spec.cidr = cidr.to_string();
+            if old.name == old.cidr && spec.cidr != old.cidr {
+                return Err(PoolError::NamedAfterNetwork { pool: pool.to_string(), cidr }.into());
+            }
+        }
+        let after = replace(session, &before, spec.clone()).await?;
+        let has_outsiders = after.usage.as_ref().is_some_and(|usage| usage.outside > 0);
+        show(session, "updated", after)?;
+        note_if_widened(old, &spec);
+        if has_outsiders {
+            warn_about_outsiders(session, &pool).await;
+        }
+        Ok(())
+    }
+}
+
+/// Says what a wider network does not change.
+pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
+    if old.cidr == new.cidr {
+        return;
+    }
+    print_note(&format!(
+        "note: running pods of pool {} keep the prefix length of {} until they restart, and reach the new addresses \
+         only through a router",
+        old.name, old.cidr
+    ));
+    if let Ok(IpNet::V4(network)) = old.cidr.parse() {
+        print_note(&format!(
+            "warning: they cannot reach a pod that gets their broadcast address. Keep it back: `quoratectl reservation \
+             create {} --space {}`",
+            network.broadcast(),
+            old.space
+        ));
+    }
+    print_note(&format!(
+        "warning: if a network has the \"range\" {}, change that too: it no longer uses this pool's gateway",
+        old.cidr
+    ));
+    for (bound, old, new) in [("first", &old.first, &new.first), ("last", &old.last, &new.last)] {
+        if old == new && !new.is_empty() {
+            print_note(&format!("note: its {bound} address is still {new}"));
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! How full a pool is.
+
+use quorate_ctl_core::view::parts::shown;
+use quorate_proto::v1;
+use quorate_text::view::Value;
+use quorate_text::words::escape;
+use serde::Serialize;
+
+/// Capacity = allocated + resting + reserved + free. Numbers saturate at 2^64-1, and their texts are exact. What replicas
+/// of release 0.1.0 do not count is null.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Usage {
+    pub(super) capacity: u64,
+    pub(super) capacity_text: String,
+    pub(super) allocated: u64,
+    /// The earlier name of `resting`.
+    cooling: u64,
+    pub(super) resting: u64,
+    pub(super) reserved: Option<u64>,
+    pub(super) reserved_text: Option<String>,
+    free: Option<u64>,
+    pub(super) free_text: Option<String>,
+    /// Rounded down, so that 100 means full. Null without a capacity.
+    pub(super) used_percent: Option<u64>,
+    pub(super) outside: Option<u64>,
+}
+
+impl From<&v1::PoolStatus> for Usage {
+    fn from(status: &v1::PoolStatus) -> Usage {
+        let usage = status.usage.as_ref();
+        let number = |text: &str| text.parse().unwrap_or(u64::MAX);
+        let capacity_text =
+            usage.map_or_else(|| status.capacity.to_string(), |it| it.capacity.clone());
+        let capacity = number(&capacity_text);
+        let (allocated, resting) =
+            usage.map_or((status.allocated, status.cooling), |it| (it.allocated, it.resting));
+        Usage {
+            capacity,
+            capacity_text,
+            allocated,
+            cooling: resting,
+            resting,
+            reserved: usage.map(|it| number(&it.reserved)),
+            reserved_text: usage.map(|it| it.reserved.clone()),
+            free: usage.map(|it| number(&it.free)),
+            free_text: usage.map(|it| it.free.clone()),
+            used_percent: allocated.min(capacity).saturating_mul(100).checked_div(capacity),
+            outside: usage.map(|it| it.outside),
+        }
+    }
+}
+
+impl Usage {
+    /// The share in use.
+    pub(super) fn share(&self) -> String {
+        match self.used_percent {
+            None => "-".to_owned(),
+            Some(0) if self.allocated > 0 => "<1%".to_owned(),
+            Some(percent) => format!("{percent}%"),
+        }
+    }
+
+    pub(super) fn rows(&self) -> Vec<(&'static str, Value)> {
+        let free = shown(self.free_text.as_ref());
+        let mut rows = vec![
+            ("Capacity", escape(&self.capacity_text).into()),
+            ("Allocated", self.allocated.into()),
+            ("Resting", self.resting.into()),
+            ("Reserved", shown(self.reserved_text.as_ref()).into()),
+            ("Free", if self.free == Some(0) { Value::Bad(free) } else { Value::Plain(free) }),
+            ("In use", self.share().into()),
+        ];
+        rows.extend(
+            self.outside.filter(|count| *count > 0).map(|count| ("In use outside", count.into())),
+        );
+        rows
+    }
+}
+
+/// A number of more than eight digits, such as the size of an IPv6 network, as `1.8e19`.
+pub(super) fn short(digits: &str) -> String {
+    let large = digits.parse::<f64>().ok().filter(|number| *number >= 1e8);
+    large.map_or_else(|| digits.to_owned(), |number| format!("{number:.1e}"))
+}

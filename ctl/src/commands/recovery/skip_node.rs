@@ -1,0 +1,63 @@
+//! `quoratectl recovery skip-node`
+
+use clap::Args;
+use quorate_ctl_core::confirm::{self, Confirmed};
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output::{self, print_note};
+use quorate_ctl_core::parse;
+use quorate_ctl_core::view::Message;
+use quorate_ctl_kube::connect;
+use quorate_proto::v1;
+
+use super::status::read;
+use crate::verb::Verb;
+
+/// Stop waiting for the report of a node
+///
+/// For a node whose agent cannot report. You confirm that none of its containers got its address after the
+/// backup was made. If the cluster was initialized because its disks were lost, you confirm that none of its
+/// containers has an address at all. The node keeps the addresses that the cluster knows of.
+///
+/// If the node is dead, use quoratectl node retire instead.
+#[derive(Debug, Args)]
+// Scripts may use the alias. It is hidden because it reads like `node accept`, which does something else.
+#[command(
+    alias = "accept-node",
+    after_help = "Example:\n  quoratectl recovery skip-node east/worker-17"
+)]
+pub(crate) struct SkipNode {
+    /// Cluster and name of the node, as its agent was given them
+    #[arg(value_name = "CLUSTER/NODE", value_parser = parse::node)]
+    node: (String, String),
+    #[command(flatten)]
+    confirmed: Confirmed,
+}
+
+impl Verb for SkipNode {
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        let SkipNode { node: (cluster, name), confirmed } = self;
+        let full = format!("{cluster}/{name}");
+        let known = read(session).await?;
+        // Not an error: the cluster may have lost what it knew of the node.
+        if !known.nodes.iter().any(|node| node.full_name() == full) {
+            print_note(&format!(
+                "note: the cluster does not know node {full}. If the name is mistyped, run this again with the right \
+                     one; if there is a node {full} that runs, do not finish the recovery before `quoratectl recovery \
+                     status` shows its last contact"
+            ));
+        }
+        if !confirmed.yes {
+            confirm::require_terminal()?;
+            let statement = format!(
+                "You confirm that the cluster knows the addresses of all containers that run on {full}."
+            );
+            confirm::ask(&statement, &full)?;
+        }
+        let request = v1::ExcuseNodeRequest { node: Some(v1::Node { cluster, name }) };
+        let answer = session.client.excuse_node(request, session.budget()).await;
+        answer.map_err(Error::call(format!("{full} was not skipped")))?;
+        output::write(session.output, &Message(format!("the recovery does not wait for {full}")))
+    }
+}

@@ -1,0 +1,99 @@
+//! `quoratectl recovery status`
+
+use clap::Args;
+use quorate_ctl_core::error::Result;
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output::{self, print_note};
+use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::node::Node;
+use quorate_ctl_kube::connect;
+use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, grid};
+use quorate_text::words::or_dash;
+use serde::Serialize;
+
+use crate::verb::Verb;
+
+/// Show which nodes have reported the addresses that they hold
+///
+/// Agents report on their own, within a minute or two. A node that was added after the backup is missing in
+/// the list until it reports.
+///
+/// REPORT is one of: done; missing (the node has not reported); waits (the node holds an address that may
+/// belong to another node, which has not reported); nothing (the node was retired, and has not called
+/// since).
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  quoratectl recovery status")]
+pub(crate) struct Status {}
+
+impl Verb for Status {
+    const CAN_BE_STALE: bool = true;
+
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        output::write(session.output, &read(session).await?)
+    }
+}
+
+pub(super) async fn read(session: &Session) -> Result<Recovery> {
+    let (recovering, version) = query::standing(session).await?;
+    if recovering && (1..WATCHING_VERSION).contains(&version) {
+        print_note(&format!(
+            "note: the cluster is at version {version}. If it had a later one before it lost its data, run `quoratectl \
+             cluster upgrade` before you finish the recovery. Until then, nodes with migrated VMs may keep waiting. Skip or \
+             retire nodes only afterwards, since it makes the recovery wait for all of them again"
+        ));
+    }
+    Ok(Recovery { recovering, nodes: query::nodes(session).await? })
+}
+
+/// The nodes, and which of them have reported the addresses that they hold.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Recovery {
+    /// Whether the cluster is recovering, and assigns no new address.
+    pub(crate) recovering: bool,
+    pub(crate) nodes: Vec<Node>,
+}
+
+impl Recovery {
+    /// Names of the nodes that have not reported, and that the cluster takes for gone if these are all nodes.
+    pub(crate) fn gone(&self, all: &[v1::Node]) -> String {
+        let gone = self.nodes.iter().filter(|node| node.is_gone(all));
+        let names: Vec<String> = gone.map(Node::full_name).collect();
+        names.join(", ")
+    }
+}
+
+impl View for Recovery {
+    fn table(&self, style: Style) -> String {
+        if !self.recovering {
+            return "the cluster is not recovering: it assigns new addresses".to_owned();
+        }
+        let row = |node: &Node| -> [Value; 4] {
+            [
+                node.full_name().into(),
+                node.report(),
+                node.attachments().into(),
+                or_dash(node.last_contact().unwrap_or_default()).into(),
+            ]
+        };
+        let header = ["NODE", "REPORT", "ATTACHMENTS", "LAST CONTACT"];
+        let nodes = grid(style, header, self.nodes.iter().map(row), "no node has reported yet");
+        let next = if self.nodes.is_empty() {
+            "Wait for the agents of all nodes that may run pods. If there are no nodes yet, run `quoratectl recovery \
+             skip-node` for a node that will be added, then `quoratectl recovery finish --nodes FILE` with that node in \
+             FILE."
+        } else if self.nodes.iter().any(Node::is_awaited) {
+            "Wait for the nodes that are missing or waiting. For a node that cannot report, run `quoratectl recovery \
+             skip-node`; for one that is dead, `quoratectl node retire`."
+        } else {
+            "All nodes that the cluster knows have reported. If there are no others, end the recovery with `quoratectl \
+             recovery finish --nodes FILE`."
+        };
+        format!(
+            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{next}"
+        )
+    }
+}

@@ -1,0 +1,73 @@
+//! `quoratectl reservation list`
+
+use clap::Args;
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output;
+use quorate_ctl_core::query::{pages, spaces};
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::FileVersion;
+use quorate_ctl_kube::connect;
+use quorate_proto::v1;
+
+use super::view::Reservation;
+use crate::verb::Verb;
+
+/// List reservations
+///
+/// Without --space, reservations are listed in every space that has a pool. To see those of a space that
+/// has no pool yet, name it with --space.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  quoratectl reservation list")]
+pub(crate) struct List {
+    /// Only reservations of this space [default: every space]
+    #[arg(long)]
+    space: Option<String>,
+}
+
+impl Verb for List {
+    const IS_LIST: bool = true;
+    const CAN_BE_STALE: bool = true;
+
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        let space = self.space;
+        let pools =
+            spaces::pools(session, space.as_deref().unwrap_or(""), session.budget()).await?;
+        let mut unlisted = spaces::names(&pools);
+        let first = space.clone().unwrap_or_else(|| "default".to_owned());
+        unlisted.remove(&first);
+        let mut reservations = read(session, &first, space.is_none()).await?;
+        // Replicas of 0.1.0 list one space at a time.
+        if reservations.iter().all(|reservation| reservation.space == first) {
+            for space in unlisted {
+                reservations.extend(read(session, &space, false).await?);
+            }
+            reservations.sort_by(|one, other| one.space.cmp(&other.space));
+        }
+        if let Some(space) = space.filter(|_| pools.is_empty() && reservations.is_empty()) {
+            return Err(Error::NoSuchSpace(space));
+        }
+        let rows: Vec<Reservation> = reservations.into_iter().map(Reservation::from).collect();
+        let mut list = output::List::new(session.output);
+        list.write(&rows)?;
+        list.finish_with(&FileVersion::CURRENT)
+    }
+}
+
+/// The reservations of a space, or of all.
+async fn read(session: &Session, space: &str, every_space: bool) -> Result<Vec<v1::Reservation>> {
+    let all = pages::all(session.budget(), |page_token, budget| async move {
+        let request = v1::ListReservationsRequest {
+            space: space.to_owned(),
+            consistency: session.consistency,
+            page_size: pages::PAGE_SIZE,
+            page_token,
+            every_space,
+        };
+        let answer = session.client.list_reservations(request, budget).await;
+        let answer = answer.map_err(Error::call("reservations were not listed"))?;
+        Ok((answer.reservations, answer.next_page_token))
+    });
+    all.await
+}

@@ -1,0 +1,83 @@
+//! Reservations.
+
+use quorate_ctl_core::output::{Cell, Column, Row};
+use quorate_ctl_core::view::parts::{Revision, shown, some};
+use quorate_proto::v1;
+use quorate_text::view::{Style, Value, View, fields};
+use quorate_text::words::escape;
+use serde::Serialize;
+
+/// A range of addresses that is kept back.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Reservation {
+    space: String,
+    first: String,
+    last: String,
+    /// `NAMESPACE/NAME` of the pod that may have the address.
+    identity: Option<String>,
+    note: Option<String>,
+    revision: Option<Revision>,
+}
+
+impl From<v1::Reservation> for Reservation {
+    fn from(reservation: v1::Reservation) -> Reservation {
+        let last = some(reservation.last).unwrap_or_else(|| reservation.first.clone());
+        Reservation {
+            space: reservation.space,
+            first: reservation.first,
+            last,
+            identity: some(reservation.identity),
+            note: some(reservation.note),
+            revision: reservation.revision.map(Revision::from),
+        }
+    }
+}
+
+impl Reservation {
+    fn range(&self) -> String {
+        if self.first == self.last {
+            escape(&self.first)
+        } else {
+            escape(&format!("{}-{}", self.first, self.last))
+        }
+    }
+
+    /// Rows for the table of an address.
+    pub(crate) fn rows(&self) -> [(&'static str, Value); 3] {
+        [
+            ("Reserved", self.range().into()),
+            ("Reserved for", self.owner().into()),
+            ("Note", shown(self.note.as_ref()).into()),
+        ]
+    }
+
+    fn owner(&self) -> String {
+        self.identity.as_deref().map_or_else(|| "no pod".to_owned(), escape)
+    }
+}
+
+impl View for Reservation {
+    fn table(&self, style: Style) -> String {
+        fields(style, [("Space", escape(&self.space).into())].into_iter().chain(self.rows()))
+    }
+}
+
+impl Row for Reservation {
+    const KEY: &'static str = "reservations";
+    const EMPTY: &'static str = "no reservations";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |kept| Cell::Name(kept.space.clone())),
+        Column::new("RANGE", |kept| Cell::Whole(kept.range())),
+        Column::new("FOR", |kept| Cell::Name(kept.identity.clone().unwrap_or_default())),
+        Column::new("NOTE", |kept| Cell::Text(kept.note.clone().unwrap_or_default())),
+    ];
+
+    fn name(&self) -> String {
+        self.range()
+    }
+}
+
+pub(super) fn range_text(first: &str, last: &str) -> String {
+    if first == last { first.to_owned() } else { format!("{first}-{last}") }
+}
