@@ -161,7 +161,7 @@ fn details(error: &CallError) -> String {
         Reason::PoolExhausted => {
             let counts = [of("allocated"), of("capacity"), of("cooling")];
             let [allocated, capacity, cooling] = counts;
-            format!("{allocated}/{capacity} used, {cooling} resting: {}", error.message)
+            format!("{allocated}/{capacity} used, {cooling} cooling: {}", error.message)
         }
         Reason::AddressTaken | Reason::GatewayInUse => {
             format!("{} is held by {}", of("address"), cut(of("holder")))
@@ -338,7 +338,7 @@ mod tests {
         ]);
         assert_eq!(
             of_add(&error, "other", None).msg,
-            format!("POOL_EXHAUSTED pool 10.0.0.0/24: 253/253 used, ? resting: {}", error.message)
+            format!("POOL_EXHAUSTED pool 10.0.0.0/24: 253/253 used, ? cooling: {}", error.message)
         );
         error.reason = Some(Reason::PoolInUse);
         error.metadata.insert("space".to_owned(), "own::10.0.0.0/24".to_owned());

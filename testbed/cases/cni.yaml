@@ -522,7 +522,7 @@ rows:
     steps:
       - {run: ADD a, ips: [10.3.34.2/30]}
       - {run: DEL a, stdout: ""}
-      - {run: ADD b, code: 101, msg: [1 resting]}
+      - {run: ADD b, code: 101, msg: [1 cooling]}
       - {run: ADD b, untilMs: 15000, ips: [10.3.34.2/30]}
   - id: C35
     shows: the error for a full pool contains its name and counts; STATUS still succeeds

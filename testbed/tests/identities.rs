@@ -61,7 +61,7 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
     )?;
     add(&node, "b", "web;IP=10.20.0.1")?;
     shows(&cluster, "address show 10.20.0.1", "lost to shop/web shop/db-0")?;
-    shows(&cluster, "address list --resting", "no resting addresses")?;
+    shows(&cluster, "address list --resting", "no addresses in cool-down")?;
     assert_eq!(add(&node, "c", "db-1")?, "10.20.0.2");
     delete(&node, "b")?;
     delete(&node, "c")?;

@@ -99,7 +99,7 @@ async fn why_kept(session: &Session, found: &v1::GetAddressResponse) -> Option<&
 pub(crate) fn state(found: &v1::GetAddressResponse) -> &'static str {
     match (found.state(), found.withheld()) {
         (AddressState::Allocated, _) => "in use",
-        (AddressState::Cooling, _) => "resting",
+        (AddressState::Cooling, _) => "cooling",
         (AddressState::Reserved, _) => "reserved",
         (AddressState::Gateway, _) => "gateway",
         // Release 0.1.0 gives no reasons.

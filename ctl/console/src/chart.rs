@@ -49,7 +49,7 @@ impl Shares {
     pub(super) fn parts(&self) -> [(&'static str, &'static str, u128); 4] {
         [
             ("used", "in use", self.used),
-            ("resting", "resting", self.resting),
+            ("resting", "cooling", self.resting),
             ("reserved", "reserved", self.reserved),
             ("free", "free", self.free),
         ]

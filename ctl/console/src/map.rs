@@ -70,7 +70,7 @@ impl<'a> Palette<'a> {
         let shares = shares_of(block);
         let plain = |class: &str, meaning| (class.to_owned(), meaning);
         match (self.colour, shares) {
-            (_, Shares { capacity: 0, outside: 0, .. }) => plain("withheld", "not handed out"),
+            (_, Shares { capacity: 0, outside: 0, .. }) => plain("withheld", "never assigned"),
             ("state", Shares { outside: 1.., .. }) => {
                 plain("outside", "in use outside the pool's range")
             }
@@ -81,7 +81,7 @@ impl<'a> Palette<'a> {
                     _ => plain("used", "in use"),
                 }
             }
-            ("state", Shares { resting: 1.., .. }) => plain("resting", "resting"),
+            ("state", Shares { resting: 1.., .. }) => plain("resting", "cooling"),
             ("state", Shares { reserved: 1.., .. }) => plain("reserved", "reserved"),
             ("state", _) => plain("free", "free"),
             (_, Shares { used: 0, outside: 0, .. }) => plain("free", "not in use"),
@@ -157,7 +157,7 @@ pub(crate) fn draw(
                 }
             }
             @if at_ms.is_some_and(|ms| ms < map.log_begins_wall_ms) { " That is before the first change that is recorded." }
-            @if at_ms.is_some() { " Reservations and settings are those of today; an address that rested looks free." }
+            @if at_ms.is_some() { " Reservations and settings are those of today; an address that was in cool-down looks free." }
         }
         div #map data-columns=(columns) {
             @for (i, block) in blocks.iter().enumerate() {
@@ -205,7 +205,7 @@ fn description(block: &v1::Block, is_one: bool) -> String {
     );
     let state = parts
         .reduce(|all, next| format!("{all}, {next}"))
-        .unwrap_or_else(|| "not handed out".to_owned());
+        .unwrap_or_else(|| "never assigned".to_owned());
     if !is_one {
         return format!("{}: {state}", block.cidr);
     }

@@ -91,7 +91,7 @@ async fn results_look_as_recorded() {
     let mut text = String::new();
     for (command, formats) in [
         ("address list", &["wide", "csv", "name"][..]),
-        ("address list --resting --limit 1", &["table", "csv", "json"]),
+        ("address list --cooling --limit 1", &["table", "csv", "json"]),
         ("address list --free --limit 1", &["table", "csv", "json"]),
         ("address show 10.20.0.11 --at 2026-03-01T14:03", &["table", "json"]),
         ("pool map prod --cidr 10.20.0.0/18 --blocks 64", &["table"]),

@@ -48,7 +48,7 @@ async fn pool_full(stage: &mut Stage) -> Result<()> {
         match stage.try_run(at, &late).await? {
             Ok(id) => break ids.push(id),
             Err(event) => {
-                super::error_contains(event.message(), &["POOL_EXHAUSTED", "1 resting"])?;
+                super::error_contains(event.message(), &["POOL_EXHAUSTED", "1 cooling"])?;
                 ensure!(begin.elapsed() < REST, "still refused: {event:?}");
                 refused += 1;
                 tokio::time::sleep(BACK_OFF).await;

@@ -80,7 +80,7 @@ async fn explain_predicts_what_the_plugin_gets() -> Result<()> {
         .try_for_each(agree)?;
     let now = forecast(&cluster, "late");
     assert!(now["reason"] == "POOL_EXHAUSTED" && !add(&plugin, "late")?.success, "{now:#}");
-    assert_eq!(now["pools"][0]["why"], "is full: 6 of 6 in use, 0 resting, 0 reserved, 0 free");
+    assert_eq!(now["pools"][0]["why"], "is full: 6 of 6 in use, 0 cooling, 0 reserved, 0 free");
     assert_eq!(now["pools"][0]["topNamespaces"], json!([{"name": "secret-shop", "addresses": 6}]));
     ok(&cluster, &format!("node retire {CLUSTER}/secret-node --yes"));
     assert_eq!(forecast(&cluster, "late")["retiredMachines"], json!(["machine-of-secret-node"]));

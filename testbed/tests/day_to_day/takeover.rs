@@ -59,7 +59,7 @@ async fn an_import_finds_every_owner_and_can_be_repeated() {
         (&plan["imported"], &plan["conflicts"][0]["address"]),
         (&json!(2), &json!("10.5.0.1"))
     );
-    assert_eq!(site.expect("import --yes -o json", 0, "Quorate gives none")["imported"], 2);
+    assert_eq!(site.expect("import --yes -o json", 0, "Quorate assigns none")["imported"], 2);
     let totals = |summary: &Value| {
         (summary["found"].clone(), summary["conflicts"].as_array().unwrap().len())
     };

@@ -55,7 +55,7 @@ pub(super) fn room(survey: &Survey) -> Check {
     Check::new("pools", summary)
         .find(
             Warning,
-            "whereabouts gives addresses of these pools outside a takeover, so two pods can get the \
+            "whereabouts assigns addresses of these pools outside a takeover, so two pods can get the \
              same one. Run `quoratectl takeover`, or with --back to return the range. If both share a \
              subnet on purpose, reserve the part of whereabouts: this warning then ends within a day.",
             "docs/operate/diagnose.md#whereabouts-assigns-addresses-of-a-pool",
@@ -63,7 +63,7 @@ pub(super) fn room(survey: &Survey) -> Check {
         )
         .find(
             Warning,
-            "Ranges give no address until their import is complete.",
+            "Ranges assign no address until their import is complete.",
             TAKEOVER,
             handovers(true),
         )

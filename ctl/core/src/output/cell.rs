@@ -10,6 +10,8 @@ use crate::time;
 pub struct Column<R> {
     /// In capitals.
     pub title: &'static str,
+    /// Its name in CSV, unless that is the title in lower case.
+    pub(super) csv_name: Option<&'static str>,
     pub(super) in_table: bool,
     /// Whether `wide` and `csv` have it.
     pub(super) in_wide: bool,
@@ -22,7 +24,12 @@ pub struct Column<R> {
 impl<R> Column<R> {
     /// A column that every format has.
     pub const fn new(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, in_table: true, in_wide: true, optional: false, cell }
+        Column { title, csv_name: None, in_table: true, in_wide: true, optional: false, cell }
+    }
+
+    /// Keeps the name that scripts know, for a column whose title has changed.
+    pub const fn in_csv_as(self, name: &'static str) -> Self {
+        Column { csv_name: Some(name), ..self }
     }
 
     /// Leaves the column out of a table that is too wide.
@@ -32,12 +39,12 @@ impl<R> Column<R> {
 
     /// A column that only `wide` and `csv` have.
     pub const fn wide(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, in_table: false, in_wide: true, optional: false, cell }
+        Column { in_table: false, ..Column::new(title, cell) }
     }
 
     /// A column that only `table` has: the short form of others.
     pub const fn narrow(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, in_table: true, in_wide: false, optional: false, cell }
+        Column { in_wide: false, ..Column::new(title, cell) }
     }
 }
 

@@ -179,9 +179,9 @@ impl<R: Row> List<R> {
         let mut records = csv::Writer::from_writer(Vec::new());
         let columns = || self.columns.iter().map(|(column, _)| column);
         if self.output.headers && !self.started {
-            records.write_record(
-                columns().map(|column| column.title.to_lowercase().replace(' ', "_")),
-            )?;
+            records.write_record(columns().map(|column| {
+                column.csv_name.unwrap_or(column.title).to_lowercase().replace(' ', "_")
+            }))?;
         }
         for row in rows {
             records.write_record(columns().map(|column| (column.cell)(row).field()))?;

@@ -85,7 +85,7 @@ impl<'a> Finder<'a> {
             && (*resting || *free || *outside || !pod_namespace.is_empty() || !cidr.is_empty())
         {
             return Err(Error::LeaderTooOld(
-                "filter by --pod, --namespace, --cidr, --outside, --resting or --free",
+                "filter by --pod, --namespace, --cidr, --outside, --cooling or --free",
             ));
         }
         if !pages::turn(&mut self.request.page_token, page.next_page_token)? {

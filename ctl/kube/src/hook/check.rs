@@ -47,7 +47,7 @@ pub(super) async fn run(session: &Session, plugin: &Path, node_file: &str) -> Re
             Err(Error::call("the pool of the check was not deleted")(error))
         }
         _ => {
-            print_note(&format!("the plugin got the address {address} and gave it back"));
+            print_note(&format!("the plugin got the address {address} and released it"));
             Ok(())
         }
     }

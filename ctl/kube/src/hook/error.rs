@@ -18,8 +18,8 @@ pub(crate) enum HookError {
     AuthorityEnds(i64),
     #[error(
         "this namespace has volumes of replicas, but Quorate was last in use in namespace {0}. They do not know the \
-         addresses that it gave there, and would give them again. Install into {0}, or delete the claims \
-         data-quorate-* here. Only if it never gave an address there, delete the ConfigMap quorate-installation instead"
+         addresses that it assigned there, and would assign them again. Install into {0}, or delete the claims \
+         data-quorate-* here. Only if it never assigned an address there, delete the ConfigMap quorate-installation instead"
     )]
     OutdatedVolumes(String),
     #[error(
@@ -39,7 +39,7 @@ pub(crate) enum HookError {
     )]
     ReplicasNotReady(String),
     #[error(
-        "the cluster is recovering, and gives no new addresses: Quorate was in use here before, and has lost data. \
+        "the cluster is recovering, and assigns no new addresses: Quorate was in use here before, and has lost data. \
          Restore a backup, or create your pools and reservations again and finish the recovery: see \
          docs/operate/backup-and-recovery.md in the manual. Then run `helm upgrade --install` again"
     )]

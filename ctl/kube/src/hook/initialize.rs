@@ -19,7 +19,7 @@ use crate::{History, Kubernetes};
 pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
     let kubernetes = Kubernetes::of_this_pod(hook.options)?;
     let history = hook.retry(async || initialize(hook, &kubernetes, cluster).await).await?;
-    print_note("the cluster gives addresses");
+    print_note("the cluster assigns addresses");
     // In an upgrade, nodes keep their plugin while their agents are replaced.
     if history != History::InUse {
         hook.retry(async || check_agents(&kubernetes).await).await?;

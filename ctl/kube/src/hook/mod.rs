@@ -74,7 +74,7 @@ pub(crate) enum HookCommand {
         #[arg(long, value_name = "NAME")]
         cluster: String,
     },
-    /// Get an address through the plugin of this node, and give it back
+    /// Get an address through the plugin of this node, and release it
     #[command(after_help = "Example:\n  quoratectl hook check --plugin /opt/cni/bin/quorate")]
     Check {
         /// The plugin that the agent has installed

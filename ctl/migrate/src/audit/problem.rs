@@ -71,7 +71,7 @@ impl Problem {
             }
             Self::Unmanaged => (
                 "Addresses without a record",
-                "No new pod gets them now: a reservation keeps them, no definition gives them, or their pod is terminating.",
+                "No new pod gets them now: a reservation keeps them, no definition assigns them, or their pod is terminating.",
             ),
             Self::Unchecked => ("Not fully checked", "There may be more problems here."),
         }

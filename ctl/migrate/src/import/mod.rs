@@ -28,7 +28,7 @@ use summary::{ImportRemark, ImportSummary};
 /// The command shows a plan, then writes an allocation for each address. The agents release it when its container is
 /// gone. It is safe to repeat. quoratectl takeover does this for you.
 ///
-/// Quorate gives no address of a range during the import. If a definition of the range still uses whereabouts, it stays
+/// Quorate assigns no address of a range during the import. If a definition of the range still uses whereabouts, it stays
 /// so until a takeover, or until you switch the definitions and import again.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl import default/blue --dry-run")]
@@ -81,7 +81,7 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
     if !arguments.consent.yes {
         calls::show(session, &plan);
     }
-    let statement = "Quorate gives no address of these ranges until the import is complete and whereabouts has left them.";
+    let statement = "Quorate assigns no address of these ranges until the import is complete and whereabouts has left them.";
     calls::ask(&arguments.consent, statement, "import")?;
     let mut stored = calls::of(session, &scope.ranges).await?;
     for handover in &mut stored {
@@ -89,7 +89,7 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
         calls::save(session, handover).await?;
     }
     let summary = send(session, &cluster, &scope, &claims, false).await.inspect_err(|_| {
-        print_note("The import is incomplete, so its ranges give no address. Run it again.");
+        print_note("The import is incomplete, so its ranges assign no address. Run it again.");
     })?;
     let mut left = Vec::new();
     for (range, mut handover) in scope.ranges.iter().zip(stored) {
@@ -102,7 +102,7 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
         calls::save(session, &mut handover).await?;
         if !has_takeover {
             print_note(&format!(
-                "whereabouts still gives addresses of {}, so Quorate gives none. Go on with `quoratectl takeover`.",
+                "whereabouts still assigns addresses of {}, so Quorate assigns none. Go on with `quoratectl takeover`.",
                 range.net
             ));
         }

@@ -42,7 +42,7 @@ impl Takeover<'_> {
         let version = calls::cluster_version(self.session).await?;
         if version < WATCHING_VERSION {
             print_note(&format!(
-                "warning: at cluster version {version}, Quorate still gives addresses of the range to any definition that \
+                "warning: at cluster version {version}, Quorate still assigns addresses of the range to any definition that \
                  asks. Run `quoratectl cluster upgrade`, then this command again"
             ));
         }
@@ -66,13 +66,13 @@ impl Takeover<'_> {
         // Not an error, since scripts of release 0.2.0 run the command to see that a move is done.
         if self.arguments.consent.dry_run || !self.arguments.consent.yes {
             print_note(&format!(
-                "warning: Quorate still gives addresses of {nets} to any definition that asks. To stop that, run this \
+                "warning: Quorate still assigns addresses of {nets} to any definition that asks. To stop that, run this \
                  command with --yes and without --dry-run"
             ));
             return Ok(());
         }
         self.give_back(&ranges).await?;
-        print_note(&format!("Quorate no longer gives addresses of {nets}."));
+        print_note(&format!("Quorate no longer assigns addresses of {nets}."));
         Ok(())
     }
 

@@ -77,7 +77,7 @@ impl Takeover<'_> {
             return Ok(());
         }
         calls::show(self.session, &self.status());
-        let statement = "Nothing but these definitions may give addresses of these ranges.";
+        let statement = "Nothing but these definitions may assign addresses of these ranges.";
         calls::ask(&arguments.consent, statement, self.network)?;
         self.go_to(Stage::Exclude).await
     }

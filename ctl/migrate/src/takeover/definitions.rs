@@ -48,7 +48,7 @@ impl Takeover<'_> {
             self.go_to(Stage::Exclude).await?;
             let names = some_of(intruders.iter().map(|one| &one.meta));
             print_note(&format!(
-                "warning: whereabouts can give addresses of Quorate's part through {names}. Quorate has stopped giving \
+                "warning: whereabouts can assign addresses of Quorate's part through {names}. Quorate has stopped assigning \
                  them, and the steps start again. Look for duplicates with `quoratectl audit-whereabouts`"
             ));
             return self.count_setback(names);

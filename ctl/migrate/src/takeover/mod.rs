@@ -40,7 +40,7 @@ use verify::Copied;
 ///
 /// All definitions that share a range with the network move with it. The command checks each step before the next: (1)
 /// whereabouts excludes a part of the range, (2) running ADDs end, (3) its addresses are imported, (4) the definitions
-/// switch, and Quorate gives from that part, (5) after another wait the difference is imported, (6) the whole range opens.
+/// switch, and Quorate assigns from that part, (5) after another wait the difference is imported, (6) the whole range opens.
 ///
 /// It needs kubectl. You can interrupt it at any time: the same command continues.
 #[derive(Debug, Args)]
@@ -55,7 +55,7 @@ pub struct TakeoverArgs {
     /// Give the network back to whereabouts, also in the middle of a takeover
     #[arg(long)]
     pub(crate) back: bool,
-    /// Where Quorate gives addresses during the move; can be repeated [default: about half of the free ones]
+    /// Where Quorate assigns addresses during the move; can be repeated [default: about half of the free ones]
     #[arg(long, value_name = "CIDR", value_parser = parse::cidr)]
     pub(crate) part: Vec<IpNet>,
     /// The longest time that an ADD can take
@@ -260,7 +260,7 @@ async fn abandon(session: &Session, arguments: &TakeoverArgs, net: IpNet) -> Res
     let open = calls::of(session, &[range]).await?.into_iter().find(|one| one.revision.is_some());
     let handover = open.or(returned.map(|(_, record)| record));
     let mut handover = handover.ok_or_else(|| HandoverError::NoHandover(net, space.clone()))?;
-    let statement = "Quorate will give addresses of the whole range. If whereabouts still uses it, two pods can get one.";
+    let statement = "Quorate will assign addresses of the whole range. If whereabouts still uses it, two pods can get one.";
     calls::ask(&arguments.consent, statement, &handover.cidr)?;
     calls::end(session, &mut handover).await?;
     output::write(session.output, &Message(format!("the handover of {net} has ended")))

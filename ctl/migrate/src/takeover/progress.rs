@@ -38,7 +38,7 @@ impl Stage {
     pub(super) fn step(self, back: bool) -> (u8, &'static str) {
         match (self, back) {
             (Stage::Exclude, false) => (1, "whereabouts excludes Quorate's part"),
-            (Stage::Exclude, true) => (1, "Quorate gives from its part only"),
+            (Stage::Exclude, true) => (1, "Quorate assigns from its part only"),
             (Stage::Wait, _) => (2, "wait for running ADDs"),
             (Stage::Copy, false) => (3, "import the addresses"),
             (Stage::Copy, true) => (3, "export the addresses"),

@@ -32,7 +32,7 @@ impl View for TakeoverStatus {
     fn table(&self, style: Style) -> String {
         let (networks, to) = (escape(&some_of(&self.networks)), self.to);
         if self.done {
-            return format!("Done: {to} gives the addresses of {networks}.");
+            return format!("Done: {to} assigns the addresses of {networks}.");
         }
         if !self.commands.is_empty() {
             return self.commands.iter().map(|line| escape(line) + "\n").collect();

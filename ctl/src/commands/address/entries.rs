@@ -122,13 +122,13 @@ impl From<v1::AddressInfo> for RestingEntry {
 
 impl Row for RestingEntry {
     const KEY: &'static str = AddressEntry::KEY;
-    const EMPTY: &'static str = "no resting addresses";
+    const EMPTY: &'static str = "no addresses in cool-down";
     const COLUMNS: &'static [Column<Self>] = &[
         Column::new("SPACE", |row| Cell::Name(row.space.clone())),
         Column::new("ADDRESS", |row| Cell::whole(&row.address)),
         Column::new("WAITS FOR", |row| Cell::Name(row.identity.clone().unwrap_or_default())),
         Column::new("IFNAME", |row| Cell::Name(row.rest.released_by.ifname.clone())),
-        Column::new("RESTED", |row| Cell::Duration(row.rest.rested_ms)),
+        Column::new("COOLED", |row: &Self| Cell::Duration(row.rest.rested_ms)).in_csv_as("rested"),
         Column::new("FREE IN", |row| Cell::Duration(row.rest.left_ms)),
         Column::wide("CLUSTER", |row| Cell::whole(&row.rest.released_by.node.cluster)),
         Column::wide("NODE", |row| Cell::whole(&row.rest.released_by.node.name)),
@@ -139,7 +139,7 @@ impl Row for RestingEntry {
     }
 }
 
-/// An address that a pool could hand out now.
+/// An address that a pool could assign now.
 #[derive(Debug, Serialize)]
 pub(crate) struct FreeEntry {
     address: String,

@@ -21,13 +21,13 @@ use crate::verb::Verb;
 /// `--free` needs a limit for more than 2 to the power of this many addresses: the list of a /64 would never end.
 const MAX_FREE_BITS: u8 = 24;
 
-/// List addresses that are in use, rest or are free
+/// List addresses that are in use, in cool-down or free
 ///
 /// All filters must fit. The column SPACE is shown if several spaces are searched. -o wide adds interface,
 /// container, and the identity with which an address stays. An address that the launcher pods of a virtual
 /// machine share has a line for each of them.
 ///
-/// With --resting, --pod and --namespace mean the identity for which an address waits, and --node the node
+/// With --cooling, --pod and --namespace mean the identity for which an address waits, and --node the node
 /// that has released it.
 #[derive(Debug, Args)]
 #[command(
@@ -53,12 +53,12 @@ pub(crate) struct List {
     #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node)]
     node: Option<v1::Node>,
     /// List released addresses that are not free yet, and the identities for which they wait
-    #[arg(long)]
+    #[arg(long = "cooling", alias = "resting")]
     resting: bool,
-    /// List addresses that a pool could hand out now
+    /// List addresses that a pool could assign now
     #[arg(long, conflicts_with_all = ["resting", "pod", "namespace", "node", "sort"])]
     free: bool,
-    /// Only addresses that --pool has given and would no longer hand out, as after a shrink
+    /// Only addresses that --pool has assigned and would no longer assign, as after a shrink
     #[arg(long, requires = "pool", conflicts_with_all = ["resting", "free"])]
     outside: bool,
     /// Most lines to show; 0 for all
@@ -93,7 +93,7 @@ impl Verb for List {
         write::<AddressEntry>(session, &mut finder).await?;
         // Only for people: scripts may take anything on stderr for a problem.
         if finder.pools.iter().any(|pool| pool.cooling > 0) && std::io::stdout().is_terminal() {
-            print_note("note: some released addresses are resting; --resting shows for whom");
+            print_note("note: some released addresses are cooling down; --cooling shows for whom");
         }
         Ok(())
     }

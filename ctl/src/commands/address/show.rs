@@ -24,7 +24,7 @@ use crate::verb::Verb;
 /// Show who holds an address or for whom it waits, and who held it before
 ///
 /// It shows the last 100 changes; quoratectl history --address shows all. In JSON, the state of an address
-/// that no pool hands out is free, and withheld says why. If only pools of other spaces have the address, a
+/// that no pool assigns is free, and withheld says why. If only pools of other spaces have the address, a
 /// note on stderr names these spaces.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl address show 10.20.0.7")]
@@ -106,7 +106,7 @@ pub(crate) struct AddressDetail {
     address: String,
     space: String,
     state: &'static str,
-    /// Why no pool hands it out.
+    /// Why no pool assigns it.
     withheld: Option<&'static str>,
     #[serde(skip)]
     state_in_words: String,
@@ -138,11 +138,10 @@ impl AddressDetail {
             v1::AddressState::Gateway => "gateway",
         };
         let withheld = withheld(answer.withheld());
-        let word = if answer.state() == v1::AddressState::Cooling { "resting" } else { state };
         let state_in_words = match withheld {
-            None => word.to_owned(),
+            None => state.to_owned(),
             Some((_, reason)) if answer.state() == v1::AddressState::Free => reason.to_owned(),
-            Some((_, reason)) => format!("{word} ({reason})"),
+            Some((_, reason)) => format!("{state} ({reason})"),
         };
         AddressDetail {
             address,

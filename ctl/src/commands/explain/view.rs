@@ -255,13 +255,18 @@ impl From<v1::PoolTrial> for TriedPool {
         let v1::PoolUsage { capacity, allocated, resting, reserved, free, .. } =
             trial.usage.unwrap_or_default();
         let numbers = format!(
-            "{allocated} of {capacity} in use, {resting} resting, {reserved} reserved, {free} free"
+            "{allocated} of {capacity} in use, {resting} cooling, {reserved} reserved, {free} free"
         );
         let part = some(trial.range).map(|range| format!(" in range {range}")).unwrap_or_default();
         let (state, why) = if !trial.problem.is_empty() {
             ("unusable", format!("cannot be used: {}", trial.problem))
         } else if trial.available && free == "0" {
-            ("available", format!("can give only a resting or reserved address{part}: {numbers}"))
+            (
+                "available",
+                format!(
+                    "can assign only an address that is in cool-down or reserved{part}: {numbers}"
+                ),
+            )
         } else if trial.available {
             ("available", format!("has room{part}: {numbers}"))
         } else if trial.disabled {

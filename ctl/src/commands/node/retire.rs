@@ -25,7 +25,7 @@ use crate::verb::Verb;
 /// If the node turns out to be alive, it gets no new address: end its pods, then run node accept.
 /// Requests that it sent before and that arrive late are refused.
 ///
-/// If another machine has taken over the name of the node and is in use, give the id of the old machine
+/// If another machine now has the name of the node and is in use, give the id of the old machine
 /// as --machine-id. Only the addresses of the old machine are released then.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl node retire east/worker-17")]

@@ -8,7 +8,7 @@ use quorate_ctl_kube::connect;
 use super::stored::{PoolName, set_disabled, show};
 use crate::verb::Verb;
 
-/// Stop giving new addresses from a pool
+/// Stop assigning new addresses from a pool
 ///
 /// Pods keep the addresses that they have. A new pod gets one from the next pool in its network's
 /// configuration. If there is none, the pod does not start.

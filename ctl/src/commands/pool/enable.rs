@@ -8,7 +8,7 @@ use quorate_ctl_kube::connect;
 use super::stored::{PoolName, set_disabled, show};
 use crate::verb::Verb;
 
-/// Let a disabled pool give addresses again
+/// Let a disabled pool assign addresses again
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl pool enable prod")]
 pub(crate) struct Enable {

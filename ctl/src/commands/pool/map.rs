@@ -57,8 +57,8 @@ impl Verb for Map {
 const LINE: usize = 32;
 /// Blocks between two blanks.
 const GROUP: usize = 8;
-const LEGEND: &str = "# in use   1-9 tenths in use   ~ resting   R reserved   . free
-x not handed out   ! in use, but no longer handed out";
+const LEGEND: &str = "# in use   1-9 tenths in use   ~ cooling   R reserved   . free
+x never assigned   ! in use, but will not be assigned again";
 
 /// A pool's network, or a part of it, in blocks of equal size.
 #[derive(Debug, Serialize)]

@@ -40,7 +40,7 @@ pub(super) enum PoolError {
     #[error(
         "pool {pool} is named after its network, and cannot be widened. If networks have it as their \"range\", change \
          that to {cidr}. If they have it as their \"pool\", run `quoratectl pool create NAME --cidr {cidr}` with the same \
-         space and settings, and name the new pool there. Pods keep their addresses, and none is given twice"
+         space and settings, and name the new pool there. Pods keep their addresses, and none is assigned twice"
     )]
     NamedAfterNetwork { pool: String, cidr: IpNet },
     #[error("pool {0} was enabled again before it was empty: `quoratectl audit` shows by whom")]

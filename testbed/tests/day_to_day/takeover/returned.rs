@@ -31,7 +31,7 @@ async fn a_way_back_that_is_found_done_is_marked_and_can_be_abandoned() {
     site.expect(&format!("{TAKEOVER} --back --dry-run"), 0, "without --dry-run");
     site.expect("takeover shop/blue --back", 0, "with --yes");
     assert_eq!(handovers(&site).await.returned, []);
-    site.expect(&format!("{TAKEOVER} --back"), 0, "no longer gives addresses of 10.5.0.0/24");
+    site.expect(&format!("{TAKEOVER} --back"), 0, "no longer assigns addresses of 10.5.0.0/24");
     assert_eq!(site.start("early"), None);
 
     site.put(definition("blue", json!({"range": "10.5.0.0/25"})));

@@ -73,7 +73,7 @@ impl Row for Pool {
             .optional(),
         Column::wide("CAPACITY", |pool| Cell::whole(&pool.usage.capacity_text)),
         Column::new("ALLOCATED", |pool| Cell::whole(pool.usage.allocated)),
-        Column::new("RESTING", |pool| Cell::whole(pool.usage.resting)),
+        Column::new("COOLING", |pool: &Pool| Cell::whole(pool.usage.resting)).in_csv_as("resting"),
         Column::narrow("RESERVED", |pool| optional(pool.usage.reserved_text.as_deref().map(short))),
         Column::wide("RESERVED", |pool| optional(pool.usage.reserved_text.as_ref())),
         Column::narrow("FREE", |pool| optional(pool.usage.free_text.as_deref().map(short))),
@@ -116,7 +116,7 @@ impl Pool {
         List::new(output)
             .column_if("SPACE", has_spaces)
             .column_if("CIDR", any(|pool| pool.settings.name != pool.settings.cidr))
-            .column_if("RESTING", has_resting)
+            .column_if("COOLING", has_resting)
             .column_if("RESERVED", has_reserved)
             .column_if("FULLEST RANGE", any(|pool| !pool.ranges.is_empty()))
             .column_if("OUTSIDE", any(|pool| pool.usage.outside > Some(0)))

@@ -46,7 +46,7 @@ impl Range {
             [reserved_text, free_text].map(|it| it.as_deref().map(short).unwrap_or_default());
         let (name, capacity) = (self.name(), short(capacity_text));
         format!(
-            "{name}: {allocated} of {capacity} in use, {resting} resting, {reserved} reserved, {free} free"
+            "{name}: {allocated} of {capacity} in use, {resting} cooling, {reserved} reserved, {free} free"
         )
     }
 }

@@ -66,7 +66,7 @@ impl Usage {
         let mut rows = vec![
             ("Capacity", escape(&self.capacity_text).into()),
             ("Allocated", self.allocated.into()),
-            ("Resting", self.resting.into()),
+            ("Cooling", self.resting.into()),
             ("Reserved", shown(self.reserved_text.as_ref()).into()),
             ("Free", if self.free == Some(0) { Value::Bad(free) } else { Value::Plain(free) }),
             ("In use", self.share().into()),
