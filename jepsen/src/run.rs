@@ -227,12 +227,7 @@ mod tests {
             workload: "allocate".to_owned(),
             nemesis: vec!["kill".to_owned(), "partition-one".to_owned()],
             seed: 7,
-            seconds: 1,
-            rate: 1,
-            replicas: 3,
-            overlap: 1,
-            planted: None,
-            options: std::collections::BTreeMap::new(),
+            ..Plan::default()
         };
         let folders: Vec<_> = (0..3)
             .map(|_| {

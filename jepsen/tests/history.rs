@@ -48,18 +48,7 @@ async fn run(
     pools::list_by(client(999)?, pools).await?;
 
     let (operations, windows) = pair(&recorder.events())?;
-    let plan = Plan {
-        workload: workload.name.to_owned(),
-        nemesis: Vec::new(),
-        seed: 1,
-        seconds: TIME.as_secs(),
-        rate: workload.rate,
-        replicas: 3,
-        overlap: 0,
-        planted: None,
-        options: BTreeMap::new(),
-    };
-    let subject = Subject { plan: &plan, operations: &operations, windows: &windows };
+    let subject = Subject { plan: &Plan::default(), operations: &operations, windows: &windows };
     for checker in workload.checkers {
         let verdict = checker(subject);
         ensure!(verdict.outcome == Verdict::Valid, "{verdict:#?}");

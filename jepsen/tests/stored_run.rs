@@ -98,8 +98,7 @@ fn plan() -> Plan {
         rate: 10,
         replicas: 3,
         overlap: 1,
-        planted: None,
-        options: std::collections::BTreeMap::new(),
+        ..Plan::default()
     }
 }
 

@@ -54,17 +54,7 @@ impl Script {
     /// Runs a checker on the history.
     pub(super) fn check(mut self, checker: Checker) -> Verdict {
         self.0.sort_by_key(|operation| operation.began);
-        let plan = Plan {
-            workload: String::new(),
-            nemesis: Vec::new(),
-            seed: 0,
-            seconds: 1,
-            rate: 1,
-            replicas: 3,
-            overlap: 0,
-            planted: None,
-            options: Default::default(),
-        };
+        let plan = Plan::default();
         checker(Subject { plan: &plan, operations: &self.0, windows: &[] })
     }
 }

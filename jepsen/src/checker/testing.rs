@@ -1,8 +1,6 @@
 //! Builder for hand-written histories with one pool. Times are in milliseconds, all stamps have epoch 1, and each
 //! write gets the next revision.
 
-use std::collections::BTreeMap;
-
 use super::{Checker, Outcome, Subject, Verdict};
 use crate::history::call::{Answer, Call, Owner, Pool, Read, Refused, Revision, Stamp};
 use crate::history::event::{Fault, Nanos, Phase, Process};
@@ -47,17 +45,7 @@ impl History {
     }
 
     pub(super) fn with_cool_down(cool_down_ms: u64) -> History {
-        let plan = Plan {
-            workload: "allocate".to_owned(),
-            nemesis: Vec::new(),
-            seed: 0,
-            seconds: 1,
-            rate: 1,
-            replicas: 3,
-            overlap: 1,
-            planted: None,
-            options: BTreeMap::new(),
-        };
+        let plan = Plan::default();
         let mut history =
             History { plan, operations: Vec::new(), windows: Vec::new(), revision: 1 };
         let (name, cidr) = ("p".to_owned(), "10.0.0.0/29".to_owned());

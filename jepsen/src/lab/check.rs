@@ -32,7 +32,8 @@ pub async fn run(logs: &Path, hold: bool, out: &mut impl Write) -> Result<()> {
     full(&disk).context("a full disk")?;
     writeln!(out, "full: ok")?;
 
-    let mut world = World::create(&plan(), logs.to_owned(), true, Incidents::default()).await?;
+    let plan = Plan { replicas: 3, ..Plan::default() };
+    let mut world = World::create(&plan, logs.to_owned(), true, Incidents::default()).await?;
     hosts(&world.stage).context("hosts")?;
     writeln!(out, "hosts: ok")?;
     clock(&world.stage.clients[1]).context("a wall clock")?;
@@ -54,20 +55,6 @@ pub async fn run(logs: &Path, hold: bool, out: &mut impl Write) -> Result<()> {
         std::io::stdin().read_to_end(&mut Vec::new())?;
     }
     Ok(())
-}
-
-fn plan() -> Plan {
-    Plan {
-        workload: "lab-check".to_owned(),
-        nemesis: Vec::new(),
-        seed: 0,
-        seconds: 0,
-        rate: 0,
-        replicas: 3,
-        overlap: 0,
-        planted: None,
-        options: std::collections::BTreeMap::new(),
-    }
 }
 
 /// After a power cut, exactly the synced data is there.

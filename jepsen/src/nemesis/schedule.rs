@@ -360,17 +360,7 @@ mod tests {
     use crate::nemesis::all;
 
     fn plan(seed: u64, seconds: u64, overlap: usize) -> Plan {
-        Plan {
-            workload: "allocate".to_owned(),
-            nemesis: Vec::new(),
-            seed,
-            seconds,
-            rate: 1,
-            replicas: 3,
-            overlap,
-            planted: None,
-            options: std::collections::BTreeMap::new(),
-        }
+        Plan { seed, seconds, overlap, ..Plan::default() }
     }
 
     fn summary(schedule: &Schedule) -> Vec<(u32, &'static str, u64, u64)> {

@@ -1,7 +1,5 @@
 //! Small histories, each with one fault.
 
-use std::collections::BTreeMap;
-
 use super::{LATE, Outcome, Verdict, check};
 use crate::checker::Subject;
 use crate::history::call::{Answer, Call, Owner, Pool, Read, Revision, Unknown};
@@ -56,17 +54,7 @@ impl Builder {
     }
 
     fn verdict(self) -> Verdict {
-        let plan = Plan {
-            workload: "deployment".into(),
-            nemesis: vec!["kill-leader".into()],
-            seed: 1,
-            seconds: 1,
-            rate: 1,
-            replicas: 3,
-            overlap: 1,
-            planted: None,
-            options: BTreeMap::new(),
-        };
+        let plan = Plan { nemesis: vec!["kill-leader".into()], ..Plan::default() };
         let (operations, windows) = pair(&self.0).unwrap();
         check(Subject { plan: &plan, operations: &operations, windows: &windows })
     }
