@@ -15,8 +15,9 @@ use anyhow::Result;
 use quorate_client::{Effect, Options};
 use tokio::time::sleep;
 
-use crate::history::call::{Answer, Call, Read, Refused, Unknown};
+use crate::history::call::{Answer, Call, Read, Unknown};
 use crate::history::event::{Process, What};
+use crate::history::operation::Outcome;
 use crate::history::record::Recorder;
 use crate::workload::Setting;
 
@@ -37,17 +38,6 @@ pub const STRIDE: u32 = 1_000;
 
 /// The time before the next attempt after a request that was not proposed.
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// How a call ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
-    /// It succeeded.
-    Ok(Answer),
-    /// It has had no effect, and never will.
-    Fail(Refused),
-    /// It may or may not take effect.
-    Unknown(Unknown),
-}
 
 /// A client with a connection to each replica.
 pub struct Client {
@@ -95,19 +85,19 @@ impl Client {
 
     /// Makes a call, and records its beginning and its end. After an unknown end the client continues as another
     /// process, since the old one still has an open call.
-    pub async fn call(&mut self, call: Call) -> Done {
+    pub async fn call(&mut self, call: Call) -> Outcome {
         self.recorder.record(Process::Client(self.process), What::Invoke(call.clone()));
-        let done = self.attempt(&call).await;
-        let what = match done.clone() {
-            Done::Ok(answer) => What::Ok(answer),
-            Done::Fail(refused) => What::Fail(refused),
-            Done::Unknown(unknown) => What::Info(unknown),
+        let outcome = self.attempt(&call).await;
+        let what = match outcome.clone() {
+            Outcome::Ok(answer) => What::Ok(answer),
+            Outcome::Fail(refused) => What::Fail(refused),
+            Outcome::Unknown(message) => What::Info(Unknown { f: call.name().to_owned(), message }),
         };
         self.recorder.record(Process::Client(self.process), what);
-        if matches!(done, Done::Unknown(_)) {
+        if matches!(outcome, Outcome::Unknown(_)) {
             self.process = self.process.wrapping_add(STRIDE);
         }
-        done
+        outcome
     }
 
     /// Repeats a read until there is an answer, and records each attempt.
@@ -118,9 +108,9 @@ impl Client {
         let start = Instant::now();
         loop {
             let message = match self.call(call.clone()).await {
-                Done::Ok(answer) => return Ok(answer),
-                Done::Fail(refused) => refused.message,
-                Done::Unknown(unknown) => unknown.message,
+                Outcome::Ok(answer) => return Ok(answer),
+                Outcome::Fail(refused) => refused.message,
+                Outcome::Unknown(message) => message,
             };
             if start.elapsed() > patience {
                 anyhow::bail!("no answer to {} within {patience:?}: {message}", call.name());
@@ -130,14 +120,14 @@ impl Client {
     }
 
     /// Sends the call to one replica after another, as long as it cannot have been proposed.
-    async fn attempt(&mut self, call: &Call) -> Done {
+    async fn attempt(&mut self, call: &Call) -> Outcome {
         let pinned = read_of(call).and_then(|read| read.replica);
         let deadline = Instant::now() + BUDGET;
         loop {
             let at = pinned.unwrap_or(self.preferred) % self.replicas.len();
             let left = deadline.saturating_duration_since(Instant::now());
             let failure = match request::send(&self.replicas[at], call, left).await {
-                Ok(answer) => return Done::Ok(answer),
+                Ok(answer) => return Outcome::Ok(answer),
                 Err(failure) => failure,
             };
             let again = match &failure {

@@ -8,8 +8,7 @@ use rand::{Rng, SeedableRng};
 
 use super::testing::History;
 use super::{Checker, Outcome, accounting, answers, ownership, witness};
-use crate::client::Done;
-use crate::history::call::{Answer, Call, Owner, Read, Refused, Revision, Stamp, Unknown};
+use crate::history::call::{Answer, Call, Owner, Read, Refused, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::Outcome as Ended;
 use crate::workload::Generator;
@@ -257,15 +256,9 @@ impl Simulation {
     fn end(&mut self, now: Nanos, number: usize) {
         let Pending { node, call, began, answer, .. } = &mut self.pending[number];
         let (node, began) = (*node, *began);
-        let message = "lost".to_owned();
-        let done = match answer.clone() {
-            Some(Ended::Ok(answer)) => Done::Ok(answer),
-            Some(Ended::Fail(refused)) => Done::Fail(refused),
-            _lost => Done::Unknown(Unknown { f: call.name().to_owned(), message: message.clone() }),
-        };
-        self.nodes[node].learn(call, &done);
         let ended = answer.is_some().then_some(now);
-        let outcome = answer.clone().unwrap_or(Ended::Unknown(message));
+        let outcome = answer.clone().unwrap_or(Ended::Unknown("lost".to_owned()));
+        self.nodes[node].learn(call, &outcome);
         self.history.push(call.clone(), began, ended, outcome);
         self.after(now, 20, Event::Begin { node });
     }

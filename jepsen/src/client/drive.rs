@@ -106,8 +106,8 @@ impl Group {
         let mut next = Instant::now() + self.interval.mul_f64(times.random_range(0.0..1.0));
         while self.wait_until(next).await {
             if let Some(call) = generator.next(&mut choices) {
-                let done = Box::pin(client.call(call.clone())).await;
-                generator.learn(&call, &done);
+                let outcome = Box::pin(client.call(call.clone())).await;
+                generator.learn(&call, &outcome);
             }
             next = Instant::now() + self.interval.mul_f64(times.random_range(0.5..1.5));
         }

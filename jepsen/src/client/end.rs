@@ -2,20 +2,18 @@
 
 use quorate_client::{CallError, Effect, Reason};
 
-use super::Done;
 use super::request::Failure;
-use crate::history::call::{Call, Refused, Unknown};
+use crate::history::call::{Call, Refused};
+use crate::history::operation::Outcome;
 
 /// The end of a call that failed.
-pub(super) fn end(call: &Call, failure: Failure) -> Done {
-    let f = call.name().to_owned();
-    let unknown = |message: String| Done::Unknown(Unknown { f: f.clone(), message });
+pub(super) fn end(call: &Call, failure: Failure) -> Outcome {
     match failure {
-        Failure::Malformed(problem) => unknown(problem.to_owned()),
+        Failure::Malformed(problem) => Outcome::Unknown(problem.to_owned()),
         Failure::Call(error) => match error.effect {
-            Effect::Unknown => unknown(error.to_string()),
-            Effect::Refused | Effect::NotProposed => Done::Fail(Refused {
-                f: f.clone(),
+            Effect::Unknown => Outcome::Unknown(error.to_string()),
+            Effect::Refused | Effect::NotProposed => Outcome::Fail(Refused {
+                f: call.name().to_owned(),
                 reason: error.reason.map(Reason::as_str).unwrap_or_default().to_owned(),
                 decided: is_decided(&error),
                 message: error.to_string(),
@@ -72,7 +70,7 @@ mod tests {
     use super::*;
     use crate::history::call::{Owner, Stamp};
 
-    fn ended(reason: Option<Reason>, effect: Effect) -> Done {
+    fn ended(reason: Option<Reason>, effect: Effect) -> Outcome {
         let call = Call::Release {
             owner: Owner::new("n", "net", "c", "eth0"),
             stamp: Stamp { epoch: 1, at: 1 },
@@ -97,11 +95,11 @@ mod tests {
             (Some(Reason::NoLeader), Effect::NotProposed, false),
             (None, Effect::NotProposed, false),
         ] {
-            let Done::Fail(refused) = ended(reason, effect) else { panic!("{reason:?}") };
+            let Outcome::Fail(refused) = ended(reason, effect) else { panic!("{reason:?}") };
             assert_eq!(refused.decided, decided, "{reason:?}");
         }
         // The last answer was a refusal, but an earlier request may still take effect.
-        assert!(matches!(ended(Some(Reason::Fenced), Effect::Unknown), Done::Unknown(_)));
-        assert!(matches!(ended(None, Effect::Unknown), Done::Unknown(_)));
+        assert!(matches!(ended(Some(Reason::Fenced), Effect::Unknown), Outcome::Unknown(_)));
+        assert!(matches!(ended(None, Effect::Unknown), Outcome::Unknown(_)));
     }
 }

@@ -59,18 +59,10 @@ pub fn pair(events: &[Event]) -> Result<(Vec<Operation>, Vec<Window>)> {
     let mut faults: BTreeMap<u32, Window> = BTreeMap::new();
     let last = events.last().map_or(0, |event| event.time);
     for event in events {
-        let end = |outcome: Outcome,
-                   ended,
-                   operations: &mut Vec<Operation>,
-                   open: &mut BTreeMap<Process, usize>| {
-            let at = open
-                .remove(&event.process)
-                .with_context(|| format!("event {}: an end without a beginning", event.index))?;
-            operations[at].outcome = outcome;
-            operations[at].ended = ended;
-            anyhow::Ok(())
-        };
-        match &event.what {
+        let (outcome, ended) = match &event.what {
+            What::Ok(answer) => (Outcome::Ok(answer.clone()), Some(event.time)),
+            What::Fail(refused) => (Outcome::Fail(refused.clone()), Some(event.time)),
+            What::Info(unknown) => (Outcome::Unknown(unknown.message.clone()), None),
             What::Invoke(call) => {
                 if pending.insert(event.process, operations.len()).is_some() {
                     bail!("event {}: {:?} already has a call", event.index, event.process);
@@ -83,40 +75,27 @@ pub fn pair(events: &[Event]) -> Result<(Vec<Operation>, Vec<Window>)> {
                     ended: None,
                     outcome: Outcome::Unknown(NO_END.to_owned()),
                 });
+                continue;
             }
-            What::Ok(answer) => {
-                end(Outcome::Ok(answer.clone()), Some(event.time), &mut operations, &mut pending)?;
+            What::Fault(fault) if fault.phase == Phase::Begin => {
+                let window = Window { fault: fault.clone(), began: event.time, ended: last };
+                faults.insert(fault.number, window);
+                continue;
             }
-            What::Fail(refused) => {
-                end(
-                    Outcome::Fail(refused.clone()),
-                    Some(event.time),
-                    &mut operations,
-                    &mut pending,
-                )?;
+            What::Fault(fault) => {
+                let window = faults.get_mut(&fault.number).with_context(|| {
+                    format!("event {}: a fault ends that did not begin", event.index)
+                })?;
+                window.fault = fault.clone();
+                window.ended = event.time;
+                continue;
             }
-            What::Info(unknown) => {
-                end(
-                    Outcome::Unknown(unknown.message.clone()),
-                    None,
-                    &mut operations,
-                    &mut pending,
-                )?;
-            }
-            What::Fault(fault) => match fault.phase {
-                Phase::Begin => {
-                    let window = Window { fault: fault.clone(), began: event.time, ended: last };
-                    faults.insert(fault.number, window);
-                }
-                Phase::End => {
-                    let window = faults.get_mut(&fault.number).with_context(|| {
-                        format!("event {}: a fault ends that did not begin", event.index)
-                    })?;
-                    window.fault = fault.clone();
-                    window.ended = event.time;
-                }
-            },
-        }
+        };
+        let at = pending
+            .remove(&event.process)
+            .with_context(|| format!("event {}: an end without a beginning", event.index))?;
+        operations[at].outcome = outcome;
+        operations[at].ended = ended;
     }
     Ok((operations, faults.into_values().collect()))
 }

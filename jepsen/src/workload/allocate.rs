@@ -13,8 +13,9 @@ use rand::seq::IndexedRandom;
 use super::attachment::{Attachment, Clock, State, owner_of};
 use super::{Generator, Setting, Workload, pools};
 use crate::checker;
-use crate::client::{Done, drive};
+use crate::client::drive;
 use crate::history::call::{Call, Owner, Pool, Read, Stamp};
+use crate::history::operation::Outcome;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {
@@ -127,10 +128,10 @@ impl Generator for Node {
         }
     }
 
-    fn learn(&mut self, call: &Call, done: &Done) {
+    fn learn(&mut self, call: &Call, outcome: &Outcome) {
         for (_, attachment) in &mut self.attachments {
             if owner_of(call) == Some(attachment.owner()) {
-                attachment.learn(call, done);
+                attachment.learn(call, outcome);
             }
         }
     }
@@ -180,9 +181,9 @@ mod tests {
     use crate::workload::test_answers::{allocated, freed, refused, unknown};
 
     /// Possible answer of a cluster. One in five answers is lost.
-    fn answer(call: &Call, rng: &mut StdRng) -> Done {
+    fn answer(call: &Call, rng: &mut StdRng) -> Outcome {
         if rng.random_bool(0.2) {
-            return unknown(call);
+            return unknown();
         }
         match call {
             Call::Allocate { .. } if rng.random_bool(0.3) => refused(call, "POOL_EXHAUSTED"),
@@ -191,14 +192,14 @@ mod tests {
         }
     }
 
-    fn play(seed: u64, turns: usize) -> Vec<(Call, Done)> {
+    fn play(seed: u64, turns: usize) -> Vec<(Call, Outcome)> {
         let mut node = Node::new(0);
         let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
         let turn = |_| {
             let call = node.next(&mut choices).unwrap();
-            let done = answer(&call, &mut answers);
-            node.learn(&call, &done);
-            (call, done)
+            let outcome = answer(&call, &mut answers);
+            node.learn(&call, &outcome);
+            (call, outcome)
         };
         (0..turns).map(turn).collect()
     }
@@ -237,7 +238,7 @@ mod tests {
         for _ in 0..2_000 {
             let before = node.attachments.clone();
             let call = node.next(&mut choices).unwrap();
-            let done = answer(&call, &mut answers);
+            let outcome = answer(&call, &mut answers);
             let free = before
                 .iter()
                 .any(|(_, a)| Some(a.owner()) == owner_of(&call) && *a.state() == State::Free);
@@ -252,11 +253,11 @@ mod tests {
                 late += 1;
             }
             if matches!(call, Call::Release { .. } | Call::Abort { .. })
-                && matches!(done, Done::Ok(_))
+                && matches!(outcome, Outcome::Ok(_))
             {
                 ended.push(call.clone());
             }
-            node.learn(&call, &done);
+            node.learn(&call, &outcome);
         }
         assert!(late > 20, "{late}");
     }

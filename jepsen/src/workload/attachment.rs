@@ -1,7 +1,7 @@
 //! An attachment as its node knows it: what it asked for, the answers, and what is uncertain.
 
-use crate::client::Done;
 use crate::history::call::{Answer, Call, Owner, Stamp};
+use crate::history::operation::Outcome;
 
 /// Source of a node's stamps.
 #[derive(Clone, Debug, Default)]
@@ -128,30 +128,30 @@ impl Attachment {
     }
 
     /// Updates the state with the outcome of a call.
-    pub fn learn(&mut self, call: &Call, done: &Done) {
+    pub fn learn(&mut self, call: &Call, outcome: &Outcome) {
         match call {
-            Call::Allocate { stamp, .. } => self.learn_add(call, *stamp, done),
-            Call::Release { stamp, .. } => self.learn_release(call, *stamp, done),
-            Call::Abort { stamp, .. } => self.learn_abort(call, *stamp, done),
+            Call::Allocate { stamp, .. } => self.learn_add(call, *stamp, outcome),
+            Call::Release { stamp, .. } => self.learn_release(call, *stamp, outcome),
+            Call::Abort { stamp, .. } => self.learn_abort(call, *stamp, outcome),
             _ => {}
         }
     }
 
-    fn learn_add(&mut self, call: &Call, stamp: Stamp, done: &Done) {
+    fn learn_add(&mut self, call: &Call, stamp: Stamp, outcome: &Outcome) {
         let is_latest = self.latest().is_none_or(|latest| latest <= stamp);
-        match done {
-            Done::Ok(_) => self.state = State::Held,
+        match outcome {
+            Outcome::Ok(_) => self.state = State::Held,
             // An earlier request of the same ADD may still be on its way and succeed, unless the refusal says that the
             // ADD is fenced.
-            Done::Fail(refused) => {
+            Outcome::Fail(refused) => {
                 let fenced = refused.decided && refused.reason == "FENCED";
                 if fenced && self.state == (State::Adding { held: false }) && is_latest {
                     self.state = State::Free;
                 }
                 return;
             }
-            Done::Unknown(_) if self.ended.is_some_and(|ended| stamp <= ended) => return,
-            Done::Unknown(_) => {
+            Outcome::Unknown(_) if self.ended.is_some_and(|ended| stamp <= ended) => return,
+            Outcome::Unknown(_) => {
                 let held = match self.state {
                     State::Held | State::Adding { held: true } => true,
                     State::Free | State::Adding { held: false } | State::Ending { .. } => false,
@@ -164,18 +164,18 @@ impl Attachment {
         }
     }
 
-    fn learn_release(&mut self, call: &Call, stamp: Stamp, done: &Done) {
+    fn learn_release(&mut self, call: &Call, stamp: Stamp, outcome: &Outcome) {
         let covers_all = self.latest().is_none_or(|latest| latest <= stamp);
-        match done {
-            Done::Ok(answer) => {
+        match outcome {
+            Outcome::Ok(answer) => {
                 self.ended = self.ended.max(Some(stamp));
                 if covers_all || has_freed(answer) {
                     self.state = State::Free;
                 }
             }
-            Done::Fail(_) => {}
-            Done::Unknown(_) if self.state == State::Free => {}
-            Done::Unknown(_) => {
+            Outcome::Fail(_) => {}
+            Outcome::Unknown(_) if self.state == State::Free => {}
+            Outcome::Unknown(_) => {
                 if covers_all {
                     self.state = State::Ending { call: call.clone(), held: false };
                 }
@@ -183,19 +183,19 @@ impl Attachment {
         }
     }
 
-    fn learn_abort(&mut self, call: &Call, stamp: Stamp, done: &Done) {
+    fn learn_abort(&mut self, call: &Call, stamp: Stamp, outcome: &Outcome) {
         let held = match self.state {
             State::Held => true,
             State::Free => false,
             State::Adding { held } | State::Ending { held, .. } => held,
         };
-        match done {
-            Done::Ok(answer) => {
+        match outcome {
+            Outcome::Ok(answer) => {
                 self.ended = self.ended.max(Some(stamp));
                 self.state = if held && !has_freed(answer) { State::Held } else { State::Free };
             }
-            Done::Fail(_) => {}
-            Done::Unknown(_) => {
+            Outcome::Fail(_) => {}
+            Outcome::Unknown(_) => {
                 if self.is_uncertain() {
                     self.state = State::Ending { call: call.clone(), held };
                 }
@@ -250,13 +250,13 @@ mod tests {
     fn an_unknown_add_stays_uncertain_until_an_abort_succeeds() {
         let (mut a, mut clock) = (attachment(), Clock::default());
         let add = a.add(clock.now(), Vec::new());
-        a.learn(&add, &unknown(&add));
+        a.learn(&add, &unknown());
         assert_eq!(a.repeat_add(), Some(add.clone()));
         // Refused, but the first request may still arrive.
         a.learn(&add, &refused(&add, "POOL_EXHAUSTED"));
         assert_eq!(*a.state(), State::Adding { held: false });
         let abort = a.abort().unwrap();
-        a.learn(&abort, &unknown(&abort));
+        a.learn(&abort, &unknown());
         assert_eq!(*a.state(), State::Ending { call: abort.clone(), held: false });
         a.learn(&abort, &freed(&abort, &[]));
         assert_eq!(*a.state(), State::Free);
@@ -269,7 +269,7 @@ mod tests {
         let add = a.add(clock.now(), Vec::new());
         a.learn(&add, &allocated("10.0.0.1"));
         let repeated = a.repeat_add_at(clock.now());
-        a.learn(&repeated, &unknown(&repeated));
+        a.learn(&repeated, &unknown());
         let abort = a.abort().unwrap();
         a.learn(&abort, &freed(&abort, &[]));
         assert_eq!(*a.state(), State::Held);
@@ -286,13 +286,13 @@ mod tests {
         assert_eq!(*a.state(), State::Held);
         assert_eq!(a.late_add(), None);
         let newer = a.release(clock.now());
-        a.learn(&newer, &unknown(&newer));
+        a.learn(&newer, &unknown());
         assert!(a.is_uncertain());
         a.learn(&newer, &freed(&newer, &["10.0.0.1"]));
         assert_eq!(*a.state(), State::Free);
         assert_eq!(a.late_add(), Some(add.clone()));
         // A late ADD is always refused, so its outcome cannot make the state uncertain.
-        a.learn(&add, &unknown(&add));
+        a.learn(&add, &unknown());
         assert_eq!(*a.state(), State::Free);
     }
 }

@@ -14,8 +14,9 @@ use rand::rngs::StdRng;
 use super::attachment::{Attachment, Clock, State, owner_of};
 use super::{Generator, Setting, Workload, pools};
 use crate::checker;
-use crate::client::{Done, drive};
+use crate::client::drive;
 use crate::history::call::{Call, Owner, Pool};
+use crate::history::operation::Outcome;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {
@@ -130,9 +131,9 @@ impl Generator for Requester {
         }
     }
 
-    fn learn(&mut self, call: &Call, done: &Done) {
+    fn learn(&mut self, call: &Call, outcome: &Outcome) {
         if owner_of(call) == Some(self.attachment.owner()) {
-            self.attachment.learn(call, done);
+            self.attachment.learn(call, outcome);
         }
     }
 }
@@ -153,7 +154,7 @@ mod tests {
         let second = requester.next(&mut rng).unwrap();
         assert_eq!(owner_of(&first), owner_of(&second));
         assert!(stamp_of(&first) < stamp_of(&second));
-        requester.learn(&second, &unknown(&second));
+        requester.learn(&second, &unknown());
         assert_eq!(requester.next(&mut rng), Some(second.clone()));
         requester.learn(&second, &allocated("10.3.0.1"));
 
@@ -161,7 +162,7 @@ mod tests {
         let (turn, release) = turns.unwrap();
         assert!(TURNS_KEPT.contains(&turn), "kept for {turn} turns");
         assert!(matches!(release, Call::Release { .. }));
-        requester.learn(&release, &unknown(&release));
+        requester.learn(&release, &unknown());
         assert_eq!(requester.next(&mut rng), Some(release.clone()));
         requester.learn(&release, &freed(&release, &["10.3.0.1"]));
         let next = requester.next(&mut rng).unwrap();

@@ -20,8 +20,8 @@ use futures::future::BoxFuture;
 use rand::rngs::StdRng;
 
 use crate::checker::Checker;
-use crate::client::Done;
 use crate::history::call::Call;
+use crate::history::operation::Outcome;
 use crate::history::record::Recorder;
 use crate::lab::world::Stage;
 use crate::nemesis::{self, Kind};
@@ -33,7 +33,7 @@ pub trait Generator: Send {
     fn next(&mut self, rng: &mut StdRng) -> Option<Call>;
 
     /// Takes the outcome of a call of [`Generator::next`].
-    fn learn(&mut self, call: &Call, done: &Done);
+    fn learn(&mut self, call: &Call, outcome: &Outcome);
 }
 
 /// A workload.

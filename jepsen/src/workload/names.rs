@@ -9,8 +9,9 @@ use rand::rngs::StdRng;
 use super::attachment::Clock;
 use super::{Generator, Workload, pools};
 use crate::checker;
-use crate::client::{Done, drive};
+use crate::client::drive;
 use crate::history::call::{Call, Owner, Pool, Read};
+use crate::history::operation::Outcome;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {
@@ -87,8 +88,8 @@ impl Generator for Controller {
         self.pending.clone()
     }
 
-    fn learn(&mut self, _call: &Call, done: &Done) {
-        if matches!(done, Done::Ok(_)) {
+    fn learn(&mut self, _call: &Call, outcome: &Outcome) {
+        if matches!(outcome, Outcome::Ok(_)) {
             self.pending = None;
         }
     }

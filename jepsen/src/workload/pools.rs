@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 use super::Setting;
+use crate::client::Client;
 use crate::client::drive::on_host;
-use crate::client::{Client, Done};
 use crate::history::call::{Call, Pool, Read};
 use crate::history::event::Process;
+use crate::history::operation::Outcome;
 
 /// Process that creates the pools.
 const CREATOR: Process = Process::Client(998);
@@ -54,9 +55,9 @@ pub async fn create_by(mut client: Client, pools: Vec<Pool>) -> Result<()> {
         // Creating an identical pool again changes nothing, so calls with unknown outcome can be repeated.
         loop {
             let message = match client.call(Call::CreatePool { pool: pool.clone() }).await {
-                Done::Ok(_) => break,
-                Done::Fail(refused) => refused.message,
-                Done::Unknown(unknown) => unknown.message,
+                Outcome::Ok(_) => break,
+                Outcome::Fail(refused) => refused.message,
+                Outcome::Unknown(message) => message,
             };
             let in_time = start.elapsed() < TIMEOUT;
             anyhow::ensure!(in_time, "cannot create pool {}: {message}", pool.name);

@@ -13,8 +13,9 @@ use rand::seq::IndexedRandom;
 use super::attachment::{Attachment, Clock, State, owner_of};
 use super::{Generator, Setting, Workload, pools};
 use crate::checker;
-use crate::client::{Done, drive};
+use crate::client::drive;
 use crate::history::call::{Call, Owner, Pool, Read};
+use crate::history::operation::Outcome;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {
@@ -108,10 +109,10 @@ impl Generator for Writer {
         }
     }
 
-    fn learn(&mut self, call: &Call, done: &Done) {
+    fn learn(&mut self, call: &Call, outcome: &Outcome) {
         for attachment in &mut self.attachments {
             if owner_of(call) == Some(attachment.owner()) {
-                attachment.learn(call, done);
+                attachment.learn(call, outcome);
             }
         }
     }
@@ -135,7 +136,7 @@ impl Generator for Reader {
         Some(if rng.random() { Call::List { pool, read } } else { Call::Count { pool, read } })
     }
 
-    fn learn(&mut self, _call: &Call, _done: &Done) {}
+    fn learn(&mut self, _call: &Call, _outcome: &Outcome) {}
 }
 
 #[cfg(test)]
@@ -151,13 +152,13 @@ mod tests {
         let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
         let turn = |_| {
             let call = generator.next(&mut choices).unwrap();
-            let done = match (&call, answers.random_range(0..6)) {
-                (_, 0) => unknown(&call),
+            let outcome = match (&call, answers.random_range(0..6)) {
+                (_, 0) => unknown(),
                 (Call::Allocate { .. }, 1) => refused(&call, "POOL_EXHAUSTED"),
                 (Call::Allocate { .. }, _) => allocated("10.60.0.1"),
                 _ => freed(&call, &[]),
             };
-            generator.learn(&call, &done);
+            generator.learn(&call, &outcome);
             call
         };
         (0..turns).map(turn).collect()

@@ -1,28 +1,28 @@
 //! Outcomes of calls for tests of generators.
 
-use crate::client::Done;
-use crate::history::call::{Answer, Call, Refused, Revision, Unknown};
+use crate::history::call::{Answer, Call, Refused, Revision};
+use crate::history::operation::Outcome;
 
 const REVISION: Revision = Revision { index: 1, position: 0 };
 
 /// A successful ADD.
-pub(crate) fn allocated(address: &str) -> Done {
+pub(crate) fn allocated(address: &str) -> Outcome {
     let addresses = vec![address.to_owned()];
-    Done::Ok(Answer::Allocate { revision: REVISION, addresses, fresh: true })
+    Outcome::Ok(Answer::Allocate { revision: REVISION, addresses, fresh: true })
 }
 
 /// A successful DEL or abort that released these addresses.
-pub(crate) fn freed(call: &Call, addresses: &[&str]) -> Done {
+pub(crate) fn freed(call: &Call, addresses: &[&str]) -> Outcome {
     let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
-    Done::Ok(match call {
+    Outcome::Ok(match call {
         Call::Abort { .. } => Answer::Abort { revision: REVISION, addresses },
         _ => Answer::Release { revision: REVISION, addresses },
     })
 }
 
 /// A call that the service refused.
-pub(crate) fn refused(call: &Call, reason: &str) -> Done {
-    Done::Fail(Refused {
+pub(crate) fn refused(call: &Call, reason: &str) -> Outcome {
+    Outcome::Fail(Refused {
         f: call.name().to_owned(),
         reason: reason.to_owned(),
         decided: true,
@@ -31,6 +31,6 @@ pub(crate) fn refused(call: &Call, reason: &str) -> Done {
 }
 
 /// A call with unknown outcome.
-pub(crate) fn unknown(call: &Call) -> Done {
-    Done::Unknown(Unknown { f: call.name().to_owned(), message: String::new() })
+pub(crate) fn unknown() -> Outcome {
+    Outcome::Unknown(String::new())
 }

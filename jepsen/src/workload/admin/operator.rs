@@ -5,8 +5,8 @@ use rand::rngs::StdRng;
 
 use super::super::Generator;
 use super::{MAX_HOST, address, name, pod};
-use crate::client::Done;
 use crate::history::call::{Call, Pool, Read};
+use crate::history::operation::Outcome;
 
 /// Maximum number of changes to a pool before it is drained.
 const CHANGES: u32 = 5;
@@ -104,22 +104,22 @@ impl Generator for Operator {
         })
     }
 
-    fn learn(&mut self, call: &Call, done: &Done) {
-        let not_found = matches!(done, Done::Fail(refused)
+    fn learn(&mut self, call: &Call, outcome: &Outcome) {
+        let not_found = matches!(outcome, Outcome::Fail(refused)
             if refused.reason == "POOL_NOT_FOUND" || refused.reason == "RESERVATION_NOT_FOUND");
-        match (call, done) {
+        match (call, outcome) {
             // With unknown outcome, the reservation may exist now or later.
-            (Call::Reserve { first, last, .. }, Done::Ok(_) | Done::Unknown(_)) => {
+            (Call::Reserve { first, last, .. }, Outcome::Ok(_) | Outcome::Unknown(_)) => {
                 self.reserved = Some((first.clone(), last.clone()));
             }
-            (Call::Unreserve { .. }, _) if not_found || matches!(done, Done::Ok(_)) => {
+            (Call::Unreserve { .. }, _) if not_found || matches!(outcome, Outcome::Ok(_)) => {
                 self.reserved = None;
             }
-            (Call::DeletePool { .. }, _) if not_found || matches!(done, Done::Ok(_)) => {
+            (Call::DeletePool { .. }, _) if not_found || matches!(outcome, Outcome::Ok(_)) => {
                 self.generation += 1;
                 self.phase = Phase::Create;
             }
-            (Call::CreatePool { .. } | Call::UpdatePool { .. }, Done::Ok(_)) => {
+            (Call::CreatePool { .. } | Call::UpdatePool { .. }, Outcome::Ok(_)) => {
                 self.phase = match self.phase {
                     Phase::Create => Phase::Change(CHANGES),
                     Phase::Change(left) if left > 1 => Phase::Change(left - 1),
@@ -149,14 +149,14 @@ mod tests {
         let turn = |_| {
             let call = operator.next(&mut choices).unwrap();
             let revision = Revision { index: 1, position: 0 };
-            let done = match (&call, answers.random_range(0..5)) {
-                (_, 0) => unknown(&call),
+            let outcome = match (&call, answers.random_range(0..5)) {
+                (_, 0) => unknown(),
                 (Call::DeletePool { .. }, 1) => refused(&call, "POOL_IN_USE"),
                 (Call::DeletePool { .. }, 2) => refused(&call, "POOL_NOT_FOUND"),
                 (Call::Unreserve { .. }, 1) => refused(&call, "RESERVATION_NOT_FOUND"),
-                _ => Done::Ok(Answer::UpdatePool { revision }),
+                _ => Outcome::Ok(Answer::UpdatePool { revision }),
             };
-            operator.learn(&call, &done);
+            operator.learn(&call, &outcome);
             call
         };
         (0..turns).map(turn).collect()

@@ -7,8 +7,8 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use super::super::Generator;
 use super::super::attachment::{Attachment, Clock, State, owner_of};
 use super::{NETWORKS, SPANNING, name, pod};
-use crate::client::Done;
 use crate::history::call::{Call, Owner, Read};
+use crate::history::operation::Outcome;
 
 /// Maximum number of attachments at a time.
 const MAX_ATTACHMENTS: usize = 10;
@@ -102,7 +102,7 @@ impl Tenant {
     }
 
     /// Updates what is known about a network from the outcome of an ADD.
-    fn update_view(&mut self, network: u32, generation: u32, done: &Done) {
+    fn update_view(&mut self, network: u32, generation: u32, outcome: &Outcome) {
         let Some(view) =
             usize::try_from(network).ok().and_then(|network| self.views.get_mut(network))
         else {
@@ -111,15 +111,15 @@ impl Tenant {
         if generation < view.generation {
             return;
         }
-        match done {
-            Done::Ok(_) => *view = View { generation, ahead: 0, full: false },
-            Done::Fail(refused) if refused.reason == "POOL_EXHAUSTED" => {
+        match outcome {
+            Outcome::Ok(_) => *view = View { generation, ahead: 0, full: false },
+            Outcome::Fail(refused) if refused.reason == "POOL_EXHAUSTED" => {
                 *view = View { generation, ahead: 0, full: true };
             }
-            Done::Fail(refused) if refused.reason == "POOL_NOT_FOUND" => {
+            Outcome::Fail(refused) if refused.reason == "POOL_NOT_FOUND" => {
                 view.ahead = (view.ahead + 1) % MAX_AHEAD;
             }
-            Done::Fail(_) | Done::Unknown(_) => {}
+            Outcome::Fail(_) | Outcome::Unknown(_) => {}
         }
     }
 }
@@ -143,19 +143,19 @@ impl Generator for Tenant {
         }
     }
 
-    fn learn(&mut self, call: &Call, done: &Done) {
+    fn learn(&mut self, call: &Call, outcome: &Outcome) {
         let Some(owner) = owner_of(call) else { return };
         let Some(at) = self.members.iter().position(|m| m.attachment.owner() == owner) else {
             return;
         };
         let member = &mut self.members[at];
-        member.attachment.learn(call, done);
+        member.attachment.learn(call, outcome);
         let Member { network, generation, .. } = *member;
         if *member.attachment.state() == State::Free {
             self.members.swap_remove(at);
         }
         if matches!(call, Call::Allocate { .. }) {
-            self.update_view(network, generation, done);
+            self.update_view(network, generation, outcome);
         }
     }
 }
@@ -175,8 +175,8 @@ mod tests {
         let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
         let turn = |_| {
             let call = tenant.next(&mut choices).unwrap();
-            let done = match (&call, answers.random_range(0..6)) {
-                (_, 0) => unknown(&call),
+            let outcome = match (&call, answers.random_range(0..6)) {
+                (_, 0) => unknown(),
                 (Call::Allocate { slots, .. }, _) if !slots[0][0].ends_with("-2") => {
                     refused(&call, "POOL_NOT_FOUND")
                 }
@@ -185,7 +185,7 @@ mod tests {
                 (Call::List { .. }, _) => refused(&call, "POOL_NOT_FOUND"),
                 _ => freed(&call, &["10.61.0.1"]),
             };
-            tenant.learn(&call, &done);
+            tenant.learn(&call, &outcome);
             assert!(tenant.members.len() <= MAX_ATTACHMENTS);
             call
         };

@@ -7,8 +7,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::pod::Pod;
-use crate::client::Done;
 use crate::history::call::Call;
+use crate::history::operation::Outcome;
 use crate::workload::Generator;
 use crate::workload::attachment::{Attachment, Clock, State, owner_of, stamp_of};
 
@@ -136,12 +136,12 @@ impl Generator for Node {
         self.next_for_running(live?, rng)
     }
 
-    fn learn(&mut self, call: &Call, done: &Done) {
+    fn learn(&mut self, call: &Call, outcome: &Outcome) {
         let (Some(owner), Some(stamp)) = (owner_of(call), stamp_of(call)) else { return };
-        let was_added = matches!((call, done), (Call::Allocate { .. }, Done::Ok(_)));
+        let was_added = matches!((call, outcome), (Call::Allocate { .. }, Outcome::Ok(_)));
         for pod in &mut self.pods {
             let Some(sandbox) = pod.sandbox_mut(owner) else { continue };
-            sandbox.learn(call, done);
+            sandbox.learn(call, outcome);
             if was_added {
                 self.superseded.extend(pod.take_over(owner, stamp));
             }
@@ -152,14 +152,14 @@ impl Generator for Node {
             self.remember(sandbox);
         }
         if let Some(at) = self.superseded.iter().position(|sandbox| sandbox.owner() == owner)
-            && matches!((call, done), (Call::Release { .. }, Done::Ok(_)))
+            && matches!((call, outcome), (Call::Release { .. }, Outcome::Ok(_)))
             && let Some(mut ended) = self.superseded.remove(at)
         {
-            ended.learn(call, done);
+            ended.learn(call, outcome);
             self.remember(ended);
         }
         for sandbox in self.deleted.iter_mut().filter(|sandbox| sandbox.owner() == owner) {
-            sandbox.learn(call, done);
+            sandbox.learn(call, outcome);
         }
     }
 }
@@ -183,7 +183,7 @@ mod tests {
     }
 
     impl Model {
-        fn apply(&mut self, call: &Call) -> Done {
+        fn apply(&mut self, call: &Call) -> Outcome {
             match call {
                 Call::Allocate { owner, stamp, pod, .. } => {
                     let fence = self.fences.get(owner).copied();
@@ -210,12 +210,12 @@ mod tests {
             }
         }
 
-        fn answer(&mut self, call: &Call) -> Done {
+        fn answer(&mut self, call: &Call) -> Outcome {
             match self.rng.random_range(0..10) {
-                0 => unknown(call),
+                0 => unknown(),
                 1 => {
                     self.apply(call);
-                    unknown(call)
+                    unknown()
                 }
                 _ => self.apply(call),
             }
@@ -230,8 +230,8 @@ mod tests {
         let mut calls = Vec::new();
         for _ in 0..3_000 {
             let Some(call) = node.next(&mut choices) else { continue };
-            let done = cluster.answer(&call);
-            node.learn(&call, &done);
+            let outcome = cluster.answer(&call);
+            node.learn(&call, &outcome);
             calls.push(call);
         }
         (calls, node, cluster)

@@ -28,9 +28,10 @@ use self::scale::Scale;
 use self::site::{Site, SiteParts};
 use super::{Setting, Workload};
 use crate::checker;
-use crate::client::{Client, Done, STRIDE};
+use crate::client::{Client, STRIDE};
 use crate::history::call::{Answer, Call, Pool, Read};
 use crate::history::event::Process;
+use crate::history::operation::Outcome;
 
 /// Name of the pods' pool, and of their network.
 pub const POOL: &str = "pods";
@@ -64,9 +65,9 @@ async fn prepare(setting: &Setting) -> Result<()> {
     let scale = Scale::of(&setting.plan);
     let mut client = Client::new(setting, Process::Client(CREATOR))?;
     let call = Call::CreatePool { pool: pool(&scale) };
-    let done = client.call(call).await;
-    if !matches!(done, Done::Ok(_)) {
-        bail!("cannot create the pool of the deployment: {done:?}");
+    let outcome = client.call(call).await;
+    if !matches!(outcome, Outcome::Ok(_)) {
+        bail!("cannot create the pool of the deployment: {outcome:?}");
     }
     let stage = Arc::clone(&setting.stage);
     let hosts = stage.clients.clone();
@@ -142,9 +143,9 @@ fn process(n: u32) -> u32 {
 async fn list(client: &mut Client) -> Result<Option<usize>> {
     let call = Call::List { pool: POOL.to_owned(), read: Read::default() };
     match client.call(call).await {
-        Done::Ok(Answer::List { owners, .. }) => Ok(Some(owners.len())),
-        Done::Ok(other) => bail!("a listing was answered with {other:?}"),
-        Done::Fail(_) | Done::Unknown(_) => Ok(None),
+        Outcome::Ok(Answer::List { owners, .. }) => Ok(Some(owners.len())),
+        Outcome::Ok(other) => bail!("a listing was answered with {other:?}"),
+        Outcome::Fail(_) | Outcome::Unknown(_) => Ok(None),
     }
 }
 
