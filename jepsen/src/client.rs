@@ -15,7 +15,7 @@ use anyhow::Result;
 use quorate_client::{Effect, Options};
 use tokio::time::sleep;
 
-use crate::history::call::{Answer, Call, Read, Unknown};
+use crate::history::call::{Answer, Call, Unknown};
 use crate::history::event::{Process, What};
 use crate::history::operation::Outcome;
 use crate::history::record::Recorder;
@@ -121,7 +121,7 @@ impl Client {
 
     /// Sends the call to one replica after another, as long as it cannot have been proposed.
     async fn attempt(&mut self, call: &Call) -> Outcome {
-        let pinned = read_of(call).and_then(|read| read.replica);
+        let pinned = call.read().and_then(|read| read.replica);
         let deadline = Instant::now() + BUDGET;
         loop {
             let at = pinned.unwrap_or(self.preferred) % self.replicas.len();
@@ -144,24 +144,5 @@ impl Client {
             }
             sleep(PAUSE).await;
         }
-    }
-}
-
-/// The consistency of a call, if it is a read.
-fn read_of(call: &Call) -> Option<&Read> {
-    match call {
-        Call::List { read, .. } | Call::Count { read, .. } | Call::Reservations { read } => {
-            Some(read)
-        }
-        Call::Allocate { .. }
-        | Call::Release { .. }
-        | Call::Abort { .. }
-        | Call::CreatePool { .. }
-        | Call::UpdatePool { .. }
-        | Call::DeletePool { .. }
-        | Call::Reserve { .. }
-        | Call::Unreserve { .. }
-        | Call::Plugin { .. }
-        | Call::Site(_) => None,
     }
 }

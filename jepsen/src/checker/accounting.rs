@@ -161,10 +161,7 @@ impl<'a> Account<'a> {
 fn accounts(operations: &[Operation]) -> BTreeMap<&Owner, Account<'_>> {
     let mut accounts: BTreeMap<&Owner, Account<'_>> = BTreeMap::new();
     let mut sandboxes: BTreeMap<[&str; 4], Vec<(&Owner, Stamp)>> = BTreeMap::new();
-    for operation in operations {
-        if matches!(operation.outcome, Ended::Fail(_)) {
-            continue;
-        }
+    for operation in operations.iter().filter(|operation| operation.may_count()) {
         match &operation.call {
             Call::Allocate { owner, slots, stamp, pod, .. } => {
                 let account = accounts.entry(owner).or_default();
@@ -326,12 +323,7 @@ fn took_effect(
 
 fn explain(unknown: &[(&Operation, bool)]) -> String {
     let line = |(operation, took_effect): &(&Operation, bool)| {
-        let owner = match &operation.call {
-            Call::Allocate { owner, .. }
-            | Call::Release { owner, .. }
-            | Call::Abort { owner, .. } => owner.0.as_str(),
-            _other => "",
-        };
+        let owner = operation.call.owner().map_or("", |owner| &owner.0);
         let effect = if *took_effect { "took effect" } else { "had no effect" };
         format!("{} {} of {owner}: {effect}", operation.index, operation.call.name())
     };

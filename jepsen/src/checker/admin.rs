@@ -18,7 +18,7 @@
 //! [`crate::client`]).
 
 use super::network::Assignable;
-use super::revisions::{self, answer, finding, is_stale, show};
+use super::revisions::{self, finding};
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Revision};
 use crate::history::operation::{self, Operation};
@@ -47,7 +47,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     }
     let done = |names: &[&str]| {
         let one = |operation: &&Operation| {
-            answer(operation).is_some() && names.contains(&operation.call.name())
+            operation.answer().is_some() && names.contains(&operation.call.name())
         };
         operations.iter().filter(one).count() as u64
     };
@@ -72,7 +72,7 @@ fn check_operation(
     changes: &Changes<'_>,
     owners: &Owners<'_>,
 ) -> Vec<Finding> {
-    let Some(answer) = answer(operation) else { return check_not_found(operation, changes) };
+    let Some(answer) = operation.answer() else { return check_not_found(operation, changes) };
     match (&operation.call, answer) {
         (Call::Allocate { slots, pod, .. }, Answer::Allocate { revision, addresses, fresh }) => {
             let mut findings = owners.repeated(operation, (*revision, addresses, *fresh));
@@ -173,15 +173,16 @@ impl Assignment<'_> {
             }
             let mut shown: Vec<&Operation> = vec![operation];
             shown.extend(possible.iter().map(|definition| definition.by));
-            let at = show(*revision);
             let what = match possible.is_empty() {
                 true => {
                     shown.extend(pools.iter().filter_map(|pool| changes.deleted(pool, *revision)));
-                    format!("{address} was assigned at {at} from {pools:?}, which did not exist")
+                    format!(
+                        "{address} was assigned at {revision} from {pools:?}, which did not exist"
+                    )
                 }
                 false => {
                     format!(
-                        "{address} was assigned at {at} from {pools:?}, which did not contain it or excluded it"
+                        "{address} was assigned at {revision} from {pools:?}, which did not contain it or excluded it"
                     )
                 }
             };
@@ -208,9 +209,10 @@ impl Assignment<'_> {
             }
             let identity =
                 if reserved.identity.is_empty() { "no identity" } else { reserved.identity };
-            let at = show(self.revision);
-            let what =
-                format!("{address} was assigned at {at}, although it was reserved for {identity}");
+            let what = format!(
+                "{address} was assigned at {}, although it was reserved for {identity}",
+                self.revision
+            );
             findings.push(finding("G8", what, &[reserved.by, self.operation]));
         }
         findings
@@ -223,7 +225,7 @@ fn check_not_found(operation: &Operation, changes: &Changes<'_>) -> Vec<Finding>
     else {
         return Vec::new();
     };
-    if refused.reason != "POOL_NOT_FOUND" || is_stale(&operation.call) {
+    if refused.reason != "POOL_NOT_FOUND" || operation.call.is_stale() {
         return Vec::new();
     }
     let pools: Vec<&String> = match &operation.call {

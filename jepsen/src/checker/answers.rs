@@ -91,15 +91,12 @@ impl<'a> Requests<'a> {
             epochs: BTreeMap::new(),
         };
         for operation in operations {
-            let (owner, stamp) = match &operation.call {
-                Call::Allocate { owner, stamp, .. }
-                | Call::Release { owner, stamp }
-                | Call::Abort { owner, stamp } => (owner, stamp),
-                _other => continue,
+            let Some((owner, stamp)) = operation.call.owner().zip(operation.call.stamp()) else {
+                continue;
             };
             let epochs = requests.epochs.entry(owner.node()).or_default();
             epochs.entry(stamp.epoch).or_insert(operation.began);
-            if matches!(operation.outcome, Ended::Fail(_)) {
+            if !operation.may_count() {
                 continue;
             }
             if let Call::Allocate { pod, .. } = &operation.call {
@@ -191,7 +188,7 @@ impl<'a> Requests<'a> {
             "FENCED" => {
                 let ends = self.ends.get(owner).into_iter().flatten();
                 let mut ends = ends.filter(|end| end.began < ended);
-                let fenced = ends.any(|end| stamp_of(end).is_some_and(|end| *stamp <= end));
+                let fenced = ends.any(|end| end.call.stamp().is_some_and(|end| *stamp <= end));
                 let merged = ended >= FENCES_MERGE_AFTER;
                 (fenced || merged || self.has_newer_sandbox(owner, pod, *stamp, ended), "G3")
             }
@@ -259,15 +256,6 @@ impl<'a> Requests<'a> {
             ) => *revision > since && addresses.iter().any(|freed| freed == address),
             _other => false,
         })
-    }
-}
-
-fn stamp_of(operation: &Operation) -> Option<Stamp> {
-    match &operation.call {
-        Call::Allocate { stamp, .. } | Call::Release { stamp, .. } | Call::Abort { stamp, .. } => {
-            Some(*stamp)
-        }
-        _other => None,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::revisions::{answer, finding, may_count};
+use super::revisions::finding;
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call};
 use crate::history::operation::Operation;
@@ -13,7 +13,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let mut adds = Vec::new();
     for operation in subject.operations {
         if let (Call::Allocate { owner, .. }, Some(Answer::Allocate { revision, addresses, .. })) =
-            (&operation.call, answer(operation))
+            (&operation.call, operation.answer())
         {
             adds.push((revision, operation, owner, addresses.join(", ")));
         }
@@ -50,9 +50,9 @@ pub fn check(subject: Subject<'_>) -> Verdict {
 /// Finds pods that had lost their address before their first DEL, which follows a successful ADD.
 fn ended_by_others(operations: &[Operation]) -> Vec<Finding> {
     let mut deleted = BTreeSet::new();
-    let lost = operations.iter().filter(|operation| may_count(operation)).filter_map(|operation| {
+    let lost = operations.iter().filter(|operation| operation.may_count()).filter_map(|operation| {
         let Call::Release { owner, .. } = &operation.call else { return None };
-        let had_none = matches!(answer(operation), Some(Answer::Release { addresses, .. }) if addresses.is_empty());
+        let had_none = matches!(operation.answer(), Some(Answer::Release { addresses, .. }) if addresses.is_empty());
         (deleted.insert(owner) && had_none).then(|| finding("G7", format!("{owner} lost its address before its DEL"), &[operation]))
     });
     lost.collect()

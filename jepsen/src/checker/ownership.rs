@@ -94,10 +94,7 @@ struct Ends<'a> {
 impl<'a> Ends<'a> {
     fn of(operations: &'a [Operation]) -> Ends<'a> {
         let mut ends = Ends { by_owner: BTreeMap::new(), by_pod: BTreeMap::new() };
-        for operation in operations {
-            if matches!(operation.outcome, Outcome::Fail(_)) {
-                continue;
-            }
+        for operation in operations.iter().filter(|operation| operation.may_count()) {
             match &operation.call {
                 Call::Release { owner, .. } | Call::Abort { owner, .. } => {
                     ends.by_owner.entry(owner).or_default().push(operation);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::history::call::{Call, Pool};
-use crate::history::operation::{Operation, Outcome};
+use crate::history::operation::Operation;
 
 /// The addresses of a pool whose definition never changed.
 #[derive(Clone, Debug)]
@@ -47,10 +47,7 @@ impl StablePool {
 pub(super) fn of(operations: &[Operation]) -> BTreeMap<String, StablePool> {
     let mut pools: BTreeMap<&str, Option<&Pool>> = BTreeMap::new();
     let mut reserved = false;
-    for operation in operations {
-        if matches!(operation.outcome, Outcome::Fail(_)) {
-            continue;
-        }
+    for operation in operations.iter().filter(|operation| operation.may_count()) {
         match &operation.call {
             Call::CreatePool { pool } => {
                 let known = pools.entry(&pool.name).or_insert(Some(pool));

@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::network::{Assignable, Range};
-use super::revisions::{self, Acknowledged, answer, is_stale, may_count, show};
+use super::revisions::{self, Acknowledged};
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Pool};
 use crate::history::operation::Operation;
@@ -41,12 +41,13 @@ pub fn check(subject: Subject<'_>) -> Verdict {
 
     let reads = |stale| {
         let one =
-            |operation: &&Operation| operation.call.is_read() && is_stale(&operation.call) == stale;
-        operations.iter().filter(|operation| answer(operation).is_some()).filter(one).count() as u64
+            |operation: &&Operation| operation.call.is_read() && operation.call.is_stale() == stale;
+        operations.iter().filter(|operation| operation.answer().is_some()).filter(one).count()
+            as u64
     };
     let counts = counts([("linearizable-reads", reads(false)), ("stale-reads", reads(true))]);
     let unknown = |operation: &&Operation| {
-        may_count(operation) && answer(operation).is_none() && !operation.call.is_read()
+        operation.may_count() && operation.answer().is_none() && !operation.call.is_read()
     };
     let unknown = operations.iter().filter(unknown).count();
     let more = findings.split_off(findings.len().min(FINDINGS)).len();
@@ -66,18 +67,18 @@ pub fn check(subject: Subject<'_>) -> Verdict {
 /// Finds answers with an earlier log position than an answer that was given before their call started.
 fn out_of_order(operations: &[Operation], known: &[Acknowledged]) -> Vec<Finding> {
     let late = |(operation, known): (&Operation, &Acknowledged)| {
-        let revision = answer(operation)?.revision()?;
+        let revision = operation.answer()?.revision()?;
         let before = &operations[known.by?];
         // Each write has its own position; reads may share one.
         let fine = match operation.call.is_read() {
-            true => is_stale(&operation.call) || revision >= known.revision,
+            true => operation.call.is_stale() || revision >= known.revision,
             false => revision > known.revision,
         };
         (!fine).then(|| {
-            let (name, shown) = (operation.call.name(), show(known.revision));
+            let (name, shown) = (operation.call.name(), known.revision);
             let what = format!(
                 "{name} has revision {}, although a {} with revision {shown} was answered before it started",
-                show(revision),
+                revision,
                 before.call.name(),
             );
             finding(what, &[before, operation])
@@ -95,7 +96,7 @@ fn wrong_counters(
     let mut findings = Vec::new();
     for operation in operations {
         let Call::Count { pool, .. } = &operation.call else { continue };
-        let Some(Answer::Count { revision, capacity, allocated, cooling }) = answer(operation)
+        let Some(Answer::Count { revision, capacity, allocated, cooling }) = operation.answer()
         else {
             continue;
         };
@@ -103,7 +104,7 @@ fn wrong_counters(
             continue;
         };
         let mut wrong = |what: String| {
-            let what = format!("pool {pool} at {}: {what}", show(*revision));
+            let what = format!("pool {pool} at {revision}: {what}");
             findings.push(finding(what, &[operation]));
         };
         if let Some((least, most)) = holdings.owned(*network, *revision)
@@ -147,12 +148,12 @@ impl<'a> Pools<'a> {
             no_cool_down: true,
             undefined: None,
         };
-        for operation in operations.iter().filter(|operation| may_count(operation)) {
+        for operation in operations.iter().filter(|operation| operation.may_count()) {
             if let Call::CreatePool { pool } | Call::UpdatePool { pool } = &operation.call {
                 pools.define(pool);
             }
         }
-        for operation in operations.iter().filter(|operation| answer(operation).is_some()) {
+        for operation in operations.iter().filter(|operation| operation.answer().is_some()) {
             let named: Vec<&str> = match &operation.call {
                 Call::Allocate { slots, .. } => {
                     slots.iter().flatten().map(String::as_str).collect()

@@ -2,9 +2,9 @@
 //! operation began, because everything that is answered, even to a stale read, is committed by then.
 
 use super::Finding;
-use crate::history::call::{Answer, Call, Revision};
+use crate::history::call::Revision;
 use crate::history::event::Nanos;
-use crate::history::operation::{Operation, Outcome};
+use crate::history::operation::Operation;
 
 /// Position before the first log entry.
 pub(super) const BEGINNING: Revision = Revision { index: 0, position: 0 };
@@ -21,7 +21,7 @@ pub(super) struct Acknowledged {
 /// One entry per operation, in the same order (which must be that of their start times).
 pub(super) fn acknowledged_before(operations: &[Operation]) -> Vec<Acknowledged> {
     let answered = |(at, operation): (usize, &Operation)| {
-        let revision = answer(operation)?.revision()?;
+        let revision = operation.answer()?.revision()?;
         Some((operation.ended?, Acknowledged { revision, by: Some(at) }))
     };
     let mut answers: Vec<(Nanos, Acknowledged)> =
@@ -40,29 +40,6 @@ pub(super) fn acknowledged_before(operations: &[Operation]) -> Vec<Acknowledged>
     operations.iter().map(known).collect()
 }
 
-/// The answer to a successful operation.
-pub(super) fn answer(operation: &Operation) -> Option<&Answer> {
-    match &operation.outcome {
-        Outcome::Ok(answer) => Some(answer),
-        Outcome::Fail(_) | Outcome::Unknown(_) => None,
-    }
-}
-
-/// Whether an operation may have had an effect, or may still have one.
-pub(super) fn may_count(operation: &Operation) -> bool {
-    !matches!(operation.outcome, Outcome::Fail(_))
-}
-
-/// Whether a call explicitly allowed a stale answer.
-pub(super) fn is_stale(call: &Call) -> bool {
-    match call {
-        Call::List { read, .. } | Call::Count { read, .. } | Call::Reservations { read } => {
-            read.stale
-        }
-        _ => false,
-    }
-}
-
 /// A finding with the operations that prove it (at least one).
 pub(super) fn finding(guarantee: &str, what: String, operations: &[&Operation]) -> Finding {
     let mut indices: Vec<u64> = operations.iter().map(|operation| operation.index).collect();
@@ -72,9 +49,4 @@ pub(super) fn finding(guarantee: &str, what: String, operations: &[&Operation]) 
     let ended = operations.iter().filter_map(|operation| operation.ended).max();
     let window = (began, ended.unwrap_or(began));
     Finding { guarantee: guarantee.to_owned(), what, operations: indices, window }
-}
-
-/// Formats a log position for a finding.
-pub(super) fn show(revision: Revision) -> String {
-    format!("{}.{}", revision.index, revision.position)
 }

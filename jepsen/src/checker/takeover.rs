@@ -12,7 +12,7 @@ mod tests;
 use std::time::Duration;
 
 use self::facts::{Facts, Sandbox, end_of};
-use super::revisions::{answer, finding};
+use super::revisions::finding;
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::Answer;
 use crate::history::operation::Operation;
@@ -41,7 +41,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     }
     let (mut surveys, mut kept, mut restored) = (Vec::new(), 0, 0);
     for survey in subject.operations {
-        let Some(Answer::Survey { recovering: false, addresses, of_guests }) = answer(survey)
+        let Some(Answer::Survey { recovering: false, addresses, of_guests }) = survey.answer()
         else {
             continue;
         };
@@ -65,7 +65,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         }
     }
     findings.truncate(FINDINGS);
-    let done = |job| facts.jobs(job).filter(|(_, one)| answer(one).is_some()).count() as u64;
+    let done = |job| facts.jobs(job).filter(|(_, one)| one.answer().is_some()).count() as u64;
     let counts = counts([
         ("sandboxes", facts.sandboxes.len() as u64),
         ("takeovers", done(Job::Takeover)),
@@ -79,7 +79,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let mut moves = facts.jobs(Job::Takeover).chain(facts.jobs(Job::WayBack));
     let gap = if done(Job::Takeover) == 0 {
         Some("no takeover completed")
-    } else if moves.any(|(_, one)| answer(one).is_none()) {
+    } else if moves.any(|(_, one)| one.answer().is_none()) {
         Some("the last takeover or way back did not complete; see logs/quoratectl.log")
     } else {
         (known == 0).then_some("no survey had to show an address from whereabouts")

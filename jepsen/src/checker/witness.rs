@@ -58,10 +58,8 @@ fn duplicate_positions(placed: &[Placed<'_>]) -> Vec<Finding> {
     let pairs = writes.windows(2).filter(|pair| pair[0].revision == pair[1].revision);
     pairs
         .map(|pair| {
-            let what = format!(
-                "two writes were acknowledged with the same revision {}",
-                show(pair[0].revision)
-            );
+            let what =
+                format!("two writes were acknowledged with the same revision {}", pair[0].revision);
             finding("G9", what, &[pair[0].call, pair[1].call])
         })
         .collect()
@@ -98,8 +96,7 @@ fn report_order(findings: &mut Vec<Finding>, earlier: &Placed<'_>, later: &Place
     };
     let what = format!(
         "a call that started after the answer with revision {} is {relation} it in the log, at {}",
-        show(earlier.revision),
-        show(later.revision)
+        earlier.revision, later.revision
     );
     findings.push(finding("G8", what, &[earlier.call, later.call]));
 }
@@ -131,8 +128,4 @@ fn finding(guarantee: &str, what: String, shown: &[&DecidedCall]) -> Finding {
     operations.sort_unstable();
     operations.dedup();
     Finding { guarantee: guarantee.to_owned(), what, operations, window: (began, ended) }
-}
-
-fn show(revision: Revision) -> String {
-    format!("{}.{}", revision.index, revision.position)
 }

@@ -83,6 +83,12 @@ pub struct Revision {
     pub position: u32,
 }
 
+impl fmt::Display for Revision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.index, self.position)
+    }
+}
+
 /// The consistency of a read, and the replica that it is sent to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Read {
@@ -321,9 +327,44 @@ impl Call {
         }
     }
 
+    /// The owner of an ADD, a DEL or an abort.
+    pub fn owner(&self) -> Option<&Owner> {
+        match self {
+            Call::Allocate { owner, .. }
+            | Call::Release { owner, .. }
+            | Call::Abort { owner, .. } => Some(owner),
+            _ => None,
+        }
+    }
+
+    /// The stamp of an ADD, a DEL or an abort.
+    pub fn stamp(&self) -> Option<Stamp> {
+        match self {
+            Call::Allocate { stamp, .. }
+            | Call::Release { stamp, .. }
+            | Call::Abort { stamp, .. } => Some(*stamp),
+            _ => None,
+        }
+    }
+
+    /// The consistency and the replica of a read.
+    pub fn read(&self) -> Option<&Read> {
+        match self {
+            Call::List { read, .. } | Call::Count { read, .. } | Call::Reservations { read } => {
+                Some(read)
+            }
+            _ => None,
+        }
+    }
+
     /// Whether it changes nothing.
     pub fn is_read(&self) -> bool {
-        matches!(self, Call::List { .. } | Call::Count { .. } | Call::Reservations { .. })
+        self.read().is_some()
+    }
+
+    /// Whether it is a read that accepts a stale answer.
+    pub fn is_stale(&self) -> bool {
+        self.read().is_some_and(|read| read.stale)
     }
 }
 

@@ -27,6 +27,21 @@ pub struct Operation {
     pub outcome: Outcome,
 }
 
+impl Operation {
+    /// The answer, if the call succeeded.
+    pub fn answer(&self) -> Option<&Answer> {
+        match &self.outcome {
+            Outcome::Ok(answer) => Some(answer),
+            Outcome::Fail(_) | Outcome::Unknown(_) => None,
+        }
+    }
+
+    /// Whether it may have had an effect, or may still have one.
+    pub fn may_count(&self) -> bool {
+        !matches!(self.outcome, Outcome::Fail(_))
+    }
+}
+
 /// How a call ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {

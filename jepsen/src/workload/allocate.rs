@@ -10,7 +10,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::attachment::{Attachment, Clock, State, owner_of};
+use super::attachment::{Attachment, Clock, State};
 use super::{Generator, Setting, Workload, pools};
 use crate::checker;
 use crate::client::drive;
@@ -130,7 +130,7 @@ impl Generator for Node {
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
         for (_, attachment) in &mut self.attachments {
-            if owner_of(call) == Some(attachment.owner()) {
+            if call.owner() == Some(attachment.owner()) {
                 attachment.learn(call, outcome);
             }
         }
@@ -177,7 +177,6 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::workload::attachment::stamp_of;
     use crate::workload::test_answers::{allocated, freed, refused, unknown};
 
     /// Possible answer of a cluster. One in five answers is lost.
@@ -214,7 +213,7 @@ mod tests {
     fn stamps_grow_unless_a_call_is_repeated_or_late() {
         let (mut made, mut highest, mut late) = (BTreeSet::new(), 0, 0);
         for (call, _) in play(3, 2_000) {
-            let Some(stamp) = stamp_of(&call) else { continue };
+            let Some(stamp) = call.stamp() else { continue };
             if stamp.at > highest {
                 highest = stamp.at;
             } else if matches!(call, Call::Allocate { .. }) {
@@ -241,14 +240,12 @@ mod tests {
             let outcome = answer(&call, &mut answers);
             let free = before
                 .iter()
-                .any(|(_, a)| Some(a.owner()) == owner_of(&call) && *a.state() == State::Free);
+                .any(|(_, a)| Some(a.owner()) == call.owner() && *a.state() == State::Free);
             let is_old =
                 |stamp: Stamp| stamp < Stamp { epoch: 1, at: node.clock.clone().now().at - 1 };
-            if free && matches!(call, Call::Allocate { .. }) && stamp_of(&call).is_some_and(is_old)
-            {
-                let covers = |end: &Call| {
-                    owner_of(end) == owner_of(&call) && stamp_of(end) >= stamp_of(&call)
-                };
+            if free && matches!(call, Call::Allocate { .. }) && call.stamp().is_some_and(is_old) {
+                let covers =
+                    |end: &Call| end.owner() == call.owner() && end.stamp() >= call.stamp();
                 assert!(ended.iter().any(covers), "{call:?} is not late");
                 late += 1;
             }

@@ -62,11 +62,6 @@ impl Attachment {
         &self.owner
     }
 
-    /// Pools to choose from, for each address that it asks for.
-    pub fn slots(&self) -> &[Vec<String>] {
-        &self.slots
-    }
-
     /// Its state.
     pub fn state(&self) -> &State {
         &self.state
@@ -84,7 +79,7 @@ impl Attachment {
 
     /// The latest stamp of an ADD that succeeded or may have.
     pub fn latest(&self) -> Option<Stamp> {
-        self.last_add.as_ref().and_then(stamp_of)
+        self.last_add.as_ref().and_then(Call::stamp)
     }
 
     /// An ADD with this stamp. Asks for specific addresses if `requested` is not empty.
@@ -201,26 +196,6 @@ impl Attachment {
                 }
             }
         }
-    }
-}
-
-/// The stamp of a call, if it has one.
-pub fn stamp_of(call: &Call) -> Option<Stamp> {
-    match call {
-        Call::Allocate { stamp, .. } | Call::Release { stamp, .. } | Call::Abort { stamp, .. } => {
-            Some(*stamp)
-        }
-        _ => None,
-    }
-}
-
-/// The owner of a call, if it has one.
-pub fn owner_of(call: &Call) -> Option<&Owner> {
-    match call {
-        Call::Allocate { owner, .. } | Call::Release { owner, .. } | Call::Abort { owner, .. } => {
-            Some(owner)
-        }
-        _ => None,
     }
 }
 

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::attachment::{Attachment, Clock, State, owner_of};
+use super::attachment::{Attachment, Clock, State};
 use super::{Generator, Setting, Workload, pools};
 use crate::checker;
 use crate::client::drive;
@@ -132,7 +132,7 @@ impl Generator for Requester {
     }
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
-        if owner_of(call) == Some(self.attachment.owner()) {
+        if call.owner() == Some(self.attachment.owner()) {
             self.attachment.learn(call, outcome);
         }
     }
@@ -143,7 +143,6 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::workload::attachment::stamp_of;
     use crate::workload::test_answers::{allocated, freed, refused, unknown};
 
     #[test]
@@ -152,8 +151,8 @@ mod tests {
         let first = requester.next(&mut rng).unwrap();
         requester.learn(&first, &refused(&first, "POOL_EXHAUSTED"));
         let second = requester.next(&mut rng).unwrap();
-        assert_eq!(owner_of(&first), owner_of(&second));
-        assert!(stamp_of(&first) < stamp_of(&second));
+        assert_eq!(first.owner(), second.owner());
+        assert!(first.stamp() < second.stamp());
         requester.learn(&second, &unknown());
         assert_eq!(requester.next(&mut rng), Some(second.clone()));
         requester.learn(&second, &allocated("10.3.0.1"));
@@ -166,7 +165,7 @@ mod tests {
         assert_eq!(requester.next(&mut rng), Some(release.clone()));
         requester.learn(&release, &freed(&release, &["10.3.0.1"]));
         let next = requester.next(&mut rng).unwrap();
-        assert_ne!(owner_of(&next), owner_of(&first));
+        assert_ne!(next.owner(), first.owner());
     }
 
     #[test]

@@ -10,7 +10,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::attachment::{Attachment, Clock, State, owner_of};
+use super::attachment::{Attachment, Clock, State};
 use super::{Generator, Setting, Workload, pools};
 use crate::checker;
 use crate::client::drive;
@@ -111,7 +111,7 @@ impl Generator for Writer {
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
         for attachment in &mut self.attachments {
-            if owner_of(call) == Some(attachment.owner()) {
+            if call.owner() == Some(attachment.owner()) {
                 attachment.learn(call, outcome);
             }
         }
@@ -177,7 +177,7 @@ mod tests {
         let names: BTreeSet<_> = calls(0).iter().map(Call::name).collect();
         assert_eq!(names, BTreeSet::from(["abort", "allocate", "release"]));
         let owners = |number| -> BTreeSet<Owner> {
-            calls(number).iter().filter_map(owner_of).cloned().collect()
+            calls(number).iter().filter_map(Call::owner).cloned().collect()
         };
         assert_eq!(owners(0).len(), ATTACHMENTS);
         assert!(owners(0).is_disjoint(&owners(1)));

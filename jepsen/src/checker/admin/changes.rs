@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::Finding;
 use super::super::network::Range;
-use super::super::revisions::{Acknowledged, answer, finding, may_count, show};
+use super::super::revisions::{Acknowledged, finding};
 use crate::history::call::{Answer, Call, Pool, Revision};
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
@@ -83,8 +83,8 @@ pub(super) struct Changes<'a> {
 impl<'a> Changes<'a> {
     pub(super) fn of(operations: &'a [Operation], known: &[Acknowledged]) -> Changes<'a> {
         let mut all = Changes { pools: BTreeMap::new(), reservations: BTreeMap::new() };
-        for (by, known) in operations.iter().zip(known).filter(|(by, _)| may_count(by)) {
-            let position = match answer(by).and_then(Answer::revision) {
+        for (by, known) in operations.iter().zip(known).filter(|(by, _)| by.may_count()) {
+            let position = match by.answer().and_then(Answer::revision) {
                 Some(revision) => Position::At(revision),
                 None => Position::After(known.revision),
             };
@@ -212,8 +212,8 @@ impl<'a> Changes<'a> {
                 (None, None) => None,
             };
             if let Some(by) = wrong {
-                let at = show(revision);
-                let what = format!("{first} to {last} is listed at {at} as reserved for {shown:?}");
+                let what =
+                    format!("{first} to {last} is listed at {revision} as reserved for {shown:?}");
                 let operations: Vec<_> = by.into_iter().chain([list]).collect();
                 findings.push(finding("G8", what, &operations));
             }

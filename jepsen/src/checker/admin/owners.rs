@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::Finding;
 use super::super::network::Range;
-use super::super::revisions::{Acknowledged, answer, finding, may_count, show};
+use super::super::revisions::{Acknowledged, finding};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;
@@ -67,8 +67,8 @@ impl<'a> Owners<'a> {
             Owners { holdings: Vec::new(), pools: BTreeMap::new(), pods: BTreeMap::new() };
         let mut ends: BTreeMap<&Owner, Vec<End>> = BTreeMap::new();
         let mut adds: BTreeMap<&str, Vec<(&Owner, End)>> = BTreeMap::new();
-        for (by, known) in operations.iter().zip(known).filter(|(by, _)| may_count(by)) {
-            let position = answer(by).and_then(Answer::revision);
+        for (by, known) in operations.iter().zip(known).filter(|(by, _)| by.may_count()) {
+            let position = by.answer().and_then(Answer::revision);
             let (exact, position) = (position.is_some(), position.unwrap_or(known.revision));
             match &by.call {
                 Call::Allocate { owner, slots, pod, stamp, .. } => {
@@ -88,7 +88,7 @@ impl<'a> Owners<'a> {
         }
         for by in operations {
             let Call::Allocate { owner, pod, stamp, .. } = &by.call else { continue };
-            let Some(Answer::Allocate { revision: from, addresses, .. }) = answer(by) else {
+            let Some(Answer::Allocate { revision: from, addresses, .. }) = by.answer() else {
                 continue;
             };
             let own = ends.get(owner).into_iter().flatten().copied();
@@ -120,9 +120,7 @@ impl<'a> Owners<'a> {
         };
         let what = format!(
             "{owner} has had {:?} since {}, but was assigned {addresses:?} at {}",
-            holding.addresses,
-            show(holding.from),
-            show(revision),
+            holding.addresses, holding.from, revision,
         );
         vec![finding(if fresh { "G7" } else { "G3" }, what, &[holding.by, add])]
     }
@@ -143,9 +141,7 @@ impl<'a> Owners<'a> {
         };
         let what = format!(
             "pool {pool} was deleted at {}, while {} had {:?} of it",
-            show(revision),
-            holding.owner,
-            holding.addresses,
+            revision, holding.owner, holding.addresses,
         );
         vec![finding("G7", what, &[holding.by, delete])]
     }
@@ -172,8 +168,8 @@ impl<'a> Owners<'a> {
             let what = format!(
                 "{} has had {address} since {} and did not release it, but at {} it belongs to {:?}",
                 holding.owner,
-                show(holding.from),
-                show(revision),
+                holding.from,
+                revision,
                 listed.get(address),
             );
             findings.push(finding("G7", what, &[holding.by, list]));

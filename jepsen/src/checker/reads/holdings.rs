@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::Finding;
 use super::super::network::Range;
-use super::super::revisions::{Acknowledged, BEGINNING, answer, finding, may_count, show};
+use super::super::revisions::{Acknowledged, BEGINNING, finding};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;
@@ -78,14 +78,14 @@ impl<'a> Holdings<'a> {
         networks: &BTreeMap<&str, BTreeSet<Range>>,
     ) -> Holdings<'a> {
         let mut all = Holdings { holdings: vec![], by_owner: BTreeMap::new(), findings: vec![] };
-        for operation in operations.iter().filter(|operation| may_count(operation)) {
+        for operation in operations.iter().filter(|operation| operation.may_count()) {
             all.add_owner(operation, networks);
         }
-        for (operation, known) in operations.iter().zip(known).filter(|(o, _)| may_count(o)) {
+        for (operation, known) in operations.iter().zip(known).filter(|(o, _)| o.may_count()) {
             all.add_write(operation, known.revision);
         }
         let with_revision = |(at, operation): (usize, &Operation)| {
-            let revision = answer(operation)?.revision()?;
+            let revision = operation.answer()?.revision()?;
             Some((revision, operation.call.is_read(), at))
         };
         let mut order: Vec<_> = operations.iter().enumerate().filter_map(with_revision).collect();
@@ -134,14 +134,11 @@ impl<'a> Holdings<'a> {
 
     /// Registers a write of an owner, also if its outcome is unknown.
     fn add_write(&mut self, operation: &Operation, after: Revision) {
-        let (owner, stamp) = match &operation.call {
-            Call::Allocate { owner, stamp, .. }
-            | Call::Release { owner, stamp }
-            | Call::Abort { owner, stamp } => (owner, *stamp),
-            _ => return,
+        let Some((owner, stamp)) = operation.call.owner().zip(operation.call.stamp()) else {
+            return;
         };
         let is_add = matches!(operation.call, Call::Allocate { .. });
-        let position = answer(operation).and_then(Answer::revision);
+        let position = operation.answer().and_then(Answer::revision);
         for at in self.by_owner.get(owner).into_iter().flatten() {
             let holding = &mut self.holdings[*at];
             if is_add {
@@ -165,7 +162,7 @@ impl<'a> Holdings<'a> {
         by: usize,
         networks: &BTreeMap<&str, BTreeSet<Range>>,
     ) {
-        match (&operations[by].call, answer(&operations[by])) {
+        match (&operations[by].call, operations[by].answer()) {
             (Call::List { pool, .. }, Some(Answer::List { revision, owners })) => {
                 let network = networks.get(pool.as_str()).and_then(BTreeSet::first);
                 if let Some(network) = network {
@@ -266,9 +263,8 @@ impl<'a> Holdings<'a> {
             let own = self.by_owner.get(owner).into_iter().flatten();
             let asked = own.into_iter().any(|at| self.holdings[*at].network.contains(address));
             if !asked || !network.contains(address) {
-                let at = show(revision);
                 let what = format!(
-                    "at {at} {address} is listed as belonging to {owner}, which never asked for an address of this network"
+                    "at {revision} {address} is listed as belonging to {owner}, which never asked for an address of this network"
                 );
                 self.findings.push(finding("G8", what, &[&operations[by]]));
             }
@@ -334,11 +330,7 @@ impl<'a> Holding<'a> {
             let written = shown.iter().all(|operation| !operation.call.is_read());
             let what = format!(
                 "{} had {:?} at {} and {:?} at {}, but no write can have changed that in between",
-                self.owner,
-                last.holds,
-                show(last.at.0),
-                holds,
-                show(at.0),
+                self.owner, last.holds, last.at.0, holds, at.0,
             );
             finding(if written { "G9" } else { "G8" }, what, &shown)
         });

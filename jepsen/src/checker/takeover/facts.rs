@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use super::{LOST_TIME, OLD_VOLUMES, RESTORE};
 use crate::checker::Subject;
-use crate::checker::revisions::answer;
 use crate::history::call::{Answer, Call, Owner};
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
@@ -72,7 +71,7 @@ impl<'a> Facts<'a> {
         let mut stops: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for operation in subject.operations {
             let Call::Site(act) = &operation.call else { continue };
-            match (act, answer(operation)) {
+            match (act, operation.answer()) {
                 (Act::Start { owner, plugin }, Some(Answer::Plugin { addresses })) => {
                     facts.sandboxes.extend(addresses.iter().map(|address| Sandbox {
                         owner,
@@ -256,7 +255,7 @@ impl<'a> Facts<'a> {
             return false;
         }
         let is_served_since = |time| !self.has_begun(Job::WayBack, network, time, end);
-        let is_over = |one: &Operation| answer(one).is_some() && end_of(one) < survey.began;
+        let is_over = |one: &Operation| one.answer().is_some() && end_of(one) < survey.began;
         (is_served_since(0) && self.is_protected(sandbox, survey))
             || self.takeovers_of(sandbox, survey).any(|it| is_over(it) && is_served_since(it.began))
     }

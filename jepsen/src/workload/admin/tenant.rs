@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
 use super::super::Generator;
-use super::super::attachment::{Attachment, Clock, State, owner_of};
+use super::super::attachment::{Attachment, Clock, State};
 use super::{NETWORKS, SPANNING, name, pod};
 use crate::history::call::{Call, Owner, Read};
 use crate::history::operation::Outcome;
@@ -144,7 +144,7 @@ impl Generator for Tenant {
     }
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
-        let Some(owner) = owner_of(call) else { return };
+        let Some(owner) = call.owner() else { return };
         let Some(at) = self.members.iter().position(|m| m.attachment.owner() == owner) else {
             return;
         };

@@ -10,7 +10,7 @@ use super::pod::Pod;
 use crate::history::call::Call;
 use crate::history::operation::Outcome;
 use crate::workload::Generator;
-use crate::workload::attachment::{Attachment, Clock, State, owner_of, stamp_of};
+use crate::workload::attachment::{Attachment, Clock, State};
 
 /// Number of deleted sandboxes that a node remembers.
 const REMEMBERED: usize = 8;
@@ -137,7 +137,7 @@ impl Generator for Node {
     }
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
-        let (Some(owner), Some(stamp)) = (owner_of(call), stamp_of(call)) else { return };
+        let (Some(owner), Some(stamp)) = (call.owner(), call.stamp()) else { return };
         let was_added = matches!((call, outcome), (Call::Allocate { .. }, Outcome::Ok(_)));
         for pod in &mut self.pods {
             let Some(sandbox) = pod.sandbox_mut(owner) else { continue };
@@ -251,7 +251,7 @@ mod tests {
         let forgotten: Vec<_> = cluster.held.keys().filter(|o| !known.contains(o)).collect();
         assert!(forgotten.is_empty(), "{forgotten:?}");
         assert!(!node.pods.is_empty() && node.pods.len() <= 8);
-        let owners: BTreeSet<_> = calls.iter().filter_map(owner_of).collect();
+        let owners: BTreeSet<_> = calls.iter().filter_map(Call::owner).collect();
         assert!(owners.len() > 200, "{}", owners.len());
     }
 
