@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::facts::final_listings;
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
-use crate::history::listing::Listing;
 use crate::history::operation::{Operation, Outcome as Ended};
 
 /// Maximum number of calls with unknown outcome that the note lists.
@@ -81,27 +81,13 @@ struct Listed<'a> {
 }
 
 impl<'a> Listed<'a> {
-    /// The last listing of each pool, if it started after all writes were over.
     fn of(operations: &'a [Operation]) -> Listed<'a> {
-        let writes = operations.iter().filter(|operation| !operation.call.is_read());
-        let last_write = writes.map(|write| write.ended.unwrap_or(write.began)).max().unwrap_or(0);
-        let mut last: BTreeMap<&str, (&Operation, &Listing)> = BTreeMap::new();
-        for operation in operations {
-            if let (Call::List { pool, read }, Ended::Ok(Answer::List { owners, .. })) =
-                (&operation.call, &operation.outcome)
-                && !read.stale
-                && operation.began >= last_write
-            {
-                last.insert(pool, (operation, owners));
-            }
-        }
         let mut listed = Listed::default();
-        for (pool, (operation, owners)) in last {
+        for (pool, operation) in final_listings(operations) {
+            let Some(Answer::List { revision, owners }) = operation.answer() else { continue };
             listed.pools.insert(pool);
             listed.operations.push(operation);
-            if let Ended::Ok(answer) = &operation.outcome {
-                listed.revisions.extend(answer.revision());
-            }
+            listed.revisions.insert(*revision);
             for (address, owner) in owners.iter() {
                 listed.owners.entry(owner).or_default().insert(address);
             }
@@ -266,14 +252,9 @@ fn lost_pools(operations: &[Operation]) -> Vec<Finding> {
         let before = |made: &&&Operation| made.ended.is_some_and(|ended| ended < operation.began);
         let Some(making) = made.get(pool).filter(before).copied() else { continue };
         made.remove(pool);
-        findings.push(Finding {
-            guarantee: "G9".to_owned(),
-            what: format!(
-                "pool {pool} was created and not deleted, but a later call did not find it"
-            ),
-            operations: vec![making.index, operation.index],
-            window: (making.began, operation.ended.unwrap_or(operation.began)),
-        });
+        let what =
+            format!("pool {pool} was created and not deleted, but a later call did not find it");
+        findings.push(Finding::of("G9", what, &[making, operation]));
     }
     findings
 }
@@ -293,14 +274,7 @@ fn still_listed(owner: &Owner, account: &Account<'_>, listed: &Listed<'_>) -> Op
 
 fn finding(guarantee: &str, what: String, shown: &[&Operation], listed: &Listed<'_>) -> Finding {
     let all: Vec<&Operation> = shown.iter().copied().chain(listed.operations.clone()).collect();
-    let began = all.iter().map(|operation| operation.began).min().unwrap_or(0);
-    let ended = all.iter().filter_map(|operation| operation.ended).max().unwrap_or(began);
-    Finding {
-        guarantee: guarantee.to_owned(),
-        what,
-        operations: all.iter().map(|operation| operation.index).collect(),
-        window: (began, ended),
-    }
+    Finding::of(guarantee, what, &all)
 }
 
 /// Whether the final state of the owner looks as if the call took effect. Unset for calls without an owner.

@@ -18,8 +18,7 @@
 //! [`crate::client`]).
 
 use super::network::Assignable;
-use super::revisions::{self, finding};
-use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
+use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts, revisions};
 use crate::history::call::{Answer, Call, Revision};
 use crate::history::operation::{self, Operation};
 
@@ -116,7 +115,7 @@ fn check_exists(operation: &Operation, pool: &str, possible: Vec<Definition<'_>>
         return Vec::new();
     }
     let name = operation.call.name();
-    vec![finding(
+    vec![Finding::of(
         "G8",
         format!("{name} succeeded on pool {pool}, which did not exist at that time"),
         &[operation],
@@ -141,7 +140,7 @@ fn check_capacity(
     let what = format!(
         "the answer says that pool {pool} has a capacity of {capacity}, but none of its definitions does"
     );
-    vec![finding("G8", what, &shown)]
+    vec![Finding::of("G8", what, &shown)]
 }
 
 /// A new allocation.
@@ -159,7 +158,7 @@ impl Assignment<'_> {
         let Assignment { operation, slots, addresses, revision, .. } = self;
         if slots.len() != addresses.len() {
             let what = format!("{} slots were assigned {addresses:?}", slots.len());
-            return vec![finding("G4", what, &[operation])];
+            return vec![Finding::of("G4", what, &[operation])];
         }
         let mut findings = Vec::new();
         for (pools, address) in slots.iter().zip(*addresses) {
@@ -186,7 +185,7 @@ impl Assignment<'_> {
                     )
                 }
             };
-            findings.push(finding("G8", what, &shown));
+            findings.push(Finding::of("G8", what, &shown));
         }
         findings
     }
@@ -213,7 +212,7 @@ impl Assignment<'_> {
                 "{address} was assigned at {}, although it was reserved for {identity}",
                 self.revision
             );
-            findings.push(finding("G8", what, &[reserved.by, self.operation]));
+            findings.push(Finding::of("G8", what, &[reserved.by, self.operation]));
         }
         findings
     }
@@ -240,5 +239,5 @@ fn check_not_found(operation: &Operation, changes: &Changes<'_>) -> Vec<Finding>
     let Some(mut shown) = made.collect::<Option<Vec<&Operation>>>() else { return Vec::new() };
     shown.push(operation);
     let what = format!("{pools:?} was created and not deleted, but is not found");
-    vec![finding("G9", what, &shown)]
+    vec![Finding::of("G9", what, &shown)]
 }

@@ -8,13 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::pools::{self, StablePool};
-use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts, free_addresses, revisions};
+use super::{
+    FENCES_MERGE_AFTER, FINDINGS, Finding, Outcome, Subject, Verdict, counts, free_addresses,
+};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome as Ended};
-
-/// After this time, the service may have merged fences of single owners into one of their node.
-const FENCES_MERGE_AFTER: Nanos = 600_000_000_000;
 
 /// Checks ADDs, refusals of ADDs, and listings.
 pub fn check(subject: Subject<'_>) -> Verdict {
@@ -32,7 +31,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
                 match requests.check_refusal(operation, &why.reason) {
                     Refusal::Explained => {}
                     Refusal::Unexplained(guarantee, what) => {
-                        findings.push(revisions::finding(guarantee, what, &[operation]));
+                        findings.push(Finding::of(guarantee, what, &[operation]));
                     }
                     Refusal::Unknown => {
                         unchecked.insert(&why.reason);
@@ -126,13 +125,13 @@ impl<'a> Requests<'a> {
                 "{owner} asked for {} addresses and was assigned {addresses:?}",
                 slots.len()
             );
-            findings.push(revisions::finding("G4", what, &[operation]));
+            findings.push(Finding::of("G4", what, &[operation]));
         }
         for (slot, address) in slots.iter().zip(addresses) {
             if !self.may_be_in(slot, address) {
                 let what =
                     format!("{address} was assigned for {slot:?}, but is in none of these pools");
-                findings.push(revisions::finding("pool", what, &[operation]));
+                findings.push(Finding::of("pool", what, &[operation]));
             }
         }
         // Existing allocations, also those taken over from another sandbox, keep their addresses.
@@ -141,7 +140,7 @@ impl<'a> Requests<'a> {
         let got: Vec<Option<IpAddr>> = addresses.iter().map(parsed).collect();
         if must_match && !requested.iter().all(|address| got.contains(&parsed(address))) {
             let what = format!("{owner} asked for {requested:?} and was assigned {addresses:?}");
-            findings.push(revisions::finding("requested", what, &[operation]));
+            findings.push(Finding::of("requested", what, &[operation]));
         }
         findings
     }
@@ -164,13 +163,13 @@ impl<'a> Requests<'a> {
         for (address, owner) in owners.iter() {
             if !self.may_be_in(std::slice::from_ref(pool), address) {
                 let what = format!("{address} is listed in pool {pool}, but is not in its range");
-                findings.push(revisions::finding("pool", what, &[operation]));
+                findings.push(Finding::of("pool", what, &[operation]));
             }
             let mut adds = self.adds.get(owner).into_iter().flatten();
             if !adds.any(|add| add.began < ended) {
                 let what =
                     format!("{address} is listed as belonging to {owner}, which never sent an ADD");
-                findings.push(revisions::finding("G2", what, &[operation]));
+                findings.push(Finding::of("G2", what, &[operation]));
             }
         }
         findings
@@ -260,5 +259,4 @@ impl<'a> Requests<'a> {
 }
 
 #[cfg(test)]
-#[path = "answers/tests.rs"]
 mod tests;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::pools::{self, StablePool};
-use super::{FINDINGS, Finding, Outcome, Subject, Verdict};
+use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner};
 use crate::history::event::Nanos;
 use crate::history::listing;
@@ -53,12 +53,12 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     findings.extend(unknown_owners(operations, &listings));
     findings.truncate(FINDINGS);
     let count = |verb| plugin(operations, verb).count() as u64;
-    let counts = BTreeMap::from([
-        ("adds".to_owned(), count("ADD")),
-        ("dels".to_owned(), count("DEL")),
-        ("pods that ran".to_owned(), lifetimes.len() as u64),
-        ("listings".to_owned(), listings.len() as u64),
-        ("pods in listings".to_owned(), comparisons),
+    let counts = counts([
+        ("adds", count("ADD")),
+        ("dels", count("DEL")),
+        ("pods that ran", lifetimes.len() as u64),
+        ("listings", listings.len() as u64),
+        ("pods in listings", comparisons),
     ]);
     let mut verdict = Verdict::of("deployment", findings, counts);
     if verdict.outcome == Outcome::Valid
@@ -89,25 +89,17 @@ fn unproven(subject: &Subject<'_>, ran: usize, comparisons: u64) -> Option<&'sta
 
 /// A successful listing.
 struct Listing<'a> {
-    index: u64,
-    began: Nanos,
+    operation: &'a Operation,
     ended: Nanos,
     owners: &'a listing::Listing,
 }
 
 fn listings(operations: &[Operation]) -> Vec<Listing<'_>> {
-    let listing =
-        |operation: &'_ Operation| Some((operation.index, operation.began, operation.ended?));
-    operations
-        .iter()
-        .filter_map(|operation| match &operation.outcome {
-            operation::Outcome::Ok(Answer::List { owners, .. }) => {
-                let (index, began, ended) = listing(operation)?;
-                Some(Listing { index, began, ended, owners })
-            }
-            _ => None,
-        })
-        .collect()
+    let listings = operations.iter().filter_map(|operation| {
+        let Answer::List { owners, .. } = operation.answer()? else { return None };
+        Some(Listing { operation, ended: operation.ended?, owners })
+    });
+    listings.collect()
 }
 
 /// Finds pods whose address a listing does not show as theirs. Also returns how many pods were looked up in
@@ -118,7 +110,7 @@ fn not_listed(lifetimes: &[Lifetime<'_>], listings: &[Listing<'_>]) -> (Vec<Find
     for lifetime in lifetimes {
         let Call::Plugin { owner, .. } = &lifetime.add.call else { continue };
         let within = |listing: &&Listing<'_>| {
-            lifetime.from < listing.began && listing.ended < lifetime.until
+            lifetime.from < listing.operation.began && listing.ended < lifetime.until
         };
         let mut confirmed = false;
         for listing in listings.iter().filter(within) {
@@ -133,12 +125,10 @@ fn not_listed(lifetimes: &[Lifetime<'_>], listings: &[Listing<'_>]) -> (Vec<Find
                 Some(other) => format!("as belonging to {other}"),
             };
             let guarantee = if confirmed { "G7" } else { "G2" };
-            findings.push(Finding {
-                guarantee: guarantee.to_owned(),
-                what: format!("{owner} was assigned {address}, but a listing while it ran shows the address {listed}"),
-                operations: vec![lifetime.add.index, listing.index],
-                window: (lifetime.add.began, listing.ended),
-            });
+            let what = format!(
+                "{owner} was assigned {address}, but a listing while it ran shows the address {listed}"
+            );
+            findings.push(Finding::of(guarantee, what, &[lifetime.add, listing.operation]));
             break;
         }
     }
@@ -163,11 +153,9 @@ fn duplicate((address, one, other): (&str, Lifetime<'_>, Lifetime<'_>)) -> Findi
 }
 
 fn wrong_count(lifetime: &Lifetime<'_>) -> Option<Finding> {
-    (lifetime.addresses.len() != 1).then(|| Finding {
-        guarantee: "G4".to_owned(),
-        what: format!("an ADD for one address printed {:?}", lifetime.addresses),
-        operations: vec![lifetime.add.index],
-        window: (lifetime.add.began, lifetime.from),
+    (lifetime.addresses.len() != 1).then(|| {
+        let what = format!("an ADD for one address printed {:?}", lifetime.addresses);
+        Finding::of("G4", what, &[lifetime.add])
     })
 }
 
@@ -180,11 +168,10 @@ fn left_over(operations: &[Operation]) -> Option<Finding> {
         .take(MAX_SHOWN)
         .map(|(address, owner)| format!("{address} of {owner}"))
         .collect();
-    (left > 0).then(|| Finding {
-        guarantee: "G6".to_owned(),
-        what: format!("{left} addresses of deleted pods are still assigned: {}", named.join(", ")),
-        operations: vec![last.index],
-        window: (last.began, last.ended.unwrap_or(last.began)),
+    (left > 0).then(|| {
+        let what =
+            format!("{left} addresses of deleted pods are still assigned: {}", named.join(", "));
+        Finding::of("G6", what, &[last])
     })
 }
 
@@ -192,12 +179,8 @@ fn without_result(operations: &[Operation]) -> impl Iterator<Item = Finding> {
     let calls = ["ADD", "DEL"].into_iter().flat_map(|verb| plugin(operations, verb));
     calls.filter_map(|(operation, owner, _)| match &operation.outcome {
         operation::Outcome::Unknown(why) if why.starts_with(LATE) || why.starts_with(NO_OUTPUT) => {
-            Some(Finding {
-                guarantee: "G10".to_owned(),
-                what: format!("a call for {owner} ended {why}"),
-                operations: vec![operation.index],
-                window: (operation.began, operation.ended.unwrap_or(operation.began)),
-            })
+            let what = format!("a call for {owner} ended {why}");
+            Some(Finding::of("G10", what, &[operation]))
         }
         _ => None,
     })
@@ -209,12 +192,8 @@ fn failed_dels(operations: &[Operation]) -> impl Iterator<Item = Finding> {
         operation::Outcome::Unknown(why)
             if ![LATE, NO_OUTPUT, operation::NO_END].iter().any(|start| why.starts_with(start)) =>
         {
-            Some(Finding {
-                guarantee: "G3".to_owned(),
-                what: format!("a DEL for {owner} failed: {why}"),
-                operations: vec![operation.index],
-                window: (operation.began, operation.ended.unwrap_or(operation.began)),
-            })
+            let what = format!("a DEL for {owner} failed: {why}");
+            Some(Finding::of("G3", what, &[operation]))
         }
         _ => None,
     })
@@ -229,12 +208,8 @@ fn too_slow(subject: Subject<'_>) -> Vec<Finding> {
             let Some(ended) = operation.ended else { continue };
             let took = Duration::from_nanos(ended.saturating_sub(operation.began));
             if took > budget + TOLERANCE {
-                findings.push(Finding {
-                    guarantee: "G10".to_owned(),
-                    what: format!("{verb} for {owner} took {took:?}; the limit is {budget:?}"),
-                    operations: vec![operation.index],
-                    window: (operation.began, ended),
-                });
+                let what = format!("{verb} for {owner} took {took:?}; the limit is {budget:?}");
+                findings.push(Finding::of("G10", what, &[operation]));
             }
         }
     }
@@ -244,20 +219,14 @@ fn too_slow(subject: Subject<'_>) -> Vec<Finding> {
 /// An ADD printed an address that is not in the pool.
 fn outside(lifetime: &Lifetime<'_>, range: &StablePool) -> Option<Finding> {
     let stray = lifetime.addresses.iter().find(|address| !contains(range, address))?;
-    Some(Finding {
-        guarantee: "pool".to_owned(),
-        what: format!("an ADD printed {stray}, which is not in the pool"),
-        operations: vec![lifetime.add.index],
-        window: (lifetime.add.began, lifetime.from),
-    })
+    let what = format!("an ADD printed {stray}, which is not in the pool");
+    Some(Finding::of("pool", what, &[lifetime.add]))
 }
 
 fn listed_outside(listing: &Listing<'_>, range: &StablePool) -> Option<Finding> {
     let (stray, owner) = listing.owners.iter().find(|(address, _)| !contains(range, address))?;
-    Some(listing.finding(
-        "pool",
-        format!("{stray} is listed as belonging to {owner}, but is not in the pool"),
-    ))
+    let what = format!("{stray} is listed as belonging to {owner}, but is not in the pool");
+    Some(Finding::of("pool", what, &[listing.operation]))
 }
 
 fn contains(range: &StablePool, address: &str) -> bool {
@@ -280,20 +249,12 @@ fn unknown_owners(operations: &[Operation], listings: &[Listing<'_>]) -> Vec<Fin
                 let what = format!(
                     "{address} is listed as belonging to {owner}, for which there was no ADD"
                 );
-                findings.push(listing.finding("G2", what));
+                findings.push(Finding::of("G2", what, &[listing.operation]));
             }
         }
     }
     findings
 }
 
-impl Listing<'_> {
-    fn finding(&self, guarantee: &str, what: String) -> Finding {
-        let (guarantee, operations) = (guarantee.to_owned(), vec![self.index]);
-        Finding { guarantee, what, operations, window: (self.began, self.ended) }
-    }
-}
-
 #[cfg(test)]
-#[path = "deployment/tests.rs"]
 mod tests;

@@ -10,13 +10,11 @@ use std::net::IpAddr;
 
 use super::ownership::{Interval, intervals};
 use super::pools::{self, StablePool, number};
-use super::{FINDINGS, Finding, Subject, Verdict, counts};
+use super::{FINDINGS, Finding, MIN_COOL_DOWN, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
 
-/// Minimum time before another owner may get a released address, unless the pool's cool-down is shorter.
-const MIN_COOL_DOWN: Nanos = 5_000_000_000;
 /// Tolerated difference between two clocks.
 const CLOCK_TOLERANCE: Nanos = 5_000_000;
 /// A client that got no address for this long after the last fault counts as starved.
@@ -130,7 +128,7 @@ impl<'a> PoolChanges<'a> {
         let strays = strays.filter(|assignment| !range.contains(assignment.address));
         let finding = |assignment: &Change<'_>| {
             let what = format!("{} was assigned, but is not in the pool", assignment.address);
-            finding("pool", what, &[assignment.operation])
+            Finding::of("pool", what, &[assignment.operation])
         };
         strays.map(finding).collect()
     }
@@ -157,7 +155,7 @@ impl<'a> PoolChanges<'a> {
             elapsed / 1_000_000
         );
         if elapsed < cool_down.min(MIN_COOL_DOWN) {
-            return Some(finding("cool-down", after, &shown));
+            return Some(Finding::of("cool-down", after, &shown));
         }
         if elapsed >= cool_down {
             return None;
@@ -165,11 +163,15 @@ impl<'a> PoolChanges<'a> {
         let unused = self.never_used(range, assignment);
         if unused > 0 {
             let what = format!("{after}, while {unused} others had never been used");
-            return Some(finding("cool-down", what, &shown));
+            return Some(Finding::of("cool-down", what, &shown));
         }
         let older = self.free_for_longer(subject, range, before, assignment)?;
         let what = format!("{after}, while {} had been free for longer", older.address);
-        Some(finding("cool-down", what, &[older.operation, before.operation, assignment.operation]))
+        Some(Finding::of(
+            "cool-down",
+            what,
+            &[older.operation, before.operation, assignment.operation],
+        ))
     }
 
     fn last_release(&self, address: IpAddr, before: Revision) -> Option<&Change<'a>> {
@@ -329,21 +331,10 @@ fn starved(
                 attempts.len(),
                 waited / 1_000_000_000
             );
-            finding("starvation", what, &[first, last])
+            Finding::of("starvation", what, &[first, last])
         })
     };
     asked.into_iter().filter_map(check_client).collect()
-}
-
-fn finding(guarantee: &str, what: String, shown: &[&Operation]) -> Finding {
-    let began = shown.iter().map(|operation| operation.began).min().unwrap_or(0);
-    let ended = shown.iter().filter_map(|operation| operation.ended).max().unwrap_or(began);
-    Finding {
-        guarantee: guarantee.to_owned(),
-        what,
-        operations: shown.iter().map(|operation| operation.index).collect(),
-        window: (began, ended),
-    }
 }
 
 #[cfg(test)]

@@ -144,12 +144,12 @@ impl Facts {
     /// Prepares a history as it was known at time `until`: calls that ended later count as unknown.
     pub(super) fn of(operations: &[Operation], until: Nanos) -> Facts {
         let mut facts = Facts::default();
-        let last_lists = last_lists(operations);
+        let listings = final_listings(operations);
         for operation in operations.iter().filter(|operation| operation.began <= until) {
             let ended = operation.ended.filter(|ended| *ended <= until);
             match (&operation.outcome, ended) {
                 (Outcome::Ok(answer), Some(ended)) => {
-                    let last = last_lists.contains(&operation.index);
+                    let last = listings.values().any(|listing| listing.index == operation.index);
                     facts.acknowledged(operation, answer, ended, last);
                 }
                 (Outcome::Fail(refused), Some(ended)) if refused.decided => {
@@ -379,16 +379,16 @@ impl Facts {
 }
 
 /// The last linearizable listing of each pool, if it started after all writes were over.
-fn last_lists(operations: &[Operation]) -> BTreeSet<u64> {
-    let mut last: BTreeMap<&str, &Operation> = BTreeMap::new();
-    for operation in operations {
+pub(super) fn final_listings(operations: &[Operation]) -> BTreeMap<&str, &Operation> {
+    let writes = operations.iter().filter(|operation| !operation.call.is_read());
+    let last_write = writes.map(|write| write.ended.unwrap_or(write.began)).max().unwrap_or(0);
+    let mut last = BTreeMap::new();
+    for operation in operations.iter().filter(|operation| operation.began >= last_write) {
         if let (Call::List { pool, read }, Outcome::Ok(_)) = (&operation.call, &operation.outcome)
             && !read.stale
         {
-            last.insert(pool, operation);
+            last.insert(pool.as_str(), operation);
         }
     }
-    let writes = operations.iter().filter(|operation| !operation.call.is_read());
-    let quiet = writes.filter_map(|write| write.ended.or(Some(write.began))).max().unwrap_or(0);
-    last.into_values().filter(|list| list.began >= quiet).map(|list| list.index).collect()
+    last
 }

@@ -8,14 +8,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::pools::StablePool;
-use super::{Finding, Subject, revisions};
+use super::{Finding, MIN_COOL_DOWN, Subject};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
 
-/// When no other address is free, the service reassigns a released one after this time, even if the pool's
-/// cool-down is longer.
-const MIN_COOL_DOWN: Nanos = 5_000_000_000;
 /// How far the cluster's clock may lag behind without any fault.
 const MAX_CLOCK_LAG: Nanos = 15_000_000_000;
 
@@ -48,7 +45,7 @@ fn of_pool(subject: Subject<'_>, pool: &str, range: &StablePool) -> Vec<Finding>
                 "{owner} was refused because pool {pool} is full, but at most {busy} of its {capacity} \
                  addresses had owners or were cooling down"
             );
-            findings.push(revisions::finding("exhausted", what, &[operation]));
+            findings.push(Finding::of("exhausted", what, &[operation]));
         }
     }
     findings

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use super::FENCES_MERGE_AFTER;
 use super::facts::{DecidedCall, Decision, EndKind, Facts, Id, PossibleAdd, PossibleEnd};
 use crate::history::call::Stamp;
 use crate::history::event::Nanos;
@@ -474,9 +475,6 @@ impl Ledger {
         }
     }
 }
-
-/// After this time, the service may have merged fences of single owners into one of their node.
-const FENCES_MERGE_AFTER: Nanos = 600_000_000_000;
 
 impl Held {
     /// Whether an answer with these addresses fits.

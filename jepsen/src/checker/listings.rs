@@ -1,6 +1,6 @@
 //! Checks each listing on its own, in every workload: an address has one owner.
 
-use super::{FINDINGS, Subject, Verdict, counts, revisions};
+use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::{Answer, Owner};
 use crate::history::operation::Outcome as Ended;
 
@@ -17,7 +17,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
                 continue;
             };
             let what = format!("{address} is listed twice: for {first} and for {owner}");
-            findings.push(revisions::finding("G1", what, &[operation]));
+            findings.push(Finding::of("G1", what, &[operation]));
         }
     }
     findings.truncate(FINDINGS);

@@ -97,9 +97,29 @@ pub type Checker = fn(Subject<'_>) -> Verdict;
 /// Maximum number of findings in a verdict. The first ones usually explain the others.
 const FINDINGS: usize = 20;
 
+/// After this time, the service may have merged fences of single owners into one of their node.
+const FENCES_MERGE_AFTER: Nanos = 600_000_000_000;
+
+/// When no other address is free, the service reassigns a released one after this time, even if the pool's cool-down
+/// is longer.
+const MIN_COOL_DOWN: Nanos = 5_000_000_000;
+
 /// Builds the counts of a verdict.
 fn counts<const N: usize>(counts: [(&str, u64); N]) -> BTreeMap<String, u64> {
     counts.into_iter().map(|(name, count)| (name.to_owned(), count)).collect()
+}
+
+impl Finding {
+    /// A finding with the operations that prove it. Its window reaches from their first start to their last end.
+    fn of(guarantee: &str, what: String, operations: &[&Operation]) -> Finding {
+        let mut indices: Vec<u64> = operations.iter().map(|operation| operation.index).collect();
+        indices.sort_unstable();
+        indices.dedup();
+        let began = operations.iter().map(|operation| operation.began).min().unwrap_or_default();
+        let ended = operations.iter().filter_map(|operation| operation.ended).max();
+        let window = (began, ended.unwrap_or(began));
+        Finding { guarantee: guarantee.to_owned(), what, operations: indices, window }
+    }
 }
 
 impl Verdict {

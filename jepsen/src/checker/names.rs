@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::revisions::finding;
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call};
 use crate::history::operation::Operation;
@@ -25,7 +24,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         if let Some((name, first)) =
             by_address.get(address).filter(|(name, _)| Some(*name) != owner.identity())
         {
-            findings.push(finding(
+            findings.push(Finding::of(
                 "G12",
                 format!("{owner} got {address}, the address of {name}"),
                 &[*first, add],
@@ -36,7 +35,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         let (had, first) = *by_name.entry(name).or_insert((address, *add));
         returns += u64::from(first.index != add.index);
         if had != address {
-            findings.push(finding(
+            findings.push(Finding::of(
                 "G12",
                 format!("{name} had {had}, and got {address}"),
                 &[first, add],
@@ -53,7 +52,7 @@ fn ended_by_others(operations: &[Operation]) -> Vec<Finding> {
     let lost = operations.iter().filter(|operation| operation.may_count()).filter_map(|operation| {
         let Call::Release { owner, .. } = &operation.call else { return None };
         let had_none = matches!(operation.answer(), Some(Answer::Release { addresses, .. }) if addresses.is_empty());
-        (deleted.insert(owner) && had_none).then(|| finding("G7", format!("{owner} lost its address before its DEL"), &[operation]))
+        (deleted.insert(owner) && had_none).then(|| Finding::of("G7", format!("{owner} lost its address before its DEL"), &[operation]))
     });
     lost.collect()
 }

@@ -185,5 +185,5 @@ impl<'a> Pools<'a> {
 
 /// A finding that G8 is broken.
 fn finding(what: String, operations: &[&Operation]) -> Finding {
-    revisions::finding("G8", what, operations)
+    Finding::of("G8", what, operations)
 }

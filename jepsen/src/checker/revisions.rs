@@ -1,7 +1,6 @@
 //! The lowest log position that an operation can have: after every position that was answered before the
 //! operation began, because everything that is answered, even to a stale read, is committed by then.
 
-use super::Finding;
 use crate::history::call::Revision;
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
@@ -38,15 +37,4 @@ pub(super) fn acknowledged_before(operations: &[Operation]) -> Vec<Acknowledged>
         most
     };
     operations.iter().map(known).collect()
-}
-
-/// A finding with the operations that prove it (at least one).
-pub(super) fn finding(guarantee: &str, what: String, operations: &[&Operation]) -> Finding {
-    let mut indices: Vec<u64> = operations.iter().map(|operation| operation.index).collect();
-    indices.sort_unstable();
-    indices.dedup();
-    let began = operations.iter().map(|operation| operation.began).min().unwrap_or_default();
-    let ended = operations.iter().filter_map(|operation| operation.ended).max();
-    let window = (began, ended.unwrap_or(began));
-    Finding { guarantee: guarantee.to_owned(), what, operations: indices, window }
 }

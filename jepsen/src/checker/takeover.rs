@@ -12,7 +12,6 @@ mod tests;
 use std::time::Duration;
 
 use self::facts::{Facts, Sandbox, end_of};
-use super::revisions::finding;
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::Answer;
 use crate::history::operation::Operation;
@@ -108,7 +107,7 @@ fn duplicate(facts: &Facts<'_>, first: &Sandbox<'_>, second: &Sandbox<'_>) -> Op
         "{} got {} from {:?}, while {} ran with it from {:?}",
         second.owner, second.address, second.plugin, first.owner, first.plugin
     );
-    is_excluded.then(|| finding(guarantee, what, &[first.start, second.start]))
+    is_excluded.then(|| Finding::of(guarantee, what, &[first.start, second.start]))
 }
 
 /// Judges a sandbox that got an address after a launcher pod.
@@ -136,7 +135,7 @@ fn taken_from_guest(
         "{} got {}, which {} has had, while a launcher pod of that VM ran",
         other.owner, other.address, launcher.owner
     );
-    (!may_be_lost).then(|| finding("G14", what, &[launcher.start, other.start]))
+    (!may_be_lost).then(|| Finding::of("G14", what, &[launcher.start, other.start]))
 }
 
 /// Finds a running pod whose address from Quorate belongs only to a launcher pod, as it may in a backup.
@@ -159,7 +158,7 @@ fn given_to_guest(
         let (address, launcher) = of_guests.iter().find(|(address, _)| address == pod.address)?;
         let what =
             format!("{} runs with {address}, but the cluster has it for {launcher}", pod.owner);
-        Some(finding("G7", what, &[pod.start, survey]))
+        Some(Finding::of("G7", what, &[pod.start, survey]))
     })
 }
 
@@ -168,5 +167,5 @@ fn unknown(sandbox: &Sandbox<'_>, survey: &Operation) -> Finding {
         "{} runs with {} from whereabouts and its window has closed, but the address is free in the cluster",
         sandbox.owner, sandbox.address
     );
-    finding("G13", what, &[sandbox.start, survey])
+    Finding::of("G13", what, &[sandbox.start, survey])
 }

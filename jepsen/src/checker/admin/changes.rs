@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::Finding;
 use super::super::network::Range;
-use super::super::revisions::{Acknowledged, finding};
+use super::super::revisions::Acknowledged;
 use crate::history::call::{Answer, Call, Pool, Revision};
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
@@ -215,14 +215,14 @@ impl<'a> Changes<'a> {
                 let what =
                     format!("{first} to {last} is listed at {revision} as reserved for {shown:?}");
                 let operations: Vec<_> = by.into_iter().chain([list]).collect();
-                findings.push(finding("G8", what, &operations));
+                findings.push(Finding::of("G8", what, &operations));
             }
         }
         for (first, last, _) in ranges {
             if !self.reservations.contains_key(&(first.as_str(), last.as_str())) {
                 let what =
                     format!("{first} to {last} is listed as reserved, but was never reserved");
-                findings.push(finding("G8", what, &[list]));
+                findings.push(Finding::of("G8", what, &[list]));
             }
         }
         findings

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::Finding;
 use super::super::network::Range;
-use super::super::revisions::{Acknowledged, finding};
+use super::super::revisions::Acknowledged;
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;
@@ -122,7 +122,7 @@ impl<'a> Owners<'a> {
             "{owner} has had {:?} since {}, but was assigned {addresses:?} at {}",
             holding.addresses, holding.from, revision,
         );
-        vec![finding(if fresh { "G7" } else { "G3" }, what, &[holding.by, add])]
+        vec![Finding::of(if fresh { "G7" } else { "G3" }, what, &[holding.by, add])]
     }
 
     /// A deleted pool must not have any owners.
@@ -143,7 +143,7 @@ impl<'a> Owners<'a> {
             "pool {pool} was deleted at {}, while {} had {:?} of it",
             revision, holding.owner, holding.addresses,
         );
-        vec![finding("G7", what, &[holding.by, delete])]
+        vec![Finding::of("G7", what, &[holding.by, delete])]
     }
 
     /// An owner of an address must be in the listing of its pool, even if the pool was changed. `networks` are all
@@ -172,7 +172,7 @@ impl<'a> Owners<'a> {
                 revision,
                 listed.get(address),
             );
-            findings.push(finding("G7", what, &[holding.by, list]));
+            findings.push(Finding::of("G7", what, &[holding.by, list]));
         }
         findings
     }

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::Finding;
 use super::super::network::Range;
-use super::super::revisions::{Acknowledged, BEGINNING, finding};
+use super::super::revisions::{Acknowledged, BEGINNING};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;
@@ -266,7 +266,7 @@ impl<'a> Holdings<'a> {
                 let what = format!(
                     "at {revision} {address} is listed as belonging to {owner}, which never asked for an address of this network"
                 );
-                self.findings.push(finding("G8", what, &[&operations[by]]));
+                self.findings.push(Finding::of("G8", what, &[&operations[by]]));
             }
         }
         for holding in &mut self.holdings {
@@ -332,7 +332,7 @@ impl<'a> Holding<'a> {
                 "{} had {:?} at {} and {:?} at {}, but no write can have changed that in between",
                 self.owner, last.holds, last.at.0, holds, at.0,
             );
-            finding(if written { "G9" } else { "G8" }, what, &shown)
+            Finding::of(if written { "G9" } else { "G8" }, what, &shown)
         });
         if had {
             self.fence = self.fence.max(dropped.into_iter().min());

@@ -4,7 +4,6 @@
 use super::OUTAGE;
 use super::facts::{Facts, Sandbox, end_of};
 use crate::checker::Finding;
-use crate::checker::revisions::finding;
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
 use crate::history::site::{Ipam, Job};
@@ -74,7 +73,7 @@ pub(super) fn follow<'a>(
             let what = format!(
                 "{owner} has had {address} and its VM still runs, but no launcher pod owns the address"
             );
-            return Err(finding("G14", what, &[launcher.start, survey]));
+            return Err(Finding::of("G14", what, &[launcher.start, survey]));
         }
         if let Some(held) = held.filter(|_| launcher.until < survey.began) {
             seen = Seen { is_kept: true, is_restored: seen.is_restored || held.is_restored };
