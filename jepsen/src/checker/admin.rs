@@ -17,7 +17,7 @@
 //! Whether reads are up to date is checked by [`super::reads`]. An acknowledged call was proposed only once (see
 //! [`crate::client`]).
 
-use super::network::Assignable;
+use super::pools::Assignable;
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts, revisions};
 use crate::history::call::{Answer, Call, Revision};
 use crate::history::operation::{self, Operation};
@@ -165,7 +165,8 @@ impl Assignment<'_> {
             let possible: Vec<_> =
                 pools.iter().flat_map(|pool| changes.definitions(pool, *revision)).collect();
             let admits = |definition: &Definition<'_>| {
-                Assignable::of(definition.pool).is_none_or(|assignable| assignable.admits(address))
+                Assignable::of(definition.pool)
+                    .is_none_or(|assignable| assignable.contains(address))
             };
             if possible.iter().any(admits) {
                 continue;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::pools::{self, StablePool};
+use super::pools::{self, Assignable};
 use super::{
     FENCES_MERGE_AFTER, FINDINGS, Finding, Outcome, Subject, Verdict, counts, free_addresses,
 };
@@ -69,7 +69,7 @@ enum Refusal {
 
 /// The calls of a history, grouped for lookup.
 struct Requests<'a> {
-    ranges: BTreeMap<String, StablePool>,
+    ranges: BTreeMap<String, Assignable>,
     /// ADDs that succeeded or may have.
     adds: BTreeMap<&'a Owner, Vec<&'a Operation>>,
     /// DELs and aborts that succeeded or may have.
@@ -83,7 +83,7 @@ struct Requests<'a> {
 impl<'a> Requests<'a> {
     fn of(operations: &'a [Operation]) -> Requests<'a> {
         let mut requests = Requests {
-            ranges: pools::of(operations),
+            ranges: pools::stable(operations),
             adds: BTreeMap::new(),
             ends: BTreeMap::new(),
             pods: BTreeMap::new(),
@@ -148,7 +148,9 @@ impl<'a> Requests<'a> {
     /// Whether an address may be in one of these pools. A pool with unknown range may contain any address.
     fn may_be_in(&self, pools: &[String], address: &str) -> bool {
         let Ok(address) = address.parse() else { return false };
-        pools.iter().any(|pool| self.ranges.get(pool).is_none_or(|range| range.contains(address)))
+        pools
+            .iter()
+            .any(|pool| self.ranges.get(pool).is_none_or(|range| range.contains_ip(address)))
     }
 
     /// Checks that a listing shows only addresses of its pool, and only owners that sent an ADD.

@@ -9,7 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::pools::{self, StablePool};
+use super::pools::{self, Assignable};
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner};
 use crate::history::event::Nanos;
@@ -46,7 +46,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     findings.extend(without_result(operations));
     findings.extend(failed_dels(operations));
     findings.extend(too_slow(subject));
-    if let Some(range) = pools::of(operations).get(POOL) {
+    if let Some(range) = pools::stable(operations).get(POOL) {
         findings.extend(lifetimes.iter().filter_map(|lifetime| outside(lifetime, range)));
         findings.extend(listings.iter().filter_map(|listing| listed_outside(listing, range)));
     }
@@ -217,20 +217,16 @@ fn too_slow(subject: Subject<'_>) -> Vec<Finding> {
 }
 
 /// An ADD printed an address that is not in the pool.
-fn outside(lifetime: &Lifetime<'_>, range: &StablePool) -> Option<Finding> {
-    let stray = lifetime.addresses.iter().find(|address| !contains(range, address))?;
+fn outside(lifetime: &Lifetime<'_>, range: &Assignable) -> Option<Finding> {
+    let stray = lifetime.addresses.iter().find(|address| !range.contains(address))?;
     let what = format!("an ADD printed {stray}, which is not in the pool");
     Some(Finding::of("pool", what, &[lifetime.add]))
 }
 
-fn listed_outside(listing: &Listing<'_>, range: &StablePool) -> Option<Finding> {
-    let (stray, owner) = listing.owners.iter().find(|(address, _)| !contains(range, address))?;
+fn listed_outside(listing: &Listing<'_>, range: &Assignable) -> Option<Finding> {
+    let (stray, owner) = listing.owners.iter().find(|(address, _)| !range.contains(address))?;
     let what = format!("{stray} is listed as belonging to {owner}, but is not in the pool");
     Some(Finding::of("pool", what, &[listing.operation]))
-}
-
-fn contains(range: &StablePool, address: &str) -> bool {
-    address.parse().is_ok_and(|address| range.contains(address))
 }
 
 /// Listed owners for which no ADD had started. Each owner is reported once.

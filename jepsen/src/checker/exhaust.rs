@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::ownership::{Interval, intervals};
-use super::pools::{self, StablePool, number};
+use super::pools::{self, Assignable};
 use super::{FINDINGS, Finding, MIN_COOL_DOWN, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
@@ -25,7 +25,7 @@ const MIN_ATTEMPTS: usize = 50;
 /// Checks owners, cool-downs and waiting times in all pools with a known range.
 pub fn check(subject: Subject<'_>) -> Verdict {
     let operations = subject.operations;
-    let ranges = pools::of(operations);
+    let ranges = pools::stable(operations);
     let mut findings = Vec::new();
     let (mut assigned, mut most_owners) = (0, 0);
     let intervals = intervals(operations);
@@ -119,13 +119,13 @@ impl<'a> PoolChanges<'a> {
     }
 
     /// Finds assigned addresses outside the pool.
-    fn outside(&self, range: &StablePool) -> Vec<Finding> {
+    fn outside(&self, range: &Assignable) -> Vec<Finding> {
         let strays = self.assignments.iter().filter(|assignment| {
             // If the ADD names several pools, the address may be in another one.
             let Call::Allocate { slots, .. } = &assignment.operation.call else { return false };
             slots.iter().all(|slot| slot.len() == 1) && slots.len() == 1
         });
-        let strays = strays.filter(|assignment| !range.contains(assignment.address));
+        let strays = strays.filter(|assignment| !range.contains_ip(assignment.address));
         let finding = |assignment: &Change<'_>| {
             let what = format!("{} was assigned, but is not in the pool", assignment.address);
             Finding::of("pool", what, &[assignment.operation])
@@ -137,7 +137,7 @@ impl<'a> PoolChanges<'a> {
     fn check_cool_down(
         &self,
         subject: Subject<'_>,
-        range: &StablePool,
+        range: &Assignable,
         assignment: &Change<'a>,
     ) -> Option<Finding> {
         let Call::Allocate { requested, pod, .. } = &assignment.operation.call else { return None };
@@ -182,14 +182,14 @@ impl<'a> PoolChanges<'a> {
     }
 
     /// Minimum number of addresses that had never had an owner before an assignment.
-    fn never_used(&self, range: &StablePool, assignment: &Change<'_>) -> u64 {
+    fn never_used(&self, range: &Assignable, assignment: &Change<'_>) -> u64 {
         let early = |operation: &Operation| operation.began < assignment.ended;
         let used: BTreeSet<IpAddr> = self
             .assignments
             .iter()
             .chain(&self.repeats)
             .chain(&self.releases)
-            .filter(|change| early(change.operation) && range.contains(change.address))
+            .filter(|change| early(change.operation) && range.contains_ip(change.address))
             .map(|change| change.address)
             .collect();
         let unknown: usize = self
@@ -202,14 +202,14 @@ impl<'a> PoolChanges<'a> {
             })
             .sum();
         let used = (used.len() + unknown) as u64;
-        range.capacity().unwrap_or(0).saturating_sub(used)
+        range.capacity().saturating_sub(used)
     }
 
     /// An address that was certainly free at an assignment, and had been released before the assigned one.
     fn free_for_longer(
         &self,
         subject: Subject<'_>,
-        range: &StablePool,
+        range: &Assignable,
         released: &Change<'a>,
         assignment: &Change<'a>,
     ) -> Option<&Change<'a>> {
@@ -239,11 +239,11 @@ impl<'a> PoolChanges<'a> {
                 .windows
                 .iter()
                 .all(|window| window.ended < between.0 || between.1 < window.began);
-            let first = number(release.address) < number(released.address);
+            let first = release.address < released.address;
             release.ended + 2 * CLOCK_TOLERANCE < released.operation.began && (calm || first)
         };
         // A DEL names no pool, so these are the releases of all pools.
-        let releases = self.releases.iter().filter(|release| range.contains(release.address));
+        let releases = self.releases.iter().filter(|release| range.contains_ip(release.address));
         releases.filter(released_earlier).find(free)
     }
 }
@@ -262,14 +262,12 @@ fn changes_of<'a>(
 /// Finds a moment with more certain owners than addresses.
 fn too_many(
     pool: &str,
-    range: &StablePool,
+    range: &Assignable,
     intervals: &BTreeMap<&str, Vec<Interval<'_>>>,
     most: &mut u64,
 ) -> Option<Finding> {
-    let capacity = range.capacity()?;
-    let inside = intervals
-        .iter()
-        .filter(|(address, _)| address.parse().is_ok_and(|address| range.contains(address)));
+    let capacity = range.capacity();
+    let inside = intervals.iter().filter(|(address, _)| range.contains(address));
     let mut edges: Vec<(Nanos, bool, &Interval<'_>)> = Vec::new();
     for interval in inside.flat_map(|(_, intervals)| intervals) {
         edges.push((interval.from, true, interval));
@@ -303,7 +301,7 @@ fn too_many(
 fn starved(
     subject: Subject<'_>,
     pool: &str,
-    range: &StablePool,
+    range: &Assignable,
     changes: &PoolChanges<'_>,
 ) -> Vec<Finding> {
     let last_fault = subject.windows.iter().map(|window| window.ended).max().unwrap_or(0);
@@ -315,7 +313,7 @@ fn starved(
             asked.entry(owner).or_default().push(operation);
         }
     }
-    let capacity = range.capacity().unwrap_or(u64::MAX);
+    let capacity = range.capacity();
     let check_client = |(owner, attempts): (&Owner, Vec<&Operation>)| {
         let (first, last) = (*attempts.first()?, *attempts.last()?);
         let waited = last.began - first.began;

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::pools::{self, StablePool};
+use super::pools::{self, Assignable};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
@@ -88,7 +88,7 @@ pub(super) struct Facts {
     /// Pools that contain an address, by address.
     pub(super) pools_of: Vec<BTreeSet<Id>>,
     /// Addresses of each pool; unset if its definition changed or is not known.
-    pub(super) ranges: Vec<Option<StablePool>>,
+    pub(super) ranges: Vec<Option<Assignable>>,
     /// Number of calls with unknown outcome.
     pub(super) unknown: u64,
     sandboxes: Vec<Sandbox>,
@@ -324,14 +324,13 @@ impl Facts {
                 self.ends[*other].push(PossibleEnd { kind, stamp, began });
             }
         }
-        let ranges = pools::of(operations);
+        let ranges = pools::stable(operations);
         self.ranges = self.pools.names.iter().map(|name| ranges.get(name).cloned()).collect();
         let over = |address: &String| {
-            let address: Option<IpAddr> = address.parse().ok();
-            let holds = |range: &Option<StablePool>| {
-                address.zip(range.as_ref()).is_some_and(|(address, range)| range.contains(address))
+            let holds = |pool: &Id| {
+                self.ranges[*pool].as_ref().is_some_and(|range| range.contains(address))
             };
-            (0..self.ranges.len()).filter(|pool| holds(&self.ranges[*pool])).collect()
+            (0..self.ranges.len()).filter(holds).collect()
         };
         self.pools_of = self.addresses.names.iter().map(over).collect();
     }

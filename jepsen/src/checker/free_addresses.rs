@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::pools::StablePool;
+use super::pools::Assignable;
 use super::{Finding, MIN_COOL_DOWN, Subject};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
@@ -19,13 +19,13 @@ const MAX_CLOCK_LAG: Nanos = 15_000_000_000;
 /// Finds ADDs that were refused with `POOL_EXHAUSTED` while their pool had a free address.
 pub(super) fn refused_while_free(
     subject: Subject<'_>,
-    ranges: &BTreeMap<String, StablePool>,
+    ranges: &BTreeMap<String, Assignable>,
 ) -> Vec<Finding> {
     ranges.iter().flat_map(|(pool, range)| of_pool(subject, pool, range)).collect()
 }
 
-fn of_pool(subject: Subject<'_>, pool: &str, range: &StablePool) -> Vec<Finding> {
-    let Some(capacity) = range.capacity() else { return Vec::new() };
+fn of_pool(subject: Subject<'_>, pool: &str, range: &Assignable) -> Vec<Finding> {
+    let capacity = range.capacity();
     let uses = Uses::of(subject, pool, range);
     let mut findings = Vec::new();
     for operation in subject.operations {
@@ -71,7 +71,7 @@ struct Use {
 }
 
 impl<'a> Uses<'a> {
-    fn of(subject: Subject<'a>, pool: &str, range: &StablePool) -> Uses<'a> {
+    fn of(subject: Subject<'a>, pool: &str, range: &Assignable) -> Uses<'a> {
         let cool_down = (range.cool_down_ms.saturating_mul(1_000_000)).min(MIN_COOL_DOWN);
         let (of_address, unknown_adds, dels) = (BTreeMap::new(), Vec::new(), BTreeMap::new());
         let mut uses = Uses { subject, cool_down, of_address, unknown_adds, dels };
@@ -97,7 +97,7 @@ impl<'a> Uses<'a> {
             };
             let (began, ended) = (operation.began, operation.ended.unwrap_or(Nanos::MAX));
             for address in addresses.iter().filter_map(|address| address.parse().ok()) {
-                if range.contains(address) {
+                if range.contains_ip(address) {
                     let one = Use { revision: *revision, began, ended, frees };
                     uses.of_address.entry(address).or_default().push(one);
                 }

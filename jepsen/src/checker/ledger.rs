@@ -420,7 +420,7 @@ impl Ledger {
         else {
             return;
         };
-        let Some(capacity) = range.capacity() else { return };
+        let capacity = range.capacity();
         let inside = |address: &Id| past.facts.pools_of[*address].contains(&pool);
         let taken = self.owner_of.keys().filter(|address| inside(address)).count();
         let unseen: usize = (0..past.facts.adds.len())

@@ -15,7 +15,6 @@ mod ledger;
 pub mod linear;
 pub mod listings;
 pub mod names;
-mod network;
 pub mod ownership;
 mod pools;
 pub mod reads;

@@ -1,4 +1,4 @@
-//! Address ranges of the pools that a run created.
+//! Ranges of addresses, and the addresses that the pools of a run may assign.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,60 +6,121 @@ use std::net::IpAddr;
 use crate::history::call::{Call, Pool};
 use crate::history::operation::Operation;
 
-/// The addresses of a pool whose definition never changed.
-#[derive(Clone, Debug)]
-pub(super) struct StablePool {
+/// A contiguous range of addresses of one family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Range {
+    v6: bool,
     first: u128,
     last: u128,
-    excluded: Vec<(u128, u128)>,
+}
+
+impl Range {
+    /// Parses a network or a single address; unset if the text is neither.
+    pub(super) fn of_network(text: &str) -> Option<Range> {
+        let (address, length) = match text.split_once('/') {
+            Some((address, length)) => (address, Some(length.parse::<u32>().ok()?)),
+            None => (text, None),
+        };
+        let (v6, number) = number(address.parse().ok()?);
+        let bits: u32 = if v6 { 128 } else { 32 };
+        let hosts = bits.checked_sub(length.unwrap_or(bits))?;
+        let mask = 1u128.checked_shl(hosts).map_or(u128::MAX, |size| size - 1);
+        Some(Range { v6, first: number & !mask, last: number | mask })
+    }
+
+    /// The range from one address to another; unset if they are in the wrong order or of different families.
+    pub(super) fn between(first: &str, last: &str) -> Option<Range> {
+        let (v6, first) = number(first.parse().ok()?);
+        let (other, last) = number(last.parse().ok()?);
+        (v6 == other && first <= last).then_some(Range { v6, first, last })
+    }
+
+    /// Whether a text is an address in the range.
+    pub(super) fn contains(&self, address: &str) -> bool {
+        address.parse().is_ok_and(|address| self.contains_ip(address))
+    }
+
+    fn contains_ip(&self, address: IpAddr) -> bool {
+        let (v6, number) = number(address);
+        v6 == self.v6 && (self.first..=self.last).contains(&number)
+    }
+
+    /// Whether the other range is inside this one.
+    pub(super) fn covers(&self, other: Range) -> bool {
+        self.v6 == other.v6 && self.first <= other.first && other.last <= self.last
+    }
+
+    /// Whether the ranges have an address in common.
+    pub(super) fn overlaps(&self, other: Range) -> bool {
+        self.v6 == other.v6 && self.first <= other.last && other.first <= self.last
+    }
+}
+
+/// The addresses that a pool may assign.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Assignable {
+    range: Range,
+    exclude: Vec<Range>,
     /// Cool-down of released addresses, in milliseconds.
     pub(super) cool_down_ms: u64,
 }
 
-impl StablePool {
-    /// Whether the pool may assign this address.
-    pub(super) fn contains(&self, address: IpAddr) -> bool {
-        let number = number(address);
-        let excluded = self.excluded.iter().any(|(a, z)| (*a..=*z).contains(&number));
-        (self.first..=self.last).contains(&number) && !excluded
+impl Assignable {
+    /// Addresses of a pool definition: the network without its first and last address, within the pool's bounds.
+    /// Unset if the definition is invalid.
+    pub(super) fn of(pool: &Pool) -> Option<Assignable> {
+        let network = Range::of_network(&pool.cidr)?;
+        let (first, last) = (network.first.checked_add(1)?, network.last.checked_sub(1)?);
+        let mut range = Range { first, last, ..network };
+        if !pool.first.is_empty() {
+            range.first = range.first.max(number(pool.first.parse().ok()?).1);
+        }
+        if !pool.last.is_empty() {
+            range.last = range.last.min(number(pool.last.parse().ok()?).1);
+        }
+        let mut exclude =
+            pool.exclude.iter().map(|text| Range::of_network(text)).collect::<Option<Vec<_>>>()?;
+        exclude.sort_unstable();
+        Some(Assignable { range, exclude, cool_down_ms: pool.cool_down_ms })
     }
 
-    /// Number of assignable addresses; unset if exclusions overlap or the number does not fit.
-    pub(super) fn capacity(&self) -> Option<u64> {
-        let mut excluded: Vec<_> = self
-            .excluded
-            .iter()
-            .map(|(a, z)| ((*a).max(self.first), (*z).min(self.last)))
-            .filter(|(a, z)| a <= z)
-            .collect();
-        excluded.sort_unstable();
-        if excluded.windows(2).any(|pair| pair[1].0 <= pair[0].1) {
-            return None;
+    /// Whether a text is an address that is inside the bounds and not excluded.
+    pub(super) fn contains(&self, address: &str) -> bool {
+        address.parse().is_ok_and(|address| self.contains_ip(address))
+    }
+
+    /// The same for a parsed address.
+    pub(super) fn contains_ip(&self, address: IpAddr) -> bool {
+        self.range.contains_ip(address)
+            && !self.exclude.iter().any(|range| range.contains_ip(address))
+    }
+
+    /// Number of assignable addresses.
+    pub(super) fn capacity(&self) -> u64 {
+        let (mut next, mut free) = (self.range.first, 0u128);
+        for range in self.exclude.iter().filter(|range| range.overlaps(self.range)) {
+            free += range.first.saturating_sub(next);
+            next = next.max(range.last.saturating_add(1));
         }
-        let all = self.last.checked_sub(self.first)?.checked_add(1)?;
-        let kept: u128 = excluded.iter().map(|(a, z)| z - a + 1).sum();
-        u64::try_from(all.checked_sub(kept)?).ok()
+        free += (self.range.last.saturating_add(1)).saturating_sub(next);
+        u64::try_from(free).unwrap_or(u64::MAX)
     }
 }
 
-/// Pools by name. Left out are pools that overlap another one, may have been changed, or whose definition is not
-/// known; and all of them if there are reservations. Checkers that need the range of a pool skip those.
-pub(super) fn of(operations: &[Operation]) -> BTreeMap<String, StablePool> {
+/// The pools whose addresses are certain for the whole run, by name. Left out are pools that overlap another one, may
+/// have been changed, or whose definition is not known; and all of them if there are reservations.
+pub(super) fn stable(operations: &[Operation]) -> BTreeMap<String, Assignable> {
     let mut pools: BTreeMap<&str, Option<&Pool>> = BTreeMap::new();
-    let mut reserved = false;
     for operation in operations.iter().filter(|operation| operation.may_count()) {
         match &operation.call {
             Call::CreatePool { pool } => {
                 let known = pools.entry(&pool.name).or_insert(Some(pool));
                 *known = known.filter(|known| *known == pool);
             }
-            Call::UpdatePool { pool } => {
-                pools.insert(&pool.name, None);
+            Call::UpdatePool { pool: Pool { name, .. } } | Call::DeletePool { pool: name } => {
+                pools.insert(name, None);
             }
-            Call::DeletePool { pool } => {
-                pools.insert(pool, None);
-            }
-            Call::Reserve { .. } | Call::Unreserve { .. } => reserved = true,
+            Call::Reserve { .. } | Call::Unreserve { .. } => return BTreeMap::new(),
             Call::Allocate { .. }
             | Call::Release { .. }
             | Call::Abort { .. }
@@ -70,80 +131,74 @@ pub(super) fn of(operations: &[Operation]) -> BTreeMap<String, StablePool> {
             | Call::Site(_) => {}
         }
     }
-    if reserved {
-        return BTreeMap::new();
-    }
-    let known = pools.into_iter().filter_map(|(name, pool)| Some((name.to_owned(), range(pool?)?)));
-    let known: BTreeMap<String, StablePool> = known.collect();
-    let separate = |name: &String, range: &StablePool| {
-        known.iter().all(|(other, that)| {
-            name == other || that.last < range.first || range.last < that.first
-        })
-    };
-    known
-        .iter()
-        .filter(|(name, range)| separate(name, range))
-        .map(|(n, r)| (n.clone(), r.clone()))
-        .collect()
+    let known = pools.into_iter().filter_map(|(name, pool)| Some((name, Assignable::of(pool?)?)));
+    let known: Vec<(&str, Assignable)> = known.collect();
+    let separate = known.iter().filter(|(name, pool)| {
+        known.iter().all(|(other, that)| name == other || !pool.range.overlaps(that.range))
+    });
+    separate.map(|(name, pool)| ((*name).to_owned(), pool.clone())).collect()
 }
 
-fn range(pool: &Pool) -> Option<StablePool> {
-    let (network, broadcast) = net(&pool.cidr)?;
-    let bound = |text: &str, usual: u128| match text {
-        "" => Some(usual),
-        text => Some(number(text.parse().ok()?)),
-    };
-    Some(StablePool {
-        first: bound(&pool.first, network.checked_add(1)?)?,
-        last: bound(&pool.last, broadcast.checked_sub(1)?)?,
-        excluded: pool.exclude.iter().map(|text| net(text)).collect::<Option<_>>()?,
-        cool_down_ms: pool.cool_down_ms,
-    })
-}
-
-/// First and last address of a network. A single address is a network of its own.
-fn net(text: &str) -> Option<(u128, u128)> {
-    let (address, length) = text.split_once('/').map_or((text, None), |(a, l)| (a, Some(l)));
-    let address: IpAddr = address.parse().ok()?;
-    let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
-    let length = length.map_or(Some(bits), |length| length.parse().ok())?;
-    let hosts = bits.checked_sub(length)?;
-    let mask = if hosts == 128 { u128::MAX } else { (1 << hosts) - 1 };
-    Some((number(address) & !mask, number(address) | mask))
-}
-
-/// Converts an address to a number; IPv4 addresses as IPv4-mapped IPv6 addresses.
-pub(super) fn number(address: IpAddr) -> u128 {
+/// Whether an address is one of IPv6, and its number.
+fn number(address: IpAddr) -> (bool, u128) {
     match address {
-        IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(v6) => v6.to_bits(),
+        IpAddr::V4(v4) => (false, u128::from(u32::from(v4))),
+        IpAddr::V6(v6) => (true, u128::from(v6)),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{IpAddr, Pool, range};
+    use super::*;
 
-    fn pool(cidr: &str, first: &str, last: &str, exclude: &[&str]) -> Pool {
+    const NET: &str = "10.0.0.0/28";
+
+    fn pool(cidr: &str, first: &str, last: &str, exclude: &[&str]) -> Assignable {
         let exclude = exclude.iter().map(|text| (*text).to_owned()).collect();
-        let (cidr, first, last) = (cidr.to_owned(), first.to_owned(), last.to_owned());
-        Pool { cidr, first, last, exclude, ..Pool::default() }
+        let (first, last, cidr) = (first.to_owned(), last.to_owned(), cidr.to_owned());
+        Assignable::of(&Pool { cidr, first, last, exclude, ..Pool::default() }).unwrap()
     }
 
     #[test]
     fn capacity_is_the_number_of_assignable_addresses() {
-        let capacity = |pool: &Pool| range(pool).unwrap().capacity().unwrap();
-        assert_eq!(capacity(&pool("10.0.0.0/29", "", "", &[])), 6);
-        assert_eq!(capacity(&pool("10.0.0.0/24", "10.0.0.10", "10.0.0.19", &["10.0.0.12/30"])), 6);
-        assert_eq!(capacity(&pool("10.0.0.0/29", "", "", &["10.0.0.1"])), 5);
-        assert_eq!(capacity(&pool("fd00::/125", "", "", &[])), 6, "as of IPv4");
+        for (assignable, expected) in [
+            (pool(NET, "", "", &[]), 14),
+            (pool(NET, "10.0.0.0", "10.0.0.15", &[]), 14),
+            (pool(NET, "10.0.0.3", "10.0.0.6", &[]), 4),
+            (pool(NET, "", "", &["10.0.0.0/28"]), 0),
+            (pool(NET, "", "", &["10.0.0.4/30", "10.0.0.6", "10.0.0.6/31", "10.9.0.0/16"]), 10),
+            (pool(NET, "10.0.0.5", "", &["10.0.0.4/30", "10.0.0.15"]), 7),
+        ] {
+            let contained =
+                (0..32).filter(|n| assignable.contains(&format!("10.0.0.{n}"))).count() as u64;
+            assert_eq!((assignable.capacity(), contained), (expected, expected), "{assignable:?}");
+        }
+    }
+
+    #[test]
+    fn capacity_follows_from_the_network_in_both_families() {
+        assert_eq!(pool("10.0.0.0/29", "", "", &[]).capacity(), 6);
+        assert_eq!(pool("10.0.0.0/24", "10.0.0.10", "10.0.0.19", &["10.0.0.12/30"]).capacity(), 6);
+        assert_eq!(pool("10.0.0.0/29", "", "", &["10.0.0.1"]).capacity(), 5);
+        assert_eq!(pool("fd00::/125", "", "", &[]).capacity(), 6, "as of IPv4");
     }
 
     #[test]
     fn a_pool_contains_addresses_that_are_inside_and_not_excluded() {
-        let range = range(&pool("10.0.0.0/29", "", "", &["10.0.0.3"])).unwrap();
-        let contains = |text: &str| range.contains(text.parse::<IpAddr>().unwrap());
+        let pool = pool("10.0.0.0/29", "", "", &["10.0.0.3"]);
+        let contains = |text: &str| pool.contains(text);
         assert!(contains("10.0.0.1") && contains("10.0.0.6"));
         assert!(!contains("10.0.0.0") && !contains("10.0.0.3") && !contains("10.0.0.7"));
+    }
+
+    #[test]
+    fn networks_are_parsed_with_their_prefix_length() {
+        let net = Range::of_network("10.0.1.0/24").unwrap();
+        assert_eq!(Range::between("10.0.1.0", "10.0.1.255"), Some(net));
+        assert!(net.contains("10.0.1.7") && !net.contains("10.0.2.0") && !net.contains("::1"));
+        assert!(Range::of_network("10.0.0.0/16").unwrap().covers(net));
+        assert!(
+            Range::of_network("::/0").unwrap().contains("ff::") && Range::of_network("x").is_none()
+        );
     }
 }

@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::network::{Assignable, Range};
+use super::pools::{Assignable, Range};
 use super::revisions::{self, Acknowledged};
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Pool};

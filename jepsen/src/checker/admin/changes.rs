@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::super::Finding;
-use super::super::network::Range;
+use super::super::pools::Range;
 use super::super::revisions::Acknowledged;
 use crate::history::call::{Answer, Call, Pool, Revision};
 use crate::history::event::Nanos;

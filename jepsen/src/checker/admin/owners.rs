@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::Finding;
-use super::super::network::Range;
+use super::super::pools::Range;
 use super::super::revisions::Acknowledged;
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::listing::Listing;
