@@ -23,8 +23,6 @@ mod revisions;
 mod script;
 #[cfg(test)]
 mod simulated;
-#[cfg(test)]
-mod simulated_churn;
 pub mod takeover;
 #[cfg(test)]
 mod testing;

@@ -29,7 +29,7 @@ pub(super) fn owner(name: &str) -> Owner {
 }
 
 /// A history under construction.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct History {
     pub(super) plan: Plan,
     pub(super) operations: Vec<Operation>,
