@@ -311,19 +311,17 @@ fn explain(unknown: &[(&Operation, bool)]) -> String {
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::{History, allocate, at};
-    use crate::history::call::{Answer, Call, Pool, Revision};
-    use crate::history::operation::Outcome as Ended;
+    use crate::checker::testing::*;
 
     #[test]
     fn held_addresses_must_be_listed_and_unknown_outcomes_are_explained() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.add("b", 1, at(0, 1), "10.0.0.2", true);
-        history.release("b", 2, at(2, 3), &["10.0.0.2"]);
-        history.unknown_add("c", 3, 4);
-        history.unknown_add("d", 3, 4);
-        history.list(at(9, 10), &[("10.0.0.1", "a"), ("10.0.0.3", "d")]);
+        let history = History::new()
+            .add((0, 1), "a", 1, "10.0.0.1")
+            .add((0, 1), "b", 1, "10.0.0.2")
+            .del((2, 3), "b", 2, &["10.0.0.2"])
+            .unknown(4, add("c", "p", 3))
+            .unknown(4, add("d", "p", 3))
+            .list((9, 10), &[("10.0.0.1", "a"), ("10.0.0.3", "d")]);
         let verdict = history.check(super::check);
         assert_eq!(verdict.outcome, Outcome::Valid, "{verdict:?}");
         assert_eq!(verdict.counts["unknown that took effect"], 1);
@@ -332,18 +330,16 @@ mod tests {
 
     #[test]
     fn an_acknowledged_allocation_missing_at_the_end_breaks_g9() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.list(at(9, 10), &[]);
+        let history = History::new().add((0, 1), "a", 1, "10.0.0.1").list((9, 10), &[]);
         assert_eq!(history.guarantees(super::check), ["G9"]);
     }
 
     #[test]
     fn an_acknowledged_pool_that_is_not_found_later_breaks_g9() {
-        let mut history = History::new();
-        history.add("a", 1, at(1, 2), "10.0.0.1", true);
-        history.refused("b", 1, at(3, 4), "POOL_NOT_FOUND");
-        history.refused("c", 1, at(5, 6), "POOL_NOT_FOUND");
+        let history = History::new()
+            .add((1, 2), "a", 1, "10.0.0.1")
+            .fail((3, 4), add("b", "p", 1), "POOL_NOT_FOUND")
+            .fail((5, 6), add("c", "p", 1), "POOL_NOT_FOUND");
         let verdict = history.check(super::check);
         assert_eq!(verdict.outcome, Outcome::Invalid);
         let [finding] = &verdict.findings[..] else { panic!("{verdict:?}") };
@@ -352,59 +348,49 @@ mod tests {
 
     #[test]
     fn a_released_allocation_that_is_still_listed_breaks_g6() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.release("a", 2, at(2, 3), &["10.0.0.1"]);
-        history.list(at(9, 10), &[("10.0.0.1", "a")]);
+        let history = History::new()
+            .add((0, 1), "a", 1, "10.0.0.1")
+            .del((2, 3), "a", 2, &["10.0.0.1"])
+            .list((9, 10), &[("10.0.0.1", "a")]);
         assert_eq!(history.guarantees(super::check), ["G6"]);
     }
 
     #[test]
     fn a_listed_owner_that_never_asked_breaks_g2() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.list(at(9, 10), &[("10.0.0.1", "a"), ("10.0.0.2", "z")]);
+        let history = History::new()
+            .add((0, 1), "a", 1, "10.0.0.1")
+            .list((9, 10), &[("10.0.0.1", "a"), ("10.0.0.2", "z")]);
         assert_eq!(history.guarantees(super::check), ["G2"]);
     }
 
     #[test]
     fn an_owner_with_too_many_addresses_breaks_g4() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.list(at(9, 10), &[("10.0.0.1", "a"), ("10.0.0.2", "a")]);
+        let history = History::new()
+            .add((0, 1), "a", 1, "10.0.0.1")
+            .list((9, 10), &[("10.0.0.1", "a"), ("10.0.0.2", "a")]);
         assert_eq!(history.guarantees(super::check), ["G4"]);
     }
 
     #[test]
     fn an_unknown_add_that_took_effect_in_part_breaks_g4() {
-        let mut history = History::new();
-        let Call::Allocate { owner, slots, requested, stamp, pod } = allocate("a", "", 1) else {
-            panic!("it is an ADD")
-        };
-        let slots = [slots.clone(), slots].concat();
-        let call = Call::Allocate { owner, slots, requested, stamp, pod };
-        history.push(call, 1, None, Ended::Unknown("no answer".to_owned()));
-        history.list(at(9, 10), &[("10.0.0.1", "a")]);
+        let history = History::new()
+            .unknown(1, add_for("a", "", &[&["p"], &["p"]], &[], 1))
+            .list((9, 10), &[("10.0.0.1", "a")]);
         assert_eq!(history.guarantees(super::check), ["G4"]);
     }
 
     #[test]
     fn a_pool_without_a_final_listing_leaves_the_outcome_unknown() {
-        let mut history = History::new();
-        let pool = Pool { name: "q".to_owned(), ..Pool::default() };
-        let revision = Revision { index: 9, position: 0 };
-        let made = Ended::Ok(Answer::CreatePool { revision });
-        history.push(Call::CreatePool { pool }, 0, Some(0), made);
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.list(at(9, 10), &[("10.0.0.1", "a")]);
+        let history = History::new()
+            .create((0, 0), 9, pool("q", ""))
+            .add((0, 1), "a", 1, "10.0.0.1")
+            .list((9, 10), &[("10.0.0.1", "a")]);
         assert_eq!(history.check(super::check).outcome, Outcome::Unknown);
     }
 
     #[test]
     fn without_a_final_listing_the_outcome_is_unknown() {
-        let mut history = History::new();
-        history.list(at(0, 1), &[]);
-        history.add("a", 1, at(2, 3), "10.0.0.1", true);
+        let history = History::new().list((0, 1), &[]).add((2, 3), "a", 1, "10.0.0.1");
         assert_eq!(history.check(super::check).outcome, Outcome::Unknown);
     }
 }

@@ -72,15 +72,14 @@ fn is_kind(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::{History, at};
+    use crate::checker::testing::{History, add};
 
     #[test]
     fn a_fault_that_was_never_in_force_leaves_the_outcome_unknown() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 5), "10.0.0.1", true);
-        history.fault("kill-leader", at(2, 4), true);
+        let mut history =
+            History::new().add((0, 5), "a", 1, "10.0.0.1").fault((2, 4), "kill-leader", true);
         assert_eq!(history.check(super::check).outcome, Outcome::Valid);
-        history.fault("link-slow", at(2, 4), false);
+        history = history.fault((2, 4), "link-slow", false);
         let verdict = history.check(super::check);
         assert_eq!(verdict.outcome, Outcome::Unknown);
         assert!(verdict.note.contains("link-slow"), "{}", verdict.note);
@@ -88,8 +87,7 @@ mod tests {
 
     #[test]
     fn a_requested_fault_that_was_never_injected_leaves_the_outcome_unknown() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 5), "10.0.0.1", true);
+        let mut history = History::new().add((0, 5), "a", 1, "10.0.0.1");
         history.plan.nemesis = vec!["pause-all".to_owned()];
         let verdict = history.check(super::check);
         assert_eq!(verdict.outcome, Outcome::Unknown);
@@ -98,13 +96,12 @@ mod tests {
 
     #[test]
     fn unanswered_calls_or_calls_without_faults_leave_the_outcome_unknown() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 5), "10.0.0.1", true);
-        history.fault("kill-leader", at(7, 9), true);
+        let history =
+            History::new().add((0, 5), "a", 1, "10.0.0.1").fault((7, 9), "kill-leader", true);
         assert_eq!(history.check(super::check).outcome, Outcome::Unknown);
         let mut history = History::new();
         for turn in 1..20 {
-            history.unknown_add("a", turn, turn);
+            history = history.unknown(turn, add("a", "p", turn));
         }
         assert_eq!(history.check(super::check).outcome, Outcome::Unknown);
     }

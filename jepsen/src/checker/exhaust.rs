@@ -338,73 +338,66 @@ fn starved(
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::{History, at};
+    use crate::checker::testing::{History, add};
 
     /// All six addresses are assigned, and the first two are released at 100 and 200 ms.
     fn full() -> History {
         let mut history = History::with_cool_down(30_000);
         for (name, host) in ["a", "b", "c", "d", "e", "f"].into_iter().zip(1..) {
-            history.add(name, 1, at(host, host + 1), &format!("10.0.0.{host}"), true);
+            history = history.add((host, host + 1), name, 1, &format!("10.0.0.{host}"));
         }
-        history.release("a", 2, at(100, 101), &["10.0.0.1"]);
-        history.release("b", 2, at(200, 201), &["10.0.0.2"]);
-        history
+        history.del((100, 101), "a", 2, &["10.0.0.1"]).del((200, 201), "b", 2, &["10.0.0.2"])
     }
 
     #[test]
     fn the_address_released_longest_ago_may_be_reassigned_early() {
-        let mut history = full();
-        history.add("g", 1, at(6_000, 6_001), "10.0.0.1", true);
-        history.add("h", 1, at(6_002, 6_003), "10.0.0.2", true);
+        let history =
+            full().add((6_000, 6_001), "g", 1, "10.0.0.1").add((6_002, 6_003), "h", 1, "10.0.0.2");
         assert_eq!(history.check(super::check).outcome, Outcome::Valid);
     }
 
     #[test]
     fn within_five_seconds_only_the_previous_owner_may_get_an_address() {
-        let mut history = full();
-        history.add("a", 3, at(300, 301), "10.0.0.1", true);
+        let mut history = full().add((300, 301), "a", 3, "10.0.0.1");
         assert_eq!(history.check(super::check).outcome, Outcome::Valid);
-        history.add("g", 1, at(4_000, 4_001), "10.0.0.2", true);
+        history = history.add((4_000, 4_001), "g", 1, "10.0.0.2");
         assert_eq!(history.guarantees(super::check), ["cool-down"]);
     }
 
     #[test]
     fn addresses_must_be_reassigned_in_order_of_release() {
-        let mut history = full();
-        history.add("g", 1, at(6_000, 6_001), "10.0.0.2", true);
+        let history = full().add((6_000, 6_001), "g", 1, "10.0.0.2");
         assert_eq!(history.guarantees(super::check), ["cool-down"]);
     }
 
     #[test]
     fn an_earlier_release_in_another_pool_does_not_count() {
-        let mut history = full();
-        history.release("other", 2, at(50, 51), &["9.0.0.1"]);
-        history.add("g", 1, at(6_000, 6_001), "10.0.0.1", true);
+        let history =
+            full().del((50, 51), "other", 2, &["9.0.0.1"]).add((6_000, 6_001), "g", 1, "10.0.0.1");
         assert_eq!(history.check(super::check).outcome, Outcome::Valid);
     }
 
     #[test]
     fn unused_addresses_must_be_assigned_first() {
-        let mut history = History::with_cool_down(30_000);
-        history.add("a", 1, at(0, 1), "10.0.0.1", true);
-        history.release("a", 2, at(100, 101), &["10.0.0.1"]);
-        history.add("g", 1, at(6_000, 6_001), "10.0.0.1", true);
+        let history = History::with_cool_down(30_000)
+            .add((0, 1), "a", 1, "10.0.0.1")
+            .del((100, 101), "a", 2, &["10.0.0.1"])
+            .add((6_000, 6_001), "g", 1, "10.0.0.1");
         assert_eq!(history.guarantees(super::check), ["cool-down"]);
     }
 
     #[test]
     fn an_address_outside_the_pool_is_reported() {
-        let mut history = History::new();
-        history.add("a", 1, at(0, 1), "10.0.0.9", true);
+        let history = History::new().add((0, 1), "a", 1, "10.0.0.9");
         assert_eq!(history.guarantees(super::check), ["pool"]);
     }
 
     #[test]
     fn more_owners_than_addresses_break_g1() {
-        let mut history = full();
-        history.add("g", 1, at(6_000, 6_001), "10.0.0.1", true);
-        history.add("h", 1, at(6_002, 6_003), "10.0.0.2", true);
-        history.add("i", 1, at(40_000, 40_001), "10.0.0.2", true);
+        let history = full()
+            .add((6_000, 6_001), "g", 1, "10.0.0.1")
+            .add((6_002, 6_003), "h", 1, "10.0.0.2")
+            .add((40_000, 40_001), "i", 1, "10.0.0.2");
         assert_eq!(history.guarantees(super::check), ["G1"]);
     }
 
@@ -413,9 +406,10 @@ mod tests {
         let mut history = History::new();
         for turn in 0..100 {
             let now = turn * 400;
-            history.add("a", 2 * turn + 1, at(now, now + 1), "10.0.0.1", true);
-            history.refused("z", turn + 1, at(now + 2, now + 3), "POOL_EXHAUSTED");
-            history.release("a", 2 * turn + 2, at(now + 4, now + 5), &["10.0.0.1"]);
+            history = history
+                .add((now, now + 1), "a", 2 * turn + 1, "10.0.0.1")
+                .fail((now + 2, now + 3), add("z", "p", turn + 1), "POOL_EXHAUSTED")
+                .del((now + 4, now + 5), "a", 2 * turn + 2, &["10.0.0.1"]);
         }
         assert_eq!(history.guarantees(super::check), ["starvation"]);
     }

@@ -34,14 +34,13 @@ pub fn check(subject: Subject<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::{History, at};
+    use crate::checker::testing::History;
 
     #[test]
     fn an_address_that_is_listed_twice_breaks_g1() {
-        let mut history = History::new();
-        history.list(at(0, 5), &[("10.0.0.1", "a"), ("10.0.0.2", "b")]);
+        let mut history = History::new().list((0, 5), &[("10.0.0.1", "a"), ("10.0.0.2", "b")]);
         assert_eq!(history.check(super::check).outcome, Outcome::Valid);
-        history.list(at(6, 9), &[("10.0.0.1", "a"), ("10.0.0.1", "b")]);
+        history = history.list((6, 9), &[("10.0.0.1", "a"), ("10.0.0.1", "b")]);
         let verdict = history.check(super::check);
         assert_eq!(verdict.outcome, Outcome::Invalid);
         let [finding] = &verdict.findings[..] else { panic!("{verdict:?}") };

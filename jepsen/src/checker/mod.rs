@@ -20,8 +20,6 @@ mod pools;
 pub mod reads;
 mod revisions;
 #[cfg(test)]
-mod script;
-#[cfg(test)]
 mod simulated;
 pub mod takeover;
 #[cfg(test)]

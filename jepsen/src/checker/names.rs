@@ -59,7 +59,7 @@ fn ended_by_others(operations: &[Operation]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use crate::checker::testing::{History, at};
+    use crate::checker::testing::History;
 
     #[test]
     fn a_name_has_one_address_that_no_other_pod_gets() {
@@ -68,22 +68,22 @@ mod tests {
             ("db-0.2", "10.0.0.2", &["G12"]),
             ("other", "10.0.0.1", &["G12"]),
         ] {
-            let mut history = History::new();
-            history.add("db-0.1", 1, at(1, 2), "10.0.0.1", true);
-            history.release("db-0.1", 2, at(3, 4), &["10.0.0.1"]);
-            history.add(next, 3, at(5, 6), address, true);
+            let history = History::new()
+                .add((1, 2), "db-0.1", 1, "10.0.0.1")
+                .del((3, 4), "db-0.1", 2, &["10.0.0.1"])
+                .add((5, 6), next, 3, address);
             assert_eq!(history.guarantees(super::check), broken);
         }
     }
 
     #[test]
     fn each_launcher_pod_has_the_address_until_its_own_del() {
-        let mut history = History::new();
-        history.add("vm0.1", 1, at(1, 2), "10.0.0.1", true);
-        history.add("vm0.2", 2, at(3, 4), "10.0.0.1", true);
-        history.release("vm0.1", 3, at(5, 6), &["10.0.0.1"]);
+        let mut history = History::new()
+            .add((1, 2), "vm0.1", 1, "10.0.0.1")
+            .add((3, 4), "vm0.2", 2, "10.0.0.1")
+            .del((5, 6), "vm0.1", 3, &["10.0.0.1"]);
         assert!(history.guarantees(crate::checker::ownership::check).is_empty());
-        history.release("vm0.2", 4, at(7, 8), &[]);
+        history = history.del((7, 8), "vm0.2", 4, &[]);
         assert_eq!(history.guarantees(super::check), ["G7"]);
     }
 }

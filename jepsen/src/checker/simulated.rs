@@ -28,14 +28,14 @@ fn with_churn(seed: u64, bug: Option<(Bug, f64)>) -> History {
 }
 
 #[track_caller]
-fn assert_valid(mut history: History, checkers: &[Checker], seed: u64) {
+fn assert_valid(history: History, checkers: &[Checker], seed: u64) {
     for checker in checkers {
         let verdict = history.check(*checker);
         assert_eq!(verdict.outcome, Outcome::Valid, "seed {seed}: {verdict:#?}");
     }
 }
 
-fn is_reported(mut history: History, checkers: &[Checker]) -> bool {
+fn is_reported(history: History, checkers: &[Checker]) -> bool {
     checkers.iter().any(|checker| history.check(*checker).outcome == Outcome::Invalid)
 }
 

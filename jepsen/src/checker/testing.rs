@@ -1,68 +1,141 @@
-//! Builder for hand-written histories with one pool. Times are in milliseconds, all stamps have epoch 1, and each
-//! write gets the next revision.
+//! Histories that tests write by hand, and the calls and answers in them. Times are in milliseconds, and all stamps have
+//! epoch 1.
 
 use super::{Checker, Outcome, Subject, Verdict};
-use crate::history::call::{Answer, Call, Owner, Pool, Read, Refused, Revision, Stamp};
+use crate::history::call::{Answer, Call, Owner, Pool, Read, Revision, Stamp};
 use crate::history::event::{Fault, Nanos, Phase, Process};
 use crate::history::operation::{Operation, Outcome as Ended, Window};
 use crate::plan::Plan;
+use crate::workload::test_answers::{refused, unknown};
 
-/// Start and end of a call.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct At(pub(super) Nanos, pub(super) Nanos);
+/// Start and end of a call or a fault.
+pub(super) type When = (u64, u64);
 
-/// Start and end of a call, in milliseconds.
-pub(super) fn at(began: u64, ended: u64) -> At {
-    At(ms(began), ms(ended))
-}
-
-fn ms(time: u64) -> Nanos {
-    time * 1_000_000
-}
-
-pub(super) fn stamp(at: u64) -> Stamp {
-    Stamp { epoch: 1, at }
-}
-
-pub(super) fn owner(name: &str) -> Owner {
-    Owner::new("node", "net", name, "eth0")
-}
-
-/// A history under construction.
+/// A history under construction. Operations are numbered from 0, in the order in which they are added.
 #[derive(Clone, Debug, Default)]
 pub(super) struct History {
     pub(super) plan: Plan,
-    pub(super) operations: Vec<Operation>,
+    operations: Vec<Operation>,
     windows: Vec<Window>,
-    /// Revision of the last write.
-    pub(super) revision: u64,
+    /// The highest revision in any answer.
+    revision: u64,
 }
 
 impl History {
-    /// Has a pool `p` with the addresses 10.0.0.1 to 10.0.0.6 and no cool-down.
+    /// Has a pool `p` with the addresses 10.0.0.1 to 10.0.0.6 and no cool-down, created at revision 1.
     pub(super) fn new() -> History {
         History::with_cool_down(0)
     }
 
     pub(super) fn with_cool_down(cool_down_ms: u64) -> History {
-        let plan = Plan::default();
-        let mut history =
-            History { plan, operations: Vec::new(), windows: Vec::new(), revision: 1 };
-        let (name, cidr) = ("p".to_owned(), "10.0.0.0/29".to_owned());
-        let pool = Pool { name, cidr, cool_down_ms, ..Pool::default() };
-        let revision = history.next();
-        history.ok(Call::CreatePool { pool }, at(0, 0), Answer::CreatePool { revision });
-        history
+        History::default().create((0, 0), 1, Pool { cool_down_ms, ..pool("p", "10.0.0.0/29") })
     }
 
-    pub(super) fn check(&mut self, checker: Checker) -> Verdict {
-        self.operations.sort_by_key(|operation| operation.began);
-        let (plan, operations, windows) = (&self.plan, &self.operations, &self.windows);
-        checker(Subject { plan, operations, windows })
+    /// Adds a call with any outcome. If that is unknown, the call has no end.
+    pub(super) fn push(&mut self, (began, ended): When, call: Call, outcome: Ended) {
+        let (index, process) = (self.operations.len() as u64, Process::Client(0));
+        let ended = (!matches!(outcome, Ended::Unknown(_))).then_some(nanos(ended));
+        let operation = Operation { index, process, call, began: nanos(began), ended, outcome };
+        if let Some(revision) = operation.answer().and_then(Answer::revision) {
+            self.revision = self.revision.max(revision.index);
+        }
+        let position = self.operations.partition_point(|other| other.began <= operation.began);
+        self.operations.insert(position, operation);
+    }
+
+    /// Adds a successful call.
+    pub(super) fn ok(mut self, when: When, call: Call, answer: Answer) -> History {
+        self.push(when, call, Ended::Ok(answer));
+        self
+    }
+
+    /// Adds a refused call.
+    pub(super) fn fail(mut self, when: When, call: Call, reason: &str) -> History {
+        let outcome = refused(&call, reason);
+        self.push(when, call, outcome);
+        self
+    }
+
+    /// Adds a call with unknown outcome.
+    pub(super) fn unknown(mut self, began: u64, call: Call) -> History {
+        self.push((began, began), call, unknown());
+        self
+    }
+
+    pub(super) fn create(self, when: When, index: u64, pool: Pool) -> History {
+        self.ok(when, Call::CreatePool { pool }, Answer::CreatePool { revision: revision(index) })
+    }
+
+    /// Adds an ADD that got a new address of pool `p`, at the next revision.
+    pub(super) fn add(self, when: When, container: &str, stamp: u64, address: &str) -> History {
+        self.write(when, add(container, "p", stamp), |next| assigned(next, address))
+    }
+
+    /// Adds an ADD that found this address already assigned to its owner, at the next revision.
+    pub(super) fn add_again(
+        self,
+        when: When,
+        container: &str,
+        stamp: u64,
+        address: &str,
+    ) -> History {
+        self.write(when, add(container, "p", stamp), |next| existing(next, address))
+    }
+
+    /// Adds a DEL, at the next revision.
+    pub(super) fn del(
+        self,
+        when: When,
+        container: &str,
+        stamp: u64,
+        addresses: &[&str],
+    ) -> History {
+        self.write(when, del(container, stamp), |next| freed(next, addresses))
+    }
+
+    /// Adds an abort, at the next revision.
+    pub(super) fn abort(
+        self,
+        when: When,
+        container: &str,
+        stamp: u64,
+        addresses: &[&str],
+    ) -> History {
+        let (revision, addresses) = (revision(self.revision + 1), strings(addresses));
+        self.ok(when, abort(container, stamp), Answer::Abort { revision, addresses })
+    }
+
+    /// Adds a successful call whose answer has the next revision.
+    fn write(self, when: When, call: Call, answer: impl FnOnce(u64) -> Answer) -> History {
+        let answer = answer(self.revision + 1);
+        self.ok(when, call, answer)
+    }
+
+    /// Adds a listing of pool `p`, at the revision of the last write.
+    pub(super) fn list(self, when: When, owners: &[(&str, &str)]) -> History {
+        let answer = listed(self.revision, owners);
+        self.ok(when, list("p"), answer)
+    }
+
+    pub(super) fn fault(mut self, (began, ended): When, name: &str, in_force: bool) -> History {
+        let fault = Fault {
+            fault: name.to_owned(),
+            number: 0,
+            phase: Phase::End,
+            targets: vec!["quorate-0".to_owned()],
+            evidence: String::new(),
+            in_force,
+        };
+        self.windows.push(Window { fault, began: nanos(began), ended: nanos(ended) });
+        self
+    }
+
+    pub(super) fn check(&self, checker: Checker) -> Verdict {
+        checker(Subject { plan: &self.plan, operations: &self.operations, windows: &self.windows })
     }
 
     /// The broken guarantees, sorted and without duplicates.
-    pub(super) fn guarantees(&mut self, checker: Checker) -> Vec<String> {
+    pub(super) fn guarantees(&self, checker: Checker) -> Vec<String> {
         let verdict = self.check(checker);
         let mut broken: Vec<String> =
             verdict.findings.iter().map(|finding| finding.guarantee.clone()).collect();
@@ -72,106 +145,124 @@ impl History {
         broken
     }
 
-    fn next(&mut self) -> Revision {
-        self.revision += 1;
-        Revision { index: self.revision, position: 0 }
-    }
-
-    pub(super) fn push(&mut self, call: Call, began: Nanos, ended: Option<Nanos>, outcome: Ended) {
-        let index = self.operations.len() as u64;
-        let process = Process::Client(0);
-        self.operations.push(Operation { index, process, call, began, ended, outcome });
-    }
-
-    fn ok(&mut self, call: Call, at: At, answer: Answer) {
-        self.push(call, at.0, Some(at.1), Ended::Ok(answer));
-    }
-
-    fn unknown(&mut self, call: Call, began: u64) {
-        self.push(call, ms(began), None, Ended::Unknown("no answer".to_owned()));
-    }
-
-    pub(super) fn add(&mut self, name: &str, by: u64, at: At, address: &str, fresh: bool) {
-        self.add_for_pod(name, "", by, at, address, fresh);
-    }
-
-    pub(super) fn add_for_pod(
-        &mut self,
-        name: &str,
-        pod: &str,
-        by: u64,
-        at: At,
-        address: &str,
-        fresh: bool,
-    ) {
-        let (revision, addresses) = (self.next(), vec![address.to_owned()]);
-        self.ok(allocate(name, pod, by), at, Answer::Allocate { revision, addresses, fresh });
-    }
-
-    pub(super) fn unknown_add(&mut self, name: &str, by: u64, began: u64) {
-        self.unknown(allocate(name, "", by), began);
-    }
-
-    pub(super) fn refused(&mut self, name: &str, by: u64, at: At, reason: &str) {
-        let refused = Refused {
-            f: "allocate".to_owned(),
-            reason: reason.to_owned(),
-            decided: true,
-            message: String::new(),
-        };
-        self.push(allocate(name, "", by), at.0, Some(at.1), Ended::Fail(refused));
-    }
-
-    pub(super) fn release(&mut self, name: &str, by: u64, at: At, freed: &[&str]) {
-        let (revision, addresses) = (self.next(), strings(freed));
-        self.ok(release(name, by), at, Answer::Release { revision, addresses });
-    }
-
-    pub(super) fn unknown_release(&mut self, name: &str, by: u64, began: u64) {
-        self.unknown(release(name, by), began);
-    }
-
-    pub(super) fn abort(&mut self, name: &str, by: u64, at: At, freed: &[&str]) {
-        let (revision, addresses) = (self.next(), strings(freed));
-        let call = Call::Abort { owner: owner(name), stamp: stamp(by) };
-        self.ok(call, at, Answer::Abort { revision, addresses });
-    }
-
-    /// Adds a listing with the revision of the last write.
-    pub(super) fn list(&mut self, at: At, owners: &[(&str, &str)]) {
-        let owners = owners.iter().map(|(address, name)| ((*address).to_owned(), owner(name)));
-        let revision = Revision { index: self.revision, position: 0 };
-        let call = Call::List { pool: "p".to_owned(), read: Read::default() };
-        self.ok(call, at, Answer::List { revision, owners: owners.collect() });
-    }
-
-    pub(super) fn fault(&mut self, name: &str, at: At, in_force: bool) {
-        let fault = Fault {
-            fault: name.to_owned(),
-            number: 0,
-            phase: Phase::End,
-            targets: vec!["quorate-0".to_owned()],
-            evidence: String::new(),
-            in_force,
-        };
-        self.windows.push(Window { fault, began: at.0, ended: at.1 });
+    /// Each finding with its operations, such as `G8 [1, 2]`. Without findings, the history must be valid.
+    pub(super) fn findings(&self, checker: Checker) -> Vec<String> {
+        let verdict = self.check(checker);
+        assert_eq!(verdict.outcome == Outcome::Valid, verdict.findings.is_empty(), "{verdict:?}");
+        verdict.findings.iter().map(|f| format!("{} {:?}", f.guarantee, f.operations)).collect()
     }
 }
 
-pub(super) fn allocate(name: &str, pod: &str, by: u64) -> Call {
-    Call::Allocate {
-        owner: owner(name),
-        slots: vec![vec!["p".to_owned()]],
-        requested: Vec::new(),
-        stamp: stamp(by),
-        pod: pod.to_owned(),
-    }
-}
-
-fn release(name: &str, by: u64) -> Call {
-    Call::Release { owner: owner(name), stamp: stamp(by) }
+fn nanos(ms: u64) -> Nanos {
+    ms * 1_000_000
 }
 
 fn strings(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|text| (*text).to_owned()).collect()
+}
+
+/// A log position.
+pub(super) fn revision(index: u64) -> Revision {
+    Revision { index, position: 0 }
+}
+
+/// A container of the only node.
+fn owner(container: &str) -> Owner {
+    Owner::new("node", "net", container, "eth0")
+}
+
+fn stamp(at: u64) -> Stamp {
+    Stamp { epoch: 1, at }
+}
+
+/// An ADD for one address.
+pub(super) fn add(container: &str, pool: &str, at: u64) -> Call {
+    add_for(container, "", &[&[pool]], &[], at)
+}
+
+/// An ADD of a pod for one address of pool `p`.
+pub(super) fn add_for_pod(container: &str, pod: &str, at: u64) -> Call {
+    add_for(container, pod, &[&["p"]], &[], at)
+}
+
+/// An ADD for a pod, with the pools of each slot and the requested addresses.
+pub(super) fn add_for(
+    container: &str,
+    pod: &str,
+    slots: &[&[&str]],
+    requested: &[&str],
+    at: u64,
+) -> Call {
+    Call::Allocate {
+        owner: owner(container),
+        slots: slots.iter().map(|pools| strings(pools)).collect(),
+        requested: strings(requested),
+        stamp: stamp(at),
+        pod: pod.to_owned(),
+    }
+}
+
+/// A DEL.
+pub(super) fn del(container: &str, at: u64) -> Call {
+    Call::Release { owner: owner(container), stamp: stamp(at) }
+}
+
+/// The abort of an ADD.
+pub(super) fn abort(container: &str, at: u64) -> Call {
+    Call::Abort { owner: owner(container), stamp: stamp(at) }
+}
+
+/// A linearizable listing.
+pub(super) fn list(pool: &str) -> Call {
+    Call::List { pool: pool.to_owned(), read: Read::default() }
+}
+
+/// A listing that may be stale.
+pub(super) fn stale(pool: &str) -> Call {
+    Call::List { pool: pool.to_owned(), read: Read { stale: true, replica: Some(1) } }
+}
+
+/// A linearizable read of a pool's counters.
+pub(super) fn count(pool: &str) -> Call {
+    Call::Count { pool: pool.to_owned(), read: Read::default() }
+}
+
+/// Answer to an ADD that assigned this address.
+pub(super) fn assigned(index: u64, address: &str) -> Answer {
+    assigned_all(index, &[address])
+}
+
+/// Answer to an ADD that assigned these addresses.
+pub(super) fn assigned_all(index: u64, addresses: &[&str]) -> Answer {
+    Answer::Allocate { revision: revision(index), addresses: strings(addresses), fresh: true }
+}
+
+/// Answer to an ADD that found this address already assigned to its owner.
+pub(super) fn existing(index: u64, address: &str) -> Answer {
+    Answer::Allocate {
+        revision: revision(index),
+        addresses: vec![address.to_owned()],
+        fresh: false,
+    }
+}
+
+/// Answer to a DEL that released these addresses.
+pub(super) fn freed(index: u64, addresses: &[&str]) -> Answer {
+    Answer::Release { revision: revision(index), addresses: strings(addresses) }
+}
+
+/// Answer to a listing: owners by address.
+pub(super) fn listed(index: u64, owners: &[(&str, &str)]) -> Answer {
+    let owners = owners.iter().map(|(address, name)| ((*address).to_owned(), owner(name)));
+    Answer::List { revision: revision(index), owners: owners.collect() }
+}
+
+/// Answer with a pool's counters; no address is cooling down.
+pub(super) fn counted(index: u64, capacity: u64, allocated: u64) -> Answer {
+    Answer::Count { revision: revision(index), capacity, allocated, cooling: 0 }
+}
+
+/// A pool.
+pub(super) fn pool(name: &str, cidr: &str) -> Pool {
+    Pool { name: name.to_owned(), cidr: cidr.to_owned(), ..Pool::default() }
 }

@@ -1,38 +1,35 @@
-use super::super::script::*;
 use super::*;
+use crate::checker::testing::*;
 use crate::history::call::{Pool, Read};
 
+const NETWORK: &str = "10.0.0.0/28";
+
 /// Pool `p` of 14 addresses, created at revision 1; `a` has .1 since revision 5.
-fn start() -> Script {
-    create(Script::default(), (0, 10), 1, "p").ok(
+fn start() -> History {
+    History::default().create((0, 10), 1, pool("p", NETWORK)).ok(
         (20, 30),
         add("a", "p", 1),
         assigned(5, "10.0.0.1"),
     )
 }
 
-fn create(script: Script, when: (u64, u64), index: u64, name: &str) -> Script {
-    let call = Call::CreatePool { pool: pool(name, "10.0.0.0/28") };
-    script.ok(when, call, Answer::CreatePool { revision: at(index) })
-}
-
 /// Limits the pool to addresses from .5 on, without .9.
 fn narrowed() -> Call {
-    let pool = pool("p", "10.0.0.0/28");
+    let pool = pool("p", NETWORK);
     let exclude = vec!["10.0.0.9".to_owned()];
     Call::UpdatePool { pool: Pool { first: "10.0.0.5".to_owned(), exclude, ..pool } }
 }
 
-fn narrow(script: Script, when: (u64, u64), index: u64) -> Script {
-    script.ok(when, narrowed(), Answer::UpdatePool { revision: at(index) })
+fn narrow(history: History, when: When, index: u64) -> History {
+    history.ok(when, narrowed(), Answer::UpdatePool { revision: revision(index) })
 }
 
 fn deletion() -> Call {
     Call::DeletePool { pool: "p".to_owned() }
 }
 
-fn delete(script: Script, when: (u64, u64), index: u64) -> Script {
-    script.ok(when, deletion(), Answer::DeletePool { revision: at(index) })
+fn delete(history: History, when: When, index: u64) -> History {
+    history.ok(when, deletion(), Answer::DeletePool { revision: revision(index) })
 }
 
 fn reservation(identity: &str) -> Call {
@@ -40,49 +37,34 @@ fn reservation(identity: &str) -> Call {
     Call::Reserve { first, last, identity: identity.to_owned() }
 }
 
-fn reserve(script: Script, when: (u64, u64), index: u64, identity: &str) -> Script {
-    script.ok(when, reservation(identity), Answer::Reserve { revision: at(index) })
+fn reserve(history: History, when: When, index: u64, identity: &str) -> History {
+    history.ok(when, reservation(identity), Answer::Reserve { revision: revision(index) })
 }
 
 fn unreservation() -> Call {
     Call::Unreserve { first: "10.0.0.2".to_owned(), last: "10.0.0.4".to_owned() }
 }
 
-fn unreserve(script: Script, when: (u64, u64), index: u64) -> Script {
-    script.ok(when, unreservation(), Answer::Unreserve { revision: at(index) })
+fn unreserve(history: History, when: When, index: u64) -> History {
+    history.ok(when, unreservation(), Answer::Unreserve { revision: revision(index) })
 }
 
-fn reservations(script: Script, when: (u64, u64), index: u64, identities: &[&str]) -> Script {
+fn reservations(history: History, when: When, index: u64, identities: &[&str]) -> History {
     let range =
         |identity: &&str| ("10.0.0.2".to_owned(), "10.0.0.4".to_owned(), (*identity).to_owned());
     let ranges = identities.iter().map(range).collect();
     let call = Call::Reservations { read: Read::default() };
-    script.ok(when, call, Answer::Reservations { revision: at(index), ranges })
-}
-
-fn of_pod(call: Call, uid: &str) -> Call {
-    match call {
-        Call::Allocate { owner, slots, requested, stamp, .. } => {
-            Call::Allocate { owner, slots, requested, stamp, pod: uid.to_owned() }
-        }
-        other => other,
-    }
-}
-
-fn findings(script: Script) -> Vec<String> {
-    let verdict = script.check(check);
-    assert_eq!(verdict.outcome == Outcome::Valid, verdict.findings.is_empty(), "{verdict:?}");
-    verdict.findings.into_iter().map(|f| format!("{} {:?}", f.guarantee, f.operations)).collect()
+    history.ok(when, call, Answer::Reservations { revision: revision(index), ranges })
 }
 
 #[track_caller]
-fn valid(script: Script) {
-    assert_eq!(findings(script), Vec::<String>::new());
+fn valid(history: History) {
+    assert_eq!(history.findings(check), Vec::<String>::new());
 }
 
 #[track_caller]
-fn broken(script: Script, expected: &[&str]) {
-    assert_eq!(findings(script), expected);
+fn broken(history: History, expected: &[&str]) {
+    assert_eq!(history.findings(check), expected);
 }
 
 #[test]
@@ -93,10 +75,10 @@ fn a_pool_may_be_created_changed_and_deleted() {
         .ok((40, 42), list("p"), listed(7, &[("10.0.0.1", "a"), ("10.0.0.5", "b")]))
         .ok((44, 46), add("a", "p", 3), existing(8, "10.0.0.1"))
         .fail((47, 48), deletion(), "POOL_IN_USE")
-        .ok((50, 52), del("a", 4), freed(9, "10.0.0.1"))
-        .ok((50, 52), del("b", 5), freed(10, "10.0.0.5"));
+        .ok((50, 52), del("a", 4), freed(9, &["10.0.0.1"]))
+        .ok((50, 52), del("b", 5), freed(10, &["10.0.0.5"]));
     let history = delete(history, (60, 62), 11).fail((64, 66), add("c", "p", 6), "POOL_NOT_FOUND");
-    valid(create(history, (70, 72), 12, "p").ok(
+    valid(history.create((70, 72), 12, pool("p", NETWORK)).ok(
         (74, 76),
         add("c", "p", 7),
         assigned(13, "10.0.0.1"),
@@ -105,7 +87,7 @@ fn a_pool_may_be_created_changed_and_deleted() {
 
 #[test]
 fn an_empty_history_leaves_the_outcome_unknown() {
-    assert_eq!(Script::default().check(check).outcome, Outcome::Unknown);
+    assert_eq!(History::default().check(check).outcome, Outcome::Unknown);
 }
 
 #[test]
@@ -129,7 +111,7 @@ fn a_change_with_unknown_outcome_allows_old_and_new_definition() {
     let open = start().unknown(32, narrowed());
     broken(open.ok((40, 50), add("b", "p", 2), assigned(8, "10.0.0.15")), &["G8 [0, 2, 3]"]);
     // It may take effect late and override a later change.
-    let widen = Call::UpdatePool { pool: pool("p", "10.0.0.0/28") };
+    let widen = Call::UpdatePool { pool: pool("p", NETWORK) };
     let widened = narrow(start(), (32, 33), 6).unknown(34, widen).ok(
         (40, 50),
         add("b", "p", 2),
@@ -144,13 +126,12 @@ fn a_change_with_unknown_outcome_allows_old_and_new_definition() {
 
 #[test]
 fn assigning_from_a_pool_that_does_not_exist_breaks_g8() {
-    let empty = || start().ok((32, 34), del("a", 2), freed(6, "10.0.0.1"));
-    let after = |script: Script| script.ok((40, 50), add("b", "p", 3), assigned(9, "10.0.0.1"));
+    let empty = || start().ok((32, 34), del("a", 2), freed(6, &["10.0.0.1"]));
+    let after = |history: History| history.ok((40, 50), add("b", "p", 3), assigned(9, "10.0.0.1"));
     broken(after(delete(empty(), (36, 38), 7)), &["G8 [3, 4]"]);
     valid(after(empty().unknown(36, deletion())));
     valid(after(
-        delete(empty(), (36, 38), 7)
-            .unknown(39, Call::CreatePool { pool: pool("p", "10.0.0.0/28") }),
+        delete(empty(), (36, 38), 7).unknown(39, Call::CreatePool { pool: pool("p", NETWORK) }),
     ));
     broken(start().ok((40, 50), add("b", "q", 3), assigned(9, "10.0.0.2")), &["G8 [2]"]);
     // The same holds for listing, changing or deleting it.
@@ -164,15 +145,9 @@ fn assigning_from_a_pool_that_does_not_exist_breaks_g8() {
 #[test]
 fn one_pool_of_a_slot_is_enough() {
     let both = |address| {
-        let call = match add("b", "p", 2) {
-            Call::Allocate { owner, requested, stamp, pod, .. } => {
-                let slots = vec![vec!["p".to_owned(), "q".to_owned()]];
-                Call::Allocate { owner, slots, requested, stamp, pod }
-            }
-            other => other,
-        };
-        let script = narrow(create(start(), (11, 12), 2, "q"), (32, 34), 6);
-        script.ok((40, 50), call, assigned(8, address))
+        let call = add_for("b", "", &[&["p", "q"]], &[], 2);
+        let history = narrow(start().create((11, 12), 2, pool("q", NETWORK)), (32, 34), 6);
+        history.ok((40, 50), call, assigned(8, address))
     };
     valid(both("10.0.0.2"));
     broken(both("10.0.0.15"), &["G8 [2, 3, 4]"]);
@@ -180,21 +155,15 @@ fn one_pool_of_a_slot_is_enough() {
 
 #[test]
 fn each_slot_must_get_one_address() {
-    let two = match assigned(8, "10.0.0.2") {
-        Answer::Allocate { revision, fresh, .. } => {
-            let addresses = vec!["10.0.0.2".to_owned(), "10.0.0.3".to_owned()];
-            Answer::Allocate { revision, addresses, fresh }
-        }
-        other => other,
-    };
+    let two = assigned_all(8, &["10.0.0.2", "10.0.0.3"]);
     broken(start().ok((40, 50), add("b", "p", 2), two), &["G4 [2]"]);
 }
 
 #[test]
 fn assigning_an_address_reserved_for_another_identity_breaks_g8() {
     let reserved = |identity| reserve(start(), (32, 34), 6, identity);
-    let add = |uid| of_pod(add("b", "p", 2), uid);
-    let after = |script: Script, uid| script.ok((40, 50), add(uid), assigned(8, "10.0.0.3"));
+    let add = |uid| add_for_pod("b", uid, 2);
+    let after = |history: History, uid| history.ok((40, 50), add(uid), assigned(8, "10.0.0.3"));
     broken(after(reserved(""), ""), &["G8 [2, 3]"]);
     broken(after(reserved(""), "db-0"), &["G8 [2, 3]"]);
     broken(after(reserved("default/db-0"), "db-1"), &["G8 [2, 3]"]);
@@ -211,13 +180,12 @@ fn assigning_an_address_reserved_for_another_identity_breaks_g8() {
 
 #[test]
 fn a_take_over_within_a_pod_may_keep_a_reserved_address() {
-    let script = Script::default();
-    let older = create(script, (0, 10), 1, "p").ok(
+    let older = History::default().create((0, 10), 1, pool("p", NETWORK)).ok(
         (20, 30),
-        of_pod(add("a", "p", 1), "db-0"),
+        add_for_pod("a", "db-0", 1),
         assigned(5, "10.0.0.3"),
     );
-    let newer = of_pod(add("b", "p", 2), "db-0");
+    let newer = add_for_pod("b", "db-0", 2);
     valid(reserve(older, (32, 34), 6, "").ok((40, 50), newer, assigned(8, "10.0.0.3")));
 }
 
@@ -243,11 +211,12 @@ fn lists_of_reservations_must_match_their_log_position() {
 fn deleting_a_pool_with_owners_breaks_g7() {
     broken(delete(start(), (40, 50), 7), &["G7 [1, 2]"]);
     valid(delete(start().unknown(35, del("a", 2)), (40, 50), 7));
-    valid(delete(start().ok((35, 36), del("a", 2), freed(6, "10.0.0.1")), (40, 50), 7));
+    valid(delete(start().ok((35, 36), del("a", 2), freed(6, &["10.0.0.1"])), (40, 50), 7));
     // A DEL that is older than the ADD does not end its allocation.
     broken(delete(start().unknown(35, del("a", 0)), (40, 50), 7), &["G7 [1, 3]"]);
     // There may be no owner.
-    let open = create(Script::default(), (0, 10), 1, "p").unknown(20, add("a", "p", 1));
+    let open =
+        History::default().create((0, 10), 1, pool("p", NETWORK)).unknown(20, add("a", "p", 1));
     valid(delete(open, (40, 50), 7));
 }
 
@@ -275,7 +244,7 @@ fn capacity_must_match_the_definition() {
 
 #[test]
 fn an_acknowledged_pool_that_is_not_found_breaks_g9() {
-    let refused = |script: Script| script.fail((40, 50), add("b", "p", 2), "POOL_NOT_FOUND");
+    let refused = |history: History| history.fail((40, 50), add("b", "p", 2), "POOL_NOT_FOUND");
     broken(refused(start()), &["G9 [0, 2]"]);
     valid(refused(start().unknown(45, deletion())));
     broken(refused(start()).unknown(55, deletion()), &["G9 [0, 2]"]);

@@ -1,32 +1,24 @@
-use super::super::script::*;
 use super::*;
+use crate::checker::testing::*;
 use crate::history::call::Read;
 
 /// Pool `p` of 14 addresses, created at revision 1; `a` has .1 since revision 5.
-fn start() -> Script {
-    Script::default()
-        .ok(
-            (0, 10),
-            Call::CreatePool { pool: pool("p", "10.0.0.0/28") },
-            Answer::CreatePool { revision: at(1) },
-        )
-        .ok((20, 30), add("a", "p", 1), assigned(5, "10.0.0.1"))
-}
-
-fn findings(script: Script) -> Vec<String> {
-    let verdict = script.check(check);
-    assert_eq!(verdict.outcome == Outcome::Valid, verdict.findings.is_empty(), "{verdict:?}");
-    verdict.findings.into_iter().map(|f| format!("{} {:?}", f.guarantee, f.operations)).collect()
+fn start() -> History {
+    History::default().create((0, 10), 1, pool("p", "10.0.0.0/28")).ok(
+        (20, 30),
+        add("a", "p", 1),
+        assigned(5, "10.0.0.1"),
+    )
 }
 
 #[track_caller]
-fn valid(script: Script) {
-    assert_eq!(findings(script), Vec::<String>::new());
+fn valid(history: History) {
+    assert_eq!(history.findings(check), Vec::<String>::new());
 }
 
 #[track_caller]
-fn broken(script: Script, expected: &[&str]) {
-    assert_eq!(findings(script), expected);
+fn broken(history: History, expected: &[&str]) {
+    assert_eq!(history.findings(check), expected);
 }
 
 #[test]
@@ -35,7 +27,7 @@ fn reads_of_what_was_written_are_valid() {
         start()
             .ok((40, 50), list("p"), listed(5, &[("10.0.0.1", "a")]))
             .ok((40, 55), count("p"), counted(5, 14, 1))
-            .ok((60, 70), del("a", 2), freed(6, "10.0.0.1"))
+            .ok((60, 70), del("a", 2), freed(6, &["10.0.0.1"]))
             .ok((80, 90), list("p"), listed(6, &[]))
             .ok((80, 90), count("p"), counted(7, 14, 0))
             .ok((80, 95), stale("p"), listed(5, &[("10.0.0.1", "a")]))
@@ -89,7 +81,7 @@ fn a_write_older_than_an_earlier_read_breaks_g8() {
 fn a_read_with_content_of_another_revision_breaks_g8() {
     // The revision is current, but the content is older.
     broken(start().ok((40, 50), list("p"), listed(5, &[])), &["G8 [1, 2]"]);
-    let released = || start().ok((60, 70), del("a", 2), freed(6, "10.0.0.1"));
+    let released = || start().ok((60, 70), del("a", 2), freed(6, &["10.0.0.1"]));
     let old = &[("10.0.0.1", "a")];
     broken(released().ok((80, 90), list("p"), listed(6, old)), &["G8 [2, 3]"]);
     broken(released().ok((80, 90), stale("p"), listed(7, old)), &["G8 [2, 3]"]);
@@ -101,8 +93,7 @@ fn a_listed_owner_that_never_asked_breaks_g8() {
     let listing = listed(5, &[("10.0.0.1", "a"), ("10.0.0.2", "x")]);
     broken(start().ok((40, 50), list("p"), listing), &["G8 [2]"]);
     // Addresses of another pool must not be listed.
-    let other = Call::CreatePool { pool: pool("q", "10.1.0.0/28") };
-    let other = start().ok((11, 12), other, Answer::CreatePool { revision: at(2) });
+    let other = start().create((11, 12), 2, pool("q", "10.1.0.0/28"));
     broken(other.ok((40, 50), list("q"), listed(5, &[("10.0.0.1", "a")])), &["G8 [3]"]);
 }
 
@@ -137,7 +128,7 @@ fn unknown_writes_widen_the_limits_of_counters() {
 #[test]
 fn capacity_and_cool_down_must_match_the_definition() {
     broken(start().ok((40, 50), count("p"), counted(7, 16, 1)), &["G8 [2]"]);
-    let cooling = Answer::Count { revision: at(7), capacity: 14, allocated: 1, cooling: 3 };
+    let cooling = Answer::Count { revision: revision(7), capacity: 14, allocated: 1, cooling: 3 };
     broken(start().ok((40, 50), count("p"), cooling), &["G8 [2]"]);
 }
 
@@ -174,21 +165,21 @@ fn unknown_writes_explain_differences_between_reads() {
 
 #[test]
 fn a_fenced_write_cannot_take_effect() {
-    let ended = |address| {
-        start().unknown(32, add("b", "p", 2)).ok((34, 36), del("b", 3), freed(7, address))
+    let ended = |addresses: &[&str]| {
+        start().unknown(32, add("b", "p", 2)).ok((34, 36), del("b", 3), freed(7, addresses))
     };
-    let fenced = || ended("");
+    let fenced = || ended(&[]);
     let late = [("10.0.0.1", "a"), ("10.0.0.2", "b")];
     broken(fenced().ok((40, 50), list("p"), listed(9, &late)), &["G8 [3, 4]"]);
     // It took effect before the DEL, whose answer shows the address.
-    let stale_read = |script: Script| {
-        script.ok((40, 50), stale("p"), listed(6, &late)).ok(
+    let stale_read = |history: History| {
+        history.ok((40, 50), stale("p"), listed(6, &late)).ok(
             (60, 70),
             list("p"),
             listed(7, &late[..1]),
         )
     };
-    valid(stale_read(ended("10.0.0.2")));
+    valid(stale_read(ended(&["10.0.0.2"])));
     broken(stale_read(fenced()), &["G8 [3, 4]"]);
     // A newer ADD is not fenced.
     valid(fenced().unknown(37, add("b", "p", 4)).ok((40, 50), list("p"), listed(9, &late)));
@@ -197,23 +188,23 @@ fn a_fenced_write_cannot_take_effect() {
 #[test]
 fn answers_to_writes_show_a_lost_allocation_without_any_read() {
     let again = start().ok((40, 50), add("a", "p", 3), assigned(7, "10.0.0.4"));
-    let read = |script: Script| script.ok((60, 70), stale("p"), listed(1, &[]));
+    let read = |history: History| history.ok((60, 70), stale("p"), listed(1, &[]));
     broken(read(again), &["G9 [1, 2]"]);
     let repeated = start().ok((40, 50), add("a", "p", 3), existing(7, "10.0.0.1"));
     valid(read(repeated));
     // A DEL that is older than the ADD has no effect.
-    let old = start().ok((40, 50), del("a", 0), freed(7, ""));
+    let old = start().ok((40, 50), del("a", 0), freed(7, &[]));
     valid(old.ok((60, 70), list("p"), listed(9, &[("10.0.0.1", "a")])));
 }
 
 #[test]
 fn the_note_counts_unresolved_writes() {
-    let script = start()
+    let history = start()
         .unknown(32, add("b", "p", 2))
         .unknown(33, add("c", "p", 3))
-        .ok((34, 36), del("c", 4), freed(7, ""))
+        .ok((34, 36), del("c", 4), freed(7, &[]))
         .ok((40, 50), list("p"), listed(7, &[("10.0.0.1", "a")]));
-    let note = script.check(check).note;
+    let note = history.check(check).note;
     assert!(note.starts_with("2 writes with unknown outcome, 1 of them unresolved"), "{note}");
 }
 

@@ -83,7 +83,7 @@ impl Simulation {
     /// Makes a call while no other one is running.
     fn call_alone(&mut self, call: Call) {
         let outcome = self.service.apply(&call, &mut self.rng);
-        self.history.push(call, self.now + 10, Some(self.now + 20), outcome);
+        self.history.push((self.now + 10, self.now + 20), call, outcome);
         self.now += 20;
     }
 
@@ -119,8 +119,7 @@ impl Simulation {
     fn end(&mut self, number: usize) {
         let Begun { client, ref call, began, ref outcome } = self.calls[number];
         self.clients[client].learn(call, outcome);
-        let ended = (!matches!(outcome, Outcome::Unknown(_))).then_some(self.now);
-        self.history.push(call.clone(), began, ended, outcome.clone());
+        self.history.push((began, self.now), call.clone(), outcome.clone());
         self.schedule(1..=20, Event::Begin { client });
     }
 }

@@ -2,9 +2,8 @@
 
 use super::{OLD_VOLUMES, RESTORE, check};
 use crate::checker::Outcome;
-use crate::checker::testing::{History, at};
+use crate::checker::testing::History;
 use crate::history::call::{Answer, Call, Owner};
-use crate::history::operation::Outcome as Ended;
 use crate::history::site::Ipam::{self, Quorate, Whereabouts};
 use crate::history::site::{Act, Job};
 
@@ -25,10 +24,8 @@ fn site() -> Site {
 }
 
 impl Site {
-    fn act(mut self, act: Act, (from, to): (u64, u64), answer: Answer) -> Site {
-        let time = at(from * 1_000, to * 1_000 + 500);
-        self.0.push(Call::Site(act), time.0, Some(time.1), Ended::Ok(answer));
-        self
+    fn act(self, act: Act, (from, to): (u64, u64), answer: Answer) -> Site {
+        Site(self.0.ok((from * 1_000, to * 1_000 + 500), Call::Site(act), answer))
     }
 
     fn start(self, time: u64, pod: &str, plugin: Ipam, address: &str) -> Site {
@@ -56,12 +53,11 @@ impl Site {
         self.act(Act::Survey, (time, time), Answer::Survey { recovering, addresses, of_guests })
     }
 
-    fn lose(mut self, time: u64, fault: &str) -> Site {
-        self.0.fault(fault, at(time * 1_000, time * 1_000 + 500), true);
-        self
+    fn lose(self, time: u64, fault: &str) -> Site {
+        Site(self.0.fault((time * 1_000, time * 1_000 + 500), fault, true))
     }
 
-    fn broken(mut self) -> Vec<String> {
+    fn broken(self) -> Vec<String> {
         self.0.guarantees(check)
     }
 }
@@ -196,15 +192,13 @@ fn a_restore_brings_back_what_the_ledgers_of_launcher_pods_have() {
 #[test]
 fn a_run_without_a_completed_takeover_proves_nothing() {
     let watched = || site().start(1, "a/old", Whereabouts, A).round((2, 3), "a");
-    let outcome = |mut site: Site| site.0.check(check).outcome;
+    let outcome = |site: Site| site.0.check(check).outcome;
     assert_eq!(outcome(watched().survey(7, false, &[A])), Outcome::Unknown);
     assert_eq!(outcome(watched().job((4, 6), Job::Takeover)), Outcome::Unknown);
     let complete = || watched().job((4, 6), Job::Takeover).survey(7, false, &[A]);
     assert_eq!(outcome(complete()), Outcome::Valid);
-    let mut stuck = complete();
     let back = Call::Site(Act::Operate { job: Job::WayBack, target: "net".to_owned() });
-    stuck.0.push(back, at(8_000, 8_000).0, None, Ended::Unknown(String::new()));
-    assert_eq!(outcome(stuck), Outcome::Unknown);
+    assert_eq!(outcome(Site(complete().0.unknown(8_000, back))), Outcome::Unknown);
 }
 
 #[test]
