@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::facts::final_listings;
+use super::model::facts::final_listings;
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::operation::{Operation, Outcome as Ended};
@@ -311,7 +311,7 @@ fn explain(unknown: &[(&Operation, bool)]) -> String {
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::*;
+    use crate::checker::tests::history::*;
 
     #[test]
     fn held_addresses_must_be_listed_and_unknown_outcomes_are_explained() {

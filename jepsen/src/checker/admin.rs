@@ -17,8 +17,9 @@
 //! Whether reads are up to date is checked by [`super::reads`]. An acknowledged call was proposed only once (see
 //! [`crate::client`]).
 
-use super::pools::Assignable;
-use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts, revisions};
+use super::model::pools::Assignable;
+use super::model::revisions;
+use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Revision};
 use crate::history::operation::{self, Operation};
 

@@ -7,13 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::pools::{self, Assignable};
-use super::{
-    FENCES_MERGE_AFTER, FINDINGS, Finding, Outcome, Subject, Verdict, counts, free_addresses,
-};
+use super::model::pools::{self, Assignable};
+use super::{FENCES_MERGE_AFTER, FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome as Ended};
+
+mod free_addresses;
+#[cfg(test)]
+mod tests;
 
 /// Checks ADDs, refusals of ADDs, and listings.
 pub fn check(subject: Subject<'_>) -> Verdict {
@@ -259,6 +261,3 @@ impl<'a> Requests<'a> {
         })
     }
 }
-
-#[cfg(test)]
-mod tests;

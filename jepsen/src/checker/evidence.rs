@@ -72,7 +72,7 @@ fn is_kind(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::{History, add};
+    use crate::checker::tests::history::{History, add};
 
     #[test]
     fn a_fault_that_was_never_in_force_leaves_the_outcome_unknown() {

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use super::model::pools::{self, Assignable};
 use super::ownership::{Interval, intervals};
-use super::pools::{self, Assignable};
 use super::{FINDINGS, Finding, MIN_COOL_DOWN, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
@@ -338,7 +338,7 @@ fn starved(
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::{History, add};
+    use crate::checker::tests::history::{History, add};
 
     /// All six addresses are assigned, and the first two are released at 100 and 200 ms.
     fn full() -> History {

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use porcupine_rs::{CheckResult, Model, Operation as Step, check_operations_timeout};
 
-use super::facts::{DecidedCall, Facts};
-use super::ledger::Ledger;
+use super::model::facts::{DecidedCall, Facts};
+use super::model::ledger::Ledger;
 use super::{Finding, Outcome, Subject, Verdict, counts};
 use crate::history::event::Nanos;
 

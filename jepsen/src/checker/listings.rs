@@ -34,7 +34,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
 #[cfg(test)]
 mod tests {
     use crate::checker::Outcome;
-    use crate::checker::testing::History;
+    use crate::checker::tests::history::History;
 
     #[test]
     fn an_address_that_is_listed_twice_breaks_g1() {

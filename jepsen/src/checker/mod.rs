@@ -1,30 +1,33 @@
 //! Checkers of histories. They know the guarantees of the service but not its implementation: no type of the
 //! state machine, the storage or the protocol is used here.
+//!
+//! Each public module is one checker. A workload names those that apply to it.
+//!
+//! | checks | checkers |
+//! | --- | --- |
+//! | every run | [`listings`], [`evidence`] |
+//! | ADDs, DELs and aborts | [`answers`], [`ownership`], [`accounting`], [`witness`], [`linear`] |
+//! | the subject of the workload of that name | [`exhaust`], [`names`], [`reads`], [`admin`], [`deployment`], [`takeover`] |
+//!
+//! `model` has what several checkers derive from a history, and `tests` what only tests use.
 
 pub mod accounting;
 pub mod admin;
-#[cfg(test)]
-mod allocation_tests;
 pub mod answers;
 pub mod deployment;
 pub mod evidence;
 pub mod exhaust;
-mod facts;
-mod free_addresses;
-mod ledger;
 pub mod linear;
 pub mod listings;
 pub mod names;
 pub mod ownership;
-mod pools;
 pub mod reads;
-mod revisions;
-#[cfg(test)]
-mod simulated;
 pub mod takeover;
-#[cfg(test)]
-mod testing;
 pub mod witness;
+
+mod model;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 

@@ -59,7 +59,7 @@ fn ended_by_others(operations: &[Operation]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use crate::checker::testing::History;
+    use crate::checker::tests::history::History;
 
     #[test]
     fn a_name_has_one_address_that_no_other_pod_gets() {

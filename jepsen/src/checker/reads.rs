@@ -15,8 +15,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::pools::{Assignable, Range};
-use super::revisions::{self, Acknowledged};
+use super::model::pools::{Assignable, Range};
+use super::model::revisions::{self, Acknowledged};
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Pool};
 use crate::history::operation::Operation;

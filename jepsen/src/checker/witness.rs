@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::facts::{DecidedCall, Decision, Facts, Id};
-use super::ledger::{Breach, Ledger};
+use super::model::facts::{DecidedCall, Decision, Facts, Id};
+use super::model::ledger::{Breach, Ledger};
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::Revision;
 use crate::history::event::Nanos;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::Finding;
-use super::super::pools::Range;
-use super::super::revisions::Acknowledged;
+use crate::checker::Finding;
+use crate::checker::model::pools::Range;
+use crate::checker::model::revisions::Acknowledged;
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::checker::testing::*;
+use crate::checker::tests::history::*;
 use crate::history::call::{Pool, Read};
 
 const NETWORK: &str = "10.0.0.0/28";

@@ -2,7 +2,7 @@
 
 use super::check;
 use crate::checker::Outcome;
-use crate::checker::testing::*;
+use crate::checker::tests::history::*;
 use crate::history::call::Call;
 
 /// An ADD of `a` for a number of slots in the pool, optionally for specific addresses.

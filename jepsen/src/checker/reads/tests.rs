@@ -1,5 +1,5 @@
 use super::*;
-use crate::checker::testing::*;
+use crate::checker::tests::history::*;
 use crate::history::call::Read;
 
 /// Pool `p` of 14 addresses, created at revision 1; `a` has .1 since revision 5.

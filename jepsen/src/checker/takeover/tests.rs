@@ -2,7 +2,7 @@
 
 use super::{OLD_VOLUMES, RESTORE, check};
 use crate::checker::Outcome;
-use crate::checker::testing::History;
+use crate::checker::tests::history::History;
 use crate::history::call::{Answer, Call, Owner};
 use crate::history::site::Ipam::{self, Quorate, Whereabouts};
 use crate::history::site::{Act, Job};

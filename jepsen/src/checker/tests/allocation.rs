@@ -1,7 +1,7 @@
 //! Hand-written histories for the three checkers of allocation, which must agree.
 
-use super::testing::*;
-use super::{Outcome, linear, ownership, witness};
+use super::history::*;
+use crate::checker::{Outcome, linear, ownership, witness};
 
 fn valid(history: History) {
     for checker in [linear::check, witness::check, ownership::check] {

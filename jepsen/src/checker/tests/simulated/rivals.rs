@@ -7,13 +7,13 @@ use parking_lot::Mutex;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::checker::testing::{self, abort, add, del, list};
+use crate::checker::tests::history::{self, abort, add, del, list};
 use crate::history::call::{Call, Pool};
 use crate::history::operation::Outcome;
 use crate::workload::Generator;
 
 pub(super) fn pool() -> Pool {
-    testing::pool("p", "10.0.0.0/29")
+    history::pool("p", "10.0.0.0/29")
 }
 
 pub(super) fn generators(clients: usize) -> Vec<Box<dyn Generator>> {

@@ -10,8 +10,8 @@ mod simulation;
 
 use self::service::{Bug, Service};
 use self::simulation::Simulation;
-use super::testing::History;
-use super::{Checker, Outcome};
+use super::history::History;
+use crate::checker::{Checker, Outcome};
 use crate::workload::{allocate, churn};
 
 /// Competing clients make the kinds of calls of the workload `allocate`, so its checkers apply.

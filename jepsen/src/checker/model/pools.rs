@@ -8,7 +8,7 @@ use crate::history::operation::Operation;
 
 /// A contiguous range of addresses of one family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Range {
+pub(crate) struct Range {
     v6: bool,
     first: u128,
     last: u128,
@@ -16,7 +16,7 @@ pub(super) struct Range {
 
 impl Range {
     /// Parses a network or a single address; unset if the text is neither.
-    pub(super) fn of_network(text: &str) -> Option<Range> {
+    pub(crate) fn of_network(text: &str) -> Option<Range> {
         let (address, length) = match text.split_once('/') {
             Some((address, length)) => (address, Some(length.parse::<u32>().ok()?)),
             None => (text, None),
@@ -29,14 +29,14 @@ impl Range {
     }
 
     /// The range from one address to another; unset if they are in the wrong order or of different families.
-    pub(super) fn between(first: &str, last: &str) -> Option<Range> {
+    pub(crate) fn between(first: &str, last: &str) -> Option<Range> {
         let (v6, first) = number(first.parse().ok()?);
         let (other, last) = number(last.parse().ok()?);
         (v6 == other && first <= last).then_some(Range { v6, first, last })
     }
 
     /// Whether a text is an address in the range.
-    pub(super) fn contains(&self, address: &str) -> bool {
+    pub(crate) fn contains(&self, address: &str) -> bool {
         address.parse().is_ok_and(|address| self.contains_ip(address))
     }
 
@@ -46,29 +46,29 @@ impl Range {
     }
 
     /// Whether the other range is inside this one.
-    pub(super) fn covers(&self, other: Range) -> bool {
+    pub(crate) fn covers(&self, other: Range) -> bool {
         self.v6 == other.v6 && self.first <= other.first && other.last <= self.last
     }
 
     /// Whether the ranges have an address in common.
-    pub(super) fn overlaps(&self, other: Range) -> bool {
+    pub(crate) fn overlaps(&self, other: Range) -> bool {
         self.v6 == other.v6 && self.first <= other.last && other.first <= self.last
     }
 }
 
 /// The addresses that a pool may assign.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Assignable {
+pub(crate) struct Assignable {
     range: Range,
     exclude: Vec<Range>,
     /// Cool-down of released addresses, in milliseconds.
-    pub(super) cool_down_ms: u64,
+    pub(crate) cool_down_ms: u64,
 }
 
 impl Assignable {
     /// Addresses of a pool definition: the network without its first and last address, within the pool's bounds.
     /// Unset if the definition is invalid.
-    pub(super) fn of(pool: &Pool) -> Option<Assignable> {
+    pub(crate) fn of(pool: &Pool) -> Option<Assignable> {
         let network = Range::of_network(&pool.cidr)?;
         let (first, last) = (network.first.checked_add(1)?, network.last.checked_sub(1)?);
         let mut range = Range { first, last, ..network };
@@ -85,18 +85,18 @@ impl Assignable {
     }
 
     /// Whether a text is an address that is inside the bounds and not excluded.
-    pub(super) fn contains(&self, address: &str) -> bool {
+    pub(crate) fn contains(&self, address: &str) -> bool {
         address.parse().is_ok_and(|address| self.contains_ip(address))
     }
 
     /// The same for a parsed address.
-    pub(super) fn contains_ip(&self, address: IpAddr) -> bool {
+    pub(crate) fn contains_ip(&self, address: IpAddr) -> bool {
         self.range.contains_ip(address)
             && !self.exclude.iter().any(|range| range.contains_ip(address))
     }
 
     /// Number of assignable addresses.
-    pub(super) fn capacity(&self) -> u64 {
+    pub(crate) fn capacity(&self) -> u64 {
         let (mut next, mut free) = (self.range.first, 0u128);
         for range in self.exclude.iter().filter(|range| range.overlaps(self.range)) {
             free += range.first.saturating_sub(next);
@@ -109,7 +109,7 @@ impl Assignable {
 
 /// The pools whose addresses are certain for the whole run, by name. Left out are pools that overlap another one, may
 /// have been changed, or whose definition is not known; and all of them if there are reservations.
-pub(super) fn stable(operations: &[Operation]) -> BTreeMap<String, Assignable> {
+pub(crate) fn stable(operations: &[Operation]) -> BTreeMap<String, Assignable> {
     let mut pools: BTreeMap<&str, Option<&Pool>> = BTreeMap::new();
     for operation in operations.iter().filter(|operation| operation.may_count()) {
         match &operation.call {

@@ -19,19 +19,19 @@ use crate::history::operation::{Operation, Outcome};
 const PAGE: usize = 1_000;
 
 /// Number of an owner, address, pool or pod.
-pub(super) type Id = usize;
+pub(crate) type Id = usize;
 
 /// An ADD of unknown outcome.
 #[derive(Clone, Debug)]
-pub(super) struct PossibleAdd {
-    pub(super) stamp: Stamp,
-    pub(super) began: Nanos,
-    pub(super) slots: Vec<Vec<Id>>,
+pub(crate) struct PossibleAdd {
+    pub(crate) stamp: Stamp,
+    pub(crate) began: Nanos,
+    pub(crate) slots: Vec<Vec<Id>>,
 }
 
 /// What can end an owner's allocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EndKind {
+pub(crate) enum EndKind {
     /// DEL.
     Release,
     /// The abort of its ADD.
@@ -42,15 +42,15 @@ pub(super) enum EndKind {
 
 /// A call that may have ended an allocation.
 #[derive(Clone, Debug)]
-pub(super) struct PossibleEnd {
-    pub(super) kind: EndKind,
-    pub(super) stamp: Stamp,
-    pub(super) began: Nanos,
+pub(crate) struct PossibleEnd {
+    pub(crate) kind: EndKind,
+    pub(crate) stamp: Stamp,
+    pub(crate) began: Nanos,
 }
 
 /// What was decided about a call.
 #[derive(Clone, Debug)]
-pub(super) enum Decision {
+pub(crate) enum Decision {
     Allocate { owner: Id, stamp: Stamp, addresses: Vec<Id>, fresh: bool, pod: Option<Id> },
     Release { owner: Id, stamp: Stamp, addresses: Vec<Id> },
     Abort { owner: Id, stamp: Stamp, addresses: Vec<Id> },
@@ -61,36 +61,36 @@ pub(super) enum Decision {
 
 /// A call that was acknowledged or refused.
 #[derive(Clone, Debug)]
-pub(super) struct DecidedCall {
+pub(crate) struct DecidedCall {
     /// Index of the operation, for findings.
-    pub(super) index: u64,
-    pub(super) began: Nanos,
-    pub(super) ended: Nanos,
+    pub(crate) index: u64,
+    pub(crate) began: Nanos,
+    pub(crate) ended: Nanos,
     /// Log position; refusals have none.
-    pub(super) revision: Option<Revision>,
+    pub(crate) revision: Option<Revision>,
     /// Whether it is a read that may return stale data.
-    pub(super) stale: bool,
-    pub(super) decision: Decision,
+    pub(crate) stale: bool,
+    pub(crate) decision: Decision,
 }
 
 /// A history prepared for replay.
 #[derive(Debug, Default)]
-pub(super) struct Facts {
-    pub(super) calls: Vec<DecidedCall>,
-    pub(super) owners: Names,
-    pub(super) addresses: Names,
-    pub(super) pools: Names,
+pub(crate) struct Facts {
+    pub(crate) calls: Vec<DecidedCall>,
+    pub(crate) owners: Names,
+    pub(crate) addresses: Names,
+    pub(crate) pools: Names,
     pods: Names,
     /// ADDs of unknown outcome, by owner.
-    pub(super) adds: Vec<Vec<PossibleAdd>>,
+    pub(crate) adds: Vec<Vec<PossibleAdd>>,
     /// Calls that may have ended an allocation, by owner.
-    pub(super) ends: Vec<Vec<PossibleEnd>>,
+    pub(crate) ends: Vec<Vec<PossibleEnd>>,
     /// Pools that contain an address, by address.
-    pub(super) pools_of: Vec<BTreeSet<Id>>,
+    pub(crate) pools_of: Vec<BTreeSet<Id>>,
     /// Addresses of each pool; unset if its definition changed or is not known.
-    pub(super) ranges: Vec<Option<Assignable>>,
+    pub(crate) ranges: Vec<Option<Assignable>>,
     /// Number of calls with unknown outcome.
-    pub(super) unknown: u64,
+    pub(crate) unknown: u64,
     sandboxes: Vec<Sandbox>,
     /// Pools, addresses and pods that each owner had or asked for.
     links: Vec<(Id, Node)>,
@@ -115,7 +115,7 @@ enum Node {
 
 /// Assigns numbers to strings.
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(crate) struct Names {
     ids: BTreeMap<String, Id>,
     names: Vec<String>,
 }
@@ -131,18 +131,18 @@ impl Names {
         id
     }
 
-    pub(super) fn name(&self, id: Id) -> &str {
+    pub(crate) fn name(&self, id: Id) -> &str {
         &self.names[id]
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.names.len()
     }
 }
 
 impl Facts {
     /// Prepares a history as it was known at time `until`: calls that ended later count as unknown.
-    pub(super) fn of(operations: &[Operation], until: Nanos) -> Facts {
+    pub(crate) fn of(operations: &[Operation], until: Nanos) -> Facts {
         let mut facts = Facts::default();
         let listings = final_listings(operations);
         for operation in operations.iter().filter(|operation| operation.began <= until) {
@@ -336,7 +336,7 @@ impl Facts {
     }
 
     /// Splits the decided calls into parts that have no owner, pool, pod or address in common.
-    pub(super) fn parts(&self) -> Vec<Vec<&DecidedCall>> {
+    pub(crate) fn parts(&self) -> Vec<Vec<&DecidedCall>> {
         let mut leader: Vec<Id> = (0..self.owners.len()).collect();
         fn root(leader: &mut [Id], mut id: Id) -> Id {
             while leader[id] != id {
@@ -378,7 +378,7 @@ impl Facts {
 }
 
 /// The last linearizable listing of each pool, if it started after all writes were over.
-pub(super) fn final_listings(operations: &[Operation]) -> BTreeMap<&str, &Operation> {
+pub(crate) fn final_listings(operations: &[Operation]) -> BTreeMap<&str, &Operation> {
     let writes = operations.iter().filter(|operation| !operation.call.is_read());
     let last_write = writes.map(|write| write.ended.unwrap_or(write.began)).max().unwrap_or(0);
     let mut last = BTreeMap::new();

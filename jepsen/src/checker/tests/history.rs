@@ -1,7 +1,7 @@
 //! Histories that tests write by hand, and the calls and answers in them. Times are in milliseconds, and all stamps have
 //! epoch 1.
 
-use super::{Checker, Outcome, Subject, Verdict};
+use crate::checker::{Checker, Outcome, Subject, Verdict};
 use crate::history::call::{Answer, Call, Owner, Pool, Read, Revision, Stamp};
 use crate::history::event::{Fault, Nanos, Phase, Process};
 use crate::history::operation::{Operation, Outcome as Ended, Window};
@@ -9,12 +9,12 @@ use crate::plan::Plan;
 use crate::workload::test_answers::{refused, unknown};
 
 /// Start and end of a call or a fault.
-pub(super) type When = (u64, u64);
+pub(crate) type When = (u64, u64);
 
 /// A history under construction. Operations are numbered from 0, in the order in which they are added.
 #[derive(Clone, Debug, Default)]
-pub(super) struct History {
-    pub(super) plan: Plan,
+pub(crate) struct History {
+    pub(crate) plan: Plan,
     operations: Vec<Operation>,
     windows: Vec<Window>,
     /// The highest revision in any answer.
@@ -23,16 +23,16 @@ pub(super) struct History {
 
 impl History {
     /// Has a pool `p` with the addresses 10.0.0.1 to 10.0.0.6 and no cool-down, created at revision 1.
-    pub(super) fn new() -> History {
+    pub(crate) fn new() -> History {
         History::with_cool_down(0)
     }
 
-    pub(super) fn with_cool_down(cool_down_ms: u64) -> History {
+    pub(crate) fn with_cool_down(cool_down_ms: u64) -> History {
         History::default().create((0, 0), 1, Pool { cool_down_ms, ..pool("p", "10.0.0.0/29") })
     }
 
     /// Adds a call with any outcome. If that is unknown, the call has no end.
-    pub(super) fn push(&mut self, (began, ended): When, call: Call, outcome: Ended) {
+    pub(crate) fn push(&mut self, (began, ended): When, call: Call, outcome: Ended) {
         let (index, process) = (self.operations.len() as u64, Process::Client(0));
         let ended = (!matches!(outcome, Ended::Unknown(_))).then_some(nanos(ended));
         let operation = Operation { index, process, call, began: nanos(began), ended, outcome };
@@ -44,35 +44,35 @@ impl History {
     }
 
     /// Adds a successful call.
-    pub(super) fn ok(mut self, when: When, call: Call, answer: Answer) -> History {
+    pub(crate) fn ok(mut self, when: When, call: Call, answer: Answer) -> History {
         self.push(when, call, Ended::Ok(answer));
         self
     }
 
     /// Adds a refused call.
-    pub(super) fn fail(mut self, when: When, call: Call, reason: &str) -> History {
+    pub(crate) fn fail(mut self, when: When, call: Call, reason: &str) -> History {
         let outcome = refused(&call, reason);
         self.push(when, call, outcome);
         self
     }
 
     /// Adds a call with unknown outcome.
-    pub(super) fn unknown(mut self, began: u64, call: Call) -> History {
+    pub(crate) fn unknown(mut self, began: u64, call: Call) -> History {
         self.push((began, began), call, unknown());
         self
     }
 
-    pub(super) fn create(self, when: When, index: u64, pool: Pool) -> History {
+    pub(crate) fn create(self, when: When, index: u64, pool: Pool) -> History {
         self.ok(when, Call::CreatePool { pool }, Answer::CreatePool { revision: revision(index) })
     }
 
     /// Adds an ADD that got a new address of pool `p`, at the next revision.
-    pub(super) fn add(self, when: When, container: &str, stamp: u64, address: &str) -> History {
+    pub(crate) fn add(self, when: When, container: &str, stamp: u64, address: &str) -> History {
         self.write(when, add(container, "p", stamp), |next| assigned(next, address))
     }
 
     /// Adds an ADD that found this address already assigned to its owner, at the next revision.
-    pub(super) fn add_again(
+    pub(crate) fn add_again(
         self,
         when: When,
         container: &str,
@@ -83,7 +83,7 @@ impl History {
     }
 
     /// Adds a DEL, at the next revision.
-    pub(super) fn del(
+    pub(crate) fn del(
         self,
         when: When,
         container: &str,
@@ -94,7 +94,7 @@ impl History {
     }
 
     /// Adds an abort, at the next revision.
-    pub(super) fn abort(
+    pub(crate) fn abort(
         self,
         when: When,
         container: &str,
@@ -112,12 +112,12 @@ impl History {
     }
 
     /// Adds a listing of pool `p`, at the revision of the last write.
-    pub(super) fn list(self, when: When, owners: &[(&str, &str)]) -> History {
+    pub(crate) fn list(self, when: When, owners: &[(&str, &str)]) -> History {
         let answer = listed(self.revision, owners);
         self.ok(when, list("p"), answer)
     }
 
-    pub(super) fn fault(mut self, (began, ended): When, name: &str, in_force: bool) -> History {
+    pub(crate) fn fault(mut self, (began, ended): When, name: &str, in_force: bool) -> History {
         let fault = Fault {
             fault: name.to_owned(),
             number: 0,
@@ -130,12 +130,12 @@ impl History {
         self
     }
 
-    pub(super) fn check(&self, checker: Checker) -> Verdict {
+    pub(crate) fn check(&self, checker: Checker) -> Verdict {
         checker(Subject { plan: &self.plan, operations: &self.operations, windows: &self.windows })
     }
 
     /// The broken guarantees, sorted and without duplicates.
-    pub(super) fn guarantees(&self, checker: Checker) -> Vec<String> {
+    pub(crate) fn guarantees(&self, checker: Checker) -> Vec<String> {
         let verdict = self.check(checker);
         let mut broken: Vec<String> =
             verdict.findings.iter().map(|finding| finding.guarantee.clone()).collect();
@@ -146,7 +146,7 @@ impl History {
     }
 
     /// Each finding with its operations, such as `G8 [1, 2]`. Without findings, the history must be valid.
-    pub(super) fn findings(&self, checker: Checker) -> Vec<String> {
+    pub(crate) fn findings(&self, checker: Checker) -> Vec<String> {
         let verdict = self.check(checker);
         assert_eq!(verdict.outcome == Outcome::Valid, verdict.findings.is_empty(), "{verdict:?}");
         verdict.findings.iter().map(|f| format!("{} {:?}", f.guarantee, f.operations)).collect()
@@ -162,7 +162,7 @@ fn strings(texts: &[&str]) -> Vec<String> {
 }
 
 /// A log position.
-pub(super) fn revision(index: u64) -> Revision {
+pub(crate) fn revision(index: u64) -> Revision {
     Revision { index, position: 0 }
 }
 
@@ -176,17 +176,17 @@ fn stamp(at: u64) -> Stamp {
 }
 
 /// An ADD for one address.
-pub(super) fn add(container: &str, pool: &str, at: u64) -> Call {
+pub(crate) fn add(container: &str, pool: &str, at: u64) -> Call {
     add_for(container, "", &[&[pool]], &[], at)
 }
 
 /// An ADD of a pod for one address of pool `p`.
-pub(super) fn add_for_pod(container: &str, pod: &str, at: u64) -> Call {
+pub(crate) fn add_for_pod(container: &str, pod: &str, at: u64) -> Call {
     add_for(container, pod, &[&["p"]], &[], at)
 }
 
 /// An ADD for a pod, with the pools of each slot and the requested addresses.
-pub(super) fn add_for(
+pub(crate) fn add_for(
     container: &str,
     pod: &str,
     slots: &[&[&str]],
@@ -203,42 +203,42 @@ pub(super) fn add_for(
 }
 
 /// A DEL.
-pub(super) fn del(container: &str, at: u64) -> Call {
+pub(crate) fn del(container: &str, at: u64) -> Call {
     Call::Release { owner: owner(container), stamp: stamp(at) }
 }
 
 /// The abort of an ADD.
-pub(super) fn abort(container: &str, at: u64) -> Call {
+pub(crate) fn abort(container: &str, at: u64) -> Call {
     Call::Abort { owner: owner(container), stamp: stamp(at) }
 }
 
 /// A linearizable listing.
-pub(super) fn list(pool: &str) -> Call {
+pub(crate) fn list(pool: &str) -> Call {
     Call::List { pool: pool.to_owned(), read: Read::default() }
 }
 
 /// A listing that may be stale.
-pub(super) fn stale(pool: &str) -> Call {
+pub(crate) fn stale(pool: &str) -> Call {
     Call::List { pool: pool.to_owned(), read: Read { stale: true, replica: Some(1) } }
 }
 
 /// A linearizable read of a pool's counters.
-pub(super) fn count(pool: &str) -> Call {
+pub(crate) fn count(pool: &str) -> Call {
     Call::Count { pool: pool.to_owned(), read: Read::default() }
 }
 
 /// Answer to an ADD that assigned this address.
-pub(super) fn assigned(index: u64, address: &str) -> Answer {
+pub(crate) fn assigned(index: u64, address: &str) -> Answer {
     assigned_all(index, &[address])
 }
 
 /// Answer to an ADD that assigned these addresses.
-pub(super) fn assigned_all(index: u64, addresses: &[&str]) -> Answer {
+pub(crate) fn assigned_all(index: u64, addresses: &[&str]) -> Answer {
     Answer::Allocate { revision: revision(index), addresses: strings(addresses), fresh: true }
 }
 
 /// Answer to an ADD that found this address already assigned to its owner.
-pub(super) fn existing(index: u64, address: &str) -> Answer {
+pub(crate) fn existing(index: u64, address: &str) -> Answer {
     Answer::Allocate {
         revision: revision(index),
         addresses: vec![address.to_owned()],
@@ -247,22 +247,22 @@ pub(super) fn existing(index: u64, address: &str) -> Answer {
 }
 
 /// Answer to a DEL that released these addresses.
-pub(super) fn freed(index: u64, addresses: &[&str]) -> Answer {
+pub(crate) fn freed(index: u64, addresses: &[&str]) -> Answer {
     Answer::Release { revision: revision(index), addresses: strings(addresses) }
 }
 
 /// Answer to a listing: owners by address.
-pub(super) fn listed(index: u64, owners: &[(&str, &str)]) -> Answer {
+pub(crate) fn listed(index: u64, owners: &[(&str, &str)]) -> Answer {
     let owners = owners.iter().map(|(address, name)| ((*address).to_owned(), owner(name)));
     Answer::List { revision: revision(index), owners: owners.collect() }
 }
 
 /// Answer with a pool's counters; no address is cooling down.
-pub(super) fn counted(index: u64, capacity: u64, allocated: u64) -> Answer {
+pub(crate) fn counted(index: u64, capacity: u64, allocated: u64) -> Answer {
     Answer::Count { revision: revision(index), capacity, allocated, cooling: 0 }
 }
 
 /// A pool.
-pub(super) fn pool(name: &str, cidr: &str) -> Pool {
+pub(crate) fn pool(name: &str, cidr: &str) -> Pool {
     Pool { name: name.to_owned(), cidr: cidr.to_owned(), ..Pool::default() }
 }

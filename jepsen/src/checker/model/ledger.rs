@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use super::FENCES_MERGE_AFTER;
 use super::facts::{DecidedCall, Decision, EndKind, Facts, Id, PossibleAdd, PossibleEnd};
+use crate::checker::FENCES_MERGE_AFTER;
 use crate::history::call::Stamp;
 use crate::history::event::Nanos;
 
@@ -29,7 +29,7 @@ struct Held {
 
 /// Current allocations and fences.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     held: BTreeMap<Id, Held>,
     /// Owner of each address.
     owner_of: BTreeMap<Id, Id>,
@@ -38,11 +38,11 @@ pub(super) struct Ledger {
 
 /// A contradiction between an answer and the model.
 #[derive(Clone, Debug)]
-pub(super) struct Breach {
-    pub(super) guarantee: &'static str,
-    pub(super) what: String,
+pub(crate) struct Breach {
+    pub(crate) guarantee: &'static str,
+    pub(crate) what: String,
     /// Owners whose operations prove it.
-    pub(super) owners: Vec<Id>,
+    pub(crate) owners: Vec<Id>,
 }
 
 /// An acknowledged ADD.
@@ -72,7 +72,7 @@ struct Past<'a> {
 impl Ledger {
     /// Applies a decided call. `until` is the latest time at which it can have been decided. After a breach, the
     /// model continues as if the answer had been correct, so that one fault is not reported repeatedly.
-    pub(super) fn apply(&mut self, facts: &Facts, call: &DecidedCall, until: Nanos) -> Vec<Breach> {
+    pub(crate) fn apply(&mut self, facts: &Facts, call: &DecidedCall, until: Nanos) -> Vec<Breach> {
         let past = Past { facts, until };
         let mut breaches = Vec::new();
         match &call.decision {

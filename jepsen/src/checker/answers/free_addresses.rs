@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::pools::Assignable;
-use super::{Finding, MIN_COOL_DOWN, Subject};
+use crate::checker::model::pools::Assignable;
+use crate::checker::{Finding, MIN_COOL_DOWN, Subject};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};

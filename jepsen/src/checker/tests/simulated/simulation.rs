@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::service::Service;
-use crate::checker::testing::History;
+use crate::checker::tests::history::History;
 use crate::history::call::{Call, Read};
 use crate::history::operation::Outcome;
 use crate::workload::Generator;

@@ -6,19 +6,19 @@ use crate::history::event::Nanos;
 use crate::history::operation::Operation;
 
 /// Position before the first log entry.
-pub(super) const BEGINNING: Revision = Revision { index: 0, position: 0 };
+pub(crate) const BEGINNING: Revision = Revision { index: 0, position: 0 };
 
 /// The highest log position that was answered before an operation began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Acknowledged {
+pub(crate) struct Acknowledged {
     /// `BEGINNING` if nothing was answered.
-    pub(super) revision: Revision,
+    pub(crate) revision: Revision,
     /// Index into the operations of the one that was answered with this position.
-    pub(super) by: Option<usize>,
+    pub(crate) by: Option<usize>,
 }
 
 /// One entry per operation, in the same order (which must be that of their start times).
-pub(super) fn acknowledged_before(operations: &[Operation]) -> Vec<Acknowledged> {
+pub(crate) fn acknowledged_before(operations: &[Operation]) -> Vec<Acknowledged> {
     let answered = |(at, operation): (usize, &Operation)| {
         let revision = operation.answer()?.revision()?;
         Some((operation.ended?, Acknowledged { revision, by: Some(at) }))
