@@ -6,8 +6,6 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::wait::until;
 use rand::Rng;
@@ -93,55 +91,45 @@ impl Rot {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Rot {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let minority = (world.cluster.size() - 1) / 2;
-            // Lost disks count too, since only a minority may be damaged.
-            let bad = |fault: &&&str| fault.starts_with("bitrot") || fault.starts_with("wipe");
-            let rotten = world.reserved.values().filter(bad).count();
-            if rotten >= minority {
-                return Ok(Vec::new());
-            }
-            let taken = world.reserve(self.name, 1, rng);
-            let [replica] = taken[..] else { return Ok(Vec::new()) };
-            world.cluster.kill(replica)?;
-            let data = world.cluster.data(replica).to_owned();
-            let Some(file) = self.file_type.files(&data)?.choose(rng).cloned() else {
-                restore(world, &taken).await?;
-                return Ok(Vec::new());
-            };
-            let copy =
-                world.stage.folder.join(format!("{}-{:08x}", self.name, rng.random::<u32>()));
-            // This keeps hard links between the files.
-            tool::run("cp", [Path::new("-a"), &data, &copy])?;
-            let flips = flip(&file, rng)?;
-            let mark = Mark::end_of(world, replica)?;
-            self.damaged = Some(Damaged { replica, mark, copy, file, flips });
-            world.rotted = true;
-            world.cluster.restart(replica)?;
-            answers_or_exits(world, replica).await?;
-            Ok(names(world, &taken))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let minority = (world.cluster.size() - 1) / 2;
+        // Lost disks count too, since only a minority may be damaged.
+        let bad = |fault: &&&str| fault.starts_with("bitrot") || fault.starts_with("wipe");
+        let rotten = world.reserved.values().filter(bad).count();
+        if rotten >= minority {
+            return Ok(Vec::new());
         }
-        .boxed_local()
+        let taken = world.reserve(self.name, 1, rng);
+        let [replica] = taken[..] else { return Ok(Vec::new()) };
+        world.cluster.kill(replica)?;
+        let data = world.cluster.data(replica).to_owned();
+        let Some(file) = self.file_type.files(&data)?.choose(rng).cloned() else {
+            restore(world, &taken).await?;
+            return Ok(Vec::new());
+        };
+        let copy = world.stage.folder.join(format!("{}-{:08x}", self.name, rng.random::<u32>()));
+        // This keeps hard links between the files.
+        tool::run("cp", [Path::new("-a"), &data, &copy])?;
+        let flips = flip(&file, rng)?;
+        let mark = Mark::end_of(world, replica)?;
+        self.damaged = Some(Damaged { replica, mark, copy, file, flips });
+        world.rotted = true;
+        world.cluster.restart(replica)?;
+        answers_or_exits(world, replica).await?;
+        Ok(names(world, &taken))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            let Some(damaged) = self.damaged.take() else {
-                return Ok(Evidence { text: "there was no such file".to_owned(), ..none_free() });
-            };
-            let what = damaged.describe(world)?;
-            let (noticed, text) = damaged.heal(world).await?;
-            restore(world, &[damaged.replica]).await?;
-            fs::remove_dir_all(&damaged.copy)?;
-            Ok(Evidence { in_force: noticed, text: format!("{what}: {text}") })
-        }
-        .boxed_local()
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        let Some(damaged) = self.damaged.take() else {
+            return Ok(Evidence { text: "there was no such file".to_owned(), ..none_free() });
+        };
+        let what = damaged.describe(world)?;
+        let (noticed, text) = damaged.heal(world).await?;
+        restore(world, &[damaged.replica]).await?;
+        fs::remove_dir_all(&damaged.copy)?;
+        Ok(Evidence { in_force: noticed, text: format!("{what}: {text}") })
     }
 }
 

@@ -9,8 +9,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_testbed::cluster::certificates::replace;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -90,60 +88,51 @@ impl Clocks {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Clocks {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let hosts = some(&world.stage.replicas, rng)?.into_iter();
-            let clients = with_programs(&world.stage.clients)?;
-            let hosts: Vec<Host> = hosts.chain(some(&clients, rng)?).collect();
-            let mut targets = Vec::new();
-            for host in hosts {
-                let by = Error::draw(self.manner, rng);
-                let file = host.clock_file().context("the clocks of this run cannot be changed")?;
-                replace(&file, &by.to_string())?;
-                targets.push(format!("{} {by}", host.name()));
-                self.wrong.push(Wrong { host, file, by });
-            }
-            Ok(targets)
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let hosts = some(&world.stage.replicas, rng)?.into_iter();
+        let clients = with_programs(&world.stage.clients)?;
+        let hosts: Vec<Host> = hosts.chain(some(&clients, rng)?).collect();
+        let mut targets = Vec::new();
+        for host in hosts {
+            let by = Error::draw(self.manner, rng);
+            let file = host.clock_file().context("the clocks of this run cannot be changed")?;
+            replace(&file, &by.to_string())?;
+            targets.push(format!("{} {by}", host.name()));
+            self.wrong.push(Wrong { host, file, by });
         }
-        .boxed_local()
+        Ok(targets)
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.wrong.is_empty() {
-                let text = "no host was free".to_owned();
-                return Ok(Evidence { in_force: false, text });
-            }
-            let mut evidence = Evidence { in_force: true, text: String::new() };
-            for wrong in &self.wrong {
-                let seen = measure(wrong.host.clone()).await?;
-                evidence.in_force &= seen.shows(wrong.by);
-                write!(evidence.text, "a program on {} saw {seen}; ", wrong.host.name())?;
-            }
-            for wrong in &self.wrong {
-                replace(&wrong.file, RIGHT)?;
-            }
-            for wrong in &self.wrong {
-                if world.stage.clients.iter().any(|host| host.name() == wrong.host.name()) {
-                    let programs = count_programs(&wrong.host)?;
-                    evidence.in_force &= programs > 0;
-                    write!(evidence.text, "{programs} programs on {} use it; ", wrong.host.name())?;
-                }
-            }
-            let pids = (0..world.cluster.size()).filter_map(|replica| world.cluster.pid(replica));
-            let affected =
-                pids.map(|pid| Ok(maps(pid)?.contains(LIBRARY))).collect::<Result<Vec<bool>>>()?;
-            evidence.in_force &= affected.iter().all(|uses| *uses);
-            let count = affected.iter().filter(|uses| **uses).count();
-            write!(evidence.text, "{count} of {} running replicas use it", affected.len())?;
-            Ok(evidence)
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.wrong.is_empty() {
+            let text = "no host was free".to_owned();
+            return Ok(Evidence { in_force: false, text });
         }
-        .boxed_local()
+        let mut evidence = Evidence { in_force: true, text: String::new() };
+        for wrong in &self.wrong {
+            let seen = measure(wrong.host.clone()).await?;
+            evidence.in_force &= seen.shows(wrong.by);
+            write!(evidence.text, "a program on {} saw {seen}; ", wrong.host.name())?;
+        }
+        for wrong in &self.wrong {
+            replace(&wrong.file, RIGHT)?;
+        }
+        for wrong in &self.wrong {
+            if world.stage.clients.iter().any(|host| host.name() == wrong.host.name()) {
+                let programs = count_programs(&wrong.host)?;
+                evidence.in_force &= programs > 0;
+                write!(evidence.text, "{programs} programs on {} use it; ", wrong.host.name())?;
+            }
+        }
+        let pids = (0..world.cluster.size()).filter_map(|replica| world.cluster.pid(replica));
+        let affected =
+            pids.map(|pid| Ok(maps(pid)?.contains(LIBRARY))).collect::<Result<Vec<bool>>>()?;
+        evidence.in_force &= affected.iter().all(|uses| *uses);
+        let count = affected.iter().filter(|uses| **uses).count();
+        write!(evidence.text, "{count} of {} running replicas use it", affected.len())?;
+        Ok(evidence)
     }
 }
 

@@ -1,8 +1,6 @@
 //! Replicas are killed, and restarted when the fault ends.
 
 use anyhow::Result;
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 
 use super::replicas::{Victims, names, none_free, restore};
@@ -47,31 +45,22 @@ impl Kill {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Kill {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            self.killed = self.victims.reserve(world, self.name, rng).await;
-            for replica in &self.killed {
-                world.cluster.kill(*replica)?;
-            }
-            Ok(names(world, &self.killed))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        self.killed = self.victims.reserve(world, self.name, rng).await;
+        for replica in &self.killed {
+            world.cluster.kill(*replica)?;
         }
-        .boxed_local()
+        Ok(names(world, &self.killed))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.killed.is_empty() {
-                return Ok(none_free());
-            }
-            restore(world, &self.killed).await?;
-            let killed = names(world, &self.killed).join(", ");
-            Ok(Evidence { in_force: true, text: format!("killed and restarted: {killed}") })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.killed.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        restore(world, &self.killed).await?;
+        let killed = names(world, &self.killed).join(", ");
+        Ok(Evidence { in_force: true, text: format!("killed and restarted: {killed}") })
     }
 }

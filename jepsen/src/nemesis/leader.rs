@@ -1,8 +1,6 @@
 //! Replicas are terminated: a leader hands over, finishes its calls, and writes a last checkpoint.
 
 use anyhow::{Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 
 use super::replicas::{Mark, Victims, names, none_free, restore};
@@ -41,36 +39,27 @@ struct Transfer {
     log: String,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Transfer {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            self.terminated = Victims::Leader.reserve(world, "transfer", rng).await;
-            for replica in &self.terminated {
-                self.log = terminate(world, *replica).await?;
-            }
-            Ok(names(world, &self.terminated))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        self.terminated = Victims::Leader.reserve(world, "transfer", rng).await;
+        for replica in &self.terminated {
+            self.log = terminate(world, *replica).await?;
         }
-        .boxed_local()
+        Ok(names(world, &self.terminated))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.terminated.is_empty() {
-                return Ok(none_free());
-            }
-            restore(world, &self.terminated).await?;
-            let in_force = self.log.contains(HANDS_OVER);
-            let what = if in_force { "handed over" } else { "found no replica to hand over to" };
-            Ok(Evidence {
-                in_force,
-                text: format!("{} {what}", names(world, &self.terminated).join("")),
-            })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.terminated.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        restore(world, &self.terminated).await?;
+        let in_force = self.log.contains(HANDS_OVER);
+        let what = if in_force { "handed over" } else { "found no replica to hand over to" };
+        Ok(Evidence {
+            in_force,
+            text: format!("{} {what}", names(world, &self.terminated).join("")),
+        })
     }
 }
 
@@ -79,39 +68,30 @@ struct Rolling {
     replicas: Vec<usize>,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Rolling {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            self.replicas = Victims::All.reserve(world, "rolling-restart", rng).await;
-            Ok(names(world, &self.replicas))
-        }
-        .boxed_local()
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        self.replicas = Victims::All.reserve(world, "rolling-restart", rng).await;
+        Ok(names(world, &self.replicas))
     }
 
     /// The restarts happen here, between the two events of the history.
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.replicas.is_empty() {
-                return Ok(none_free());
-            }
-            let mut handed_over = 0;
-            for replica in &self.replicas {
-                let log = terminate(world, *replica).await?;
-                handed_over += usize::from(log.contains(HANDS_OVER));
-                world.start(*replica).await?;
-            }
-            world.free(&self.replicas);
-            let text = format!(
-                "restarted one after the other: {}; {handed_over} of them handed over the leadership",
-                names(world, &self.replicas).join(", ")
-            );
-            Ok(Evidence { in_force: true, text })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.replicas.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let mut handed_over = 0;
+        for replica in &self.replicas {
+            let log = terminate(world, *replica).await?;
+            handed_over += usize::from(log.contains(HANDS_OVER));
+            world.start(*replica).await?;
+        }
+        world.free(&self.replicas);
+        let text = format!(
+            "restarted one after the other: {}; {handed_over} of them handed over the leadership",
+            names(world, &self.replicas).join(", ")
+        );
+        Ok(Evidence { in_force: true, text })
     }
 }
 

@@ -8,8 +8,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_proto::v1::AddMemberRequest;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::wait::until;
@@ -102,53 +100,42 @@ async fn add_others(world: &World) -> Result<()> {
     Ok(())
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Loss {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            if !world.reserved.is_empty() || complete_members(world).await.is_none() {
-                return Ok(Vec::new());
-            }
-            self.replicas = Victims::All.reserve(world, self.name, rng).await;
-            let saved = match self.name {
-                RESTORE => vec![back_up(world).await?],
-                _ => copy_disks(world).await?,
-            };
-            sleep(LOST_TIME).await;
-            self.replicas.iter().try_for_each(|replica| world.cluster.kill(*replica))?;
-            self.saved = saved;
-            Ok(names(world, &self.replicas))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        if !world.reserved.is_empty() || complete_members(world).await.is_none() {
+            return Ok(Vec::new());
         }
-        .boxed_local()
+        self.replicas = Victims::All.reserve(world, self.name, rng).await;
+        let saved = match self.name {
+            RESTORE => vec![back_up(world).await?],
+            _ => copy_disks(world).await?,
+        };
+        sleep(LOST_TIME).await;
+        self.replicas.iter().try_for_each(|replica| world.cluster.kill(*replica))?;
+        self.saved = saved;
+        Ok(names(world, &self.replicas))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            let Some(backup) = self.saved.first() else { return Ok(none_free()) };
-            let text = if self.name == RESTORE {
-                sleep(OUTAGE).await;
-                self.replicas.iter().try_for_each(|replica| world.cluster.wipe(*replica))?;
-                world
-                    .cluster
-                    .run_subcommand(0, &["restore", "--from", &backup.to_string_lossy()])?;
-                restore(world, &self.replicas).await?;
-                add_others(world).await?;
-                "the backup was restored, and the other replicas were added"
-            } else {
-                for (replica, copy) in self.saved.iter().enumerate() {
-                    world.cluster.restore_disk(replica, copy)?;
-                    fs::remove_dir_all(copy)?;
-                }
-                restore(world, &self.replicas).await?;
-                "all replicas run on their old disks"
-            };
-            world.cluster.ready().await?;
-            sleep(CALM).await;
-            Ok(Evidence { in_force: true, text: text.to_owned() })
-        }
-        .boxed_local()
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        let Some(backup) = self.saved.first() else { return Ok(none_free()) };
+        let text = if self.name == RESTORE {
+            sleep(OUTAGE).await;
+            self.replicas.iter().try_for_each(|replica| world.cluster.wipe(*replica))?;
+            world.cluster.run_subcommand(0, &["restore", "--from", &backup.to_string_lossy()])?;
+            restore(world, &self.replicas).await?;
+            add_others(world).await?;
+            "the backup was restored, and the other replicas were added"
+        } else {
+            for (replica, copy) in self.saved.iter().enumerate() {
+                world.cluster.restore_disk(replica, copy)?;
+                fs::remove_dir_all(copy)?;
+            }
+            restore(world, &self.replicas).await?;
+            "all replicas run on their old disks"
+        };
+        world.cluster.ready().await?;
+        sleep(CALM).await;
+        Ok(Evidence { in_force: true, text: text.to_owned() })
     }
 }

@@ -5,8 +5,6 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_proto::v1::{AddMemberRequest, Member, RemoveMemberRequest};
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::wait::until;
@@ -140,32 +138,23 @@ impl Wipe {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Wipe {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let sound = disks_are_sound(world);
-            let Some(members) = complete_members(world).await.filter(|_| sound) else {
-                return Ok(Vec::new());
-            };
-            let taken = self.victims.reserve(world, self.name, rng).await;
-            let [replica] = taken[..] else { return Ok(Vec::new()) };
-            self.lost = Some(lose(world, replica, &members)?);
-            Ok(names(world, &taken))
-        }
-        .boxed_local()
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let sound = disks_are_sound(world);
+        let Some(members) = complete_members(world).await.filter(|_| sound) else {
+            return Ok(Vec::new());
+        };
+        let taken = self.victims.reserve(world, self.name, rng).await;
+        let [replica] = taken[..] else { return Ok(Vec::new()) };
+        self.lost = Some(lose(world, replica, &members)?);
+        Ok(names(world, &taken))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            let Some(lost) = self.lost.take() else { return Ok(none_free()) };
-            restore(world, &[lost.replica]).await?;
-            lost.evidence(world).await
-        }
-        .boxed_local()
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        let Some(lost) = self.lost.take() else { return Ok(none_free()) };
+        restore(world, &[lost.replica]).await?;
+        lost.evidence(world).await
     }
 }
 
@@ -176,51 +165,41 @@ struct WipeAlone {
     cut: Option<Rules>,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for WipeAlone {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let fault = "wipe-while-another-is-down";
-            let sound = disks_are_sound(world);
-            let Some(members) = complete_members(world).await.filter(|_| sound) else {
-                return Ok(Vec::new());
-            };
-            let mut taken = Victims::Leader.reserve(world, fault, rng).await;
-            taken.extend(world.reserve(fault, 2, rng));
-            let [down, behind, lost] = taken[..] else {
-                world.free(&taken);
-                return Ok(Vec::new());
-            };
-            self.cut = Some(leave_behind(world, down, &[behind]).await?);
-            world.cluster.kill(down)?;
-            self.lost = Some(lose(world, lost, &members)?);
-            world.cluster.restart(lost)?;
-            self.taken = taken;
-            Ok(names(world, &[lost, down]))
-        }
-        .boxed_local()
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let fault = "wipe-while-another-is-down";
+        let sound = disks_are_sound(world);
+        let Some(members) = complete_members(world).await.filter(|_| sound) else {
+            return Ok(Vec::new());
+        };
+        let mut taken = Victims::Leader.reserve(world, fault, rng).await;
+        taken.extend(world.reserve(fault, 2, rng));
+        let [down, behind, lost] = taken[..] else {
+            world.free(&taken);
+            return Ok(Vec::new());
+        };
+        self.cut = Some(leave_behind(world, down, &[behind]).await?);
+        world.cluster.kill(down)?;
+        self.lost = Some(lose(world, lost, &members)?);
+        world.cluster.restart(lost)?;
+        self.taken = taken;
+        Ok(names(world, &[lost, down]))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if let Some(cut) = self.cut.take() {
-                cut.end().await?;
-            }
-            let Some(lost) = self.lost.take() else { return Ok(none_free()) };
-            // A cluster of three has no majority, so that the replica has to wait. In one of five it may have joined.
-            let waits =
-                world.cluster.status(lost.replica).await.is_ok_and(|own| own.role == "joining");
-            restore(world, &self.taken).await?;
-            let mut evidence = lost.evidence(world).await?;
-            evidence.in_force &= waits || world.cluster.size() > 3;
-            evidence.text =
-                format!("{}; it waited for the replica that was down: {waits}", evidence.text);
-            Ok(evidence)
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if let Some(cut) = self.cut.take() {
+            cut.end().await?;
         }
-        .boxed_local()
+        let Some(lost) = self.lost.take() else { return Ok(none_free()) };
+        // A cluster of three has no majority, so that the replica has to wait. In one of five it may have joined.
+        let waits = world.cluster.status(lost.replica).await.is_ok_and(|own| own.role == "joining");
+        restore(world, &self.taken).await?;
+        let mut evidence = lost.evidence(world).await?;
+        evidence.in_force &= waits || world.cluster.size() > 3;
+        evidence.text =
+            format!("{}; it waited for the replica that was down: {waits}", evidence.text);
+        Ok(evidence)
     }
 }
 
@@ -230,58 +209,49 @@ struct Change {
     replica: usize,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Change {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            if complete_members(world).await.is_none() || !world.reserved.is_empty() {
-                return Ok(Vec::new());
-            }
-            let [replica] = world.reserve("remove-and-add", 1, rng)[..] else {
-                return Ok(Vec::new());
-            };
-            self.replica = replica;
-            self.taken = Victims::All.reserve(world, "remove-and-add", rng).await;
-            self.taken.push(replica);
-            Ok(names(world, &[replica]))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        if complete_members(world).await.is_none() || !world.reserved.is_empty() {
+            return Ok(Vec::new());
         }
-        .boxed_local()
+        let [replica] = world.reserve("remove-and-add", 1, rng)[..] else {
+            return Ok(Vec::new());
+        };
+        self.replica = replica;
+        self.taken = Victims::All.reserve(world, "remove-and-add", rng).await;
+        self.taken.push(replica);
+        Ok(names(world, &[replica]))
     }
 
     /// The changes happen here, between the two events of the history.
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.taken.is_empty() {
-                return Ok(none_free());
-            }
-            let name = world.cluster.endpoint(self.replica).name.clone();
-            let old = world.cluster.status(self.replica).await?.id;
-            let request = RemoveMemberRequest { name: name.clone(), id: 0 };
-            if let Err(error) = world.cluster.client().remove_member(request, CALL).await {
-                world.free(&self.taken);
-                return Ok(Evidence { in_force: false, text: format!("not removed: {error}") });
-            }
-            // The removed replica notices it and exits.
-            let ended = world.cluster.wait_for_exit(self.replica).await?;
-            world.cluster.restart(self.replica)?;
-            until(&format!("{name} to be added"), PATIENCE, async || {
-                let request = AddMemberRequest { name: name.clone(), learner: false };
-                world.cluster.client().add_member(request, CALL).await.map(drop)
-            })
-            .await?;
-            let new = world.cluster.voter_id(self.replica).await?;
-            world.free(&self.taken);
-            ensure!(new != old, "{name} is a voter with the removed id");
-            let aside = world.cluster.data(self.replica).join("aside-log");
-            ensure!(fs::exists(&aside)?, "{} does not exist", aside.display());
-            let text = format!(
-                "{name} was removed with id {old}, exited ({ended}), and was added with id {new}"
-            );
-            Ok(Evidence { in_force: true, text })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.taken.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let name = world.cluster.endpoint(self.replica).name.clone();
+        let old = world.cluster.status(self.replica).await?.id;
+        let request = RemoveMemberRequest { name: name.clone(), id: 0 };
+        if let Err(error) = world.cluster.client().remove_member(request, CALL).await {
+            world.free(&self.taken);
+            return Ok(Evidence { in_force: false, text: format!("not removed: {error}") });
+        }
+        // The removed replica notices it and exits.
+        let ended = world.cluster.wait_for_exit(self.replica).await?;
+        world.cluster.restart(self.replica)?;
+        until(&format!("{name} to be added"), PATIENCE, async || {
+            let request = AddMemberRequest { name: name.clone(), learner: false };
+            world.cluster.client().add_member(request, CALL).await.map(drop)
+        })
+        .await?;
+        let new = world.cluster.voter_id(self.replica).await?;
+        world.free(&self.taken);
+        ensure!(new != old, "{name} is a voter with the removed id");
+        let aside = world.cluster.data(self.replica).join("aside-log");
+        ensure!(fs::exists(&aside)?, "{} does not exist", aside.display());
+        let text = format!(
+            "{name} was removed with id {old}, exited ({ended}), and was added with id {new}"
+        );
+        Ok(Evidence { in_force: true, text })
     }
 }

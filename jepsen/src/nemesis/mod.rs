@@ -14,7 +14,6 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
-use futures::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 
 use crate::lab::world::World;
@@ -36,22 +35,19 @@ mod replicas;
 pub mod schedule;
 
 /// A fault, which begins once and ends once.
+#[tonic::async_trait(?Send)]
 pub trait Fault: Send {
     /// Begins the fault, and returns what it affects; nothing if no replica is free for it.
     ///
     /// # Errors
     /// It could not begin. That is a failure of the harness, and ends the run.
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>>;
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>>;
 
     /// Ends the fault, restores everything that it changed, and returns the evidence of it.
     ///
     /// # Errors
     /// It could not be ended.
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>>;
+    async fn end(&mut self, world: &mut World) -> Result<Evidence>;
 }
 
 /// What the harness saw of a fault.

@@ -3,8 +3,6 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::process::tail;
 use quorate_testbed::wait::until;
@@ -70,65 +68,56 @@ impl OldDisk {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for OldDisk {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            // A majority must keep what was acknowledged, so no other disk may be lost at the same time.
-            let alone = disks_are_sound(world) && world.reserved.is_empty();
-            if !alone || complete_members(world).await.is_none() {
-                return Ok(Vec::new());
-            }
-            let Some(leader) = Hosts::of(world).await.leader else { return Ok(Vec::new()) };
-            let all = world.reserve(NAME, world.cluster.size(), rng);
-            let followers = all.iter().copied().filter(|replica| *replica != leader);
-            self.replicas = followers.collect();
-            self.replicas.insert(1, leader);
-            self.put_back(world).await?;
-            Ok(names(world, &self.replicas[..2]))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        // A majority must keep what was acknowledged, so no other disk may be lost at the same time.
+        let alone = disks_are_sound(world) && world.reserved.is_empty();
+        if !alone || complete_members(world).await.is_none() {
+            return Ok(Vec::new());
         }
-        .boxed_local()
+        let Some(leader) = Hosts::of(world).await.leader else { return Ok(Vec::new()) };
+        let all = world.reserve(NAME, world.cluster.size(), rng);
+        let followers = all.iter().copied().filter(|replica| *replica != leader);
+        self.replicas = followers.collect();
+        self.replicas.insert(1, leader);
+        self.put_back(world).await?;
+        Ok(names(world, &self.replicas[..2]))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            let [old, leader, ..] = self.replicas[..] else { return Ok(none_free()) };
-            if let Some(cut) = self.cut.take() {
-                cut.end().await?;
-            }
-            world.cluster.resume(leader)?;
-            let name = world.cluster.endpoint(old).name.clone();
-            let lacked = self.lacked;
-            // The leader tells it what its disk lacks. It stops, or it fetches the entries before it votes.
-            let stopped = until("the replica to stop or to vote", PATIENCE, async || {
-                if let Some(status) = world.cluster.exit_status(old)? {
-                    return Ok(Some(status));
-                }
-                let own = world.cluster.status(old).await?;
-                ensure!(own.waits_for.is_empty(), "it waits for {}", own.waits_for);
-                // It also waits for nothing just before it stops.
-                ensure!(own.applied_index >= lacked, "it has applied only {}", own.applied_index);
-                anyhow::Ok(None)
-            })
-            .await?;
-            let text = match stopped {
-                Some(status) => {
-                    // If the leader is back before the replica is up, the replica does not even start.
-                    let is_expected = matches!(status.code(), Some(STOPPED | NOT_STARTED));
-                    let log = tail(world.cluster.log(old), 5);
-                    ensure!(is_expected && log.contains(REFUSAL), "{name} ended: {status}: {log}");
-                    // As its last message advises.
-                    world.cluster.wipe(old)?;
-                    format!("{name} stopped with an old disk, and rejoined with an empty one")
-                }
-                None => format!("{name} had an old disk, and fetched what it lacked"),
-            };
-            restore(world, &self.replicas).await?;
-            Ok(Evidence { in_force: true, text })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        let [old, leader, ..] = self.replicas[..] else { return Ok(none_free()) };
+        if let Some(cut) = self.cut.take() {
+            cut.end().await?;
         }
-        .boxed_local()
+        world.cluster.resume(leader)?;
+        let name = world.cluster.endpoint(old).name.clone();
+        let lacked = self.lacked;
+        // The leader tells it what its disk lacks. It stops, or it fetches the entries before it votes.
+        let stopped = until("the replica to stop or to vote", PATIENCE, async || {
+            if let Some(status) = world.cluster.exit_status(old)? {
+                return Ok(Some(status));
+            }
+            let own = world.cluster.status(old).await?;
+            ensure!(own.waits_for.is_empty(), "it waits for {}", own.waits_for);
+            // It also waits for nothing just before it stops.
+            ensure!(own.applied_index >= lacked, "it has applied only {}", own.applied_index);
+            anyhow::Ok(None)
+        })
+        .await?;
+        let text = match stopped {
+            Some(status) => {
+                // If the leader is back before the replica is up, the replica does not even start.
+                let is_expected = matches!(status.code(), Some(STOPPED | NOT_STARTED));
+                let log = tail(world.cluster.log(old), 5);
+                ensure!(is_expected && log.contains(REFUSAL), "{name} ended: {status}: {log}");
+                // As its last message advises.
+                world.cluster.wipe(old)?;
+                format!("{name} stopped with an old disk, and rejoined with an empty one")
+            }
+            None => format!("{name} had an old disk, and fetched what it lacked"),
+        };
+        restore(world, &self.replicas).await?;
+        Ok(Evidence { in_force: true, text })
     }
 }

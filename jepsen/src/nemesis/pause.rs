@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
 
@@ -52,44 +50,34 @@ impl Pause {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Pause {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            self.paused = self.victims.reserve(world, self.name, rng).await;
-            for replica in &self.paused {
-                world.cluster.pause(*replica)?;
-            }
-            for replica in &self.paused {
-                wait_until_stopped(world, *replica).await?;
-            }
-            Ok(names(world, &self.paused))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        self.paused = self.victims.reserve(world, self.name, rng).await;
+        for replica in &self.paused {
+            world.cluster.pause(*replica)?;
         }
-        .boxed_local()
+        for replica in &self.paused {
+            wait_until_stopped(world, *replica).await?;
+        }
+        Ok(names(world, &self.paused))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.paused.is_empty() {
-                return Ok(none_free());
-            }
-            let states = self.paused.iter().map(|replica| state(world, *replica));
-            let states = states.collect::<Result<Vec<_>>>();
-            for replica in &self.paused {
-                world.cluster.resume(*replica)?;
-            }
-            world.free(&self.paused);
-            let states = states?;
-            let each = names(world, &self.paused).into_iter().zip(&states);
-            let each: Vec<String> = each.map(|(name, state)| format!("{name} {state}")).collect();
-            let text =
-                format!("states of the processes before they were resumed: {}", each.join(", "));
-            Ok(Evidence { in_force: states.iter().all(|state| *state == 'T'), text })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.paused.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let states = self.paused.iter().map(|replica| state(world, *replica));
+        let states = states.collect::<Result<Vec<_>>>();
+        for replica in &self.paused {
+            world.cluster.resume(*replica)?;
+        }
+        world.free(&self.paused);
+        let states = states?;
+        let each = names(world, &self.paused).into_iter().zip(&states);
+        let each: Vec<String> = each.map(|(name, state)| format!("{name} {state}")).collect();
+        let text = format!("states of the processes before they were resumed: {}", each.join(", "));
+        Ok(Evidence { in_force: states.iter().all(|state| *state == 'T'), text })
     }
 }
 

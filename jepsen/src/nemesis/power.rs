@@ -1,8 +1,6 @@
 //! Power cuts: unsynced data is lost, and the process is killed.
 
 use anyhow::Result;
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 
 use super::replicas::{Victims, names, none_free, restore};
@@ -43,43 +41,34 @@ impl Cut {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Cut {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            self.cut = self.victims.reserve(world, self.name, rng).await;
-            // The disks come first. Otherwise the kernel could still write data of the killed process.
-            for replica in &self.cut {
-                world.disks[*replica].mark()?;
-                world.disks[*replica].cut_power()?;
-            }
-            for replica in &self.cut {
-                world.cluster.kill(*replica)?;
-            }
-            Ok(names(world, &self.cut))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        self.cut = self.victims.reserve(world, self.name, rng).await;
+        // The disks come first. Otherwise the kernel could still write data of the killed process.
+        for replica in &self.cut {
+            world.disks[*replica].mark()?;
+            world.disks[*replica].cut_power()?;
         }
-        .boxed_local()
+        for replica in &self.cut {
+            world.cluster.kill(*replica)?;
+        }
+        Ok(names(world, &self.cut))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.cut.is_empty() {
-                return Ok(none_free());
-            }
-            let mut lost = true;
-            for replica in &self.cut {
-                world.disks[*replica].mount_again()?;
-                lost &= world.disks[*replica].lost_the_unsynced()?;
-            }
-            restore(world, &self.cut).await?;
-            let cut = names(world, &self.cut).join(", ");
-            let what = if lost { "unsynced data is lost" } else { "no data was lost" };
-            let text = format!("{what}; restarted: {cut}");
-            Ok(Evidence { in_force: lost, text })
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.cut.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let mut lost = true;
+        for replica in &self.cut {
+            world.disks[*replica].mount_again()?;
+            lost &= world.disks[*replica].lost_the_unsynced()?;
+        }
+        restore(world, &self.cut).await?;
+        let cut = names(world, &self.cut).join(", ");
+        let what = if lost { "unsynced data is lost" } else { "no data was lost" };
+        let text = format!("{what}; restarted: {cut}");
+        Ok(Evidence { in_force: lost, text })
     }
 }

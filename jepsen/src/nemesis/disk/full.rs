@@ -7,8 +7,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_testbed::wait::until;
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -34,46 +32,37 @@ pub(super) struct Full {
     filled: Vec<(usize, Mark)>,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Full {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let taken = Victims::Minority.reserve(world, "disk-full", rng).await;
-            for replica in &taken {
-                self.filled.push((*replica, Mark::end_of(world, *replica)?));
-                fill(world, *replica, rng.random_range(0..=LEFT)).await?;
-            }
-            Ok(names(world, &taken))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let taken = Victims::Minority.reserve(world, "disk-full", rng).await;
+        for replica in &taken {
+            self.filled.push((*replica, Mark::end_of(world, *replica)?));
+            fill(world, *replica, rng.random_range(0..=LEFT)).await?;
         }
-        .boxed_local()
+        Ok(names(world, &taken))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.filled.is_empty() {
-                return Ok(none_free());
-            }
-            let mut evidence = Evidence::default();
-            for (replica, mark) in &self.filled {
-                let seen = noticed(world, *replica, mark).await?;
-                evidence.in_force |= seen.is_some();
-                let seen = seen.unwrap_or_else(|| "it did not need more".to_owned());
-                let left = world.disks[*replica].available()?;
-                let name = names(world, &[*replica]).join("");
-                evidence.text += &format!("{name}: {left} bytes were free, {seen}; ");
-            }
-            for (replica, _) in &self.filled {
-                world.disks[*replica].free()?;
-            }
-            let replicas: Vec<usize> = self.filled.iter().map(|(replica, _)| *replica).collect();
-            restore(world, &replicas).await?;
-            evidence.text += "space freed, replicas restarted";
-            Ok(evidence)
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.filled.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let mut evidence = Evidence::default();
+        for (replica, mark) in &self.filled {
+            let seen = noticed(world, *replica, mark).await?;
+            evidence.in_force |= seen.is_some();
+            let seen = seen.unwrap_or_else(|| "it did not need more".to_owned());
+            let left = world.disks[*replica].available()?;
+            let name = names(world, &[*replica]).join("");
+            evidence.text += &format!("{name}: {left} bytes were free, {seen}; ");
+        }
+        for (replica, _) in &self.filled {
+            world.disks[*replica].free()?;
+        }
+        let replicas: Vec<usize> = self.filled.iter().map(|(replica, _)| *replica).collect();
+        restore(world, &replicas).await?;
+        evidence.text += "space freed, replicas restarted";
+        Ok(evidence)
     }
 }
 

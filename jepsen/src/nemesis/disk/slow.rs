@@ -7,8 +7,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -32,48 +30,39 @@ pub(super) struct Slow {
     writes: u32,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Slow {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let taken = Victims::Minority.reserve(world, "disk-slow", rng).await;
-            self.writes = rng.random_range(5..40);
-            for replica in &taken {
-                let pid = world.cluster.pid(*replica).context("it does not run")?;
-                let device = world.disks[*replica].device()?;
-                self.slowed.push((*replica, Throttle::begin(pid, &device, self.writes)?));
-            }
-            Ok(names(world, &taken))
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let taken = Victims::Minority.reserve(world, "disk-slow", rng).await;
+        self.writes = rng.random_range(5..40);
+        for replica in &taken {
+            let pid = world.cluster.pid(*replica).context("it does not run")?;
+            let device = world.disks[*replica].device()?;
+            self.slowed.push((*replica, Throttle::begin(pid, &device, self.writes)?));
         }
-        .boxed_local()
+        Ok(names(world, &taken))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.slowed.is_empty() {
-                return Ok(none_free());
-            }
-            let text = format!("at most {} writes a second; ", self.writes);
-            let mut evidence = Evidence { in_force: true, text };
-            for (replica, throttle) in std::mem::take(&mut self.slowed) {
-                let count = (self.writes * PROBE_TAKES_MS).div_ceil(1_000);
-                let file = world.disks[replica].mounted_at().join("probe");
-                let written = throttle.written()?;
-                let took = throttle.probe(&file, count).await?;
-                drop(throttle);
-                evidence.in_force &= written > 0 && took >= SLOW;
-                let name = names(world, &[replica]).join("");
-                evidence.text += &format!(
-                    "{name} made {written} writes with the limit, and {count} more took {took:.0?}; "
-                );
-                world.free(&[replica]);
-            }
-            Ok(evidence)
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.slowed.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let text = format!("at most {} writes a second; ", self.writes);
+        let mut evidence = Evidence { in_force: true, text };
+        for (replica, throttle) in std::mem::take(&mut self.slowed) {
+            let count = (self.writes * PROBE_TAKES_MS).div_ceil(1_000);
+            let file = world.disks[replica].mounted_at().join("probe");
+            let written = throttle.written()?;
+            let took = throttle.probe(&file, count).await?;
+            drop(throttle);
+            evidence.in_force &= written > 0 && took >= SLOW;
+            let name = names(world, &[replica]).join("");
+            evidence.text += &format!(
+                "{name} made {written} writes with the limit, and {count} more took {took:.0?}; "
+            );
+            world.free(&[replica]);
+        }
+        Ok(evidence)
     }
 }
 

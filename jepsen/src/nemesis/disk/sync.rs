@@ -6,8 +6,6 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use quorate_testbed::process::{Process, Signal, tail};
 use quorate_testbed::wait::until;
 use rand::Rng;
@@ -54,67 +52,56 @@ impl Sync {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Sync {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let (name, victims, effect) = match self.manner {
-                Manner::Fails => ("fsync-error", Victims::One, "error=EIO".to_owned()),
-                Manner::TakesLong => {
-                    self.delay = Duration::from_millis(rng.random_range(20..400));
-                    let effect = format!("delay_enter={}", self.delay.as_micros());
-                    ("fsync-slow", Victims::Minority, effect)
-                }
-            };
-            let taken = victims.reserve(world, name, rng).await;
-            for replica in &taken {
-                let pid = world.cluster.pid(*replica).context("it does not run")?;
-                let mark = Mark::end_of(world, *replica)?;
-                let number: u32 = rng.random();
-                let output = world.stage.folder.join(format!("{name}-{number}.trace"));
-                let tracer = Tracer::attach(pid, &effect, output).await?;
-                self.traced.push(Traced { replica: *replica, mark, tracer });
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let (name, victims, effect) = match self.manner {
+            Manner::Fails => ("fsync-error", Victims::One, "error=EIO".to_owned()),
+            Manner::TakesLong => {
+                self.delay = Duration::from_millis(rng.random_range(20..400));
+                let effect = format!("delay_enter={}", self.delay.as_micros());
+                ("fsync-slow", Victims::Minority, effect)
             }
-            Ok(names(world, &taken))
+        };
+        let taken = victims.reserve(world, name, rng).await;
+        for replica in &taken {
+            let pid = world.cluster.pid(*replica).context("it does not run")?;
+            let mark = Mark::end_of(world, *replica)?;
+            let number: u32 = rng.random();
+            let output = world.stage.folder.join(format!("{name}-{number}.trace"));
+            let tracer = Tracer::attach(pid, &effect, output).await?;
+            self.traced.push(Traced { replica: *replica, mark, tracer });
         }
-        .boxed_local()
+        Ok(names(world, &taken))
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            if self.traced.is_empty() {
-                return Ok(none_free());
-            }
-            let mut evidence = Evidence { in_force: true, text: String::new() };
-            let mut replicas = Vec::new();
-            for traced in std::mem::take(&mut self.traced) {
-                let Traced { replica, mark, tracer } = traced;
-                let changed = tracer.detach().await?;
-                let (count, took) = (changed.len(), changed.iter().sum::<Duration>());
-                let mean = took.checked_div(u32::try_from(count)?).unwrap_or_default();
-                evidence.in_force &= count > 0 && mean >= self.delay;
-                let name = names(world, &[replica]).join("");
-                evidence.text += &match self.manner {
-                    Manner::Fails if count > 0 => {
-                        let stopped = stopped(world, replica, &mark).await?;
-                        format!("{name}: {count} syncs failed, {stopped}; ")
-                    }
-                    Manner::Fails => format!("{name} made no sync; "),
-                    Manner::TakesLong => {
-                        format!(
-                            "{name}: {count} syncs were delayed, and took {mean:.0?} on average; "
-                        )
-                    }
-                };
-                replicas.push(replica);
-            }
-            restore(world, &replicas).await?;
-            Ok(evidence)
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        if self.traced.is_empty() {
+            return Ok(none_free());
         }
-        .boxed_local()
+        let mut evidence = Evidence { in_force: true, text: String::new() };
+        let mut replicas = Vec::new();
+        for traced in std::mem::take(&mut self.traced) {
+            let Traced { replica, mark, tracer } = traced;
+            let changed = tracer.detach().await?;
+            let (count, took) = (changed.len(), changed.iter().sum::<Duration>());
+            let mean = took.checked_div(u32::try_from(count)?).unwrap_or_default();
+            evidence.in_force &= count > 0 && mean >= self.delay;
+            let name = names(world, &[replica]).join("");
+            evidence.text += &match self.manner {
+                Manner::Fails if count > 0 => {
+                    let stopped = stopped(world, replica, &mark).await?;
+                    format!("{name}: {count} syncs failed, {stopped}; ")
+                }
+                Manner::Fails => format!("{name} made no sync; "),
+                Manner::TakesLong => {
+                    format!("{name}: {count} syncs were delayed, and took {mean:.0?} on average; ")
+                }
+            };
+            replicas.push(replica);
+        }
+        restore(world, &replicas).await?;
+        Ok(evidence)
     }
 }
 

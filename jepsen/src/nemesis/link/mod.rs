@@ -5,8 +5,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -138,30 +136,21 @@ impl Effect {
     }
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for LinkFault {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let pairs = Extent::random(rng).pairs(Hosts::of(world).await, rng);
-            let links = links(world, &pairs);
-            let concerned = described(&links);
-            self.means = Some(self.effect.begin(links, rng).await?);
-            Ok(concerned)
-        }
-        .boxed_local()
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let pairs = Extent::random(rng).pairs(Hosts::of(world).await, rng);
+        let links = links(world, &pairs);
+        let concerned = described(&links);
+        self.means = Some(self.effect.begin(links, rng).await?);
+        Ok(concerned)
     }
 
-    fn end<'a>(&'a mut self, _world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            Ok(match self.means.take().context("it has not begun")? {
-                Means::Rules(rules) => counted(self.effect.verb(), &rules.end().await?),
-                Means::Delay(delay) => self.effect.evidence(delay.end().await?),
-            })
-        }
-        .boxed_local()
+    async fn end(&mut self, _world: &mut World) -> Result<Evidence> {
+        Ok(match self.means.take().context("it has not begun")? {
+            Means::Rules(rules) => counted(self.effect.verb(), &rules.end().await?),
+            Means::Delay(delay) => self.effect.evidence(delay.end().await?),
+        })
     }
 }
 

@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::oneshot;
@@ -35,35 +33,26 @@ struct Running {
     task: JoinHandle<Result<(Rules, u32)>>,
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Flapping {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let cut = Shape::Majority.cut(Hosts::of(world).await, rng);
-            let links = links(world, &cut);
-            let concerned = described(&links);
-            let rng = StdRng::seed_from_u64(rng.random());
-            let rules = Rules::begin(links, Act::Drop).await?;
-            let (go_on, stop) = oneshot::channel();
-            self.running = Some(Running { go_on, task: tokio::spawn(flap(rules, rng, stop)) });
-            Ok(concerned)
-        }
-        .boxed_local()
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let cut = Shape::Majority.cut(Hosts::of(world).await, rng);
+        let links = links(world, &cut);
+        let concerned = described(&links);
+        let rng = StdRng::seed_from_u64(rng.random());
+        let rules = Rules::begin(links, Act::Drop).await?;
+        let (go_on, stop) = oneshot::channel();
+        self.running = Some(Running { go_on, task: tokio::spawn(flap(rules, rng, stop)) });
+        Ok(concerned)
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            let Running { go_on, task } = self.running.take().context("it has not begun")?;
-            drop(go_on);
-            let (rules, times) = task.await??;
-            let mut evidence = partitioned(&rules.end().await?, &super::replicas(world));
-            evidence.text += &format!(", partitioned {times} times");
-            Ok(evidence)
-        }
-        .boxed_local()
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        let Running { go_on, task } = self.running.take().context("it has not begun")?;
+        drop(go_on);
+        let (rules, times) = task.await??;
+        let mut evidence = partitioned(&rules.end().await?, &super::replicas(world));
+        evidence.text += &format!(", partitioned {times} times");
+        Ok(evidence)
     }
 }
 

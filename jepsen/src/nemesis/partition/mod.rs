@@ -4,8 +4,6 @@
 //! - `flapping`: a partition that repeatedly appears and disappears.
 
 use anyhow::{Context, Result};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use rand::rngs::StdRng;
 
 use super::network::{Hosts, described, links, partitioned};
@@ -84,34 +82,25 @@ fn replicas(world: &World) -> Vec<String> {
     world.stage.replicas.iter().map(|host| host.name().to_owned()).collect()
 }
 
+#[tonic::async_trait(?Send)]
 impl Fault for Partition {
-    fn begin<'a>(
-        &'a mut self,
-        world: &'a mut World,
-        rng: &'a mut StdRng,
-    ) -> LocalBoxFuture<'a, Result<Vec<String>>> {
-        async move {
-            let hosts = Hosts::of(world).await;
-            self.leader_known = hosts.leader.is_some();
-            let cut = self.shape.cut(hosts, rng);
-            let links = links(world, &cut);
-            let concerned = described(&links);
-            self.rules = Some(Rules::begin(links, Act::Drop).await?);
-            Ok(concerned)
-        }
-        .boxed_local()
+    async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
+        let hosts = Hosts::of(world).await;
+        self.leader_known = hosts.leader.is_some();
+        let cut = self.shape.cut(hosts, rng);
+        let links = links(world, &cut);
+        let concerned = described(&links);
+        self.rules = Some(Rules::begin(links, Act::Drop).await?);
+        Ok(concerned)
     }
 
-    fn end<'a>(&'a mut self, world: &'a mut World) -> LocalBoxFuture<'a, Result<Evidence>> {
-        async move {
-            let rules = self.rules.take().context("it has not begun")?;
-            let mut evidence = partitioned(&rules.end().await?, &replicas(world));
-            if self.shape == Shape::Leader && !self.leader_known {
-                evidence.in_force = false;
-                evidence.text += "; the leader was not known";
-            }
-            Ok(evidence)
+    async fn end(&mut self, world: &mut World) -> Result<Evidence> {
+        let rules = self.rules.take().context("it has not begun")?;
+        let mut evidence = partitioned(&rules.end().await?, &replicas(world));
+        if self.shape == Shape::Leader && !self.leader_known {
+            evidence.in_force = false;
+            evidence.text += "; the leader was not known";
         }
-        .boxed_local()
+        Ok(evidence)
     }
 }
