@@ -100,11 +100,11 @@ impl Client {
         outcome
     }
 
-    /// Repeats a read until there is an answer, and records each attempt.
+    /// Repeats a call until it succeeds, and records each attempt. The call must be safe to repeat.
     ///
     /// # Errors
     /// There is no answer within `patience`.
-    pub async fn read(&mut self, call: Call, patience: Duration) -> Result<Answer> {
+    pub async fn repeat(&mut self, call: Call, patience: Duration) -> Result<Answer> {
         let start = Instant::now();
         loop {
             let message = match self.call(call.clone()).await {

@@ -218,16 +218,6 @@ impl Stage {
         Ok(Client::new(self.options()?)?)
     }
 
-    /// The same for one replica only.
-    ///
-    /// # Errors
-    /// The administrator's certificate is gone.
-    pub fn client_of(&self, replica: usize) -> Result<Client> {
-        let mut options = self.options()?;
-        options.endpoints = vec![self.endpoints[replica].clone()];
-        Ok(Client::new(options)?)
-    }
-
     /// The options of [`Stage::client`], for clients that change some.
     ///
     /// # Errors
@@ -245,6 +235,11 @@ impl Stage {
         command.args(["--endpoints", &endpoints.join(",")]);
         command.args(self.authority.files("admin").arguments());
         command
+    }
+
+    /// The host of the node with that number. Nodes are spread over the hosts for clients.
+    pub fn host_of_node(&self, number: usize) -> &Host {
+        &self.clients[number % self.clients.len()]
     }
 
     /// Creates a node with its own certificate.

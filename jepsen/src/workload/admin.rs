@@ -7,10 +7,7 @@
 //! - `operator`: changes pools and reservations.
 //! - `tenant`: a node that allocates and is not notified of changes.
 
-use anyhow::Result;
-use futures::future::BoxFuture;
-
-use super::{Generator, Setting, Workload, pools};
+use super::{Generator, Workload, pools};
 use crate::checker;
 use crate::client::drive;
 use crate::history::call::Pool;
@@ -26,9 +23,9 @@ pub const WORKLOAD: Workload = Workload {
     name: "admin",
     about: "pools are created, resized, drained and deleted, and ranges reserved, while clients allocate",
     rate: 60,
-    prepare,
-    drive: drive_all,
-    finish,
+    prepare: |setting| Box::pin(pools::create(setting, vec![spanning_pool()])),
+    drive: |setting| Box::pin(drive(setting, generators(setting.plan.option("tenants", TENANTS)))),
+    finish: |setting| Box::pin(pools::list(setting, vec![spanning_pool()])),
     checkers: &[checker::admin::check, checker::reads::check, checker::ownership::check],
 };
 
@@ -42,18 +39,6 @@ const SPANNING: &str = "all";
 const TENANTS: u64 = 8;
 /// Number of operators. Each network has its own, so that only one operator changes a pool.
 const OPERATORS: u32 = NETWORKS;
-
-fn prepare(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::create(setting, vec![spanning_pool()]))
-}
-
-fn drive_all(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(drive(setting, generators(setting.plan.option("tenants", TENANTS))))
-}
-
-fn finish(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::list(setting, vec![spanning_pool()]))
-}
 
 /// The pool that spans all networks.
 pub fn spanning_pool() -> Pool {

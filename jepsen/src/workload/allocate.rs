@@ -4,14 +4,12 @@
 //! An attachment always uses the same pool, which is also the name of its network, so that a checker can look at one
 //! pool at a time. There is no cool-down: a pool is exhausted if all its addresses have owners.
 
-use anyhow::Result;
-use futures::future::BoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::attachment::{Attachment, Clock, State};
-use super::{Generator, Setting, Workload, pools};
+use super::{Generator, Workload, pools};
 use crate::checker;
 use crate::client::drive;
 use crate::history::call::{Call, Owner, Pool, Read, Stamp};
@@ -22,9 +20,9 @@ pub const WORKLOAD: Workload = Workload {
     name: "allocate",
     about: "ADD, DEL and abort of few attachments in small pools, also repeated and late",
     rate: 40,
-    prepare,
-    drive: drive_all,
-    finish,
+    prepare: |setting| Box::pin(pools::create(setting, all_pools())),
+    drive: |setting| Box::pin(drive(setting, generators(setting.plan.option("clients", CLIENTS)))),
+    finish: |setting| Box::pin(pools::list(setting, all_pools())),
     checkers: &[
         checker::linear::check,
         checker::witness::check,
@@ -38,18 +36,6 @@ pub const WORKLOAD: Workload = Workload {
 const SIZES: [u8; 3] = [4, 5, 6];
 /// Default number of clients.
 const CLIENTS: u64 = 12;
-
-fn prepare(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::create(setting, all_pools()))
-}
-
-fn drive_all(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(drive(setting, generators(setting.plan.option("clients", CLIENTS))))
-}
-
-fn finish(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::list(setting, all_pools()))
-}
 
 /// The pools.
 pub fn all_pools() -> Vec<Pool> {
@@ -177,7 +163,7 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::workload::test_answers::{allocated, freed, refused, unknown};
+    use crate::workload::test_answers::{self, allocated, freed, refused, unknown};
 
     /// Possible answer of a cluster. One in five answers is lost.
     fn answer(call: &Call, rng: &mut StdRng) -> Outcome {
@@ -191,16 +177,8 @@ mod tests {
         }
     }
 
-    fn play(seed: u64, turns: usize) -> Vec<(Call, Outcome)> {
-        let mut node = Node::new(0);
-        let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
-        let turn = |_| {
-            let call = node.next(&mut choices).unwrap();
-            let outcome = answer(&call, &mut answers);
-            node.learn(&call, &outcome);
-            (call, outcome)
-        };
-        (0..turns).map(turn).collect()
+    fn play(seed: u64, turns: usize) -> Vec<Call> {
+        test_answers::play(Node::new(0), seed, turns, |_, call, rng| answer(call, rng))
     }
 
     #[test]
@@ -212,7 +190,7 @@ mod tests {
     #[test]
     fn stamps_grow_unless_a_call_is_repeated_or_late() {
         let (mut made, mut highest, mut late) = (BTreeSet::new(), 0, 0);
-        for (call, _) in play(3, 2_000) {
+        for call in play(3, 2_000) {
             let Some(stamp) = call.stamp() else { continue };
             if stamp.at > highest {
                 highest = stamp.at;
@@ -261,7 +239,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_call_is_made() {
-        let names: BTreeSet<_> = play(1, 500).iter().map(|(call, _)| call.name()).collect();
+        let names: BTreeSet<_> = play(1, 500).iter().map(Call::name).collect();
         assert_eq!(names.into_iter().collect::<Vec<_>>(), ["abort", "allocate", "list", "release"]);
     }
 }

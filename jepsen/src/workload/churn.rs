@@ -5,10 +5,7 @@
 //! - [`node`]: what one node does.
 //! - [`pod`]: one pod and its sandboxes.
 
-use anyhow::Result;
-use futures::future::BoxFuture;
-
-use super::{Generator, Setting, Workload, pools};
+use super::{Generator, Workload, pools};
 use crate::checker;
 use crate::client::drive;
 use crate::history::call::Pool;
@@ -21,9 +18,12 @@ pub const WORKLOAD: Workload = Workload {
     name: "churn",
     about: "hundreds of pods on many nodes are created, get new sandboxes, and are deleted",
     rate: 100,
-    prepare,
-    drive: drive_all,
-    finish,
+    prepare: |setting| Box::pin(pools::create(setting, all_pools())),
+    drive: |setting| {
+        let plan = &setting.plan;
+        Box::pin(drive(setting, generators(plan.option("nodes", NODES), plan.option("pods", PODS))))
+    },
+    finish: |setting| Box::pin(pools::list(setting, all_pools())),
     checkers: &[
         checker::witness::check,
         checker::accounting::check,
@@ -41,19 +41,6 @@ pub const V6: &str = "large-v6";
 const NODES: u64 = 40;
 /// Default maximum number of pods on a node.
 const PODS: u64 = 8;
-
-fn prepare(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::create(setting, all_pools()))
-}
-
-fn drive_all(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    let (nodes, pods) = (setting.plan.option("nodes", NODES), setting.plan.option("pods", PODS));
-    Box::pin(drive(setting, generators(nodes, pods)))
-}
-
-fn finish(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::list(setting, all_pools()))
-}
 
 /// The pools.
 pub fn all_pools() -> Vec<Pool> {

@@ -6,8 +6,6 @@
 //! first. A client uses a new container in each round, because the previous owner of a cooling address gets it back
 //! at once.
 
-use anyhow::Result;
-use futures::future::BoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
 
@@ -23,9 +21,9 @@ pub const WORKLOAD: Workload = Workload {
     name: "exhaust",
     about: "three times more clients than addresses, and the order in which released addresses are reassigned",
     rate: 80,
-    prepare,
-    drive: drive_all,
-    finish,
+    prepare: |setting| Box::pin(pools::create(setting, all_pools(addresses(setting)))),
+    drive: |setting| Box::pin(drive(setting, generators(addresses(setting)))),
+    finish: |setting| Box::pin(pools::list(setting, all_pools(addresses(setting)))),
     checkers: &[
         checker::exhaust::check,
         checker::witness::check,
@@ -41,18 +39,6 @@ const ADDRESSES: u64 = 8;
 const REQUESTERS_PER_ADDRESS: u64 = 3;
 /// Number of turns for which a client keeps its address.
 const TURNS_KEPT: std::ops::RangeInclusive<u32> = 1..=3;
-
-fn prepare(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::create(setting, all_pools(addresses(setting))))
-}
-
-fn drive_all(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(drive(setting, generators(addresses(setting))))
-}
-
-fn finish(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::list(setting, all_pools(addresses(setting))))
-}
 
 fn addresses(setting: &Setting) -> u64 {
     setting.plan.option("addresses", ADDRESSES).clamp(2, 200)

@@ -1,6 +1,6 @@
 //! Creates pools before a run and lists them after it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 
@@ -9,13 +9,12 @@ use crate::client::Client;
 use crate::client::drive::on_host;
 use crate::history::call::{Call, Pool, Read};
 use crate::history::event::Process;
-use crate::history::operation::Outcome;
 
 /// Process that creates the pools.
 const CREATOR: Process = Process::Client(998);
 /// Process that lists them at the end.
 const LISTER: Process = Process::Client(999);
-/// Time limit; there are no faults meanwhile.
+/// Time limit for each pool; there are no faults meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Creates pools from a client host, and records the calls.
@@ -50,19 +49,9 @@ async fn on_first_host(
 /// # Errors
 /// A pool cannot be created.
 pub async fn create_by(mut client: Client, pools: Vec<Pool>) -> Result<()> {
-    let start = Instant::now();
     for pool in pools {
         // Creating an identical pool again changes nothing, so calls with unknown outcome can be repeated.
-        loop {
-            let message = match client.call(Call::CreatePool { pool: pool.clone() }).await {
-                Outcome::Ok(_) => break,
-                Outcome::Fail(refused) => refused.message,
-                Outcome::Unknown(message) => message,
-            };
-            let in_time = start.elapsed() < TIMEOUT;
-            anyhow::ensure!(in_time, "cannot create pool {}: {message}", pool.name);
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        client.repeat(Call::CreatePool { pool }, TIMEOUT).await?;
     }
     Ok(())
 }
@@ -73,7 +62,7 @@ pub async fn create_by(mut client: Client, pools: Vec<Pool>) -> Result<()> {
 /// A pool cannot be listed.
 pub async fn list_by(mut client: Client, pools: Vec<Pool>) -> Result<()> {
     for pool in pools {
-        client.read(Call::List { pool: pool.name, read: Read::default() }, TIMEOUT).await?;
+        client.repeat(Call::List { pool: pool.name, read: Read::default() }, TIMEOUT).await?;
     }
     Ok(())
 }

@@ -4,14 +4,12 @@
 //! Attachments are created and deleted all the time, so that an outdated answer is visible. There is no cool-down: the
 //! counter of cooling addresses is always zero.
 
-use anyhow::Result;
-use futures::future::BoxFuture;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::attachment::{Attachment, Clock, State};
-use super::{Generator, Setting, Workload, pools};
+use super::{Generator, Workload, pools};
 use crate::checker;
 use crate::client::drive;
 use crate::history::call::{Call, Owner, Pool, Read};
@@ -22,9 +20,13 @@ pub const WORKLOAD: Workload = Workload {
     name: "reads",
     about: "linearizable and stale reads of listings and counters while clients write",
     rate: 120,
-    prepare,
-    drive: drive_all,
-    finish,
+    prepare: |setting| Box::pin(pools::create(setting, all_pools())),
+    drive: |setting| {
+        let plan = &setting.plan;
+        let (writers, readers) = (plan.option("writers", WRITERS), plan.option("readers", READERS));
+        Box::pin(drive(setting, generators(writers, readers, plan.replicas)))
+    },
+    finish: |setting| Box::pin(pools::list(setting, all_pools())),
     checkers: &[checker::reads::check, checker::witness::check, checker::ownership::check],
 };
 
@@ -36,20 +38,6 @@ const WRITERS: u64 = 6;
 const READERS: u64 = 10;
 /// Attachments of each writer. In total there are about as many as addresses.
 const ATTACHMENTS: usize = 14;
-
-fn prepare(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::create(setting, all_pools()))
-}
-
-fn drive_all(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    let plan = &setting.plan;
-    let (writers, readers) = (plan.option("writers", WRITERS), plan.option("readers", READERS));
-    Box::pin(drive(setting, generators(writers, readers, plan.replicas)))
-}
-
-fn finish(setting: &Setting) -> BoxFuture<'_, Result<()>> {
-    Box::pin(pools::list(setting, all_pools()))
-}
 
 /// The pools.
 pub fn all_pools() -> Vec<Pool> {
@@ -143,37 +131,30 @@ impl Generator for Reader {
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
 
-    use rand::SeedableRng;
-
     use super::*;
-    use crate::workload::test_answers::{allocated, freed, refused, unknown};
+    use crate::workload::test_answers::{self, allocated, freed, refused, unknown};
 
-    fn play(generator: &mut dyn Generator, seed: u64, turns: usize) -> Vec<Call> {
-        let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
-        let turn = |_| {
-            let call = generator.next(&mut choices).unwrap();
-            let outcome = match (&call, answers.random_range(0..6)) {
+    fn play(generator: impl Generator, seed: u64, turns: usize) -> Vec<Call> {
+        test_answers::play(generator, seed, turns, |_, call, rng| {
+            match (call, rng.random_range(0..6)) {
                 (_, 0) => unknown(),
-                (Call::Allocate { .. }, 1) => refused(&call, "POOL_EXHAUSTED"),
+                (Call::Allocate { .. }, 1) => refused(call, "POOL_EXHAUSTED"),
                 (Call::Allocate { .. }, _) => allocated("10.60.0.1"),
-                _ => freed(&call, &[]),
-            };
-            generator.learn(&call, &outcome);
-            call
-        };
-        (0..turns).map(turn).collect()
+                _ => freed(call, &[]),
+            }
+        })
     }
 
     #[test]
     fn the_same_seed_and_answers_lead_to_the_same_calls() {
-        let writer = |seed| play(&mut Writer::new(0), seed, 300);
+        let writer = |seed| play(Writer::new(0), seed, 300);
         assert_eq!(writer(7), writer(7));
         assert_ne!(writer(7), writer(8));
     }
 
     #[test]
     fn writers_make_all_calls_and_share_no_attachment() {
-        let calls = |number| play(&mut Writer::new(number), 3, 500);
+        let calls = |number| play(Writer::new(number), 3, 500);
         let names: BTreeSet<_> = calls(0).iter().map(Call::name).collect();
         assert_eq!(names, BTreeSet::from(["abort", "allocate", "release"]));
         let owners = |number| -> BTreeSet<Owner> {
@@ -186,7 +167,7 @@ mod tests {
     #[test]
     fn readers_use_every_replica_with_every_kind_of_read() {
         let mut kinds: BTreeMap<(&str, bool, Option<usize>), usize> = BTreeMap::new();
-        for call in play(&mut Reader { replicas: 3 }, 5, 1_000) {
+        for call in play(Reader { replicas: 3 }, 5, 1_000) {
             let (Call::List { read, .. } | Call::Count { read, .. }) = &call else { panic!() };
             *kinds.entry((call.name(), read.stale, read.replica)).or_default() += 1;
         }

@@ -1,9 +1,30 @@
-//! Outcomes of calls for tests of generators.
+//! Outcomes of calls for tests, and a loop that gives them to a generator.
 
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use super::Generator;
 use crate::history::call::{Answer, Call, Refused, Revision};
 use crate::history::operation::Outcome;
 
 const REVISION: Revision = Revision { index: 1, position: 0 };
+
+/// Lets a generator make so many calls, and returns them. Only its choices depend on `seed`; those of `answer` do not.
+pub(crate) fn play<G: Generator>(
+    mut generator: G,
+    seed: u64,
+    turns: usize,
+    answer: impl Fn(&G, &Call, &mut StdRng) -> Outcome,
+) -> Vec<Call> {
+    let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
+    let turn = |_| {
+        let call = generator.next(&mut choices).unwrap();
+        let outcome = answer(&generator, &call, &mut answers);
+        generator.learn(&call, &outcome);
+        call
+    };
+    (0..turns).map(turn).collect()
+}
 
 /// A successful ADD.
 pub(crate) fn allocated(address: &str) -> Outcome {

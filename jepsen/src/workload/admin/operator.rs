@@ -136,30 +136,22 @@ impl Generator for Operator {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rand::SeedableRng;
-
     use super::*;
     use crate::history::call::{Answer, Revision};
-    use crate::workload::test_answers::{refused, unknown};
+    use crate::workload::test_answers::{self, refused, unknown};
 
     /// Answers like a cluster that loses one answer in five and sometimes refuses.
     fn play(seed: u64, turns: usize) -> Vec<Call> {
-        let mut operator = Operator::new(1, 4);
-        let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
-        let turn = |_| {
-            let call = operator.next(&mut choices).unwrap();
+        test_answers::play(Operator::new(1, 4), seed, turns, |_, call, rng| {
             let revision = Revision { index: 1, position: 0 };
-            let outcome = match (&call, answers.random_range(0..5)) {
+            match (call, rng.random_range(0..5)) {
                 (_, 0) => unknown(),
-                (Call::DeletePool { .. }, 1) => refused(&call, "POOL_IN_USE"),
-                (Call::DeletePool { .. }, 2) => refused(&call, "POOL_NOT_FOUND"),
-                (Call::Unreserve { .. }, 1) => refused(&call, "RESERVATION_NOT_FOUND"),
+                (Call::DeletePool { .. }, 1) => refused(call, "POOL_IN_USE"),
+                (Call::DeletePool { .. }, 2) => refused(call, "POOL_NOT_FOUND"),
+                (Call::Unreserve { .. }, 1) => refused(call, "RESERVATION_NOT_FOUND"),
                 _ => Outcome::Ok(Answer::UpdatePool { revision }),
-            };
-            operator.learn(&call, &outcome);
-            call
-        };
-        (0..turns).map(turn).collect()
+            }
+        })
     }
 
     #[test]

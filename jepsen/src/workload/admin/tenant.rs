@@ -164,32 +164,24 @@ impl Generator for Tenant {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rand::SeedableRng;
-
     use super::*;
-    use crate::workload::test_answers::{allocated, freed, refused, unknown};
+    use crate::workload::test_answers::{self, allocated, freed, refused, unknown};
 
     /// Answers like a cluster whose networks have their third pool and that loses one answer in six.
     fn play(seed: u64, turns: usize) -> Vec<Call> {
-        let mut tenant = Tenant::new(0);
-        let (mut choices, mut answers) = (StdRng::seed_from_u64(seed), StdRng::seed_from_u64(1));
-        let turn = |_| {
-            let call = tenant.next(&mut choices).unwrap();
-            let outcome = match (&call, answers.random_range(0..6)) {
+        test_answers::play(Tenant::new(0), seed, turns, |tenant, call, rng| {
+            assert!(tenant.members.len() <= MAX_ATTACHMENTS);
+            match (call, rng.random_range(0..6)) {
                 (_, 0) => unknown(),
                 (Call::Allocate { slots, .. }, _) if !slots[0][0].ends_with("-2") => {
-                    refused(&call, "POOL_NOT_FOUND")
+                    refused(call, "POOL_NOT_FOUND")
                 }
-                (Call::Allocate { .. }, 1) => refused(&call, "POOL_EXHAUSTED"),
+                (Call::Allocate { .. }, 1) => refused(call, "POOL_EXHAUSTED"),
                 (Call::Allocate { .. }, _) => allocated("10.61.0.1"),
-                (Call::List { .. }, _) => refused(&call, "POOL_NOT_FOUND"),
-                _ => freed(&call, &["10.61.0.1"]),
-            };
-            tenant.learn(&call, &outcome);
-            assert!(tenant.members.len() <= MAX_ATTACHMENTS);
-            call
-        };
-        (0..turns).map(turn).collect()
+                (Call::List { .. }, _) => refused(call, "POOL_NOT_FOUND"),
+                _ => freed(call, &["10.61.0.1"]),
+            }
+        })
     }
 
     #[test]

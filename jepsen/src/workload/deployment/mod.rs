@@ -17,7 +17,6 @@ pub mod scale;
 pub mod site;
 pub mod table;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -25,7 +24,7 @@ use anyhow::{Result, bail};
 use futures::FutureExt;
 
 use self::scale::Scale;
-use self::site::{Site, SiteParts};
+use self::site::Site;
 use super::{Setting, Workload};
 use crate::checker;
 use crate::client::{Client, STRIDE};
@@ -69,16 +68,7 @@ async fn prepare(setting: &Setting) -> Result<()> {
     if !matches!(outcome, Outcome::Ok(_)) {
         bail!("cannot create the pool of the deployment: {outcome:?}");
     }
-    let stage = Arc::clone(&setting.stage);
-    let hosts = stage.clients.clone();
-    let parts = SiteParts {
-        binaries: stage.binaries.clone(),
-        endpoints: stage.endpoints.clone(),
-        recorder: setting.recorder.clone(),
-        node: Box::new(move |name| stage.node(name)),
-        command: Box::new(move |node, program| hosts[node % hosts.len()].command(program)),
-    };
-    setting.kept.put(Site::create(scale, parts).await?);
+    setting.kept.put(Site::create(scale, setting).await?);
     Ok(())
 }
 

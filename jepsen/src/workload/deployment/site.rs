@@ -1,15 +1,12 @@
 //! The nodes of a run, and waves of pods on them.
 
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use futures::future::try_join_all;
-use quorate_client::Endpoint;
-use quorate_testbed::binaries::Binaries;
-use quorate_testbed::plugin;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
@@ -18,7 +15,8 @@ use super::kubelet::{self, Pod, Sandbox};
 use super::netns::Netns;
 use super::node::{Node, Shared};
 use super::scale::Scale;
-use crate::history::record::Recorder;
+use crate::lab::world::Stage;
+use crate::workload::Setting;
 
 /// Pods that do not run after this time are given up, so that every run ends.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(900);
@@ -27,38 +25,17 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Creates a command that runs a program on the host of a node, given the node's number.
-pub type OnNode = Box<dyn Fn(usize, &Path) -> Command + Send + Sync>;
-
-/// Creates the folder of a node, with its node file.
-pub type NewNode = Box<dyn Fn(&str) -> Result<plugin::Node> + Send + Sync>;
-
-/// Everything needed to create the nodes.
-pub struct SiteParts {
-    /// Binaries of plugin and agent.
-    pub binaries: Binaries,
-    /// Addresses of the replicas.
-    pub endpoints: Vec<Endpoint>,
-    /// Records the plugin's calls.
-    pub recorder: Recorder,
-    /// See [`NewNode`].
-    pub node: NewNode,
-    /// See [`OnNode`].
-    pub command: OnNode,
-}
-
 /// Nodes with running agents. Everything is stopped and removed when dropped.
 pub struct Site {
     // Must be dropped before the folder, which contains mounts of the nodes.
     nodes: Vec<Node>,
     pub(super) caller: Caller,
     scale: Scale,
-    command: OnNode,
-    binaries: Binaries,
     plugin: PathBuf,
     runs: AtomicU32,
     listings: AtomicU64,
     _folder: tempfile::TempDir,
+    stage: Arc<Stage>,
 }
 
 impl Site {
@@ -66,25 +43,26 @@ impl Site {
     ///
     /// # Errors
     /// Network namespaces cannot be created (this needs root), or an agent does not start.
-    pub async fn create(scale: Scale, parts: SiteParts) -> Result<Site> {
+    pub async fn create(scale: Scale, setting: &Setting) -> Result<Site> {
+        let stage = setting.stage.clone();
         let folder = tempfile::Builder::new().prefix("quorate-nodes-").tempdir()?;
         let plugins = folder.path().join("bin");
         std::fs::create_dir(&plugins)?;
         let plugin = plugins.join("quorate");
         // Otherwise all agents would install it at the same time.
-        std::fs::copy(parts.binaries.plugin(), &plugin).context("cannot copy the plugin")?;
+        std::fs::copy(stage.binaries.plugin(), &plugin).context("cannot copy the plugin")?;
         let shared = Shared {
             folder: folder.path(),
             plugins: &plugins,
-            plugin: &parts.binaries.plugin(),
-            endpoints: &parts.endpoints,
+            plugin: &stage.binaries.plugin(),
+            endpoints: &stage.endpoints,
             scale: &scale,
         };
         let mut nodes = Vec::new();
         for number in 0..scale.nodes {
             let name = format!("node-{number}");
-            let made = (parts.node)(&name)?;
-            let mut agent = (parts.command)(number, &parts.binaries.unconfined_agent());
+            let made = stage.node(&name)?;
+            let mut agent = stage.host_of_node(number).command(&stage.binaries.unconfined_agent());
             agent.envs(quorate_testbed::agent::variables(made.folder())?);
             nodes.push(Node::start(name, number, &made, agent, &shared).await?);
         }
@@ -94,14 +72,13 @@ impl Site {
         let permits = Semaphore::new(scale.processes);
         Ok(Site {
             nodes,
-            caller: Caller { recorder: parts.recorder, permits },
+            caller: Caller { recorder: setting.recorder.clone(), permits },
             scale,
-            command: parts.command,
-            binaries: parts.binaries,
             plugin,
             runs: AtomicU32::new(0),
             listings: AtomicU64::new(0),
             _folder: folder,
+            stage,
         })
     }
 
@@ -174,8 +151,8 @@ impl Site {
         config: &'a Value,
     ) -> Run<'a> {
         let budget = if verb == "ADD" { self.scale.add } else { self.scale.del };
-        let mut program = (self.command)(sandbox.pod.node.number, &self.plugin);
-        program.envs(self.binaries.environment());
+        let mut program = self.stage.host_of_node(sandbox.pod.node.number).command(&self.plugin);
+        program.envs(self.stage.binaries.environment());
         Run { program, verb, sandbox, config, netns: "", budget }
     }
 }

@@ -66,7 +66,7 @@ impl Node {
         std::os::unix::fs::symlink(namespace.path(), &system)?;
         runtime.add("system", &system);
 
-        let host = stage.clients[number % stage.clients.len()].clone();
+        let host = stage.host_of_node(number).clone();
         let (file, http) = (made.node_file(), format!("127.0.0.1:{}", HTTP_PORTS_FROM + number));
         let mut agent = host.command(&stage.binaries.unconfined_agent());
         agent.envs(quorate_testbed::agent::variables(made.folder())?);
