@@ -19,6 +19,7 @@ pub mod plan;
 pub mod progress;
 pub mod report;
 pub mod run;
+mod stop;
 pub mod suite;
 pub mod workload;
 

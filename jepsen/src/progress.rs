@@ -10,26 +10,6 @@ use crate::history::event::{Phase, What};
 use crate::history::record::Recorder;
 use crate::report::seconds;
 
-/// The phase of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
-    /// Hosts and replicas are being started.
-    Starting,
-    /// Clients make calls.
-    Calling,
-    /// All faults have ended, and replicas catch up.
-    Settling,
-    /// Clients make the last calls, such as a final listing.
-    LastCalls,
-    /// The history is complete.
-    Judging,
-}
-
-/// Prints the phase that begins.
-pub fn step(step: Step) {
-    print(&format!("          {}", step.text()));
-}
-
 /// Prints lines about recorded calls and current faults.
 #[derive(Debug)]
 pub struct Progress {
@@ -105,19 +85,7 @@ impl Seen {
     }
 }
 
-impl Step {
-    fn text(self) -> &'static str {
-        match self {
-            Step::Starting => "starting hosts and replicas",
-            Step::Calling => "clients make calls",
-            Step::Settling => "faults have ended, replicas catch up",
-            Step::LastCalls => "last calls",
-            Step::Judging => "checking the history",
-        }
-    }
-}
-
-/// Prints a note.
+/// Prints a note, such as the phase of the run that begins.
 pub fn note(text: &str) {
     print(&format!("          {text}"));
 }

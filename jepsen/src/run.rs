@@ -18,8 +18,9 @@ use crate::history::store::Store;
 use crate::lab::world::World;
 use crate::nemesis::schedule::{Schedule, heal};
 use crate::plan::Plan;
-use crate::progress::{self, Progress, Step};
+use crate::progress::{self, Progress};
 use crate::report::results::{Results, nemesis_label};
+use crate::stop::wait_until;
 use crate::workload::{self, Kept, Setting, Workload};
 
 /// Time limit for each step before the first call and after the last fault.
@@ -60,7 +61,7 @@ pub async fn run(plan: &Plan, store: &Store, interrupt: &Interrupt) -> Result<Re
     let workload = workload::named(&plan.workload)?;
     let kinds = workload.faults(&plan.nemesis)?;
     let stop = Arc::new(AtomicBool::new(false));
-    progress::step(Step::Starting);
+    progress::note("starting hosts and replicas");
     let faked_clock = kinds.iter().any(|kind| kind.faked_clock);
     let incidents = Incidents::default();
     let world = World::create(plan, store.path("logs"), faked_clock, incidents.clone());
@@ -91,7 +92,7 @@ pub async fn run(plan: &Plan, store: &Store, interrupt: &Interrupt) -> Result<Re
     saving.abort();
     // It must not write any more when the complete history is written.
     drop(saving.await);
-    progress::step(Step::Judging);
+    progress::note("checking the history");
     let events = recorder.events();
     store.write_history(&events)?;
     let (failed, replicas) = match outcome {
@@ -132,9 +133,9 @@ async fn execute(
 ) -> Result<Vec<Replica>> {
     within("preparing", STEP_TIMEOUT, (workload.prepare)(setting)).await?;
     calls_and_faults(workload, setting, schedule, &mut world).await?;
-    progress::step(Step::Settling);
+    progress::note("faults have ended, replicas catch up");
     let replicas = within("settling", STEP_TIMEOUT, settle(&mut world)).await?;
-    progress::step(Step::LastCalls);
+    progress::note("last calls");
     within("the last calls", STEP_TIMEOUT, (workload.finish)(setting)).await?;
     Ok(replicas)
 }
@@ -146,16 +147,13 @@ async fn calls_and_faults(
     schedule: Schedule,
     world: &mut World,
 ) -> Result<()> {
-    progress::step(Step::Calling);
+    progress::note("clients make calls");
     let progress = Progress::new(setting.recorder.clone());
     let until = Instant::now() + setting.plan.time();
     let timer = async {
         while Instant::now() < until && !setting.stop.load(Ordering::Relaxed) {
             progress.line();
-            let next = Instant::now() + Progress::EVERY;
-            while Instant::now() < next.min(until) && !setting.stop.load(Ordering::Relaxed) {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
+            wait_until(until.min(Instant::now() + Progress::EVERY), &setting.stop).await;
         }
         setting.stop.store(true, Ordering::Relaxed);
     };

@@ -1,7 +1,6 @@
 //! `deployment`: measures how pods are created and deleted without faults, and prints a table.
 
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -13,8 +12,8 @@ use quorate_jepsen::workload::deployment::result::result;
 use quorate_jepsen::workload::deployment::table::table;
 use quorate_testbed::program::{Output, print, until_interrupted};
 
+use super::RunOptions;
 use super::child::{self, Run};
-use super::random_seed;
 
 /// Time limit of a run. It ends earlier, with its last pod.
 const SECONDS: u64 = 600;
@@ -29,12 +28,8 @@ const SIZES: [&[(&str, u64)]; 4] = [
 
 #[derive(Args, Debug)]
 pub(crate) struct Deployment {
-    /// Seed of the random schedules. Without it, a random one is chosen and printed.
-    #[arg(long)]
-    seed: Option<u64>,
-    /// Folder in which each run creates a folder of its own.
-    #[arg(long, value_name = "FOLDER", default_value = "store")]
-    store: PathBuf,
+    #[command(flatten)]
+    runs: RunOptions,
 }
 
 pub(crate) async fn run(arguments: &Deployment, output: Output) -> Result<ExitCode> {
@@ -42,7 +37,7 @@ pub(crate) async fn run(arguments: &Deployment, output: Output) -> Result<ExitCo
 }
 
 async fn play(arguments: &Deployment, output: Output) -> Result<ExitCode> {
-    let seed = arguments.seed.unwrap_or_else(random_seed);
+    let seed = arguments.runs.seed();
     let mut worst = 0;
     let mut figures = Vec::new();
     for options in SIZES {
@@ -53,7 +48,8 @@ async fn play(arguments: &Deployment, output: Output) -> Result<ExitCode> {
             replicas: 3,
             options,
         };
-        let run = child::run(Run { item, seed, planted: None, store: &arguments.store }).await?;
+        let run =
+            child::run(Run { item, seed, planted: None, store: &arguments.runs.store }).await?;
         let mut stderr = std::io::stderr();
         writeln!(stderr, "{}: {}", run.folder.display(), run.results.verdict_text())?;
         if run.results.exit_code() != 0 {

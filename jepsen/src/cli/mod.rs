@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 use quorate_testbed::program::Output;
 
 pub(crate) mod analyze;
@@ -59,6 +59,23 @@ pub(crate) enum Task {
         #[arg(long)]
         hold: bool,
     },
+}
+
+/// The options of every command that makes a series of runs.
+#[derive(Args, Debug)]
+struct RunOptions {
+    /// Seed of the random schedules. Without it, a random one is chosen and printed.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Folder in which each run creates a folder of its own.
+    #[arg(long, value_name = "FOLDER", default_value = "store")]
+    store: PathBuf,
+}
+
+impl RunOptions {
+    fn seed(&self) -> u64 {
+        self.seed.unwrap_or_else(random_seed)
+    }
 }
 
 impl Arguments {

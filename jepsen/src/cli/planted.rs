@@ -1,7 +1,6 @@
 //! `planted`: tests that the checkers find deliberate bugs, and report nothing without them.
 
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
@@ -9,8 +8,8 @@ use clap::Args;
 use quorate_jepsen::suite::{self, PLANTED, PLANTED_SLOW};
 use quorate_testbed::program::until_interrupted;
 
+use super::RunOptions;
 use super::child::{self, Run};
-use super::random_seed;
 
 /// Maximum number of runs for each bug. A bug shows only if a fault occurs at the right moment. The first run that
 /// finds it is the last, so a high limit costs time only if the checkers are blind.
@@ -26,12 +25,8 @@ pub(crate) struct Planted {
     /// Make shorter runs, and none without the bugs. Leave out the bugs that need long runs.
     #[arg(long)]
     quick: bool,
-    /// Seed of the random schedules. Without it, a random one is chosen and printed.
-    #[arg(long)]
-    seed: Option<u64>,
-    /// Folder in which each run creates a folder of its own.
-    #[arg(long, value_name = "FOLDER", default_value = "store")]
-    store: PathBuf,
+    #[command(flatten)]
+    runs: RunOptions,
 }
 
 impl Planted {
@@ -54,7 +49,7 @@ pub(crate) async fn run(arguments: &Planted) -> Result<ExitCode> {
 }
 
 async fn play(arguments: &Planted) -> Result<ExitCode> {
-    let seed = arguments.seed.unwrap_or_else(random_seed);
+    let seed = arguments.runs.seed();
     let mut out = std::io::stdout();
     writeln!(out, "seed {seed}")?;
     let wanted = |bug: &str| arguments.bugs.is_empty() || arguments.bugs.iter().any(|b| b == bug);
@@ -74,7 +69,7 @@ async fn play(arguments: &Planted) -> Result<ExitCode> {
             }
         };
         if !arguments.quick {
-            let run = Run { item: planted.item, seed, planted: None, store: &arguments.store };
+            let run = Run { item: planted.item, seed, planted: None, store: &arguments.runs.store };
             let result = child::run(run).await?;
             let verdict = result.results.verdict_text();
             writeln!(out, "{:<28} {verdict:<7} {}", "  without the bug", result.folder.display())?;
@@ -105,7 +100,7 @@ async fn find_bug(
     }
     let mut outcomes = Vec::new();
     for seed in seed..seed + MAX_RUNS {
-        let run = Run { item, seed, planted: Some(planted.bug), store: &arguments.store };
+        let run = Run { item, seed, planted: Some(planted.bug), store: &arguments.runs.store };
         // After a failed run, the next one may still find the bug.
         let result = match child::run(run).await {
             Ok(result) => result,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::io::Write;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
@@ -15,19 +14,15 @@ use quorate_testbed::program::until_interrupted;
 
 use super::child::{self, Run};
 use super::test::RunResult;
-use super::{FAILED, random_seed};
+use super::{FAILED, RunOptions};
 
 #[derive(Args, Debug)]
 pub(crate) struct Suite {
     /// Make only a few short runs: 3 minutes instead of 15.
     #[arg(long)]
     quick: bool,
-    /// Seed of the random schedules. Without it, a random one is chosen and printed.
-    #[arg(long)]
-    seed: Option<u64>,
-    /// Folder in which each run creates a folder of its own.
-    #[arg(long, value_name = "FOLDER", default_value = "store")]
-    store: PathBuf,
+    #[command(flatten)]
+    runs: RunOptions,
 }
 
 pub(crate) async fn run(suite: &Suite) -> Result<ExitCode> {
@@ -35,7 +30,7 @@ pub(crate) async fn run(suite: &Suite) -> Result<ExitCode> {
 }
 
 async fn play(suite: &Suite) -> Result<ExitCode> {
-    let seed = suite.seed.unwrap_or_else(random_seed);
+    let seed = suite.runs.seed();
     let items: &[Item] = if suite.quick { &QUICK } else { &FULL };
     let mut out = std::io::stdout();
     let start = Instant::now();
@@ -47,7 +42,7 @@ async fn play(suite: &Suite) -> Result<ExitCode> {
         out.flush()?;
         let begin = Instant::now();
         // Each run has a seed of its own, so that it can be repeated alone.
-        let run = Run { item: *item, seed: seed + number, planted: None, store: &suite.store };
+        let run = Run { item: *item, seed: seed + number, planted: None, store: &suite.runs.store };
         let result = child::run(run).await;
         let took = begin.elapsed().as_secs_f64();
         match result {

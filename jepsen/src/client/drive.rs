@@ -1,23 +1,20 @@
 //! Many clients at a given rate, spread over the hosts for clients.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use futures::future::try_join_all;
 use quorate_client::Options;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Client;
 use crate::history::event::Process;
 use crate::history::record::Recorder;
-use crate::lab::host::Host;
+use crate::stop::wait_until;
 use crate::workload::{Generator, Setting};
-
-/// How often a waiting client checks whether it has to stop.
-const CHECK: Duration = Duration::from_millis(100);
 
 /// Runs a client for each generator, at the rate of the plan, until the run stops.
 ///
@@ -34,32 +31,9 @@ pub async fn drive(setting: &Setting, generators: Vec<Box<dyn Generator>>) -> Re
     }
     let threads = hosts.iter().zip(shares).map(|(host, share)| {
         let group = group.clone();
-        on_host(host, async move || group.run(share).await)
+        host.run(async move || group.run(share).await)
     });
     try_join_all(threads).await.map(drop)
-}
-
-/// Runs `work` on a host, in a new thread.
-///
-/// # Errors
-/// `work` failed, or the host is gone.
-pub async fn on_host<T: Send + 'static>(
-    host: &Host,
-    work: impl AsyncFnOnce() -> Result<T> + Send + 'static,
-) -> Result<T> {
-    let host = host.clone();
-    let (sender, receiver) = tokio::sync::oneshot::channel();
-    let name = host.name().to_owned();
-    std::thread::Builder::new().name(name.clone()).spawn(move || {
-        let run = || {
-            host.enter_thread()?;
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            runtime.block_on(work())
-        };
-        // This fails only if the run was aborted.
-        drop(sender.send(run()));
-    })?;
-    receiver.await.with_context(|| format!("the clients on {name} panicked"))?
 }
 
 /// Clients that share a rate.
@@ -104,7 +78,7 @@ impl Group {
         let mut times = rng(self.seed, number, Stream::Times);
         let mut choices = rng(self.seed, number, Stream::Choices);
         let mut next = Instant::now() + self.interval.mul_f64(times.random_range(0.0..1.0));
-        while self.wait_until(next).await {
+        while wait_until(next, &self.stop).await {
             if let Some(call) = generator.next(&mut choices) {
                 let outcome = Box::pin(client.call(call.clone())).await;
                 generator.learn(&call, &outcome);
@@ -112,20 +86,6 @@ impl Group {
             next = Instant::now() + self.interval.mul_f64(times.random_range(0.5..1.5));
         }
         Ok(())
-    }
-
-    /// Waits until the next call. False if the client has to stop.
-    async fn wait_until(&self, next: Instant) -> bool {
-        loop {
-            if self.stop.load(Ordering::Relaxed) {
-                return false;
-            }
-            let left = next.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return true;
-            }
-            sleep(left.min(CHECK)).await;
-        }
     }
 }
 

@@ -25,7 +25,7 @@ impl Recorder {
 
     /// The time since the start of the run.
     pub fn now(&self) -> Nanos {
-        u64::try_from(self.0.start.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        self.at(Instant::now())
     }
 
     /// The time of a moment by the same clock.

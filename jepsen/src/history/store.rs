@@ -1,6 +1,6 @@
 //! The files of a run: `store/RUN/`.
 
-use std::io::{BufRead, BufReader, BufWriter, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -79,12 +79,8 @@ impl Store {
     /// # Errors
     /// The file system refuses.
     pub fn write_history(&self, events: &[Event]) -> Result<()> {
-        let mut file = BufWriter::new(std::fs::File::create(self.path("history.jsonl"))?);
-        for event in events {
-            serde_json::to_writer(&mut file, event)?;
-            file.write_all(b"\n")?;
-        }
-        Ok(file.flush()?)
+        std::fs::File::create(self.path("history.jsonl"))?;
+        self.add_to_history(events)
     }
 
     /// Appends events to `history.jsonl` during a run, so that they are there if it is killed.

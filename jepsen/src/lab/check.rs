@@ -137,9 +137,7 @@ async fn cluster(world: &mut World) -> Result<()> {
         PoolSpec { name: POOL.to_owned(), cidr: "10.20.0.0/24".to_owned(), ..PoolSpec::default() };
     world.cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
     let stage = world.stage.clone();
-    let address = std::thread::spawn(move || allocate(&stage))
-        .join()
-        .map_err(|_panic| anyhow::anyhow!("the thread on the host panicked"))??;
+    let address = world.stage.clients[0].run(async move || allocate(&stage).await).await?;
 
     for i in 0..world.cluster.size() {
         world.disks[i].cut_power()?;
@@ -159,17 +157,13 @@ async fn cluster(world: &mut World) -> Result<()> {
     Ok(())
 }
 
-/// Allocates an address from a host for clients. It needs its own thread, which stays on that host.
-fn allocate(stage: &Stage) -> Result<String> {
-    stage.clients[0].enter_thread()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let attachment = requests::attachment("node-1", POOL, "c1");
-        let request = requests::allocate(&attachment, POOL);
-        let response = stage.client()?.allocate(request, CALL).await?;
-        let allocation = response.allocation.context("an answer without an allocation")?;
-        let address = allocation.addresses.first().context("no address")?;
-        let (address, _) = address.cidr.split_once('/').context("no prefix")?;
-        Ok(address.to_owned())
-    })
+/// Allocates an address. It must be called on a host for clients.
+async fn allocate(stage: &Stage) -> Result<String> {
+    let attachment = requests::attachment("node-1", POOL, "c1");
+    let request = requests::allocate(&attachment, POOL);
+    let response = stage.client()?.allocate(request, CALL).await?;
+    let allocation = response.allocation.context("an answer without an allocation")?;
+    let address = allocation.addresses.first().context("no address")?;
+    let (address, _) = address.cidr.split_once('/').context("no prefix")?;
+    Ok(address.to_owned())
 }

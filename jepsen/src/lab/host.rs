@@ -59,15 +59,28 @@ impl Host {
         self.clock.as_ref().map(Clock::environment).unwrap_or_default()
     }
 
-    /// Moves the calling thread to the host permanently. All sockets that it creates from now on belong to the host,
-    /// and so do those of the threads and programs that it starts.
+    /// Runs `work` in a new thread on the host. All sockets that it creates belong to the host, and so do those of the
+    /// threads and programs that it starts.
     ///
     /// # Errors
-    /// The namespace is gone.
-    pub fn enter_thread(&self) -> Result<()> {
-        let file = File::open(&self.netns).with_context(|| self.netns.display().to_string())?;
-        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))
-            .with_context(|| format!("entering {}", self.name))
+    /// `work` failed, or the host is gone.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        work: impl AsyncFnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let netns = File::open(&self.netns).with_context(|| self.netns.display().to_string())?;
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        std::thread::Builder::new().name(self.name.clone()).spawn(move || {
+            let run = || {
+                move_into_link_name_space(netns.as_fd(), Some(LinkNameSpaceType::Network))
+                    .context("entering a host")?;
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+                runtime.block_on(work())
+            };
+            // This fails only if the run was aborted.
+            drop(sender.send(run()));
+        })?;
+        receiver.await.with_context(|| format!("a thread on {} panicked", self.name))?
     }
 
     /// The file that controls its wall clock, if the run changes clocks. It has the format of libfaketime's

@@ -8,13 +8,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_proto::v1::AddMemberRequest;
-use quorate_testbed::cluster::PATIENCE;
-use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
 use tokio::time::sleep;
 
-use super::members::complete_members;
+use super::members::{add_member, complete_members};
 use super::replicas::{Victims, names, none_free, restore};
 use super::{Evidence, Fault, Kind};
 use crate::checker::takeover::{LOST_TIME, OLD_VOLUMES, OUTAGE, RESTORE};
@@ -26,7 +23,6 @@ pub const GROUP: &str = "loss";
 pub const BACKUP: &str = "backup";
 /// The time for the recovery before the next fault.
 const CALM: Duration = Duration::from_secs(8);
-const CALL: Duration = Duration::from_secs(5);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
@@ -87,19 +83,6 @@ async fn copy_disks(world: &mut World) -> Result<Vec<PathBuf>> {
     Ok(copies)
 }
 
-/// Adds the empty replicas to the first one, which has the backup.
-async fn add_others(world: &World) -> Result<()> {
-    for replica in 1..world.cluster.size() {
-        let name = &world.cluster.endpoint(replica).name;
-        until(&format!("{name} to be added"), PATIENCE, async || {
-            let request = AddMemberRequest { name: name.clone(), learner: false };
-            world.cluster.client().add_member(request, CALL).await.map(drop)
-        })
-        .await?;
-    }
-    Ok(())
-}
-
 #[tonic::async_trait(?Send)]
 impl Fault for Loss {
     async fn begin(&mut self, world: &mut World, rng: &mut StdRng) -> Result<Vec<String>> {
@@ -124,7 +107,10 @@ impl Fault for Loss {
             self.replicas.iter().try_for_each(|replica| world.cluster.wipe(*replica))?;
             world.cluster.run_subcommand(0, &["restore", "--from", &backup.to_string_lossy()])?;
             restore(world, &self.replicas).await?;
-            add_others(world).await?;
+            // The first replica has the backup, and the others are empty.
+            for replica in 1..world.cluster.size() {
+                add_member(world, replica).await?;
+            }
             "the backup was restored, and the other replicas were added"
         } else {
             for (replica, copy) in self.saved.iter().enumerate() {

@@ -81,6 +81,16 @@ pub(super) async fn complete_members(world: &World) -> Option<Vec<Member>> {
     complete.then_some(listed.members)
 }
 
+/// Adds a replica to the cluster as a voter, and retries until the cluster accepts that.
+pub(super) async fn add_member(world: &World, replica: usize) -> Result<()> {
+    let name = &world.cluster.endpoint(replica).name;
+    until(&format!("{name} to be added"), PATIENCE, async || {
+        let request = AddMemberRequest { name: name.clone(), learner: false };
+        world.cluster.client().add_member(request, CALL).await.map(drop)
+    })
+    .await
+}
+
 fn id_of(members: &[Member], name: &str) -> Result<u64> {
     let member = members.iter().find(|member| member.name == name);
     Ok(member.with_context(|| format!("{name} is not a member"))?.id)
@@ -239,11 +249,7 @@ impl Fault for Change {
         // The removed replica notices it and exits.
         let ended = world.cluster.wait_for_exit(self.replica).await?;
         world.cluster.restart(self.replica)?;
-        until(&format!("{name} to be added"), PATIENCE, async || {
-            let request = AddMemberRequest { name: name.clone(), learner: false };
-            world.cluster.client().add_member(request, CALL).await.map(drop)
-        })
-        .await?;
+        add_member(world, self.replica).await?;
         let new = world.cluster.voter_id(self.replica).await?;
         world.free(&self.taken);
         ensure!(new != old, "{name} is a voter with the removed id");

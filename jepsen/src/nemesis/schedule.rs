@@ -3,7 +3,7 @@
 //! Faults come in rounds. Those of one round overlap, and between rounds the cluster has time to recover.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -11,7 +11,7 @@ use quorate_testbed::cluster::Agreement;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::replicas::{check_for_crashes, restore};
 use super::{Fault, Kind};
@@ -19,6 +19,7 @@ use crate::history::event::{self, Nemesis, Phase, Process, What};
 use crate::history::record::Recorder;
 use crate::lab::world::World;
 use crate::plan::Plan;
+use crate::stop::wait_until;
 
 /// The time without faults between two rounds, in milliseconds.
 const GAP_MS: std::ops::RangeInclusive<u64> = 500..=3_000;
@@ -29,8 +30,6 @@ const QUIET_MS: u64 = 5_000;
 /// Limits of the random part of a fault's duration, in percent. The first limit with which every kind occurs is used.
 /// So a short run has all kinds too, but for a shorter time.
 const STRETCHES: [u64; 4] = [100, 40, 10, 0];
-/// How often a waiting schedule checks whether it has to stop.
-const CHECK: Duration = Duration::from_millis(50);
 
 /// A scheduled fault.
 #[derive(Clone, Copy)]
@@ -240,7 +239,7 @@ impl Running<'_> {
                 if self.current.is_empty() { at.max(recovered) } else { at }
             });
             let Some(next) = end.into_iter().chain(begin).min() else { return Ok(()) };
-            if !wait(next, stop).await {
+            if !wait_until(next, stop).await {
                 return Ok(());
             }
             if end == Some(next) {
@@ -337,20 +336,6 @@ impl Running<'_> {
             in_force,
         };
         self.recorder.record(Process::Nemesis(Nemesis::Nemesis), What::Fault(fault));
-    }
-}
-
-/// Waits until a moment. False if it has to stop before.
-async fn wait(until: Instant, stop: &AtomicBool) -> bool {
-    loop {
-        if stop.load(Ordering::Relaxed) {
-            return false;
-        }
-        let left = until.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return true;
-        }
-        sleep(left.min(CHECK)).await;
     }
 }
 

@@ -6,7 +6,6 @@ use anyhow::Result;
 
 use super::Setting;
 use crate::client::Client;
-use crate::client::drive::on_host;
 use crate::history::call::{Call, Pool, Read};
 use crate::history::event::Process;
 
@@ -41,7 +40,7 @@ async fn on_first_host(
     let host = setting.stage.clients.first();
     let host = host.ok_or_else(|| anyhow::anyhow!("there is no client host"))?;
     let (recorder, options) = (setting.recorder.clone(), setting.stage.options()?);
-    on_host(host, async move || work(Client::with(recorder, process, &options)?).await).await
+    host.run(async move || work(Client::with(recorder, process, &options)?).await).await
 }
 
 /// Creates pools.

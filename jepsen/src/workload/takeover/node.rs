@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 
 use super::NAMESPACE;
 use super::kubelet::Sandbox;
-use crate::client::drive::on_host;
 use crate::lab::host::Host;
 use crate::lab::world::Stage;
 use crate::workload::deployment::node::identity;
@@ -109,7 +108,7 @@ impl Node {
     /// Asks the agent's HTTP server.
     pub(super) async fn get(&self, path: &'static str) -> Result<String> {
         let address = self.http.clone();
-        on_host(&self.host, async move || Ok(http::get(&address, path).await?.1)).await
+        self.host.run(async move || Ok(http::get(&address, path).await?.1)).await
     }
 
     pub(super) fn pause(&self) -> Result<()> {

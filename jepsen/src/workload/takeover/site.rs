@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::models::api::{Api, Kind};
 use super::models::kubectl::Kubectl;
@@ -25,11 +25,10 @@ use crate::history::event::{Process, What};
 use crate::history::record::Recorder;
 use crate::history::site::Act;
 use crate::lab::world::Stage;
+use crate::stop::wait_until;
 use crate::workload::Setting;
 
 const NODES: usize = 3;
-/// How often a waiting task checks whether it has to end.
-const CHECK: Duration = Duration::from_millis(100);
 
 /// The Kubernetes cluster. `api` is locked before the other fields.
 pub(super) struct Site {
@@ -139,11 +138,7 @@ impl Site {
 
     /// Waits for a time. False if the tasks have to end.
     pub(super) async fn wait(&self, time: Duration) -> bool {
-        let start = Instant::now();
-        while start.elapsed() < time && !self.is_done() {
-            sleep(time.saturating_sub(start.elapsed()).min(CHECK)).await;
-        }
-        !self.is_done()
+        wait_until(Instant::now() + time, &self.done).await
     }
 
     /// Resumes the agent of the last node after `first`, and then pauses it from time to time.
