@@ -2,6 +2,7 @@
 //! clients saw. `make jepsen` runs them.
 //!
 //! In reading order:
+//! - [`cli`]: the command line.
 //! - [`plan`], [`run`]: what a run is to do, and one run from hosts to verdict; [`suite`]: which are made.
 //! - [`lab`]: hosts with networks, disks and clocks that can fail; [`nemesis`]: what makes them fail, and when.
 //! - [`workload`], [`client`]: what is asked; [`history`]: what was asked and answered.
@@ -10,6 +11,7 @@
 
 pub mod analyze;
 pub mod checker;
+pub mod cli;
 pub mod client;
 pub mod ending;
 pub mod history;

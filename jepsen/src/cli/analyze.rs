@@ -5,19 +5,19 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
-use quorate_jepsen::analyze;
 use quorate_testbed::program::{Output, print};
 
 use super::test::RunResult;
+use crate::analyze;
 
 #[derive(Args, Debug)]
-pub(crate) struct Analyze {
+pub(super) struct Analyze {
     /// Folder of the run.
     #[arg(value_name = "RUN")]
     run: PathBuf,
 }
 
-pub(crate) fn run(arguments: &Analyze, output: Output) -> Result<ExitCode> {
+pub(super) fn run(arguments: &Analyze, output: Output) -> Result<ExitCode> {
     let results = analyze::analyze(&arguments.run)?;
     let result = RunResult { folder: arguments.run.clone(), results };
     print(output, &result, &result.results.text())?;

@@ -4,18 +4,18 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, bail};
-use quorate_jepsen::suite::Item;
 use tokio::process::Command;
 
 use super::test::RunResult;
+use crate::suite::Item;
 
 /// Parameters of a run.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Run<'a> {
-    pub(crate) item: Item,
-    pub(crate) seed: u64,
-    pub(crate) planted: Option<&'a str>,
-    pub(crate) store: &'a Path,
+pub(super) struct Run<'a> {
+    pub(super) item: Item,
+    pub(super) seed: u64,
+    pub(super) planted: Option<&'a str>,
+    pub(super) store: &'a Path,
 }
 
 /// Lines of a run's error output that are shown if it returned no result.
@@ -25,7 +25,7 @@ const LINES: usize = 12;
 ///
 /// # Errors
 /// The run returned no result.
-pub(crate) async fn run(run: Run<'_>) -> Result<RunResult> {
+pub(super) async fn run(run: Run<'_>) -> Result<RunResult> {
     // The run must end with this program, even if that is killed.
     let child = Command::new("setpriv")
         .args(["--pdeathsig", "KILL"])
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn the_command_line_accepts_every_run_of_the_suites() {
-        let listed = quorate_jepsen::suite::FULL.iter().chain(&quorate_jepsen::suite::QUICK);
+        let listed = crate::suite::FULL.iter().chain(&crate::suite::QUICK);
         for item in listed {
             let run = Run { item: *item, seed: 9, planted: Some("bug"), store: Path::new("s") };
             let line = [vec!["quorate-jepsen".to_owned()], arguments(run)].concat();

@@ -5,15 +5,15 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
-use quorate_jepsen::history::operation::pair;
-use quorate_jepsen::history::store::Store;
-use quorate_jepsen::suite::Item;
-use quorate_jepsen::workload::deployment::result::result;
-use quorate_jepsen::workload::deployment::table::table;
 use quorate_testbed::program::{Output, print, until_interrupted};
 
 use super::RunOptions;
 use super::child::{self, Run};
+use crate::history::operation::pair;
+use crate::history::store::Store;
+use crate::suite::Item;
+use crate::workload::deployment::result::result;
+use crate::workload::deployment::table::table;
 
 /// Time limit of a run. It ends earlier, with its last pod.
 const SECONDS: u64 = 600;
@@ -27,12 +27,12 @@ const SIZES: [&[(&str, u64)]; 4] = [
 ];
 
 #[derive(Args, Debug)]
-pub(crate) struct Deployment {
+pub(super) struct Deployment {
     #[command(flatten)]
     runs: RunOptions,
 }
 
-pub(crate) async fn run(arguments: &Deployment, output: Output) -> Result<ExitCode> {
+pub(super) async fn run(arguments: &Deployment, output: Output) -> Result<ExitCode> {
     until_interrupted(play(arguments, output)).await
 }
 

@@ -1,19 +1,25 @@
 //! The command line.
 
+use std::io::Write;
 use std::path::PathBuf;
+use std::process::ExitCode;
 
+use anyhow::Result;
 use clap::{Args, Parser, Subcommand};
 use quorate_testbed::program::Output;
 
-pub(crate) mod analyze;
-pub(crate) mod child;
-pub(crate) mod deployment;
-pub(crate) mod planted;
-pub(crate) mod suite;
-pub(crate) mod test;
+use crate::lab;
+use crate::lab::enter::{enter, enter_with_interrupts};
+
+mod analyze;
+mod child;
+mod deployment;
+mod planted;
+mod suite;
+mod test;
 
 /// Exit code if the test itself failed.
-pub(crate) const FAILED: u8 = 3;
+const FAILED: u8 = 3;
 
 /// Help text for the exit codes of runs.
 const EXIT_CODES: &str = "Exit codes: 0 valid (all checked guarantees hold), \
@@ -22,16 +28,16 @@ const EXIT_CODES: &str = "Exit codes: 0 valid (all checked guarantees hold), \
 /// Tests real Quorate replicas and plugins under faults on this machine.
 #[derive(Parser)]
 #[command(version)]
-pub(crate) struct Arguments {
+struct Arguments {
     #[command(subcommand)]
-    pub(crate) task: Task,
+    task: Task,
     /// Output format.
     #[arg(short, long, global = true, value_enum, default_value = "table")]
-    pub(crate) output: Output,
+    output: Output,
 }
 
 #[derive(Subcommand)]
-pub(crate) enum Task {
+enum Task {
     /// Run a workload under faults and check the history. Needs root.
     #[command(after_help = EXIT_CODES)]
     Test(test::Test),
@@ -80,7 +86,7 @@ impl RunOptions {
 
 impl Arguments {
     /// Exit code if a command fails. For commands that check histories, 1 already means a broken guarantee.
-    pub(crate) fn failed(&self) -> u8 {
+    fn failed(&self) -> u8 {
         match &self.task {
             Task::Test(_)
             | Task::Suite(_)
@@ -92,7 +98,55 @@ impl Arguments {
     }
 }
 
+/// Runs the command of this process, and returns its exit code.
+pub fn main() -> ExitCode {
+    let arguments = match Arguments::try_parse() {
+        Ok(arguments) => arguments,
+        Err(error) => {
+            // If this cannot be printed, there is nothing else to do.
+            drop(error.print());
+            return ExitCode::from(if error.use_stderr() { FAILED } else { 0 });
+        }
+    };
+    let failed = arguments.failed();
+    start(arguments).unwrap_or_else(|error| {
+        drop(writeln!(std::io::stderr(), "Error: {error:#}"));
+        ExitCode::from(failed)
+    })
+}
+
+/// Enters the namespaces before the runtime starts its threads.
+fn start(arguments: Arguments) -> Result<ExitCode> {
+    if let Task::Test(test) = &arguments.task {
+        test.plan()?;
+    }
+    let outcome = match &arguments.task {
+        Task::Test(test) if !test.list => enter_with_interrupts()?,
+        Task::LabCheck { .. } => enter()?,
+        _ => None,
+    };
+    if let Some(code) = outcome {
+        return Ok(code);
+    }
+    tokio::runtime::Runtime::new()?.block_on(run(arguments))
+}
+
+async fn run(arguments: Arguments) -> Result<ExitCode> {
+    let output = arguments.output;
+    match arguments.task {
+        Task::Test(test) => test::run(&test, output).await,
+        Task::Suite(suite) => suite::run(&suite).await,
+        Task::Planted(planted) => planted::run(&planted).await,
+        Task::Deployment(deployment) => deployment::run(&deployment, output).await,
+        Task::Analyze(analyze) => analyze::run(&analyze, output),
+        Task::LabCheck { logs, hold } => {
+            lab::check::run(&logs, hold, &mut std::io::stdout()).await?;
+            Ok(ExitCode::SUCCESS)
+        }
+    }
+}
+
 /// A random seed, short enough to type.
-pub(crate) fn random_seed() -> u64 {
+fn random_seed() -> u64 {
     u64::from(rand::random::<u32>())
 }

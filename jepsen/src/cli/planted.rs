@@ -5,11 +5,11 @@ use std::process::ExitCode;
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use quorate_jepsen::suite::{self, PLANTED, PLANTED_SLOW};
 use quorate_testbed::program::until_interrupted;
 
 use super::RunOptions;
 use super::child::{self, Run};
+use crate::suite::{self, PLANTED, PLANTED_SLOW};
 
 /// Maximum number of runs for each bug. A bug shows only if a fault occurs at the right moment. The first run that
 /// finds it is the last, so a high limit costs time only if the checkers are blind.
@@ -18,7 +18,7 @@ const MAX_RUNS: u64 = 8;
 const QUICK_SECONDS: u64 = 12;
 
 #[derive(Args, Debug)]
-pub(crate) struct Planted {
+pub(super) struct Planted {
     /// Test only this bug. Can be repeated.
     #[arg(long = "bug", value_name = "NAME")]
     bugs: Vec<String>,
@@ -36,7 +36,7 @@ impl Planted {
     }
 }
 
-pub(crate) async fn run(arguments: &Planted) -> Result<ExitCode> {
+pub(super) async fn run(arguments: &Planted) -> Result<ExitCode> {
     let names: Vec<&str> = arguments.all().map(|planted| planted.bug).collect();
     for bug in &arguments.bugs {
         ensure!(

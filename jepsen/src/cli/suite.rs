@@ -7,17 +7,17 @@ use std::time::Instant;
 
 use anyhow::Result;
 use clap::Args;
-use quorate_jepsen::nemesis;
-use quorate_jepsen::report::results::nemesis_label;
-use quorate_jepsen::suite::{FULL, Item, QUICK};
 use quorate_testbed::program::until_interrupted;
 
 use super::child::{self, Run};
 use super::test::RunResult;
 use super::{FAILED, RunOptions};
+use crate::nemesis;
+use crate::report::results::nemesis_label;
+use crate::suite::{FULL, Item, QUICK};
 
 #[derive(Args, Debug)]
-pub(crate) struct Suite {
+pub(super) struct Suite {
     /// Make only a few short runs: 3 minutes instead of 15.
     #[arg(long)]
     quick: bool,
@@ -25,7 +25,7 @@ pub(crate) struct Suite {
     runs: RunOptions,
 }
 
-pub(crate) async fn run(suite: &Suite) -> Result<ExitCode> {
+pub(super) async fn run(suite: &Suite) -> Result<ExitCode> {
     until_interrupted(play(suite)).await
 }
 
@@ -76,7 +76,7 @@ async fn play(suite: &Suite) -> Result<ExitCode> {
 }
 
 /// Combines two exit codes: a broken guarantee is worse than a failed run, and that is worse than an unknown outcome.
-pub(crate) fn worse(one: u8, other: u8) -> u8 {
+pub(super) fn worse(one: u8, other: u8) -> u8 {
     let badness = |code: u8| [0, 3, 1, 2].get(usize::from(code)).copied().unwrap_or(2);
     if badness(other) > badness(one) { other } else { one }
 }

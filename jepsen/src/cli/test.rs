@@ -9,64 +9,64 @@ use anyhow::{Context, Result};
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use clap::builder::TypedValueParser;
-use quorate_jepsen::plan::Plan;
-use quorate_jepsen::report::results::Results;
-use quorate_jepsen::run::{self, Interrupt};
-use quorate_jepsen::{nemesis, workload};
 use quorate_testbed::program::{Output, interrupted, print};
 use serde::{Deserialize, Serialize};
 
 use super::random_seed;
+use crate::plan::Plan;
+use crate::report::results::Results;
+use crate::run::{self, Interrupt};
+use crate::{nemesis, workload};
 
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Test {
+pub(super) struct Test {
     /// What clients do; see --list.
     #[arg(long, value_name = "NAME", default_value = "allocate")]
-    pub(crate) workload: String,
+    pub(super) workload: String,
     /// Faults or groups of faults to choose from, `all` or `none`; see --list.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', default_value = "none")]
-    pub(crate) nemesis: Vec<String>,
+    pub(super) nemesis: Vec<String>,
     /// Duration of the workload in seconds. Start-up and final reads take additional time.
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=86_400))]
-    pub(crate) time: u64,
+    pub(super) time: u64,
     /// Seed of the random schedules. Without it, a random one is chosen and printed.
     #[arg(long)]
-    pub(crate) seed: Option<u64>,
+    pub(super) seed: Option<u64>,
     /// Calls per second of all clients together. The default depends on the workload.
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100_000))]
-    pub(crate) rate: Option<u32>,
+    pub(super) rate: Option<u32>,
     /// Number of replicas.
     #[arg(long, default_value = "3", value_parser = PossibleValuesParser::new(["3", "5"]).try_map(|text| text.parse::<usize>()))]
-    pub(crate) replicas: usize,
+    pub(super) replicas: usize,
     /// Maximum number of faults at the same time.
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=8))]
-    pub(crate) overlap: u8,
+    pub(super) overlap: u8,
     /// Use binaries with this deliberate bug.
     #[arg(long, value_name = "BUG")]
-    pub(crate) planted: Option<String>,
+    pub(super) planted: Option<String>,
     /// Option of the workload. Can be repeated.
     #[arg(long = "option", value_name = "NAME=N", value_parser = option)]
-    pub(crate) options: Vec<(String, u64)>,
+    pub(super) options: Vec<(String, u64)>,
     /// Folder in which the run creates a folder of its own.
     #[arg(long, value_name = "FOLDER", default_value = "store")]
-    pub(crate) store: PathBuf,
+    pub(super) store: PathBuf,
     /// List workloads and faults with their descriptions.
     #[arg(long)]
-    pub(crate) list: bool,
+    pub(super) list: bool,
 }
 
 /// Result of a run, as JSON output.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RunResult {
+pub(super) struct RunResult {
     /// Folder of the run.
-    pub(crate) folder: PathBuf,
+    pub(super) folder: PathBuf,
     #[serde(flatten)]
-    pub(crate) results: Results,
+    pub(super) results: Results,
 }
 
 impl Test {
     /// Creates the plan of the run. Fails if the workload or a fault does not exist.
-    pub(crate) fn plan(&self) -> Result<Plan> {
+    pub(super) fn plan(&self) -> Result<Plan> {
         let workload = workload::named(&self.workload)?;
         let nemesis: Vec<String> =
             self.nemesis.iter().filter(|name| *name != "none").cloned().collect();
@@ -86,7 +86,7 @@ impl Test {
 }
 
 /// Makes the run and prints its result.
-pub(crate) async fn run(test: &Test, output: Output) -> Result<ExitCode> {
+pub(super) async fn run(test: &Test, output: Output) -> Result<ExitCode> {
     if test.list {
         return list().map(|()| ExitCode::SUCCESS);
     }

@@ -49,6 +49,7 @@ fn ms(ms: u64) -> Duration {
 /// Runs a check with three hosts, in a new process that runs only this test inside new namespaces.
 #[expect(clippy::print_stdout, reason = "the output must show which tests were skipped")]
 fn with_hosts(test: &str, check: impl AsyncFnOnce(Hosts)) {
+    let test = &format!("network_faults::{test}");
     if std::env::var_os(INSIDE_VARIABLE).is_some() {
         let status = Command::new("sh").args(["-ec", HOSTS]).status().unwrap();
         assert!(status.success());
