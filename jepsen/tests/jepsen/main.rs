@@ -1,7 +1,6 @@
 //! The integration tests of `quorate-jepsen`. They are one binary, because each binary costs a link.
 
+mod as_root;
 mod history;
-mod lab;
-mod network_faults;
 mod planted;
 mod stored_run;

@@ -113,19 +113,16 @@ impl Run {
     }
 }
 
-/// Creates a folder for a run. Without root, prints that the test is skipped and returns `None`.
-#[expect(clippy::print_stdout, reason = "the output must show which tests were skipped")]
-fn folder_as_root() -> Result<Option<tempfile::TempDir>> {
-    if !rustix::process::geteuid().is_root() {
-        println!("SKIPPED: namespaces, links and disks need root");
-        return Ok(None);
-    }
-    Ok(Some(tempfile::tempdir()?))
+/// Creates a folder for a run, which needs root.
+fn folder_as_root() -> Result<tempfile::TempDir> {
+    super::require_root();
+    Ok(tempfile::tempdir()?)
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn hosts_disks_clocks_and_a_cluster_on_them_work() -> Result<()> {
-    let Some(folder) = folder_as_root()? else { return Ok(()) };
+    let folder = folder_as_root()?;
     let mut run = Run::start(folder.path())?;
     assert_eq!(run.passed, ["power", "full", "hosts", "clock", "cluster"]);
     let status = run.finish()?;
@@ -137,9 +134,10 @@ async fn hosts_disks_clocks_and_a_cluster_on_them_work() -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_run_that_is_killed_leaves_nothing_behind() -> Result<()> {
     for signal in [Signal::KILL, Signal::TERM, Signal::INT] {
-        let Some(folder) = folder_as_root()? else { return Ok(()) };
+        let folder = folder_as_root()?;
         let mut run = Run::start(folder.path())?;
         // There must be at least the program itself and three replicas; otherwise `processes` does not work.
         let processes = run.processes()?;
@@ -157,8 +155,9 @@ async fn a_run_that_is_killed_leaves_nothing_behind() -> Result<()> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_failure_inside_the_namespaces_sets_the_exit_code() -> Result<()> {
-    let Some(folder) = folder_as_root()? else { return Ok(()) };
+    let folder = folder_as_root()?;
     let output = Command::new(env!("CARGO_BIN_EXE_quorate-jepsen"))
         .args(["lab-check", "--logs", "/proc/no-folder"])
         .env("TMPDIR", folder.path())

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::{Ipv4Addr, UdpSocket};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -47,21 +47,21 @@ fn ms(ms: u64) -> Duration {
 }
 
 /// Runs a check with three hosts, in a new process that runs only this test inside new namespaces.
-#[expect(clippy::print_stdout, reason = "the output must show which tests were skipped")]
 fn with_hosts(test: &str, check: impl AsyncFnOnce(Hosts)) {
-    let test = &format!("network_faults::{test}");
+    super::require_root();
     if std::env::var_os(INSIDE_VARIABLE).is_some() {
         let status = Command::new("sh").args(["-ec", HOSTS]).status().unwrap();
         assert!(status.success());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(check(Hosts::open()));
-    } else if rustix::process::geteuid().is_root() {
+    } else {
         let mut command = Command::new("unshare");
         command.args(["--mount", "--net"]).arg(std::env::current_exe().unwrap());
-        command.args(["--exact", test, "--nocapture"]).env(INSIDE_VARIABLE, "1");
-        assert!(command.status().unwrap().success());
-    } else {
-        println!("SKIPPED: namespaces and links need root");
+        command.args(["--ignored", "--exact", &format!("as_root::network_faults::{test}")]);
+        let output = command.env(INSIDE_VARIABLE, "1").stderr(Stdio::inherit()).output().unwrap();
+        let printed = String::from_utf8_lossy(&output.stdout);
+        // With a wrong name it would run no test, and succeed.
+        assert!(output.status.success() && printed.contains(" 1 passed;"), "{printed}");
     }
 }
 
@@ -169,6 +169,7 @@ fn late(arrived: &Arrived) -> usize {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_cut_has_one_direction_excludes_the_bridge_and_counts_packets() {
     let test = "a_cut_has_one_direction_excludes_the_bridge_and_counts_packets";
     with_hosts(test, async |hosts| {
@@ -188,6 +189,7 @@ fn a_cut_has_one_direction_excludes_the_bridge_and_counts_packets() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn overlapping_cuts_count_separately() {
     with_hosts("overlapping_cuts_count_separately", async |hosts| {
         let one = Rules::begin(vec![link(0, 1)], Act::Drop).await.unwrap();
@@ -203,6 +205,7 @@ fn overlapping_cuts_count_separately() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn lost_packets_are_counted() {
     with_hosts("lost_packets_are_counted", async |hosts| {
         let lossy = Rules::begin(vec![link(0, 1)], Act::DropSome(300)).await.unwrap();
@@ -214,6 +217,7 @@ fn lost_packets_are_counted() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn copies_are_delivered_and_counted_until_the_link_is_cut() {
     with_hosts("copies_are_delivered_and_counted_until_the_link_is_cut", async |hosts| {
         let copying = Rules::begin(vec![link(0, 1)], Act::Copy(300)).await.unwrap();
@@ -234,6 +238,7 @@ fn copies_are_delivered_and_counted_until_the_link_is_cut() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_slow_link_delays_each_packet_and_keeps_their_order() {
     with_hosts("a_slow_link_delays_each_packet_and_keeps_their_order", async |hosts| {
         let slow = Delay::begin(&[link(0, 1)], Manner::All(ms(40), ms(80)), 1).await.unwrap();
@@ -250,6 +255,7 @@ fn a_slow_link_delays_each_packet_and_keeps_their_order() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_reordering_link_loses_no_packet() {
     with_hosts("a_reordering_link_loses_no_packet", async |hosts| {
         let manner = Manner::Some(300, ms(20), ms(60));
@@ -263,6 +269,7 @@ fn a_reordering_link_loses_no_packet() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn two_faults_hold_packets_of_one_link_and_a_third_drops_them() {
     with_hosts("two_faults_hold_packets_of_one_link_and_a_third_drops_them", async |hosts| {
         let slow = Delay::begin(&[link(0, 1)], Manner::All(ms(30), ms(40)), 1).await.unwrap();
@@ -279,6 +286,7 @@ fn two_faults_hold_packets_of_one_link_and_a_third_drops_them() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn packets_still_held_at_the_end_are_delivered() {
     with_hosts("packets_still_held_at_the_end_are_delivered", async |hosts| {
         let hour = Duration::from_secs(3_600);
