@@ -22,7 +22,7 @@ pub struct Plan {
     pub replicas: usize,
     /// The most faults that are in force at a time.
     pub overlap: usize,
-    /// The planted bug to run with, if any: see `quorate_state::planted`.
+    /// The planted bug to run with, if any: see `quorate_state::Bug`.
     pub planted: Option<String>,
     /// Options of the workload, such as `pods`.
     #[serde(default)]

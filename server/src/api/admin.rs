@@ -11,7 +11,7 @@ use quorate_proto::storage::v1::{
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::{self, Consistency, admin_server::Admin};
 use quorate_state::Done;
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 use tonic::{Code, Request, Response, Status};
 
 use super::audit::Described as _;
@@ -42,9 +42,9 @@ macro_rules! to_leader {
 /// Answers a read here if the request allows stale data, otherwise on the leader.
 macro_rules! read {
     ($self:ident, $request:ident, $view:ident $(.$wait:tt)?, $method:ident) => {{
-        if $request.get_ref().consistency == i32::from(Consistency::Stale)
-            || planted::is(Bug::ReadsStale)
-        {
+        let is_stale = $request.get_ref().consistency == i32::from(Consistency::Stale);
+        planted!(ReadsStale => let is_stale = true);
+        if is_stale {
             return $self.$view($request.get_ref())$(.$wait)?.map(Response::new);
         }
         let local = |message, call| async move {

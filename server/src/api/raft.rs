@@ -13,7 +13,7 @@ use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::raft_server;
 use quorate_proto::raft::v1::snapshot_request::Part;
 use quorate_proto::reason::Reason;
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use crate::api::{audit, status};
@@ -22,7 +22,6 @@ use crate::raft::handle::Raft;
 use crate::raft::membership::applicants::{self, Applicant, Step};
 use crate::raft::membership::identity::{Identity, Misdirected};
 use crate::raft::membership::startup_check;
-use crate::raft::membership::trust;
 use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::Purpose;
 use crate::raft::upkeep::divergence;
@@ -137,7 +136,9 @@ impl<RT: Runtime> raft_server::Raft for PeerService<RT> {
                 let (vote, last) = log.position();
                 // After a snapshot, the state is ahead of the log for a moment.
                 let held = Durable::of(vote, last.max(machine.applied()));
-                if seen_here > held && trust::asks() && !planted::is(Bug::LeavesBehind) {
+                let is_older = seen_here > held;
+                planted!(ReusesNodeId | LeavesBehind => let is_older = false);
+                if is_older {
                     log.fail(StopReason::Older { seen: seen_here, held });
                     return None;
                 }

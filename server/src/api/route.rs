@@ -13,7 +13,7 @@ use openraft_rt_tokio::TokioRuntime;
 use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::{Command, command};
 use quorate_proto::v1;
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 use quorate_state::{Done, Outcome, State};
@@ -241,9 +241,7 @@ impl<RT: Runtime> Edge<RT> {
 
     /// Waits until this replica has applied everything that was committed before the call.
     pub async fn linearize(&self, call: Call<RT>) -> Result<(), Status> {
-        if planted::is(Bug::ReadsStale) {
-            return Ok(());
-        }
+        planted!(ReadsStale => return Ok(()));
         let _permit = self.reads.try_acquire().map_err(|_full| {
             let message =
                 format!("{MAX_READS} reads are already waiting on this replica; try again later");

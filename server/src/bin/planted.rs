@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use quorate_state::planted::{self, Bug};
+use quorate_state::Bug;
 
 /// Exit code for wrong usage.
 const MISUSED: u8 = 2;
@@ -16,6 +16,6 @@ fn main() -> ExitCode {
         return ExitCode::from(MISUSED);
     };
     eprintln!("THIS REPLICA HAS A PLANTED BUG: {}", bug.name());
-    planted::plant(bug);
+    bug.plant();
     quorate_server::program::main()
 }

@@ -15,18 +15,17 @@ use openraft_rt_tokio::TokioRuntime;
 use prost::Message;
 use quorate_proto::storage::v1::Command;
 use quorate_state::Outcome;
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 use quorate_state::types::{ClusterTime, Revision};
 use tokio::sync::{mpsc, oneshot};
 
 use super::clock::LeaderClock;
-use super::planted::Belief;
 use crate::codec::batch;
 use crate::raft::handle::Raft;
 use crate::raft::upkeep::divergence::DISPUTED;
 use crate::runtime::Runtime;
 use crate::storage::StateMachine;
-use crate::types::{Applied, Moment, TypeConfig};
+use crate::types::{Applied, Batch, Moment, TypeConfig};
 
 /// Limits of the queue and of the entries.
 #[derive(Clone, Copy, Debug)]
@@ -118,8 +117,8 @@ impl<RT: Runtime> Batcher<RT> {
     pub fn spawn(raft: Raft<RT>, machine: StateMachine, limits: Limits) -> Batcher<RT> {
         let (queue, waiting) = mpsc::channel(limits.queue);
         let clock = Arc::default();
-        // The task ends when the last handle is dropped.
-        drop(RT::spawn(run(raft, machine, limits, Arc::clone(&clock), waiting)));
+        let task = Queue { raft, machine, limits, clock: Arc::clone(&clock), waiting, carry: None };
+        drop(RT::spawn(run(task)));
         Batcher { queue, clock }
     }
 
@@ -162,55 +161,81 @@ fn claim(stage: &AtomicU8, to: u8) -> bool {
 
 type Replies = Vec<oneshot::Sender<Result<Committed, ProposeError>>>;
 
-async fn run<RT: Runtime>(
-    raft: Raft<RT>,
-    machine: StateMachine,
+/// The waiting requests, and what it takes to make log entries of them.
+pub(super) struct Queue<RT: Runtime> {
+    pub raft: Raft<RT>,
+    pub machine: StateMachine,
     limits: Limits,
     clock: Arc<Mutex<LeaderClock<RT>>>,
-    mut waiting: mpsc::Receiver<Proposal>,
-) {
+    waiting: mpsc::Receiver<Proposal>,
+    /// The request that did not fit into the last entry.
+    carry: Option<Proposal>,
+}
+
+async fn run<RT: Runtime>(mut queue: Queue<RT>) {
+    planted!(AcknowledgesBeforeCommit => return super::planted::answer_early(queue).await);
     let mut in_flight = FuturesUnordered::new();
-    let mut carry: Option<Proposal> = None;
-    let mut belief: Option<Belief> = None;
-    loop {
-        if in_flight.len() >= limits.in_flight && !planted::is(Bug::AcknowledgesBeforeCommit) {
+    while let Some((_term, entry, replies)) = queue.next_entry(&mut in_flight).await {
+        in_flight.push(propose(queue.raft.clone(), entry, replies));
+        if in_flight.len() >= queue.limits.in_flight {
             in_flight.next().await;
-            continue;
         }
-        let first = match carry.take() {
-            Some(proposal) => proposal,
-            None => tokio::select! {
-                biased;
-                Some(()) = in_flight.next() => continue,
-                next = waiting.recv() => match next {
-                    Some(proposal) => proposal,
-                    None => break,
-                },
-            },
-        };
-        let (commands, replies) = fill(first, &mut waiting, &mut carry, limits);
-        if commands.is_empty() {
-            continue;
-        }
-        let Ok(leader) = raft.as_leader() else {
-            refuse(replies, ProposeError::NotLeader);
-            continue;
-        };
-        let stamp = stamp(&clock, leader.term(), &machine);
-        let entry = crate::types::Batch(batch::encode(stamp, RT::wall_ms(), commands));
-        if planted::is(Bug::AcknowledgesBeforeCommit) {
-            let term = leader.term();
-            let kept = belief.take().filter(|b| b.is_of(term) && !in_flight.is_empty());
-            let mut next = kept.unwrap_or_else(|| Belief::committed(term, &machine));
-            let Some(applied) = next.take(&entry) else { continue };
-            belief = Some(next);
-            answer(applied, replies);
-            in_flight.push(propose(raft.clone(), entry, Vec::new()));
-            continue;
-        }
-        in_flight.push(propose(raft.clone(), entry, replies));
     }
     while in_flight.next().await.is_some() {}
+}
+
+impl<RT: Runtime> Queue<RT> {
+    /// Waits for requests, and returns their entry with the leader's term. Meanwhile it drives the entries in flight.
+    /// `None` after the last handle was dropped.
+    pub(super) async fn next_entry(
+        &mut self,
+        in_flight: &mut FuturesUnordered<impl Future<Output = ()>>,
+    ) -> Option<(u64, Batch, Replies)> {
+        loop {
+            let first = match self.carry.take() {
+                Some(proposal) => proposal,
+                None => tokio::select! {
+                    biased;
+                    Some(()) = in_flight.next() => continue,
+                    next = self.waiting.recv() => next?,
+                },
+            };
+            let (commands, replies) = self.fill(first);
+            if commands.is_empty() {
+                continue;
+            }
+            let Ok(leader) = self.raft.as_leader() else {
+                refuse(replies, ProposeError::NotLeader);
+                continue;
+            };
+            let stamp = stamp(&self.clock, leader.term(), &self.machine);
+            let entry = Batch(batch::encode(stamp, RT::wall_ms(), commands));
+            return Some((leader.term(), entry, replies));
+        }
+    }
+
+    /// Takes waiting requests for one entry, up to the limits.
+    fn fill(&mut self, first: Proposal) -> (Vec<Command>, Replies) {
+        let (mut commands, mut replies, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut next = Some(first);
+        while let Some(proposal) = next {
+            let size = proposal.command.encoded_len();
+            if !commands.is_empty() && bytes + size > self.limits.batch_bytes {
+                self.carry = Some(proposal);
+                break;
+            }
+            if claim(&proposal.stage, PROPOSED) {
+                bytes += size;
+                commands.push(proposal.command);
+                replies.push(proposal.reply);
+            }
+            if commands.len() >= self.limits.batch_commands {
+                break;
+            }
+            next = self.waiting.try_recv().ok();
+        }
+        (commands, replies)
+    }
 }
 
 fn stamp<RT: Runtime>(
@@ -228,35 +253,7 @@ fn stamp<RT: Runtime>(
     })
 }
 
-/// Takes waiting requests for one entry, up to the limits. A request that does not fit is carried over to the next entry.
-fn fill(
-    first: Proposal,
-    waiting: &mut mpsc::Receiver<Proposal>,
-    carry: &mut Option<Proposal>,
-    limits: Limits,
-) -> (Vec<Command>, Replies) {
-    let (mut commands, mut replies, mut bytes) = (Vec::new(), Vec::new(), 0);
-    let mut next = Some(first);
-    while let Some(proposal) = next {
-        let size = proposal.command.encoded_len();
-        if !commands.is_empty() && bytes + size > limits.batch_bytes {
-            *carry = Some(proposal);
-            break;
-        }
-        if claim(&proposal.stage, PROPOSED) {
-            bytes += size;
-            commands.push(proposal.command);
-            replies.push(proposal.reply);
-        }
-        if commands.len() >= limits.batch_commands {
-            break;
-        }
-        next = waiting.try_recv().ok();
-    }
-    (commands, replies)
-}
-
-async fn propose<RT: Runtime>(raft: Raft<RT>, entry: crate::types::Batch, replies: Replies) {
+pub(super) async fn propose<RT: Runtime>(raft: Raft<RT>, entry: Batch, replies: Replies) {
     let error = match raft.client_write(entry).await {
         Ok(response) => return answer(response.data, replies),
         Err(error) => classify(&error),
@@ -271,7 +268,7 @@ fn refuse(replies: Replies, error: ProposeError) {
     }
 }
 
-fn answer(applied: Applied, replies: Replies) {
+pub(super) fn answer(applied: Applied, replies: Replies) {
     let revisions: Vec<_> = (0..applied.outcomes.len()).map(|i| applied.revision(i)).collect();
     for ((reply, outcome), revision) in replies.into_iter().zip(applied.outcomes).zip(revisions) {
         drop(reply.send(Ok(Committed { revision, outcome })));

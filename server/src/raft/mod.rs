@@ -14,6 +14,7 @@ pub mod departure;
 pub mod handle;
 pub mod membership;
 pub mod phase;
+#[cfg(feature = "planted-bugs")]
 mod planted;
 pub mod replica;
 pub mod start;

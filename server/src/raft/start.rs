@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 
 use super::batcher::{Batcher, Limits};
 use super::departure::Departure;
@@ -15,8 +15,7 @@ use super::membership::join::Joining;
 use super::membership::members::Changes;
 use super::membership::sole_voter;
 use super::membership::startup_check::{self, PeerAnswers};
-use super::membership::trust::{self, DiskTrust, Known, OwnLog, Trust, Voters};
-use super::planted::trust_without_answers;
+use super::membership::trust::{DiskTrust, Known, OwnLog, Trust, Voters};
 use super::replica::Replica;
 use super::transport::network::Network;
 use super::transport::peer_progress::PeerProgress;
@@ -97,12 +96,13 @@ impl<RT: Runtime> Replica<RT> {
         let members = members.map_err(|error| StartError::Raft(Box::new(error)))?;
         let (own, voters) = (log.position(), Voters::new(&identity, &settings.peers, &members));
         let sole_voter = sole_voter::detect(&members, &identity, &settings.peers, own.1);
-        let is_asked = !identity.cluster_id().is_empty() && trust::asks();
-        let known = match is_asked {
-            true => Known::from(&answers, &voters, OwnLog::of(&log, &disk), false),
-            false => Some(Known::default()),
+        let known = match identity.cluster_id().is_empty() {
+            true => Some(Known::default()),
+            false => Known::from(&answers, &voters, OwnLog::of(&log, &disk), false),
         };
-        let level = known.map_or_else(trust_without_answers, |known| known.trust(own.1));
+        planted!(ReusesNodeId => let known = Some(Known::default()));
+        let level = known.map_or(Trust::Unknown, |known| known.trust(own.1));
+        planted!(VotesFromOldDisk => let level = known.map_or(Trust::Full, |_| level));
         let enable_elect = sole_voter.is_none() && level == Trust::Full;
         let config = openraft::Config { enable_elect, ..settings.raft_config() };
         let config = Arc::new(config.validate()?);
@@ -159,10 +159,8 @@ fn storage_options(settings: &Settings) -> storage::Options {
 }
 
 /// The Raft id for an empty disk. It is random, so that a replica that lost its disk never votes under its old id.
-fn fresh_id<RT: Runtime>(settings: &Settings) -> u64 {
-    if planted::is(Bug::ReusesNodeId) {
-        return settings.name.bytes().fold(7, |id, byte| id % (1 << 48) * 131 + u64::from(byte));
-    }
+fn fresh_id<RT: Runtime>(_settings: &Settings) -> u64 {
+    planted!(ReusesNodeId => return super::planted::id_of(&_settings.name));
     RT::draw_id()
 }
 

@@ -18,6 +18,8 @@ mod import;
 mod node;
 mod overlap_mode;
 mod pick;
+#[cfg(feature = "planted-bugs")]
+mod planted;
 mod pool;
 mod ranges;
 mod recover;
@@ -32,7 +34,6 @@ use std::net::IpAddr;
 use crate::command::Command;
 use crate::outcome::{Changes, Done, Event, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
-use crate::planted::{self, Bug};
 use crate::record::{Allocation, Key, Record};
 use crate::state::{At, State};
 use crate::types::{ClusterTime, PoolKey};
@@ -79,9 +80,7 @@ impl Apply<'_> {
             Apply { state, at, actor, writes: Vec::new(), undo: Vec::new(), events: Vec::new() };
         apply.fold_due_fences();
         apply.end_due_cool_downs();
-        if planted::is(Bug::FreesBySilence) {
-            apply.free_the_silent();
-        }
+        crate::planted!(FreesBySilence => apply.free_the_silent());
         let outcome = apply.command(command);
         (outcome, apply.finish())
     }

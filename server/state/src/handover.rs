@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::command::Claimed;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::Handover;
 use crate::state::State;
 use crate::types::{NodeKey, Revision};
@@ -101,8 +101,8 @@ impl State {
     /// Whether the cluster wants to know who has an address from another plugin.
     pub fn service(&self, claimed: &Claimed) -> Service {
         let (space, address) = (&claimed.space, claimed.address.addr());
-        let is_watching =
-            self.follows(Rule::WatchesForeign) && !planted::is(Bug::WatchesHandoversOnly);
+        let is_watching = self.follows(Rule::WatchesForeign);
+        planted!(WatchesHandoversOnly => let is_watching = false);
         let is_served = match self.handover_in(space, address.into()) {
             Some(handover) if handover.spec.returned => return Service::Returned,
             Some(_) => true,
@@ -123,7 +123,8 @@ impl State {
             return false;
         }
         let Some(known) = self.checked(node) else {
-            return !planted::is(Bug::ForgetsSilentNodes) || revision != Revision::default();
+            planted!(ForgetsSilentNodes => return revision != Revision::default());
+            return true;
         };
         self.handovers().any(|one| known < one.revision && one.revision <= revision)
     }

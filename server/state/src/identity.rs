@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin, is_cut};
 
 use crate::packed::Packed;
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Allocation, Cooling, Rank};
 use crate::state::State;
 use crate::types::{AttachmentKey, Pod};
@@ -15,9 +15,7 @@ use crate::version::Rule;
 /// The identity of a pod, if it is expected to return. A pod without a namespace has none.
 fn returning(pod: &Pod) -> Option<Identity<'_>> {
     let identity = Identity::of(&pod.name, pod.identity.as_deref());
-    if identity.origin == Origin::Numbered && planted::is(Bug::IgnoresNumberedPods) {
-        return None;
-    }
+    planted!(IgnoresNumberedPods if planted::is_numbered(&identity) => return None);
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 

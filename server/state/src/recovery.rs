@@ -5,7 +5,7 @@
 
 use crate::command::{Claim, Claimed};
 use crate::packed::Packed;
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Allocation, Assigned, Node};
 use crate::state::State;
 use crate::types::{NodeKey, Revision, Stamp};
@@ -104,6 +104,7 @@ impl State {
     /// Whether an attachment can be without an imported address of its ledger record, although
     /// nothing was lost and there is no fence.
     fn may_lack_imported(&self, claim: &Claim, claimed: &Claimed) -> bool {
+        planted!(LostImportsStartNothing => return true);
         let (space, address) = (&claimed.space, claimed.address.addr());
         // Below version 3, a confirmation gave an allocation another name without a fence.
         let is_renamed = || {
@@ -112,7 +113,6 @@ impl State {
         };
         let own = self.allocations.get(&claim.attachment);
         !self.follows(Rule::WatchesForeign)
-            || planted::is(Bug::LostImportsStartNothing)
             || self.is_returned(space, address)
             || own.is_some_and(|own| own.latest > claim.stamp)
             || is_renamed()

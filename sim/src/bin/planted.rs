@@ -6,7 +6,7 @@
 use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
-use quorate_state::planted::{self, Bug};
+use quorate_state::Bug;
 
 /// Names the bug of this process.
 const VARIABLE: &str = "QUORATE_PLANTED_BUG";
@@ -28,7 +28,7 @@ fn main() -> ExitCode {
         return ExitCode::from(MISUSED);
     };
     drop(writeln!(err, "THIS SIMULATION HAS A PLANTED BUG: {}", bug.name()));
-    planted::plant(bug);
+    bug.plant();
     quorate_sim::program::main()
 }
 

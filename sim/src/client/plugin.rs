@@ -1,13 +1,13 @@
 //! The plugin: one invocation of ADD or DEL, from its stamp to its output.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::reason::Effect;
 use quorate_proto::v1;
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 use tonic::Status;
 
 use super::call::{self, CallError};
@@ -20,6 +20,9 @@ use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, RunEven
 use crate::faults::FaultKind;
 use crate::runtime::world;
 use crate::whereabouts;
+
+#[cfg(feature = "planted-bugs")]
+mod planted;
 
 /// How often one invocation raises a stale epoch.
 pub(super) const MOST_RAISES: usize = 3;
@@ -104,12 +107,7 @@ pub(super) async fn add(
         };
         unknown |= failed.effect == Effect::Unknown;
         update_breaker(node, &failed, budget == ADD_BUDGET);
-        if failed.effect != Effect::Refused && planted::is(Bug::AddressOnTimeout) {
-            let guess = guess(attachment);
-            let revision = Revision::default();
-            process.end(call, Answer::Allocated { addresses: vec![guess], revision, fresh: true });
-            return Some(BTreeSet::from([guess]));
-        }
+        planted!(AddressOnTimeout if failed.effect != Effect::Refused => return planted::guess(process, call, attachment));
         if let Some(highest) = failed.stale_epoch() {
             process.end(call, answer_of(&failed));
             node.raise_epoch(highest);
@@ -372,10 +370,4 @@ fn update_breaker(node: &Node, failed: &CallError, whole: bool) {
 
 fn after(time: Duration) -> Moment {
     world::now() + u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
-}
-
-/// The address that the planted bug `address-on-timeout` prints without an answer.
-fn guess(attachment: &Attachment) -> IpAddr {
-    let last = attachment.container.bytes().fold(1u8, u8::wrapping_add);
-    IpAddr::V4(Ipv4Addr::new(10, 7, 0, last.max(1)))
 }

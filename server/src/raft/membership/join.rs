@@ -12,10 +12,11 @@ use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use quorate_proto::raft::v1::{IdentifyRequest, IdentifyResponse, JoinRequest, JoinResponse};
+use quorate_state::planted;
 
 use super::sole_voter;
 use super::startup_check;
-use super::trust::{self, Trust};
+use super::trust::Trust;
 use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::{Purpose, causes};
 use crate::runtime::Runtime;
@@ -188,7 +189,9 @@ async fn adopt<RT: Runtime>(replica: &Replica<RT>) -> Result<(), Option<String>>
         return Ok(());
     }
     // The disk may be a copy from before this replica had a vote in that cluster.
-    if own.is_empty() && trust::asks() {
+    let may_be_copy = own.is_empty();
+    planted!(ReusesNodeId => let may_be_copy = false);
+    if may_be_copy {
         replica.trust.set(Trust::Unknown);
     }
     let persist = || replica.disk.adopt(cluster_id, InitOptions::default());

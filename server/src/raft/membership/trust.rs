@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::raft::VoteRequest;
-use quorate_state::planted::{self, Bug};
 use tokio::sync::watch;
 
 use super::identity::Identity;
@@ -27,11 +26,6 @@ use crate::types::{Durable, LogId, Moment, StoredMembership, Vote};
 const INTERVAL: Duration = Duration::from_millis(100);
 /// Replicas that do not answer for this long count as dead. Then the answers of a majority are enough.
 const SILENCE: Duration = Duration::from_secs(15);
-
-/// Whether this replica asks the others about its disk. False only with a planted bug.
-pub(crate) fn asks() -> bool {
-    !planted::is(Bug::ReusesNodeId)
-}
 
 /// How much this replica may do with the data on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

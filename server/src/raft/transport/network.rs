@@ -20,7 +20,7 @@ use openraft::{OptionalSend, RaftNetworkFactory};
 use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::append_response;
 use quorate_proto::raft::v1::raft_client::RaftClient;
-use quorate_state::planted::{self, Bug};
+use quorate_state::planted;
 
 use super::append_acks::PendingAppends;
 use super::peer_progress::PeerProgress;
@@ -257,11 +257,10 @@ fn check_conflict(
     term: u64,
     answer: pb::AppendResponse,
 ) -> Result<pb::AppendResponse, tonic::Status> {
+    planted!(LeavesBehind => return Ok(answer));
     let Some(append_response::Result::Conflict(at)) = &answer.result else { return Ok(answer) };
     match seen.of(id) {
-        Some(Durable { term: of, last: Some(last) })
-            if of == term && last.index >= at.index && !planted::is(Bug::LeavesBehind) =>
-        {
+        Some(Durable { term: of, last: Some(last) }) if of == term && last.index >= at.index => {
             Err(tonic::Status::data_loss(format!(
                 "it lacks log entry {} but had acknowledged everything up to {}. An older copy of its volume, or an older \
                  snapshot of its machine, was restored. Stop it, wipe its data folder and start it again",

@@ -46,6 +46,7 @@ use crate::types::{Entry, LogId, Vote};
 
 mod counters;
 mod open;
+#[cfg(feature = "planted-bugs")]
 mod planted;
 mod queue;
 mod store;

@@ -9,7 +9,7 @@ const EVERY: u64 = 64;
 const FIRST: u64 = 16;
 
 /// Whether a log that grows from one end to the other has to be synced.
-pub(super) fn sync_is_due(from: Option<LogId>, to: Option<LogId>) -> bool {
+pub(super) fn is_due(from: Option<LogId>, to: Option<LogId>) -> bool {
     let group = |end: Option<LogId>| end.map_or(0, |id| (id.index + EVERY - FIRST) / EVERY);
     group(from) != group(to)
 }

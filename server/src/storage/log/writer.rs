@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use prost::Message;
-use quorate_state::planted::{self as bug, Bug};
+use quorate_state::planted;
 
 use super::super::ack_file::{AckFile, Promised};
 use super::super::keys;
@@ -12,7 +12,6 @@ use super::super::stop_reason::{StopReason, reply, to_io};
 use super::super::volume::{Batch, Durability};
 use super::super::watermark::covers;
 use super::Shared;
-use super::planted;
 use super::queue::Command;
 use crate::codec::raft as codec;
 use crate::types::{Entry, LogId, Vote};
@@ -96,10 +95,10 @@ impl Writer {
             Command::Append { entries, .. } => {
                 let bytes = entries.iter().map(|entry| put_entry(batch, entry)).sum();
                 let last = entries.last().map(|entry| entry.log_id).or(self.last);
-                let due = !bug::is(Bug::SkipsFsync) || planted::sync_is_due(self.last, last);
-                effect.synced |= due;
-                self.last = last;
                 self.shared.meters.appended(entries.len(), bytes);
+                planted!(SkipsFsync if !super::planted::is_due(self.last, last) => return self.last = last);
+                self.last = last;
+                effect.synced = true;
             }
             Command::Vote { vote, .. } => {
                 effect.synced = true;
@@ -141,12 +140,9 @@ impl Writer {
             tail.vote = self.vote;
             // While a truncation is queued, the log on the disk is not the one that readers see.
             if tail.truncations == 0 {
-                let behind = bug::is(Bug::SkipsFsync);
-                self.shared.synced.set(if behind {
-                    self.acks.promised().synced
-                } else {
-                    self.last
-                });
+                let synced = self.last;
+                planted!(SkipsFsync => let synced = self.acks.promised().synced);
+                self.shared.synced.set(synced);
                 tail.evict(self.last, self.shared.options.log_tail_bytes);
             }
         }

@@ -30,6 +30,7 @@ impl Folders {
     }
 
     /// The parent of all folders.
+    #[cfg(feature = "planted-bugs")]
     pub(super) fn root(&self) -> &Path {
         &self.root
     }

@@ -7,13 +7,13 @@ use futures::{Stream, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
-use quorate_state::At;
 use quorate_state::types::Revision;
+use quorate_state::{At, planted};
 
 use super::super::stop_reason::{StopReason, to_io};
 use super::checkpointer::Request;
 use super::snapshot::Snapshot;
-use super::{Shared, StateMachine, planted};
+use super::{Shared, StateMachine};
 use crate::codec::batch;
 use crate::runtime::Runtime;
 use crate::types::{Applied, Batch, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -116,8 +116,8 @@ fn apply(shared: &Arc<Shared>, entry: Entry) -> io::Result<Applied> {
         outcomes.reserve(batch.commands.len());
         for (position, (command, message)) in (0..).zip(batch.commands.iter().zip(batch.messages)) {
             let revision = Revision { index, position };
-            let wall_ms = planted::wall_of(shared, index, batch.wall_ms);
-            let at = At { revision, clock: batch.clock, wall_ms };
+            let at = At { revision, clock: batch.clock, wall_ms: batch.wall_ms };
+            planted!(AppliesByOwnClock => let at = super::planted::by_own_clock(shared, at));
             outcomes.push(memory.apply(command, message, at, &shared.options));
         }
     }

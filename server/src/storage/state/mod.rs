@@ -40,6 +40,7 @@ mod export;
 mod folders;
 mod machine;
 mod memory;
+#[cfg(feature = "planted-bugs")]
 mod planted;
 mod receive;
 mod restore;

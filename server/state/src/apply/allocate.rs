@@ -14,7 +14,7 @@ use crate::command::Allocate;
 use crate::number::Family;
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Allocation, Assigned, Origin};
 use crate::recovery::ReportStatus;
 use crate::state::{AddressStatus, State};
@@ -101,7 +101,7 @@ impl Apply<'_> {
     /// new ones. May fail half-way.
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
         let slots = resolve(self.state, request)?;
-        let Allocate { attachment, pod, .. } = request;
+        let attachment = &request.attachment;
         let moved = older.and_then(|older| movable(self.state, request, &slots, older));
         let mut passed = None;
         if let Some(older) = older {
@@ -111,9 +111,7 @@ impl Apply<'_> {
             }
             self.fence(&older.attachment, request.stamp);
         }
-        if planted::is(Bug::MovesByName) {
-            self.end_namesakes(attachment, pod, false);
-        }
+        planted!(MovesByName => self.end_namesakes(attachment, &request.pod, false));
         let mut has_returned = passed.as_ref().is_some_and(|older| older.has_returned);
         let mut addresses: Vec<_> =
             match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
@@ -226,7 +224,8 @@ pub(super) fn of_other_launcher<'a>(
     request: &Allocate,
     slots: &'a [Vec<Choice>],
 ) -> Option<Vec<Pick<'a>>> {
-    if !request.live_migration || planted::is(Bug::NeverShares) {
+    planted!(NeverShares => return None);
+    if !request.live_migration {
         return None;
     }
     let Allocate { attachment, pod, .. } = request;

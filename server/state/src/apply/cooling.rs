@@ -9,7 +9,7 @@ use crate::command::PoolSpec;
 use crate::identity::{is_of_vm, rank_by_name};
 use crate::number::{Family, Span, number};
 use crate::outcome::EventKind;
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Allocation, Assigned, Cooling, Rank};
 use crate::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
 use crate::version::Rule;
@@ -216,8 +216,8 @@ impl Apply<'_> {
         let cool_down_ms = side.map_or(0, |side| side.cidrs.cool_down_ms(family, number(address)));
         let may_pass =
             self.state.cluster.recovering.is_some() && self.state.keeps_guest_addresses();
-        let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name))
-            && !planted::is(Bug::WaitsBriefly);
+        let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name));
+        planted!(WaitsBriefly => let waits = false);
         if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::apply::Apply;
 use crate::outcome::Refusal;
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Fence, Node};
 use crate::types::{AttachmentKey, NodeKey, Stamp};
 use crate::version::Rule;
@@ -123,9 +123,7 @@ impl Apply<'_> {
     }
 
     fn leave_fence(&mut self, attachment: &AttachmentKey, stamp: Stamp, ended: Stamp) {
-        if planted::is(Bug::ForgetsFence) {
-            return;
-        }
+        planted!(ForgetsFence => return);
         let old = self.state.fences.get(attachment);
         let (old, before) = old.map(|old| (old.stamp, old.ended)).unwrap_or_default();
         let until = self.now().plus_ms(FENCE_LIFE_MS);

@@ -19,7 +19,7 @@ use crate::command::{Allocate, Claim, Claimed};
 use crate::identity::{Vm, is_of_vm, is_same_interface};
 use crate::outcome::EventKind;
 use crate::packed::Packed;
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Allocation, Assigned, Kept};
 use crate::recovery::is_same_address;
 use crate::state::State;
@@ -41,7 +41,8 @@ pub(super) struct Launchers {
 impl State {
     /// Whether launcher pods keep the addresses of the earlier ones.
     pub(super) fn keeps_guest_addresses(&self) -> bool {
-        self.follows(Rule::KeepsGuestAddresses) && !planted::is(Bug::DropsGuestAddress)
+        planted!(DropsGuestAddress => return false);
+        self.follows(Rule::KeepsGuestAddresses)
     }
 
     /// Empty for other pods than launcher pods, and below cluster version 3.
@@ -326,9 +327,9 @@ impl Apply<'_> {
     /// report has it as gone. It may have migrated while the cluster was lost, and then the ledger of
     /// the target lacks them.
     pub(super) fn rest_for_guest(&mut self, gone: &Claim) {
+        planted!(IgnoresGoneLaunchers => return);
         let Claim { attachment, pod, imported, .. } = gone.clone();
         if !imported
-            || planted::is(Bug::IgnoresGoneLaunchers)
             || !self.state.keeps_guest_addresses()
             || self.state.vm(&attachment, &pod).is_none()
         {

@@ -1,16 +1,15 @@
 //! Ends attachments: DEL, abort, garbage collection, takeover by a newer sandbox, an operator.
 
 use std::net::IpAddr;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::apply::Apply;
 use crate::command::{Claimed, Collect, Release};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
-use crate::planted::{self, Bug};
+use crate::planted;
 use crate::record::{Allocation, Assigned, Fence};
 use crate::recovery::is_same_address;
-use crate::types::{AddressKey, AttachmentKey, Pod, Revision, Stamp};
+use crate::types::{AddressKey, AttachmentKey, Revision, Stamp};
 use crate::version::Rule;
 use crate::write::Write;
 
@@ -120,9 +119,7 @@ impl Apply<'_> {
     /// they have another owner or pass to another launcher pod.
     pub(super) fn end(&mut self, allocation: &Allocation, kind: EventKind) -> Vec<IpAddr> {
         let allocation = self.disown(allocation, kind);
-        if planted::is(Bug::ReleasesShared) {
-            self.end_namesakes(&allocation.attachment, &allocation.pod, true);
-        }
+        planted!(ReleasesShared => self.end_namesakes(&allocation.attachment, &allocation.pod, true));
         self.rest_unowned(&allocation, None);
         allocation.own().map(|assigned| assigned.address.addr()).collect()
     }
@@ -140,31 +137,6 @@ impl Apply<'_> {
             if !has_owner && !has_passed {
                 self.cool_down(held, allocation);
             }
-        }
-    }
-
-    /// The fault of [`Bug::FreesBySilence`]: a lease that expires by the wall clock.
-    pub(super) fn free_the_silent(&mut self) {
-        const SILENCE_MS: u64 = 3_000;
-        let now = self.at.wall_ms;
-        let silent = |held: &Arc<Allocation>| held.made_wall_ms + SILENCE_MS < now;
-        let silent: Vec<_> =
-            self.state.allocations.range(Bound::Unbounded).filter(silent).collect();
-        for allocation in silent {
-            self.end(&allocation, EventKind::Released);
-        }
-    }
-
-    /// The fault of [`Bug::MovesByName`] and [`Bug::ReleasesShared`]: ends an allocation with the
-    /// identity of this pod, if that `is_vm` or is not.
-    pub(super) fn end_namesakes(&mut self, attachment: &AttachmentKey, pod: &Pod, is_vm: bool) {
-        let Some(identity) = self.state.returning_identity(attachment, pod) else { return };
-        let namesake = self.state.allocations.range(Bound::Unbounded).find(|other| {
-            self.state.returning_identity(&other.attachment, &other.pod).as_ref() == Some(&identity)
-                && self.state.is_same_vm(attachment, pod, other) == is_vm
-        });
-        if let Some(namesake) = namesake {
-            self.end(&namesake, EventKind::Released);
         }
     }
 
