@@ -15,53 +15,50 @@ pub mod limits;
 pub mod reason;
 pub mod space;
 
-/// Package `quorate.v1`.
-#[allow(
-    missing_docs,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::too_many_lines,
-    unreachable_pub,
-    unused_qualifications,
-    reason = "generated"
-)]
-pub mod v1 {
-    include!(concat!(env!("OUT_DIR"), "/quorate.v1.rs"));
+/// The module of a package of the `.proto` files.
+macro_rules! package {
+    ($module:ident = $package:literal) => {
+        #[doc = concat!("Package `", $package, "`.")]
+        #[allow(
+            missing_docs,
+            clippy::all,
+            clippy::allow_attributes_without_reason,
+            clippy::too_many_lines,
+            unreachable_pub,
+            unused_qualifications,
+            reason = "generated"
+        )]
+        pub mod $module {
+            include!(concat!(env!("OUT_DIR"), "/", $package, ".rs"));
+        }
+    };
 }
 
-/// Package `quorate.raft.v1`.
-#[allow(
-    missing_docs,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::too_many_lines,
-    unreachable_pub,
-    unused_qualifications,
-    reason = "generated"
-)]
+package!(v1 = "quorate.v1");
+
+/// The service between replicas.
 pub mod raft {
-    /// Version 1.
-    pub mod v1 {
-        include!(concat!(env!("OUT_DIR"), "/quorate.raft.v1.rs"));
-    }
+    package!(v1 = "quorate.raft.v1");
 }
 
-/// Package `quorate.storage.v1`.
-#[allow(
-    missing_docs,
-    clippy::all,
-    clippy::allow_attributes_without_reason,
-    clippy::too_many_lines,
-    unreachable_pub,
-    unused_qualifications,
-    reason = "generated"
-)]
+/// Data on a replica's disk.
 pub mod storage {
-    /// Version 1.
-    pub mod v1 {
-        include!(concat!(env!("OUT_DIR"), "/quorate.storage.v1.rs"));
-    }
+    package!(v1 = "quorate.storage.v1");
 }
+
+// The RPCs, for the other crates of this workspace. Their form may change with any release.
+//
+// `RAFT_RPCS` has the names of those between replicas. `public_rpcs!(callback)` calls a macro with
+// all services of `quorate.v1`, each in this form:
+//
+//     Ipam(IpamClient::new, ipam_server::Ipam) {
+//         Ping "quorate.v1.Ipam/Ping" ping(PingRequest) -> PingResponse { Read, "doc", caller }
+//     } streams {
+//         Tail "quorate.v1.Ipam/Tail" tail(TailRequest) -> Line as TailStream { Read, "doc" }
+//     }
+//
+// `Read` comes from the comment `// repeat: read`. `caller` is there if the request has that field.
+include!(concat!(env!("OUT_DIR"), "/rpcs.rs"));
 
 /// Descriptors of the public services, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

@@ -1,12 +1,17 @@
+use std::convert::Infallible;
+use std::future::{pending, ready};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::TryStreamExt;
 use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::raft_client::RaftClient;
-use quorate_proto::raft::v1::raft_server::{Raft, RaftServer};
+use tonic::body::Body;
+use tonic::server::Grpc;
 use tonic::{Code, Request, Response, Status, Streaming};
+use tonic_prost::ProstCodec;
+use tower::service_fn;
 
 use super::{Net, Quality};
 use crate::runtime::{RunLimits, run, world};
@@ -19,92 +24,32 @@ fn ms(ms: u64) -> Duration {
 #[derive(Clone, Default)]
 struct Echo(Arc<AtomicU64>);
 
-type Answers = std::pin::Pin<Box<dyn Stream<Item = Result<pb::AppendResponse, Status>> + Send>>;
-
-#[tonic::async_trait]
-impl Raft for Echo {
-    type AppendStream = Answers;
-
-    async fn append(
-        &self,
-        request: Request<Streaming<pb::AppendRequest>>,
-    ) -> Result<Response<Answers>, Status> {
-        let count = self.0.clone();
-        let answers = request.into_inner().map(move |message| {
-            message.map(|_message| {
-                count.fetch_add(1, Relaxed);
-                pb::AppendResponse::default()
-            })
-        });
-        Ok(Response::new(Box::pin(answers)))
-    }
-
-    async fn vote(
-        &self,
-        _: Request<pb::VoteRequest>,
-    ) -> Result<Response<pb::VoteResponse>, Status> {
-        self.0.fetch_add(1, Relaxed);
-        Ok(Response::new(pb::VoteResponse::default()))
-    }
-
-    async fn pre_vote(
-        &self,
-        _: Request<pb::VoteRequest>,
-    ) -> Result<Response<pb::VoteResponse>, Status> {
-        Err(Status::failed_precondition("no"))
-    }
-
-    async fn transfer_leader(
-        &self,
-        _: Request<pb::TransferLeaderRequest>,
-    ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
-        std::future::pending().await
-    }
-
-    async fn snapshot(
-        &self,
-        _: Request<Streaming<pb::SnapshotRequest>>,
-    ) -> Result<Response<pb::SnapshotResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn identify(
-        &self,
-        _: Request<pb::IdentifyRequest>,
-    ) -> Result<Response<pb::IdentifyResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn adopt(
-        &self,
-        _: Request<pb::AdoptRequest>,
-    ) -> Result<Response<pb::AdoptResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-    async fn consult(
-        &self,
-        _: Request<pb::ConsultRequest>,
-    ) -> Result<Response<pb::ConsultResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-    async fn join(
-        &self,
-        _: Request<pb::JoinRequest>,
-    ) -> Result<Response<pb::JoinResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-    async fn note(
-        &self,
-        _: Request<pb::NoteRequest>,
-    ) -> Result<Response<pb::NoteResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
-
-    async fn digests(
-        &self,
-        _: Request<pb::DigestsRequest>,
-    ) -> Result<Response<pb::DigestsResponse>, Status> {
-        Err(Status::unimplemented(""))
+impl Echo {
+    /// Answers `Append` and `Vote`, refuses `PreVote`, and never answers any other call.
+    async fn serve(self, request: http::Request<Body>) -> Result<http::Response<Body>, Infallible> {
+        let count = move || self.0.fetch_add(1, Relaxed);
+        Ok(match request.uri().path().trim_start_matches("/quorate.raft.v1.Raft/") {
+            "Append" => {
+                let append = service_fn(|request: Request<Streaming<pb::AppendRequest>>| {
+                    let count = count.clone();
+                    let answers = request.into_inner().map_ok(move |_message| {
+                        count();
+                        pb::AppendResponse::default()
+                    });
+                    ready(Ok(Response::new(answers)))
+                });
+                Grpc::new(ProstCodec::default()).streaming(append, request).await
+            }
+            "Vote" => {
+                let vote = service_fn(|_: Request<pb::VoteRequest>| {
+                    count();
+                    ready(Ok(Response::new(pb::VoteResponse::default())))
+                });
+                Grpc::new(ProstCodec::default()).unary(vote, request).await
+            }
+            "PreVote" => Status::failed_precondition("no").into_http(),
+            _ => pending().await,
+        })
     }
 }
 
@@ -112,7 +57,8 @@ impl Raft for Echo {
 async fn network(quality: Quality) -> (Net, Echo, RaftClient<super::Wire>) {
     let (net, echo) = (Net::new(), Echo::default());
     net.set_usual(quality);
-    let service = tonic::service::Routes::new(RaftServer::new(echo.clone())).prepare();
+    let served = echo.clone();
+    let service = service_fn(move |request| served.clone().serve(request));
     net.serve("b", 2, super::Service::new(service));
     let client = RaftClient::new(net.channel(1, "a", "b"));
     (net, echo, client)

@@ -16,7 +16,8 @@
 //! assert_eq!(server.arrived().len(), 0);
 //! ```
 //!
-//! [`refusal`] makes the errors of the real service, and a script that sleeps answers late.
+//! [`refusal`] makes the errors of the real service, and a script that sleeps answers late. The service `Backups` is not
+//! served, as in release 0.2.0.
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpListener};

@@ -82,7 +82,7 @@ impl Denials {
             message += &format!(". {} other refused calls have no entry", self.others);
         }
         let reason = Reason::PermissionDenied.as_str().to_owned();
-        let method = rpc.name().rsplit('/').next().unwrap_or_default().to_owned();
+        let method = rpc.method().to_owned();
         let operation = Some(v1::Operation { method, ..v1::Operation::default() });
         let result = v1::Operation { reason, message, ..v1::Operation::default() };
         let note = Command {

@@ -1,64 +1,52 @@
-//! The table of all RPCs that a replica serves, with the roles that may call them.
+//! All RPCs that a replica serves, as the `.proto` files list them, and the roles that may call them.
 
 use quorate_tls::Role;
 
+const HEALTH: &[&str] = &["grpc.health.v1.Health/Check", "grpc.health.v1.Health/Watch"];
+const REFLECTION: &[&str] = &[
+    "grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+    "grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+];
+
 macro_rules! rpcs {
-    ($($service:literal: $($rpc:ident $method:literal),+;)+) => {
+    ($($_service:ident $_paths:tt {
+        $($rpc:ident $name:literal $_method:ident $_request:tt -> $_response:ident $_details:tt)*
+    } streams {
+        $($s_rpc:ident $s_name:literal $_s_method:ident $_s_request:tt -> $_part:ident as $_stream:ident $_s_details:tt)*
+    })*) => {
         /// An RPC that this replica serves.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Rpc { $($(#[doc = $service] $rpc,)+)+ }
+        pub enum Rpc {
+            $($(#[doc = $name] $rpc,)* $(#[doc = $s_name] $s_rpc,)*)*
+            /// One of the service between replicas, by its name.
+            Raft(&'static str),
+            /// One of the health service.
+            Health(&'static str),
+            /// One of the reflection services.
+            Reflection(&'static str),
+        }
 
         impl Rpc {
             /// The RPC of an HTTP/2 path; `None` if it is not served.
             pub fn of_path(path: &str) -> Option<Rpc> {
-                match path.strip_prefix('/')?.split_once('/')? {
-                    $($(($service, $method) => Some(Rpc::$rpc),)+)+
-                    _ => None,
+                match path.strip_prefix('/')? {
+                    $($($name => Some(Rpc::$rpc),)* $($s_name => Some(Rpc::$s_rpc),)*)*
+                    name => Rpc::of_other_service(name),
                 }
             }
 
             /// Service and method, such as `quorate.v1.Ipam/Allocate`.
             pub const fn name(self) -> &'static str {
-                match self { $($(Rpc::$rpc => concat!($service, "/", $method),)+)+ }
+                match self {
+                    $($(Rpc::$rpc => $name,)* $(Rpc::$s_rpc => $s_name,)*)*
+                    Rpc::Raft(name) | Rpc::Health(name) | Rpc::Reflection(name) => name,
+                }
             }
         }
     };
 }
 
-rpcs! {
-    "quorate.v1.Ipam":
-        Allocate "Allocate", Release "Release", Abort "Abort", Collect "Collect",
-        ListAttachments "ListAttachments", GetAttachment "GetAttachment", Ping "Ping",
-        Report "Report", PublishStatus "PublishStatus", ConfirmImports "ConfirmImports";
-    "quorate.v1.Admin":
-        CreatePool "CreatePool", UpdatePool "UpdatePool", DeletePool "DeletePool",
-        GetPool "GetPool", ListPools "ListPools",
-        ListAddresses "ListAddresses", GetAddress "GetAddress",
-        CreateReservation "CreateReservation", DeleteReservation "DeleteReservation",
-        ListReservations "ListReservations",
-        ListNodes "ListNodes", ListAgents "ListAgents",
-        RetireNode "RetireNode", AcceptNode "AcceptNode",
-        GetStatus "GetStatus", InitCluster "InitCluster",
-        ListMembers "ListMembers", AddMember "AddMember", RemoveMember "RemoveMember",
-        ReplaceMember "ReplaceMember", PromoteMember "PromoteMember",
-        TransferLeadership "TransferLeader", Backup "Backup", ExcuseNode "ExcuseNode",
-        FinishRecovery "FinishRecovery", UpgradeCluster "UpgradeCluster",
-        ApplyPools "ApplyPools", ReleaseAddress "ReleaseAddress", MapPool "MapPool",
-        GetPoolTrend "GetPoolTrend", ListEvents "ListEvents", Explain "Explain", Watch "Watch",
-        SetHandover "SetHandover", ListHandovers "ListHandovers", Import "Import";
-    "quorate.v1.Backups":
-        RecordBackup "RecordBackup";
-    "quorate.raft.v1.Raft":
-        Append "Append", Vote "Vote", PreVote "PreVote", TransferLeader "TransferLeader",
-        Snapshot "Snapshot", Identify "Identify", Adopt "Adopt", Consult "Consult", Join "Join",
-        Digests "Digests", Note "Note";
-    "grpc.health.v1.Health":
-        HealthCheck "Check", HealthWatch "Watch";
-    "grpc.reflection.v1.ServerReflection":
-        Reflection "ServerReflectionInfo";
-    "grpc.reflection.v1alpha.ServerReflection":
-        ReflectionAlpha "ServerReflectionInfo";
-}
+quorate_proto::public_rpcs!(rpcs);
 
 impl Rpc {
     /// The roles that may call it, directly or through a replica that forwards the call. All others are refused.
@@ -92,8 +80,7 @@ impl Rpc {
             | Rpc::Explain
             | Rpc::ListHandovers
             | Rpc::Watch
-            | Rpc::Reflection
-            | Rpc::ReflectionAlpha => &[Viewer, Admin],
+            | Rpc::Reflection(_) => &[Viewer, Admin],
             Rpc::CreatePool
             | Rpc::UpdatePool
             | Rpc::DeletePool
@@ -110,78 +97,52 @@ impl Rpc {
             | Rpc::RemoveMember
             | Rpc::ReplaceMember
             | Rpc::PromoteMember
-            | Rpc::TransferLeadership
+            | Rpc::TransferLeader
             | Rpc::ExcuseNode
             | Rpc::FinishRecovery
             | Rpc::UpgradeCluster => &[Admin],
             Rpc::Backup | Rpc::RecordBackup => &[Admin, Role::Backup],
-            Rpc::Append
-            | Rpc::Vote
-            | Rpc::PreVote
-            | Rpc::TransferLeader
-            | Rpc::Snapshot
-            | Rpc::Identify
-            | Rpc::Adopt
-            | Rpc::Consult
-            | Rpc::Digests
-            | Rpc::Note
-            | Rpc::Join => &[Peer],
-            Rpc::HealthCheck | Rpc::HealthWatch => &[Node, Viewer, Admin, Peer],
+            Rpc::Raft(_) => &[Peer],
+            Rpc::Health(_) => &[Node, Viewer, Admin, Peer],
         }
+    }
+
+    /// The method without its service, such as `Allocate`.
+    pub fn method(self) -> &'static str {
+        self.name().rsplit('/').next().unwrap_or_default()
+    }
+
+    fn of_other_service(name: &str) -> Option<Rpc> {
+        let among = |names: &[&'static str]| names.iter().copied().find(|known| *known == name);
+        let raft = among(quorate_proto::RAFT_RPCS).map(Rpc::Raft);
+        raft.or_else(|| among(HEALTH).map(Rpc::Health))
+            .or_else(|| among(REFLECTION).map(Rpc::Reflection))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use prost::Message as _;
     use prost_types::FileDescriptorSet;
 
     use super::*;
 
-    /// The same table, written by hand a second time, so that no permission changes by accident. The letters are the
-    /// allowed roles: (n)ode, (v)iewer, (a)dmin, (p)eer, (b)ackup.
-    const EXPECTED: &str = "
-        na  quorate.v1.Ipam Allocate Release Abort Collect ListAttachments GetAttachment Report
-        na  quorate.v1.Ipam PublishStatus ConfirmImports
-        nap quorate.v1.Ipam Ping
-        va  quorate.v1.Admin GetPool ListPools ListAddresses GetAddress ListReservations ListNodes
-        va  quorate.v1.Admin GetStatus ListMembers ListAgents
-        va  quorate.v1.Admin MapPool GetPoolTrend ListEvents Explain Watch ListHandovers
-        a   quorate.v1.Admin CreatePool UpdatePool DeletePool CreateReservation DeleteReservation
-        a   quorate.v1.Admin RetireNode AcceptNode InitCluster ApplyPools ReleaseAddress
-        a   quorate.v1.Admin AddMember RemoveMember ReplaceMember PromoteMember TransferLeader
-        a   quorate.v1.Admin ExcuseNode FinishRecovery UpgradeCluster SetHandover Import
-        ab  quorate.v1.Admin Backup
-        ab  quorate.v1.Backups RecordBackup
-        p   quorate.raft.v1.Raft Append Vote PreVote TransferLeader Snapshot Identify Adopt
-        p   quorate.raft.v1.Raft Consult Join Digests Note
-        nvap grpc.health.v1.Health Check Watch
-        va  grpc.reflection.v1.ServerReflection ServerReflectionInfo
-        va  grpc.reflection.v1alpha.ServerReflection ServerReflectionInfo";
-
-    fn expected() -> BTreeMap<String, Vec<char>> {
-        let mut expected = BTreeMap::new();
-        for line in EXPECTED.lines().filter(|line| !line.is_empty()) {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let [letters, service, methods @ ..] = &words[..] else { panic!("{line}") };
-            for method in methods {
-                let mut letters: Vec<char> = letters.chars().collect();
-                letters.sort_unstable();
-                expected.insert(format!("/{service}/{method}"), letters);
-            }
-        }
-        expected
-    }
-
-    fn letter(role: Role) -> char {
-        match role {
-            Role::Peer => 'p',
-            Role::Node => 'n',
-            Role::Admin => 'a',
-            Role::Viewer => 'v',
-            Role::Backup => 'b',
+    /// The table above once more, as rules, so that no permission changes by accident.
+    fn expected(path: &str, method: &str) -> &'static [Role] {
+        use Role::{Admin, Backup, Node, Peer, Viewer};
+        let reads =
+            ["Get", "List", "Map", "Explain", "Watch"].iter().any(|verb| method.starts_with(verb));
+        match path.split(['.', '/']).nth_back(1).unwrap() {
+            "Ipam" if method == "Ping" => &[Node, Admin, Peer],
+            "Ipam" => &[Node, Admin],
+            "Admin" if method == "Backup" => &[Admin, Backup],
+            "Admin" if reads => &[Viewer, Admin],
+            "Admin" => &[Admin],
+            "Backups" => &[Admin, Backup],
+            "Raft" => &[Peer],
+            "Health" => &[Node, Viewer, Admin, Peer],
+            "ServerReflection" => &[Viewer, Admin],
+            other => panic!("there is no rule for the service {other}"),
         }
     }
 
@@ -209,18 +170,12 @@ mod tests {
 
     #[test]
     fn every_rpc_of_every_service_has_its_roles() {
-        let expected = expected();
         let served = served();
         assert!(served.len() > 30, "{served:?}");
         for path in &served {
             let rpc = Rpc::of_path(path).unwrap_or_else(|| panic!("{path} is not in the table"));
             assert_eq!(format!("/{}", rpc.name()), *path);
-            let mut letters: Vec<char> = rpc.roles().iter().map(|role| letter(*role)).collect();
-            letters.sort_unstable();
-            assert_eq!(expected.get(path), Some(&letters), "{path}");
-        }
-        for path in expected.keys() {
-            assert!(served.contains(path), "{path} is not served");
+            assert_eq!(rpc.roles(), expected(path, rpc.method()), "{path}");
         }
     }
 

@@ -11,7 +11,7 @@ pub enum Scope<'a> {
     Node(Option<&'a str>),
 }
 
-/// Implemented by all request messages that [`Edge::lead`](crate::api::Edge::lead) handles.
+/// Implemented by all requests of the public services.
 pub trait Scoped {
     /// The node that the request is about, or, if there are several, the first that is not `own`.
     fn scope(&self, own: &str) -> Scope<'_>;
@@ -33,12 +33,12 @@ macro_rules! scoped {
             }
         })+
     };
-    (any_node: $($request:ident)+) => {
+    (any_node: $($request:ident)*) => {
         $(impl Scoped for v1::$request {
             fn scope(&self, _own: &str) -> Scope<'_> {
                 Scope::Any
             }
-        })+
+        })*
     };
 }
 
@@ -47,18 +47,22 @@ scoped! { of_node, node: CollectRequest ListAttachmentsRequest PublishStatusRequ
 // Its attachments are refused as malformed unless they are of this node.
 scoped! { of_node, node: ConfirmImportsRequest }
 scoped! { any_node: PingRequest }
-// Nodes may not call these at all.
-scoped! { any_node:
-    CreatePoolRequest UpdatePoolRequest DeletePoolRequest GetPoolRequest ListPoolsRequest
-    ListAddressesRequest GetAddressRequest
-    CreateReservationRequest DeleteReservationRequest ListReservationsRequest
-    ListNodesRequest ListAgentsRequest RetireNodeRequest AcceptNodeRequest
-    ListMembersRequest AddMemberRequest RemoveMemberRequest ReplaceMemberRequest PromoteMemberRequest
-    TransferLeaderRequest
-    BackupRequest RecordBackupRequest ExcuseNodeRequest FinishRecoveryRequest UpgradeClusterRequest
-    ApplyPoolsRequest ReleaseAddressRequest MapPoolRequest GetPoolTrendRequest ListEventsRequest
-    ExplainRequest WatchRequest SetHandoverRequest ListHandoversRequest ImportRequest
+
+/// Nodes may call no other service than `Ipam`, so the requests of the others are about no node.
+macro_rules! not_for_nodes {
+    ($($service:ident $_paths:tt $rpcs:tt streams $streams:tt)*) => {
+        $(not_for_nodes!(@ $service $rpcs); not_for_nodes!(@ $service $streams);)*
+    };
+    (@ Ipam $_rpcs:tt) => {};
+    (@ $_service:ident {
+        $($_rpc:ident $_name:literal $_method:ident($request:ident) -> $_response:ident $(as $_stream:ident)?
+            { $($_details:tt)* })*
+    }) => {
+        scoped! { any_node: $($request)* }
+    };
 }
+
+quorate_proto::public_rpcs!(not_for_nodes);
 
 impl Scoped for v1::ReportRequest {
     /// The nodes of all claims count too, because the response says who holds the claimed addresses.

@@ -2,6 +2,9 @@ use quorate_proto::v1;
 
 use super::*;
 
+const APPEND: Rpc = Rpc::Raft("quorate.raft.v1.Raft/Append");
+const HEALTH_CHECK: Rpc = Rpc::Health("grpc.health.v1.Health/Check");
+
 fn identity(uri: &str) -> Identity {
     uri.parse().unwrap()
 }
@@ -26,7 +29,7 @@ fn judged(rpc: Rpc, connection: &str, set: &[(&'static str, &str)]) -> Result<St
 
 #[test]
 fn a_call_without_an_identity_is_refused() {
-    for rpc in [Rpc::Ping, Rpc::HealthCheck, Rpc::Append, Rpc::ListPools] {
+    for rpc in [Rpc::Ping, HEALTH_CHECK, APPEND, Rpc::ListPools] {
         assert_eq!(check_call(rpc, None, &HeaderMap::new()), Err(Denied::NoIdentity));
     }
 }
@@ -39,13 +42,13 @@ fn only_replicas_may_call_on_behalf_of_others() {
     assert_eq!(judged(Rpc::Allocate, peer, &vouched).unwrap(), node);
     // The role of the original caller counts, not that of the replica.
     assert!(matches!(judged(Rpc::CreatePool, peer, &vouched), Err(Denied::Role { .. })));
-    assert!(matches!(judged(Rpc::Append, peer, &vouched), Err(Denied::Role { .. })));
+    assert!(matches!(judged(APPEND, peer, &vouched), Err(Denied::Role { .. })));
     // The replica's own role may not allocate either.
     assert!(matches!(judged(Rpc::Allocate, peer, &[]), Err(Denied::Role { .. })));
     for other in [node, "quorate://node/*", "quorate://admin/root", "quorate://viewer/anna"] {
         for (header, value) in vouched {
             // An RPC that all of them may call.
-            let refused = judged(Rpc::HealthCheck, other, &[(header, value)]);
+            let refused = judged(HEALTH_CHECK, other, &[(header, value)]);
             assert_eq!(refused, Err(Denied::Header { caller: identity(other), header }));
         }
     }
