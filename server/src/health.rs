@@ -16,7 +16,9 @@ use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use crate::api::Edge;
+use crate::raft::membership::bootstrap::NOT_INITIALIZED;
 use crate::raft::phase::Phase;
+use crate::raft::replica::Leading;
 
 /// How long the readiness check may take. Probes usually wait for one second.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(800);
@@ -36,7 +38,15 @@ pub fn liveness(edge: &Edge) -> Result<(), String> {
 /// It makes a real call that needs a majority. The present role alone is not enough: a leader without followers does not
 /// notice at once that it has lost its majority, nor a follower that its leader is down.
 pub async fn readiness(edge: &Edge) -> Result<(), String> {
-    edge.readiness()?;
+    liveness(edge)?;
+    match edge.replica.phase() {
+        Phase::Joining(waits_for) => return Err(format!("joining: waiting for {waits_for}")),
+        Phase::Uninitialized => return Err(NOT_INITIALIZED.to_owned()),
+        _ if edge.replica.leading() == Leading::Unknown => {
+            return Err("no leader is known".to_owned());
+        }
+        _ => {}
+    }
     let mut ping = Request::new(PingRequest::default());
     ping.set_timeout(PROBE_TIMEOUT);
     edge.access.as_replica(&mut ping);

@@ -5,6 +5,7 @@
 //! - [`mod@tls`] and [`accept`]: certificates and TLS connections. `handshake_limits`, `admission` and `log_limit` protect
 //!   them from unauthenticated callers.
 //! - [`api`]: the gRPC services; [`codec`]: converts between protobuf and internal types.
+//! - [`nodes`]: what a replica remembers about its callers.
 //! - [`raft`]: how a request becomes a committed log entry.
 //! - [`storage`]: log, state and checkpoints on the disk.
 //! - [`types`] and [`runtime`]: what all of these share.
@@ -20,6 +21,7 @@ pub mod health;
 pub mod http;
 mod log_limit;
 pub mod metrics;
+pub mod nodes;
 pub mod program;
 pub mod raft;
 pub mod recover;

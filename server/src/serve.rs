@@ -22,8 +22,8 @@ use tower::util::MapResponseLayer;
 
 use crate::accept::{Connection, Handshakes, TlsIncoming};
 use crate::api::access::Access;
-use crate::api::raft::PeerService;
-use crate::api::{Edge, status};
+use crate::api::peer::PeerService;
+use crate::api::{Edge, record_denials, status};
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
@@ -124,7 +124,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let (draining, drained) = watch::channel(false);
     // The servers have tasks of their own, so that they still handle votes while this one hands over.
     let mut servers = JoinSet::new();
-    servers.spawn(edge.clone().record_denials().map(Ok));
+    servers.spawn(record_denials(replica.clone(), edge.access.clone()).map(Ok));
     servers.spawn(serve_grpc(grpc, secured, edge, calls.clone(), until(drained.clone())));
     servers.spawn(serve_http(web, web_secured, http, until(drained)));
     raft::spawn_tasks(&replica, settings.snapshot_after_bytes);

@@ -16,23 +16,17 @@ use quorate_proto::reason::{Effect, Reason};
 use quorate_proto::storage::v1::{Command, command};
 use quorate_proto::v1;
 use tokio::sync::oneshot;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 use tonic_types::StatusExt as _;
 
-use super::access::{self, Access, scope::Scoped};
-use super::route::{Call, Edge};
+use super::access::Access;
 use super::status;
 use crate::codec::{Malformed, change};
 use crate::raft::batcher::ProposeError;
 use crate::raft::replica::{Leading, Replica};
-use crate::raft::transport::peers::{Purpose, Wire};
+use crate::raft::transport::peers::Purpose;
 use crate::runtime::Runtime;
 use crate::types::Moment;
-
-mod describe;
-
-pub(super) use describe::Described;
-pub(crate) use describe::changed_settings;
 
 /// Most time for writing a note. It covers an election.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -79,67 +73,44 @@ pub(super) fn on_behalf_of<F: Future>(
     CURRENT.scope(Record::new(actor, None), Box::pin(handler))
 }
 
-impl<RT: Runtime> Edge<RT> {
-    /// Like [`Edge::lead`], for a call that is recorded.
-    pub(super) async fn change<Q: Scoped + Described, A, L, R>(
-        &self,
-        request: Request<Q>,
-        local: impl FnOnce(Q, Call<RT>) -> L,
-        remote: impl FnOnce(Wire, Request<Q>) -> R,
-    ) -> Result<Response<A>, Status>
-    where
-        L: Future<Output = Result<A, Status>>,
-        R: Future<Output = Result<Response<A>, Status>>,
-    {
-        let actor = access::actor(&request);
-        let recorded = |message: Q, call| {
-            self.recorded(actor, message.describe(), call, Box::pin(local(message, call)))
-        };
-        self.lead(request, recorded, remote).await
-    }
-
-    /// Runs a handler on this replica, and records its call.
-    pub(super) async fn recorded<A>(
-        &self,
-        actor: v1::Actor,
-        description: v1::Event,
-        call: Call<RT>,
-        handler: impl Future<Output = Result<A, Status>>,
-    ) -> Result<A, Status> {
-        let record = Record::new(actor, Some(description));
-        let (ended, result) = oneshot::channel();
-        // A task of its own, because this one is dropped if the caller goes away.
-        let recording = RT::spawn(finish(self.replica.clone(), Arc::clone(&record), result));
-        let answer = CURRENT.scope(record, handler).await;
-        drop(ended.send(answer.as_ref().err().map(failure).unwrap_or_default()));
-        drop(RT::timeout_at(call.deadline.min(Moment::<RT>::now() + NOTE_WAIT), recording).await);
-        answer
-    }
+/// Runs a handler on this replica, and records its call.
+pub(super) async fn record<RT: Runtime, A>(
+    replica: &Replica<RT>,
+    actor: v1::Actor,
+    description: v1::Event,
+    deadline: Moment<RT>,
+    handler: impl Future<Output = Result<A, Status>>,
+) -> Result<A, Status> {
+    let record = Record::new(actor, Some(description));
+    let (ended, result) = oneshot::channel();
+    // A task of its own, because this one is dropped if the caller goes away.
+    let recording = RT::spawn(finish(replica.clone(), Arc::clone(&record), result));
+    let answer = CURRENT.scope(record, handler).await;
+    drop(ended.send(answer.as_ref().err().map(failure).unwrap_or_default()));
+    drop(RT::timeout_at(deadline.min(Moment::<RT>::now() + NOTE_WAIT), recording).await);
+    answer
 }
 
-impl Edge {
-    /// Writes notes of the calls that certificates did not allow. Never ends.
-    pub async fn record_denials(self) {
-        let Access::Roles(roles) = &self.access else { return std::future::pending().await };
-        loop {
-            tokio::time::sleep(DENIALS_EVERY).await;
-            let next = || roles.denials.lock().due(Instant::now());
-            while let Some(due) = next() {
-                let sent =
-                    send(&self.replica, &due.note, Moment::<TokioRuntime>::now() + NOTE_TIMEOUT);
-                // Without a leader, or below cluster version 2, it waits for the next turn.
-                if sent.await.is_err_and(|error| is_retried(&failure(&error))) {
-                    break;
-                }
-                roles.denials.lock().written(&due, Instant::now());
-                if let Command {
-                    command: Some(command::Command::Note(result)),
-                    actor: Some(actor),
-                    call: Some(call),
-                } = &due.note
-                {
-                    log(actor, call, result);
-                }
+/// Writes notes of the calls that certificates did not allow. Never ends.
+pub async fn record_denials(replica: Replica, access: Access) {
+    let Access::Roles(roles) = &access else { return std::future::pending().await };
+    loop {
+        tokio::time::sleep(DENIALS_EVERY).await;
+        let next = || roles.denials.lock().due(Instant::now());
+        while let Some(due) = next() {
+            let sent = send(&replica, &due.note, Moment::<TokioRuntime>::now() + NOTE_TIMEOUT);
+            // Without a leader, or below cluster version 2, it waits for the next turn.
+            if sent.await.is_err_and(|error| is_retried(&failure(&error))) {
+                break;
+            }
+            roles.denials.lock().written(&due, Instant::now());
+            if let Command {
+                command: Some(command::Command::Note(result)),
+                actor: Some(actor),
+                call: Some(call),
+            } = &due.note
+            {
+                log(actor, call, result);
             }
         }
     }
@@ -238,7 +209,7 @@ pub(super) async fn propose_note<RT: Runtime>(
     let Ok(note @ Command { command: Some(command::Command::Note(_)), .. }) =
         Command::decode(encoded)
     else {
-        return Err(status::malformed(&Malformed::new("command", "", "is not a note")));
+        return Err(Malformed::new("command", "", "is not a note").into());
     };
     // A new leader may not have applied the upgrade yet.
     if !replica.machine.read(change::records_all) {

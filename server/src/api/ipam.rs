@@ -2,204 +2,130 @@
 
 use std::time::Duration;
 
-use quorate_proto::storage::v1::BeginRecovery;
 use quorate_proto::storage::v1::command::Command;
-use quorate_proto::v1::ipam_client::IpamClient;
-use quorate_proto::v1::{self, ipam_server::Ipam};
+use quorate_proto::storage::v1::{AgentChecked, BeginRecovery};
+use quorate_proto::v1;
 use quorate_state::command::NodeReport;
-use quorate_state::types::{AttachmentKey, NodeKey};
-use quorate_state::{Done, Refusal, Rule};
-use tonic::{Request, Response, Status};
+use quorate_state::types::NodeKey;
+use quorate_state::{Done, Refusal};
+use tonic::{Request, Status};
 
 use super::access::FORWARDED_BY;
-use super::route::{Call, Edge};
-use super::{pages, status};
-use crate::codec::{command, handover, parse, view};
+use super::edge::{Call, Edge};
+use super::route::{self, Answer, Handler, Reply, Route};
+use super::status;
+use crate::codec::{command, handover, pages, parse, view};
+use crate::nodes::agents::valid_check;
 use crate::raft::membership::bootstrap::random_id;
 use crate::raft::replica::Leading;
 use crate::runtime::Runtime;
 
-type Answer<T> = Result<Response<T>, Status>;
+impl Handler for v1::AllocateRequest {
+    fn route(&self) -> Route {
+        Route::Leader
+    }
 
-/// Makes the same call on the leader.
-macro_rules! to_leader {
-    ($method:ident) => {
-        |channel, request| async move { IpamClient::new(channel).$method(request).await }
-    };
-}
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+        let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
+        let done = outcome.map_err(|refusal| not_allocated(edge, &self, &refusal))?;
+        let Done::Allocated { allocation, fresh } = done else {
+            return Err(status::unexpected(&done));
+        };
+        let allocation = Some(view::allocation(&allocation));
+        Ok(v1::AllocateResponse { header, allocation, fresh })
+    }
 
-#[tonic::async_trait]
-impl<RT: Runtime> Ipam for Edge<RT> {
-    async fn allocate(
-        &self,
-        request: Request<v1::AllocateRequest>,
-    ) -> Answer<v1::AllocateResponse> {
-        let local = |message, call| self.do_allocate(message, call);
+    async fn receive<RT: Runtime>(edge: &Edge<RT>, request: Request<Self>) -> Reply<Self> {
         let v1::AllocateRequest { space, slots, .. } = request.get_ref();
         // A forwarded call is counted by the replica that the caller reached.
         let asked = (!request.metadata().contains_key(FORWARDED_BY))
             .then(|| (space.clone(), slots.clone()));
-        let answer = self.lead(request, local, to_leader!(allocate)).await;
-        if let (Err(error), Some((space, slots))) = (&answer, asked) {
-            self.count_failure(&space, &slots, error);
+        let reply = route::serve(edge, request).await;
+        if let (Err(error), Some((space, slots))) = (&reply, asked) {
+            edge.failures.note(&edge.replica.machine, &space, &slots, error, RT::wall_ms());
         }
-        answer
-    }
-
-    async fn release(&self, request: Request<v1::ReleaseRequest>) -> Answer<v1::ReleaseResponse> {
-        let local = |message, call| self.do_release(message, call);
-        self.lead(request, local, to_leader!(release)).await
-    }
-
-    async fn abort(&self, request: Request<v1::AbortRequest>) -> Answer<v1::AbortResponse> {
-        let local = |message, call| self.do_abort(message, call);
-        self.lead(request, local, to_leader!(abort)).await
-    }
-
-    async fn collect(&self, request: Request<v1::CollectRequest>) -> Answer<v1::CollectResponse> {
-        let local = |message, call| self.do_collect(message, call);
-        self.lead(request, local, to_leader!(collect)).await
-    }
-
-    async fn list_attachments(
-        &self,
-        request: Request<v1::ListAttachmentsRequest>,
-    ) -> Answer<v1::ListAttachmentsResponse> {
-        let local = |message, call| self.do_list_attachments(message, call);
-        self.lead(request, local, to_leader!(list_attachments)).await
-    }
-
-    async fn get_attachment(
-        &self,
-        request: Request<v1::GetAttachmentRequest>,
-    ) -> Answer<v1::GetAttachmentResponse> {
-        let local = |message, call| self.do_get_attachment(message, call);
-        self.lead(request, local, to_leader!(get_attachment)).await
-    }
-
-    async fn ping(&self, request: Request<v1::PingRequest>) -> Answer<v1::PingResponse> {
-        let local = |message, call| self.do_ping(message, call);
-        self.lead(request, local, to_leader!(ping)).await
-    }
-
-    async fn report(&self, request: Request<v1::ReportRequest>) -> Answer<v1::ReportResponse> {
-        let local = |message, call| self.do_report(message, call);
-        self.lead(request, local, to_leader!(report)).await
-    }
-
-    async fn confirm_imports(
-        &self,
-        request: Request<v1::ConfirmImportsRequest>,
-    ) -> Answer<v1::ConfirmImportsResponse> {
-        let local = |message, call| self.write_confirmations(message, call);
-        self.lead(request, local, to_leader!(confirm_imports)).await
-    }
-
-    async fn publish_status(
-        &self,
-        request: Request<v1::PublishStatusRequest>,
-    ) -> Answer<v1::PublishStatusResponse> {
-        let local = |message, call| self.keep_status(message, call);
-        self.lead(request, local, to_leader!(publish_status)).await
+        reply
     }
 }
 
-impl<RT: Runtime> Edge<RT> {
-    async fn do_allocate(
-        &self,
-        request: v1::AllocateRequest,
-        call: Call<RT>,
-    ) -> Result<v1::AllocateResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &node_of(&request.attachment))?;
-        let (revision, outcome) = self.decide(Command::Allocate(request.clone()), call).await?;
-        let done = outcome.map_err(|refusal| self.not_allocated(&request, &refusal))?;
-        let Done::Allocated { allocation, fresh } = done else { return Err(unexpected(&done)) };
-        let allocation = Some(view::allocation(&allocation));
-        Ok(v1::AllocateResponse { header: self.header(revision), allocation, fresh })
+/// The error for an ADD. For a full pool it says what fills the pool.
+pub(super) fn not_allocated<RT: Runtime>(
+    edge: &Edge<RT>,
+    request: &v1::AllocateRequest,
+    refusal: &Refusal,
+) -> Status {
+    let Refusal::PoolExhausted { slot, .. } = refusal else { return status::refusal(refusal) };
+    let Ok(request) = command::allocate(request) else { return status::refusal(refusal) };
+    let now_ms = RT::wall_ms();
+    let leads = matches!(edge.replica.leading(), Leading::Here);
+    let led = if leads { edge.replica.tenure().elapsed } else { Duration::ZERO };
+    let is_silent = |node: &NodeKey| edge.contacts.of(node).is_silent(now_ms, led);
+    let shortage = edge.replica.machine.read(|state| state.shortage(&request, *slot, is_silent));
+    match shortage {
+        Some(shortage) => status::exhausted(refusal, &shortage),
+        None => status::refusal(refusal),
+    }
+}
+
+impl Handler for v1::ReleaseRequest {
+    fn route(&self) -> Route {
+        Route::Leader
     }
 
-    /// The error for an ADD. For a full pool it says what fills the pool.
-    pub(super) fn not_allocated(&self, request: &v1::AllocateRequest, refusal: &Refusal) -> Status {
-        let Refusal::PoolExhausted { slot, .. } = refusal else { return status::refusal(refusal) };
-        let Ok(request) = command::allocate(request) else { return status::refusal(refusal) };
-        let now_ms = RT::wall_ms();
-        let leads = matches!(self.replica.leading(), Leading::Here);
-        let led = if leads { self.replica.tenure().elapsed } else { Duration::ZERO };
-        let is_silent = |node: &NodeKey| self.contacts.of(node).is_silent(now_ms, led);
-        let shortage =
-            self.replica.machine.read(|state| state.shortage(&request, *slot, is_silent));
-        match shortage {
-            Some(shortage) => status::exhausted(refusal, &shortage),
-            None => status::refusal(refusal),
-        }
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+        let (header, done) = edge.write(Command::Release(self), call).await?;
+        Ok(v1::ReleaseResponse { header, released: released(done)? })
+    }
+}
+
+impl Handler for v1::AbortRequest {
+    fn route(&self) -> Route {
+        Route::Leader
     }
 
-    async fn do_release(
-        &self,
-        request: v1::ReleaseRequest,
-        call: Call<RT>,
-    ) -> Result<v1::ReleaseResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &node_of(&request.attachment))?;
-        let (revision, done) = self.write(Command::Release(request), call).await?;
-        let released = released(done)?;
-        Ok(v1::ReleaseResponse { header: self.header(revision), released })
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+        let (header, done) = edge.write(Command::Abort(self), call).await?;
+        Ok(v1::AbortResponse { header, released: released(done)? })
+    }
+}
+
+impl Handler for v1::CollectRequest {
+    fn route(&self) -> Route {
+        Route::Leader
     }
 
-    async fn do_abort(
-        &self,
-        request: v1::AbortRequest,
-        call: Call<RT>,
-    ) -> Result<v1::AbortResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &node_of(&request.attachment))?;
-        let (revision, done) = self.write(Command::Abort(request), call).await?;
-        let released = released(done)?;
-        Ok(v1::AbortResponse { header: self.header(revision), released })
-    }
-
-    async fn do_collect(
-        &self,
-        request: v1::CollectRequest,
-        call: Call<RT>,
-    ) -> Result<v1::CollectResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &request.node)?;
-        let (revision, done) = self.write(Command::Collect(request), call).await?;
-        let Done::Collected(released) = done else { return Err(unexpected(&done)) };
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &self.node)?;
+        let (header, done) = edge.write(Command::Collect(self), call).await?;
+        let Done::Collected(released) = done else { return Err(status::unexpected(&done)) };
         let released = released.iter().map(view::attachment).collect();
-        Ok(v1::CollectResponse { header: self.header(revision), released })
+        Ok(v1::CollectResponse { header, released })
+    }
+}
+
+impl Handler for v1::ListAttachmentsRequest {
+    fn route(&self) -> Route {
+        Route::Leader
     }
 
-    async fn do_list_attachments(
-        &self,
-        request: v1::ListAttachmentsRequest,
-        call: Call<RT>,
-    ) -> Result<v1::ListAttachmentsResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &request.node)?;
-        let node = parse::node("node", &request.node).map_err(|e| status::malformed(&e))?;
-        let after =
-            pages::split::<3>(&request.page_token)?.map(|[container_id, ifname, network]| {
-                AttachmentKey {
-                    node: node.clone(),
-                    container_id: container_id.to_owned(),
-                    ifname: ifname.to_owned(),
-                    network: network.to_owned(),
-                }
-            });
-        let foreign =
-            handover::foreign_addresses(&request.foreign).map_err(|e| status::malformed(&e))?;
-        self.linearize(call).await?;
-        let size = pages::size(request.page_size);
-        let (header, ((page, next_page_token), rest)) = self.read(|state| {
-            let found = state.allocations_of_node(&node, after.as_ref()).filter(|allocation| {
-                request.network.is_empty() || allocation.attachment.network == request.network
-            });
-            let page = pages::cut(found, size, |allocation| {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &self.node)?;
+        let node = parse::node("node", &self.node)?;
+        let after = pages::attachment(&node, &self.page_token)?;
+        let foreign = handover::foreign_addresses(&self.foreign)?;
+        edge.linearize(call).await?;
+        let (header, ((page, next_page_token), rest)) = edge.read(|state| {
+            let found = state.allocations_in_network(&node, &self.network, after.as_ref());
+            let page = pages::cut(found, pages::size(self.page_size), |allocation| {
                 let key = &allocation.attachment;
                 pages::join(&[&key.container_id, &key.ifname, &key.network])
             });
-            let open = state.handovers().filter(|one| !one.spec.returned);
             let service = foreign.iter().map(|one| handover::service(state.service(one)));
             let rest = v1::ListAttachmentsResponse {
-                handovers: open.map(|one| handover::brief(one)).collect(),
+                handovers: state.open_handovers().map(|one| handover::brief(one)).collect(),
                 service: service.collect(),
                 recovering: state.cluster().recovering.is_some(),
                 ..v1::ListAttachmentsResponse::default()
@@ -209,92 +135,146 @@ impl<RT: Runtime> Edge<RT> {
         let allocations = page.iter().map(|allocation| view::allocation(allocation)).collect();
         Ok(v1::ListAttachmentsResponse { header, allocations, next_page_token, ..rest })
     }
+}
 
-    async fn do_get_attachment(
-        &self,
-        request: v1::GetAttachmentRequest,
-        call: Call<RT>,
-    ) -> Result<v1::GetAttachmentResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &node_of(&request.attachment))?;
-        let key = parse::attachment("attachment", &request.attachment)
-            .map_err(|e| status::malformed(&e))?;
-        self.linearize(call).await?;
-        let (header, found) = self.read(|state| state.allocation(&key));
+impl Handler for v1::GetAttachmentRequest {
+    fn route(&self) -> Route {
+        Route::Leader
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+        let key = parse::attachment("attachment", &self.attachment)?;
+        edge.linearize(call).await?;
+        let (header, found) = edge.read(|state| state.allocation(&key));
         let allocation = found.map(|allocation| view::allocation(&allocation));
         Ok(v1::GetAttachmentResponse { header, allocation })
     }
+}
 
-    async fn do_ping(
-        &self,
-        request: v1::PingRequest,
-        call: Call<RT>,
-    ) -> Result<v1::PingResponse, Status> {
-        self.check_caller(request.caller.as_ref(), &None)?;
-        let space = parse::space("space", &request.space).map_err(|e| status::malformed(&e))?;
-        let slots = command::slots(&request.slots).map_err(|e| status::malformed(&e))?;
-        self.linearize(call).await?;
-        let now = self.replica.cluster_time();
-        let (header, full) = self.read(|state| state.full(&space, &slots, now));
-        Ok(v1::PingResponse { header, full: full.into_iter().map(view::full_slot).collect() })
+impl Handler for v1::PingRequest {
+    fn route(&self) -> Route {
+        Route::Leader
     }
 
-    /// Compares what a node holds with the state. During a recovery, the state also takes over the node's claims.
-    ///
-    /// The caller's incarnation is not checked: a node reports in order to pin a new one.
-    async fn do_report(
-        &self,
-        request: v1::ReportRequest,
-        call: Call<RT>,
-    ) -> Result<v1::ReportResponse, Status> {
-        let report = command::report(&request).map_err(|e| status::malformed(&e))?;
-        self.contacts.note(&request.node, request.caller.as_ref(), RT::wall_ms());
-        self.linearize(call).await?;
-        self.check_for_lost_allocations(&request, &report, call).await?;
-        let known = self.replica.machine.read(|state| state.cluster().clone());
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &None)?;
+        let space = parse::space("space", &self.space)?;
+        let slots = command::slots(&self.slots)?;
+        edge.linearize(call).await?;
+        let now = edge.replica.cluster_time();
+        let (header, full) = edge.read(|state| state.full(&space, &slots, now));
+        Ok(v1::PingResponse { header, full: full.into_iter().map(view::full_slot).collect() })
+    }
+}
+
+impl Handler for v1::ConfirmImportsRequest {
+    fn route(&self) -> Route {
+        Route::Leader
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        check_caller(edge, &self.caller, &self.node)?;
+        let (header, done) = edge.write(Command::ConfirmImports(self), call).await?;
+        let Done::Confirmed(written) = done else { return Err(status::unexpected(&done)) };
+        let allocations = written.iter().map(view::allocation).collect();
+        Ok(v1::ConfirmImportsResponse { header, allocations })
+    }
+}
+
+impl Handler for v1::PublishStatusRequest {
+    fn route(&self) -> Route {
+        Route::Leader
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let node = parse::node("node", &self.node)?;
+        let mut sent = self.status.unwrap_or_default();
+        let (header, news) = edge.read(|state| {
+            let checked = valid_check(state, &sent);
+            sent.handovers_checked = checked.map(view::revision);
+            Some(checked.unwrap_or_default()).filter(|checked| state.lacks_check(&node, *checked))
+        });
+        if let Some(checked) = news {
+            let checked = AgentChecked { node: self.node, revision: Some(view::revision(checked)) };
+            edge.write(Command::AgentChecked(checked), call).await?;
+        }
+        // Afterwards, so that a node which an operator sees here is also in the state.
+        edge.agents.keep(node, sent, edge.replica.tenure());
+        Ok(v1::PublishStatusResponse { header })
+    }
+}
+
+/// Compares what a node holds with the state. During a recovery, the state also adopts the node's claims.
+///
+/// The caller's incarnation is not checked: a node reports in order to pin a new one.
+impl Handler for v1::ReportRequest {
+    fn route(&self) -> Route {
+        Route::Leader
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let report = command::report(&self)?;
+        edge.contacts.note(&self.node, self.caller.as_ref(), RT::wall_ms());
+        edge.linearize(call).await?;
+        check_for_lost_allocations(edge, &self, &report, call).await?;
+        let (known, wants_foreign) =
+            edge.replica.machine.read(|state| (state.cluster().clone(), state.wants_foreign()));
         let mut waits = false;
         if known.recovering.is_some() {
-            let (_revision, done) = self.write(Command::Report(request), call).await?;
+            let (_header, done) = edge.write(Command::Report(self), call).await?;
             waits = done == Done::Reported { waits: true };
         }
-        let (header, differences) = self.read(|state| {
+        let (header, differences) = edge.read(|state| {
             let differences = state.differences(&report.claims);
             differences.iter().map(|one| view::difference(state, one)).collect()
         });
         // If the incarnation has changed meanwhile, the node must report again.
         waits |= header.as_ref().is_some_and(|header| header.incarnation != known.incarnation);
-        let wants_foreign =
-            known.recovering.is_some() && known.version >= Rule::WatchesForeign.since();
         Ok(v1::ReportResponse { header, differences, waits, wants_foreign })
     }
+}
 
-    /// Starts a recovery if the state has lost an allocation that this cluster had committed.
-    ///
-    /// A node reports only allocations that the cluster confirmed. If the state knows neither such an allocation nor its
-    /// end, the disks of a majority were restored from old copies, and the cluster could assign addresses that are in use.
-    async fn check_for_lost_allocations(
-        &self,
-        request: &v1::ReportRequest,
-        report: &NodeReport,
-        call: Call<RT>,
-    ) -> Result<(), Status> {
-        let (incarnation, lost) = self.replica.machine.read(|state| {
-            let cluster = state.cluster();
-            let mut claims = request.claims.iter().zip(&report.claims);
-            let lost = claims.find(|(sent, claim)| {
-                sent.incarnation == cluster.incarnation && state.has_forgotten(claim)
-            });
-            (cluster.incarnation.clone(), lost.map(|(_, claim)| claim.attachment.clone()))
-        });
-        let Some(attachment) = lost else { return Ok(()) };
-        tracing::error!(
-            %attachment,
-            "this cluster has lost allocations it had committed (its disks were probably restored from old copies). No \
-             new addresses will be assigned until every node has reported the ones it holds; see `quoratectl recovery \
-             status`"
-        );
-        let begin = BeginRecovery { of: incarnation, incarnation: random_id::<RT>() };
-        self.write(Command::BeginRecovery(begin), call).await.map(drop)
+/// Starts a recovery if the state has lost an allocation that this cluster had committed.
+///
+/// A node reports only allocations that the cluster confirmed. If the state knows neither such an allocation nor its
+/// end, the disks of a majority were restored from old copies, and the cluster could assign addresses that are in use.
+async fn check_for_lost_allocations<RT: Runtime>(
+    edge: &Edge<RT>,
+    request: &v1::ReportRequest,
+    report: &NodeReport,
+    call: Call<RT>,
+) -> Result<(), Status> {
+    let incarnations = request.claims.iter().map(|sent| sent.incarnation.as_str());
+    let (incarnation, lost) = edge.replica.machine.read(|state| {
+        let lost = state.first_forgotten(incarnations.zip(&report.claims));
+        (state.cluster().incarnation.clone(), lost)
+    });
+    let Some(lost) = lost else { return Ok(()) };
+    tracing::error!(
+        attachment = %lost.attachment,
+        "this cluster has lost allocations it had committed (its disks were probably restored from old copies). No \
+         new addresses will be assigned until every node has reported the ones it holds; see `quoratectl recovery \
+         status`"
+    );
+    let begin = BeginRecovery { of: incarnation, incarnation: random_id::<RT>() };
+    edge.write(Command::BeginRecovery(begin), call).await.map(drop)
+}
+
+/// Records the call of a node, and refuses a caller that has pinned another incarnation
+/// (docs/develop/agent.md#reports).
+fn check_caller<RT: Runtime>(
+    edge: &Edge<RT>,
+    caller: &Option<v1::Caller>,
+    node: &Option<v1::Node>,
+) -> Result<(), Status> {
+    edge.contacts.note(node, caller.as_ref(), RT::wall_ms());
+    let given = caller.as_ref().map(|caller| caller.incarnation.as_str()).unwrap_or_default();
+    let own = edge.replica.machine.read(|state| state.cluster().incarnation.clone());
+    if given.is_empty() || own.is_empty() || given == own {
+        return Ok(());
     }
+    Err(status::wrong_incarnation(own, given.chars().take(100).collect()))
 }
 
 /// The node of an attachment, if the request names one.
@@ -302,18 +282,10 @@ fn node_of(attachment: &Option<v1::Attachment>) -> Option<v1::Node> {
     attachment.as_ref()?.node.clone()
 }
 
-fn released(done: Done) -> Result<Vec<String>, Status> {
+/// The addresses that a command has released.
+pub(super) fn released(done: Done) -> Result<Vec<String>, Status> {
     match done {
         Done::Released(addresses) => Ok(addresses.iter().map(ToString::to_string).collect()),
-        other => Err(unexpected(&other)),
+        other => Err(status::unexpected(&other)),
     }
-}
-
-/// The error if the state machine returned the wrong type of outcome for a command: a bug, not a bad request.
-pub(super) fn unexpected(done: &Done) -> Status {
-    tracing::error!(
-        ?done,
-        "the state machine returned the wrong type of outcome; please report this bug"
-    );
-    status::internal("the state machine returned the wrong type of outcome")
 }

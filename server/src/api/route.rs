@@ -1,39 +1,29 @@
-//! Passes calls to the leader, within the caller's deadline.
+//! Brings each call of the public services to its [`Handler`], within the caller's deadline.
 //!
 //! A follower forwards a call that needs the leader, at most one hop. The response header names the leader, so that the
 //! caller can go there directly next time.
 
 use std::error::Error;
-use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
+use futures::stream::{BoxStream, StreamExt as _};
 use openraft::Instant as _;
-use openraft_rt_tokio::TokioRuntime;
 use quorate_proto::reason::Reason;
-use quorate_proto::storage::v1::{Command, command};
 use quorate_proto::v1;
 use quorate_state::planted;
-use quorate_state::record::Cluster;
-use quorate_state::types::Revision;
-use quorate_state::{Done, Outcome, State};
 use quorate_tls::Role;
-use tokio::sync::Semaphore;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Response, Status};
 use tonic_types::StatusExt;
 
+use super::access::rpc::Rpc;
 use super::access::scope::Scoped;
-use super::access::{self, Access, CALLER, CALLER_ADDRESS, Caller, FORWARDED_BY};
-use super::agents::Agents;
-use super::contacts::Contacts;
-use super::failures::Failures;
-use super::watch::MAX_WATCHES;
+use super::access::{self, CALLER, CALLER_ADDRESS, Caller, FORWARDED_BY};
+use super::edge::{Call, Edge, not_initialized};
 use super::{audit, status};
-use crate::codec;
-use crate::raft::membership::bootstrap;
+use crate::codec::describe::Description;
 use crate::raft::phase::Phase;
-use crate::raft::replica::{Leading, ReadError, Replica};
+use crate::raft::replica::Leading;
 use crate::raft::transport::peers::{Purpose, Wire};
 use crate::runtime::Runtime;
 use crate::types::{Member, Moment};
@@ -42,280 +32,144 @@ use crate::types::{Member, Moment};
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest timeout of a call.
 const MAX_TIMEOUT: Duration = Duration::from_secs(120);
+/// The timeout of a call that needs no leader. It is the most time for initializing a cluster.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Request headers that are forwarded to the leader.
 const FORWARDED_HEADERS: [&str; 3] = ["traceparent", "tracestate", "baggage"];
 
-/// Most reads that wait for a majority at the same time; further ones are refused. Writes are limited by the queue of the
-/// batcher.
-const MAX_READS: usize = 4096;
-/// Most threads that read the log of changes at the same time; further reads wait.
-const MAX_DISK_READS: usize = 4;
+/// Answers one RPC. Each request of the public services implements it.
+pub(super) trait Handler: PublicRpc {
+    /// Where the call is handled. The request is not checked yet, so any field can be invalid.
+    fn route(&self) -> Route;
 
-/// The replica as the gRPC handlers see it.
-pub struct Edge<RT: Runtime = TokioRuntime> {
-    /// The replica.
-    pub replica: Replica<RT>,
-    /// Checks what each caller may do.
-    pub access: Access,
-    /// When each node called last.
-    pub contacts: Contacts,
-    /// The last status of each agent, while this replica leads.
-    pub agents: Agents,
-    /// The failed allocations of its callers.
-    pub failures: Failures,
-    /// The certificate of this replica, if it uses TLS.
-    pub certificate: Option<quorate_tls::Server>,
-    /// The setting `--backup-max-age-s`.
-    pub expects_backup_s: u64,
-    reads: Arc<Semaphore>,
-    pub(super) disk_reads: Arc<Semaphore>,
-    pub(super) watches: Arc<Semaphore>,
-}
+    /// Makes the response, on the replica that the route leads to.
+    fn handle<RT: Runtime>(
+        self,
+        edge: &Edge<RT>,
+        call: Call<RT>,
+    ) -> impl Future<Output = Answer<Self>> + Send;
 
-/// What a handler needs to know about a call, apart from its message.
-#[derive(Debug)]
-pub struct Call<RT: Runtime = TokioRuntime> {
-    /// When the response must be ready, so that it reaches the caller in time.
-    pub deadline: Moment<RT>,
-}
-
-impl<RT: Runtime> Clone for Call<RT> {
-    fn clone(&self) -> Self {
-        *self
+    /// Runs on each replica that the call reaches.
+    fn receive<RT: Runtime>(
+        edge: &Edge<RT>,
+        request: Request<Self>,
+    ) -> impl Future<Output = Reply<Self>> + Send {
+        serve(edge, request)
     }
 }
 
-impl<RT: Runtime> Copy for Call<RT> {}
+/// The response to a request, or an error.
+pub(super) type Answer<Q> = Result<<Q as PublicRpc>::Response, Status>;
+/// The same with its metadata.
+pub(super) type Reply<Q> = Result<Response<<Q as PublicRpc>::Response>, Status>;
 
-impl<RT: Runtime> Clone for Edge<RT> {
-    fn clone(&self) -> Self {
-        Edge {
-            replica: self.replica.clone(),
-            access: self.access.clone(),
-            contacts: self.contacts.clone(),
-            agents: self.agents.clone(),
-            failures: self.failures.clone(),
-            certificate: self.certificate.clone(),
-            expects_backup_s: self.expects_backup_s,
-            reads: self.reads.clone(),
-            disk_reads: self.disk_reads.clone(),
-            watches: self.watches.clone(),
-        }
+/// Where a call is handled, and whether it is recorded in the log of changes.
+pub(super) enum Route {
+    /// On the replica that was called.
+    Here,
+    /// On the leader.
+    Leader,
+    /// On the leader, after it has applied everything that was committed before the call.
+    Read,
+    /// On the leader, and recorded.
+    Change(Box<Description>),
+    /// On the replica that was called, and recorded.
+    ChangeHere(Box<Description>),
+}
+
+impl Route {
+    /// A read: here if the request allows stale data, otherwise on the leader.
+    pub(super) fn read(consistency: v1::Consistency) -> Route {
+        planted!(ReadsStale => return Route::Here);
+        if consistency == v1::Consistency::Stale { Route::Here } else { Route::Read }
+    }
+
+    /// An operator's call that is recorded with these arguments.
+    pub(super) fn change(describe: impl FnOnce(Description) -> Description) -> Route {
+        Route::Change(Box::new(describe(Description::default())))
     }
 }
 
-impl<RT: Runtime> Edge<RT> {
-    /// The gRPC edge of that replica.
-    pub fn new(replica: Replica<RT>, access: Access) -> Edge<RT> {
-        Edge {
-            replica,
-            access,
-            contacts: Contacts::default(),
-            agents: Agents::default(),
-            failures: Failures::default(),
-            certificate: None,
-            expects_backup_s: 0,
-            reads: Arc::new(Semaphore::new(MAX_READS)),
-            disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
-            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
-        }
-    }
-
-    /// Handles a call that needs the leader, if the caller may make it: here if this replica leads, otherwise by forwarding
-    /// it.
-    pub async fn lead<Q: Scoped, A, L, R>(
-        &self,
-        request: Request<Q>,
-        local: impl FnOnce(Q, Call<RT>) -> L,
-        remote: impl FnOnce(Wire, Request<Q>) -> R,
-    ) -> Result<Response<A>, Status>
-    where
-        L: Future<Output = Result<A, Status>>,
-        R: Future<Output = Result<Response<A>, Status>>,
-    {
-        let caller = self.access.authorize(&request)?;
+/// Handles a call here or forwards it, if the caller may make it.
+pub(super) async fn serve<Q: Handler, RT: Runtime>(
+    edge: &Edge<RT>,
+    request: Request<Q>,
+) -> Reply<Q> {
+    let route = request.get_ref().route();
+    let (caller, deadline) = if matches!(route, Route::Here | Route::ChangeHere(_)) {
+        (None, Moment::<RT>::now() + LOCAL_TIMEOUT)
+    } else {
+        let caller = edge.access.authorize(&request)?;
         let deadline = deadline::<RT>(request.metadata())?;
-        match self.replica.leading() {
-            Leading::Here if caller.iter().any(|caller| caller.0.role() == Role::Admin) => {
-                let actor = access::actor(&request);
-                audit::on_behalf_of(actor, local(request.into_inner(), Call { deadline }))
-                    .await
-                    .map(Response::new)
+        match edge.replica.leading() {
+            Leading::Here => (caller, deadline),
+            Leading::There(leader) if !request.metadata().contains_key(FORWARDED_BY) => {
+                return forward(edge, &leader, request, caller, deadline).await;
             }
-            Leading::Here => {
-                local(request.into_inner(), Call { deadline }).await.map(Response::new)
-            }
-            Leading::There(member) if request.metadata().get(FORWARDED_BY).is_none() => {
-                self.forward(&member, request, caller, deadline, remote).await
-            }
-            Leading::There(_) | Leading::Unknown => Err(self.no_leader()),
+            Leading::There(_) | Leading::Unknown => return Err(no_leader(edge.replica.phase())),
         }
-    }
-
-    async fn forward<Q, A, R>(
-        &self,
-        leader: &Member,
-        request: Request<Q>,
-        caller: Option<Caller>,
-        deadline: Moment<RT>,
-        remote: impl FnOnce(Wire, Request<Q>) -> R,
-    ) -> Result<Response<A>, Status>
-    where
-        R: Future<Output = Result<Response<A>, Status>>,
-    {
-        let channel = self
-            .replica
-            .peers
-            .channel(&leader.name, &leader.address, Purpose::Forward)
-            .map_err(|bad| status::refused(Code::Unavailable, Reason::NoLeader, &bad))?;
-        let address = access::address(&request);
-        let (metadata, _extensions, message) = request.into_parts();
-        let mut onward = Request::new(message);
-        for key in FORWARDED_HEADERS {
-            if let Some(value) = metadata.get(key) {
-                onward.metadata_mut().insert(key, value.clone());
-            }
+    };
+    let is_admin = caller.is_some_and(|caller| caller.0.role() == Role::Admin);
+    let call = Call { deadline };
+    let handler = |request: Request<Q>| request.into_inner().handle(edge, call);
+    let answer = match route {
+        Route::Change(description) | Route::ChangeHere(description) => {
+            let (actor, event) = (access::actor(&request), description.finish(Q::RPC.method()));
+            audit::record(&edge.replica, actor, event, deadline, Box::pin(handler(request))).await
         }
-        onward.metadata_mut().insert(FORWARDED_BY, header(&self.replica.identity.name)?);
-        if let Some(address) = address {
-            onward.metadata_mut().insert(CALLER_ADDRESS, header(&address.to_string())?);
+        Route::Leader if is_admin => {
+            audit::on_behalf_of(access::actor(&request), handler(request)).await
         }
-        if let Some(Caller(identity, _)) = caller {
-            onward.metadata_mut().insert(CALLER, header(&identity.to_string())?);
+        Route::Read => {
+            edge.linearize(call).await?;
+            handler(request).await
         }
-        onward.set_timeout(deadline.saturating_duration_since(Moment::<RT>::now()));
-        remote(channel, onward).await.map_err(|status| forwarding_failed(leader, status))
-    }
-
-    fn no_leader(&self) -> Status {
-        let message = match self.replica.phase() {
-            Phase::Uninitialized => return self.not_initialized(),
-            Phase::Joining(waits_for) => {
-                format!("this replica does not take part yet: it is waiting for {waits_for}")
-            }
-            _ => "there is no leader: a majority of the replicas must be up and reach each other"
-                .to_owned(),
-        };
-        status::refused(Code::Unavailable, Reason::NoLeader, &message)
-    }
-
-    fn not_initialized(&self) -> Status {
-        status::refused(Code::Unavailable, Reason::NotInitialized, &bootstrap::NOT_INITIALIZED)
-    }
-
-    /// Proposes a command, and returns what it did.
-    pub async fn write(
-        &self,
-        command: command::Command,
-        call: Call<RT>,
-    ) -> Result<(Revision, Done), Status> {
-        let (revision, outcome) = self.decide(command, call).await?;
-        outcome.map(|done| (revision, done)).map_err(|refusal| status::refusal(&refusal))
-    }
-
-    /// Proposes a command, and returns what the state machine decided, which can be a refusal.
-    pub async fn decide(
-        &self,
-        mut command: command::Command,
-        call: Call<RT>,
-    ) -> Result<(Revision, Outcome), Status> {
-        let version = self.replica.machine.read(|state| state.cluster().version);
-        codec::batch::drop_newer_fields(&mut command, version);
-        let mut command = Command { command: Some(command), ..Command::default() };
-        codec::command::command(&command).map_err(|error| status::malformed(&error))?;
-        if version == 0 {
-            return Err(self.not_initialized());
-        }
-        let is_upgrade = matches!(command.command, Some(command::Command::RaiseVersion(_)));
-        let needed = codec::batch::version_of(&command);
-        if needed > version && !is_upgrade {
-            return Err(version_too_low(needed, version));
-        }
-        if version.max(needed) >= codec::batch::SECOND {
-            audit::sign(&mut command);
-        }
-        let committed =
-            self.replica.propose(command, call.deadline).await.map_err(status::propose)?;
-        Ok((committed.revision, committed.outcome))
-    }
-
-    /// Waits until this replica has applied everything that was committed before the call.
-    pub async fn linearize(&self, call: Call<RT>) -> Result<(), Status> {
-        planted!(ReadsStale => return Ok(()));
-        let _permit = self.reads.try_acquire().map_err(|_full| {
-            let message =
-                format!("{MAX_READS} reads are already waiting on this replica; try again later");
-            status::refused(Code::ResourceExhausted, Reason::Overloaded, &message)
-        })?;
-        self.replica.read_barrier(call.deadline).await.map_err(|error| {
-            let (code, reason) = match error {
-                // A read can always be retried safely.
-                ReadError::NotLeader | ReadError::NoMajority | ReadError::Disputed => {
-                    (Code::Unavailable, Reason::NoLeader)
-                }
-            };
-            status::refused(code, reason, &error)
-        })?;
-        // Without this check a node would take an empty state for an answer, and release its addresses.
-        let is_initialized = self.replica.machine.read(|state| state.cluster().version > 0);
-        if is_initialized { Ok(()) } else { Err(self.not_initialized()) }
-    }
-
-    /// The response header of a write, with its revision.
-    pub fn header(&self, revision: Revision) -> Option<v1::Header> {
-        let cluster = self.replica.machine.read(|state| state.cluster().clone());
-        Some(self.header_of(&cluster, revision))
-    }
-
-    /// Reads the state, and returns the result with a header of exactly that state.
-    pub fn read<T>(&self, f: impl FnOnce(&State) -> T) -> (Option<v1::Header>, T) {
-        let (cluster, result) =
-            self.replica.machine.read(|state| (state.cluster().clone(), f(state)));
-        (Some(self.header_of(&cluster, cluster.revision)), result)
-    }
-
-    pub(super) fn header_of(&self, cluster: &Cluster, revision: Revision) -> v1::Header {
-        let (leader, leader_address) = match self.replica.leading() {
-            Leading::Here => {
-                (self.replica.identity.name.clone(), self.replica.identity.address.clone())
-            }
-            Leading::There(member) => (member.name, member.address),
-            Leading::Unknown => Default::default(),
-        };
-        v1::Header {
-            cluster_version: cluster.version,
-            revision: Some(codec::view::revision(revision)),
-            cluster_id: cluster.cluster_id.clone(),
-            incarnation: cluster.incarnation.clone(),
-            leader,
-            leader_address,
-        }
-    }
-
-    /// Records the call of a node, and refuses a caller that has pinned another incarnation
-    /// (docs/develop/agent.md#reports).
-    pub fn check_caller(
-        &self,
-        caller: Option<&v1::Caller>,
-        node: &Option<v1::Node>,
-    ) -> Result<(), Status> {
-        self.contacts.note(node, caller, RT::wall_ms());
-        let given = caller.map(|caller| caller.incarnation.as_str()).unwrap_or_default();
-        let own = self.replica.machine.read(|state| state.cluster().incarnation.clone());
-        if given.is_empty() || own.is_empty() || given == own {
-            return Ok(());
-        }
-        Err(status::wrong_incarnation(own, given.chars().take(100).collect()))
-    }
+        Route::Here | Route::Leader => handler(request).await,
+    };
+    answer.map(Response::new)
 }
 
-/// The error for a call that the cluster's version does not have yet.
-pub(super) fn version_too_low(needed: u32, version: u32) -> Status {
-    let message = format!(
-        "this needs cluster version {needed}, but the cluster is at version {version}. Install a build that supports \
-         {needed} on all replicas, then run `quoratectl cluster upgrade`"
-    );
-    status::refused(Code::FailedPrecondition, Reason::VersionUnsupported, &message)
+async fn forward<Q: PublicRpc, RT: Runtime>(
+    edge: &Edge<RT>,
+    leader: &Member,
+    request: Request<Q>,
+    caller: Option<Caller>,
+    deadline: Moment<RT>,
+) -> Reply<Q> {
+    let channel = edge
+        .replica
+        .peers
+        .channel(&leader.name, &leader.address, Purpose::Forward)
+        .map_err(|bad| status::refused(Code::Unavailable, Reason::NoLeader, &bad))?;
+    let address = access::address(&request);
+    let (metadata, _extensions, message) = request.into_parts();
+    let mut onward = Request::new(message);
+    for key in FORWARDED_HEADERS {
+        if let Some(value) = metadata.get(key) {
+            onward.metadata_mut().insert(key, value.clone());
+        }
+    }
+    onward.metadata_mut().insert(FORWARDED_BY, header(&edge.replica.identity.name)?);
+    if let Some(address) = address {
+        onward.metadata_mut().insert(CALLER_ADDRESS, header(&address.to_string())?);
+    }
+    if let Some(Caller(identity, _)) = caller {
+        onward.metadata_mut().insert(CALLER, header(&identity.to_string())?);
+    }
+    onward.set_timeout(deadline.saturating_duration_since(Moment::<RT>::now()));
+    Q::forward(channel, onward).await.map_err(|status| forwarding_failed(leader, status))
+}
+
+fn no_leader(phase: Phase) -> Status {
+    let message = match phase {
+        Phase::Uninitialized => return not_initialized(),
+        Phase::Joining(waits_for) => {
+            format!("this replica does not take part yet: it is waiting for {waits_for}")
+        }
+        _ => "there is no leader: a majority of the replicas must be up and reach each other"
+            .to_owned(),
+    };
+    status::refused(Code::Unavailable, Reason::NoLeader, &message)
 }
 
 /// A name as a header value.
@@ -373,6 +227,56 @@ fn parse_timeout(text: &str) -> Option<Duration> {
         _ => return None,
     })
 }
+
+/// What the `.proto` file says about the RPC of a request.
+pub(super) trait PublicRpc: Scoped + Send + Sized {
+    type Response: Send;
+    const RPC: Rpc;
+
+    /// Makes the same call on another replica.
+    fn forward(channel: Wire, request: Request<Self>) -> impl Future<Output = Reply<Self>> + Send;
+}
+
+macro_rules! services {
+    ($($_service:ident($client:path, $server:path) {
+        $($rpc:ident $_name:literal $method:ident($request:ident) -> $response:ident $_details:tt)*
+    } streams {
+        $($s_rpc:ident $_s_name:literal $s_method:ident($s_request:ident) -> $part:ident as $stream:ident $_s_details:tt)*
+    })*) => {$(
+        #[tonic::async_trait]
+        impl<RT: Runtime> $server for Edge<RT> {
+            $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
+                Handler::receive(self, request).await
+            })*
+
+            $(type $stream = BoxStream<'static, Result<v1::$part, Status>>;
+
+            async fn $s_method(&self, request: Request<v1::$s_request>) -> Result<Response<Self::$stream>, Status> {
+                Handler::receive(self, request).await
+            })*
+        }
+
+        $(impl PublicRpc for v1::$request {
+            type Response = v1::$response;
+            const RPC: Rpc = Rpc::$rpc;
+
+            async fn forward(channel: Wire, request: Request<Self>) -> Reply<Self> {
+                $client(channel).$method(request).await
+            }
+        })*
+
+        $(impl PublicRpc for v1::$s_request {
+            type Response = BoxStream<'static, Result<v1::$part, Status>>;
+            const RPC: Rpc = Rpc::$s_rpc;
+
+            async fn forward(channel: Wire, request: Request<Self>) -> Reply<Self> {
+                Ok($client(channel).$s_method(request).await?.map(|parts| parts.boxed()))
+            }
+        })*
+    )*};
+}
+
+quorate_proto::public_rpcs!(services);
 
 #[cfg(test)]
 mod tests {

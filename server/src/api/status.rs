@@ -5,11 +5,12 @@ use std::fmt::Display;
 
 use quorate_proto::reason::{DOMAIN, INTERNAL, Reason};
 use quorate_state::types::PoolKey;
-use quorate_state::{Refusal, Shortage};
+use quorate_state::{Done, Refusal, Shortage};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 use crate::codec::Malformed;
+use crate::codec::refusal::{facts, kind};
 use crate::raft::batcher::ProposeError;
 use crate::raft::membership::change_error::ChangeError;
 
@@ -39,8 +40,17 @@ fn with_reason_text(
     Status::with_error_details(code, message.to_string(), details)
 }
 
+/// The error if the state machine returned the wrong type of outcome for a command: a bug, not a bad request.
+pub(super) fn unexpected(done: &Done) -> Status {
+    tracing::error!(
+        ?done,
+        "the state machine returned the wrong type of outcome; please report this bug"
+    );
+    internal("the state machine returned the wrong type of outcome")
+}
+
 /// The replica has a bug. The call may have had an effect.
-pub(super) fn internal(message: &str) -> Status {
+fn internal(message: &str) -> Status {
     let remedy = "this is a bug: report it, with the log of the leader".to_owned();
     with_reason_text(Code::Internal, INTERNAL, &message, vec![("remedy", remedy)])
 }
@@ -59,14 +69,25 @@ pub fn wrong_incarnation(expected: String, given: String) -> Status {
     )
 }
 
-/// A field of the request is malformed.
-pub fn malformed(error: &Malformed) -> Status {
-    with_metadata(
-        Code::InvalidArgument,
-        Reason::InvalidArgument,
-        error,
-        vec![("field", error.field.clone()), ("value", error.value.clone())],
-    )
+impl From<Malformed> for Status {
+    fn from(error: Malformed) -> Status {
+        let metadata = vec![("field", error.field.clone()), ("value", error.value.clone())];
+        with_metadata(Code::InvalidArgument, Reason::InvalidArgument, &error, metadata)
+    }
+}
+
+/// The error for a call that the cluster's version does not have yet.
+pub(super) fn version_too_low(needed: u32, version: u32) -> Status {
+    let message = format!(
+        "this needs cluster version {needed}, but the cluster is at version {version}. Install a build that supports \
+         {needed} on all replicas, then run `quoratectl cluster upgrade`"
+    );
+    refused(Code::FailedPrecondition, Reason::VersionUnsupported, &message)
+}
+
+/// The disk of this replica has failed.
+pub(super) fn storage_failed(error: impl Display) -> Status {
+    refused(Code::Internal, Reason::StorageFailed, &error)
 }
 
 /// Adds a reason to tonic's error for a request that is too large. tonic returns OUT_OF_RANGE without details, but our
@@ -129,112 +150,17 @@ pub fn refusal(refusal: &Refusal) -> Status {
     with_metadata(code, reason, refusal, facts(refusal))
 }
 
+/// The pool does not exist.
+pub(super) fn no_pool(key: &PoolKey) -> Status {
+    refusal(&Refusal::PoolNotFound(key.clone()))
+}
+
 /// No address was free. The status says what fills the pools, and what to do.
 pub fn exhausted(refusal: &Refusal, shortage: &Shortage) -> Status {
     let (code, reason) = kind(refusal);
     let mut facts = facts(refusal);
     facts.push(("remedy", shortage.remedy().to_owned()));
     with_metadata(code, reason, &format_args!("{refusal}; {shortage}"), facts)
-}
-
-/// The code and reason of a refusal.
-pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
-    match refusal {
-        Refusal::PoolExhausted { .. } => (Code::ResourceExhausted, Reason::PoolExhausted),
-        Refusal::PoolNotFound(_) => (Code::NotFound, Reason::PoolNotFound),
-        Refusal::PoolExists { .. } => (Code::AlreadyExists, Reason::PoolExists),
-        Refusal::PoolInUse { .. } | Refusal::RangeInUse { .. } => {
-            (Code::FailedPrecondition, Reason::PoolInUse)
-        }
-        Refusal::PoolImmutable { .. } | Refusal::BadRange { .. } => {
-            (Code::InvalidArgument, Reason::InvalidArgument)
-        }
-        Refusal::Declared { why, .. } => kind(why),
-        Refusal::RevisionMismatch { .. }
-        | Refusal::DiffChanged
-        | Refusal::OwnerChanged(_)
-        | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
-        Refusal::AddressTaken { .. } => (Code::AlreadyExists, Reason::AddressTaken),
-        Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
-        Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
-        Refusal::Fenced { .. } => (Code::FailedPrecondition, Reason::Fenced),
-        Refusal::Superseded { .. } | Refusal::TakeoverUnconfirmed { .. } => {
-            (Code::FailedPrecondition, Reason::Superseded)
-        }
-        Refusal::StaleEpoch { .. } => (Code::FailedPrecondition, Reason::StaleEpoch),
-        Refusal::Retired { .. } => (Code::FailedPrecondition, Reason::NodeRetired),
-        Refusal::Recovering => (Code::FailedPrecondition, Reason::Recovering),
-        Refusal::NodesSilent { .. } | Refusal::NodesUnchecked { .. } => {
-            (Code::FailedPrecondition, Reason::NodesSilent)
-        }
-        Refusal::GatewayInUse { .. } => (Code::FailedPrecondition, Reason::GatewayInUse),
-        Refusal::ReservationExists { .. } => (Code::AlreadyExists, Reason::ReservationExists),
-        Refusal::ReservationNotFound { .. } => (Code::NotFound, Reason::ReservationNotFound),
-        Refusal::UnknownNode(_) => (Code::NotFound, Reason::InvalidArgument),
-        Refusal::NodesUnlisted { .. } => (Code::InvalidArgument, Reason::InvalidArgument),
-        Refusal::AlreadyInitialized => (Code::AlreadyExists, Reason::AlreadyInitialized),
-    }
-}
-
-/// The metadata of a refusal, for programs.
-fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
-    match refusal {
-        Refusal::PoolExhausted { slot, pools, allocated, capacity, cooling } => vec![
-            ("slot", slot.to_string()),
-            ("pools", pools.clone()),
-            ("allocated", allocated.to_string()),
-            ("capacity", capacity.to_string()),
-            ("cooling", cooling.to_string()),
-        ],
-        Refusal::PoolNotFound(pool) | Refusal::PoolExists { pool, .. } => of_pool(pool),
-        Refusal::PoolInUse { pool, allocated } | Refusal::RangeInUse { pool, allocated, .. } => {
-            let mut facts = of_pool(pool);
-            facts.push(("allocated", allocated.to_string()));
-            facts
-        }
-        Refusal::PoolImmutable { .. } => vec![("field", "cidr".to_owned())],
-        Refusal::Declared { why, .. } => facts(why),
-        Refusal::BadRange { field, value, .. } => {
-            vec![("field", (*field).to_owned()), ("value", value.clone())]
-        }
-        Refusal::AddressTaken { address, holder } | Refusal::GatewayInUse { address, holder } => {
-            vec![("address", address.to_string()), ("holder", holder.clone())]
-        }
-        Refusal::AddressIsGateway(address) => vec![("address", address.to_string())],
-        Refusal::AddressOutsidePools { address, ranges } => {
-            vec![("address", address.to_string()), ("ranges", ranges.clone())]
-        }
-        Refusal::Fenced { fence } => vec![("fence", fence.to_string())],
-        Refusal::Superseded { container_id } => vec![("container_id", container_id.clone())],
-        Refusal::TakeoverUnconfirmed { container_id } => {
-            vec![("container_id", container_id.clone()), ("replaces", container_id.clone())]
-        }
-        Refusal::StaleEpoch { epoch } => vec![("epoch", epoch.to_string())],
-        Refusal::Retired { node, machine_id } => {
-            vec![("node", node.to_string()), ("machine_id", machine_id.clone())]
-        }
-        Refusal::NodesSilent { count, names } | Refusal::NodesUnchecked { count, names } => {
-            vec![("count", count.to_string()), ("nodes", names.clone())]
-        }
-        Refusal::NodesUnlisted { names, .. } => {
-            vec![("field", "nodes".to_owned()), ("value", names.clone())]
-        }
-        Refusal::UnknownNode(node) => {
-            vec![("field", "node".to_owned()), ("value", node.to_string())]
-        }
-        Refusal::Recovering
-        | Refusal::RevisionMismatch { .. }
-        | Refusal::DiffChanged
-        | Refusal::OwnerChanged(_)
-        | Refusal::HandoverChanged(_)
-        | Refusal::ReservationExists { .. }
-        | Refusal::ReservationNotFound { .. }
-        | Refusal::AlreadyInitialized => Vec::new(),
-    }
-}
-
-fn of_pool(pool: &PoolKey) -> Vec<(&'static str, String)> {
-    vec![("space", pool.space.clone()), ("pool", pool.name.clone())]
 }
 
 #[cfg(test)]

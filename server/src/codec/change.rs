@@ -10,9 +10,9 @@ use quorate_state::command::{Allocate, PoolChoice, PoolSpec};
 use quorate_state::types::PoolKey;
 use quorate_state::{At, Changes, Command, Done, Key, Outcome, Refusal, State};
 
+use super::describe::changed_settings;
+use super::refusal::kind;
 use super::{batch, handover, view};
-use crate::api::audit::changed_settings;
-use crate::api::status;
 
 /// Most bytes of slots in a refused ADD. With the longest lists of exclusions they would take megabytes.
 const MAX_SLOT_BYTES: usize = 16 << 10;
@@ -197,8 +197,7 @@ impl Decision<'_> {
                 self.old_pool.as_ref().and_then(update).unwrap_or_default()
             }
         };
-        let reason =
-            self.outcome.as_ref().err().map_or("", |refusal| status::kind(refusal).1.as_str());
+        let reason = self.outcome.as_ref().err().map_or("", |refusal| kind(refusal).1.as_str());
         v1::Operation {
             reason: reason.to_owned(),
             message: cut(message),

@@ -9,22 +9,27 @@
 //! - [`batch`]: the payload of log entries.
 //! - [`declare`]: declared pools and their diff.
 //! - [`handover`]: handovers, imports and their confirmations.
-//! - [`change`]: commands and their outcomes to events.
+//! - [`change`]: commands and their outcomes to events; `describe`: the arguments of a call, for its event.
+//! - `addresses`: searches for addresses; `pages`: long lists and their tokens; `refusal`: reason codes.
 //! - [`view`], [`usage`]: objects of the state to messages.
 //! - [`record`]: records of the state database.
 //! - [`raft`]: openraft's types.
 //! - [`peer`]: requests and responses between replicas.
 
+pub(crate) mod addresses;
 pub mod batch;
 pub mod change;
 pub mod command;
 pub mod declare;
+pub(crate) mod describe;
 pub mod handover;
 pub mod identity;
+pub(crate) mod pages;
 pub mod parse;
 pub mod peer;
 pub mod raft;
 pub mod record;
+pub(crate) mod refusal;
 pub mod usage;
 pub mod view;
 

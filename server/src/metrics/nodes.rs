@@ -77,7 +77,8 @@ pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
 
 /// Only the leader has the statuses that tell which owners still run.
 fn encode_duplicates(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let found = (edge.replica.phase() == Phase::Leader).then(|| edge.duplicates());
+    let found =
+        (edge.replica.phase() == Phase::Leader).then(|| edge.agents.duplicates(&edge.replica));
     let count = found.iter().map(|(_, count)| (Vec::<(&str, String)>::new(), *count));
     gauges(encoder, "duplicate_addresses", "Addresses that several running pods have", count)?;
     let named =
@@ -113,7 +114,7 @@ fn user(user: &AddressUser) -> String {
 /// Reads in pages, so that allocations go on in between.
 fn list(edge: &Edge) -> Vec<AgentInfo> {
     let (mut nodes, mut request) = (Vec::new(), ListAgentsRequest::default());
-    while let Ok(page) = edge.view_agents(&request) {
+    while let Ok((_, page)) = edge.agents.page(&edge.replica, &request) {
         nodes.extend(page.agents);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() || nodes.len() >= MAX_NODES {

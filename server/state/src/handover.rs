@@ -93,6 +93,11 @@ impl State {
         Some(&self.side(space, family)?.handovers.overlapping(first, last).next()?.handover)
     }
 
+    /// The handovers whose ranges were not returned to the other plugin.
+    pub fn open_handovers(&self) -> impl Iterator<Item = &Arc<Handover>> {
+        self.handovers().filter(|one| !one.spec.returned)
+    }
+
     /// Whether the range of an address was given back to another plugin.
     pub(crate) fn is_returned(&self, space: &str, address: IpAddr) -> bool {
         self.handover_in(space, address.into()).is_some_and(|handover| handover.spec.returned)

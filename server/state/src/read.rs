@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::command::{Claim, Claimed};
+use crate::command::{Claim, Claimed, ReservationSpec};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::packed::Packed;
@@ -154,6 +154,17 @@ impl State {
         Box::new(allocations.take_while(move |allocation| allocation.attachment.node == *node))
     }
 
+    /// The same, but only those of one CNI network, unless its name is empty.
+    pub fn allocations_in_network<'a>(
+        &'a self,
+        node: &'a NodeKey,
+        network: &'a str,
+        after: Option<&'a AttachmentKey>,
+    ) -> impl Iterator<Item = Arc<Allocation>> {
+        let all = self.allocations_of_node(node, after);
+        all.filter(move |one| network.is_empty() || one.attachment.network == network)
+    }
+
     /// Addresses in use in a space, from the address `from` on, each with its allocation. IPv4
     /// comes first. A shared address comes once for each launcher pod.
     pub fn owners_from<'a>(
@@ -253,6 +264,11 @@ impl State {
     /// The reservation that contains an address.
     pub fn reservation_of(&self, space: &str, address: IpAddr) -> Option<&Arc<Reservation>> {
         self.side(space, Family::of(address))?.reservation_over(number(address))
+    }
+
+    /// Whether exactly this reservation exists.
+    pub fn has_reservation(&self, spec: &ReservationSpec) -> bool {
+        self.reservation_of(&spec.space, spec.first).is_some_and(|found| found.spec == *spec)
     }
 
     /// Reservations. If `space` is given, only those of that space.

@@ -66,6 +66,21 @@ impl State {
         self.allocations_of_node(node, None).next().is_some()
     }
 
+    /// The first claim that [proves](State::has_forgotten) a loss. Each comes with the incarnation
+    /// that confirmed it: one of another incarnation proves nothing.
+    pub fn first_forgotten<'a>(
+        &self,
+        claims: impl IntoIterator<Item = (&'a str, &'a Claim)>,
+    ) -> Option<&'a Claim> {
+        let ours = claims.into_iter().filter(|(of, _)| *of == self.cluster.incarnation);
+        ours.map(|(_, claim)| claim).find(|claim| self.has_forgotten(claim))
+    }
+
+    /// Whether reports should also have the addresses that another plugin has assigned.
+    pub fn wants_foreign(&self) -> bool {
+        self.cluster.recovering.is_some() && self.cluster.version >= Rule::WatchesForeign.since()
+    }
+
     /// Whether a claim proves that the cluster has lost an allocation: the container is alive, its
     /// addresses are not assigned to it, and there is no sign that the attachment has ended. (Every
     /// end sets a fence or raises the node's floor.)

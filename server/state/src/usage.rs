@@ -42,6 +42,27 @@ impl PoolUsage {
         self.free.saturating_add(self.resting.into())
     }
 
+    /// The usage of a block at a past time, when it had this many owners. The log of changes has
+    /// neither cool-downs nor earlier settings.
+    pub fn with_past_owners(self, block: IpNet, owners: u64) -> PoolUsage {
+        let size = 1_u64.checked_shl((block.max_prefix_len() - block.prefix_len()).into());
+        let all = owners.min(size.unwrap_or(u64::MAX));
+        // Only the sum is known. Of a block with both kinds, as many count as outside as there are
+        // now.
+        let used =
+            all.saturating_sub(self.outside).min(self.capacity.try_into().unwrap_or(u64::MAX));
+        let unused = self.capacity - u128::from(used);
+        let reserved = self.reserved.min(unused);
+        PoolUsage {
+            capacity: self.capacity,
+            used,
+            resting: 0,
+            reserved,
+            free: unused - reserved,
+            outside: all - used,
+        }
+    }
+
     /// The share of the capacity that is not available, in millionths.
     pub fn millionths_taken(&self) -> u128 {
         let taken = self.capacity.saturating_sub(self.available());

@@ -9,7 +9,7 @@ use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
-use quorate_server::api::raft::PeerService;
+use quorate_server::api::peer::PeerService;
 use quorate_server::raft;
 use quorate_server::raft::replica::Replica;
 use quorate_server::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};

@@ -1,4 +1,4 @@
-//! The wire between replicas, from the sender's side. The receiving side is [`crate::api::raft`].
+//! The wire between replicas, from the sender's side. The receiving side is [`crate::api::peer`].
 //!
 //! - [`peers`]: connections to the other replicas; `address_book`, `lookup`: their IP addresses, with and without DNS.
 //! - [`network`]: openraft's calls over them; [`snapshot`]: how a snapshot is cut into messages.

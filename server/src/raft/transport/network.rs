@@ -1,4 +1,4 @@
-//! openraft's network: its calls to the other replicas. The receiving side is [`crate::api::raft`].
+//! openraft's network: its calls to the other replicas. The receiving side is [`crate::api::peer`].
 
 use std::future::Future;
 use std::marker::PhantomData;

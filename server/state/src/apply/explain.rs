@@ -14,7 +14,7 @@ use crate::command::{Allocate, Slot};
 use crate::intervals::Intervals;
 use crate::outcome::Refusal;
 use crate::state::State;
-use crate::types::{ClusterTime, PoolKey};
+use crate::types::{ClusterTime, NodeKey, PoolKey};
 use crate::usage::PoolUsage;
 
 /// Most owners that are counted, over all pools: ADDs wait meanwhile.
@@ -74,6 +74,13 @@ impl State {
         let is_known = self.nodes.keys().any(|node| node.name == name);
         let fitting = self.nodes.keys().filter(|node| !is_known || node.name == name);
         fitting.map(|node| node.cluster.clone()).collect()
+    }
+
+    /// The retired machines of a node, if it may be one of them. A node with addresses has a machine
+    /// that is not retired.
+    pub fn retired_machines(&self, key: &NodeKey) -> Vec<String> {
+        let node = self.node(key).filter(|_| !self.holds_any(key));
+        node.map(|node| node.dead_machines.clone()).unwrap_or_default()
     }
 
     /// What each pool of a request has to offer.

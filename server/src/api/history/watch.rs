@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{self, BoxStream};
+use futures::stream::{self};
 use openraft::Instant as _;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
@@ -13,25 +13,22 @@ use quorate_state::types::Revision;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status};
 
-use super::route::{Call, Edge};
-use super::{events, pages, status};
-use crate::codec::{Malformed, parse};
+use super::log;
+use crate::api::edge::{Call, Edge, MAX_WATCHES};
+use crate::api::route::{Answer, Handler, Route};
+use crate::api::status;
+use crate::codec::{Malformed, pages, parse};
 use crate::runtime::Runtime;
 use crate::storage::Line;
 use crate::storage::state::changes::{Filter, Start};
 use crate::types::Moment;
 
-/// Most streams at the same time.
-pub(super) const MAX_WATCHES: usize = 64;
 /// How often a stream looks for new events.
 const POLL: Duration = Duration::from_millis(50);
 /// Time after which a response is sent without events. Clients are promised 5 s.
 const PROGRESS: Duration = Duration::from_secs(4);
 /// Longest life of a stream. It keeps its connection open, and only a new one checks the certificate again.
 const LIFE: Duration = Duration::from_secs(3600);
-
-/// The responses of a watch.
-pub(super) type WatchStream = BoxStream<'static, Result<v1::WatchResponse, Status>>;
 
 struct Watch<RT: Runtime> {
     edge: Edge<RT>,
@@ -48,37 +45,33 @@ struct Watch<RT: Runtime> {
     _permit: OwnedSemaphorePermit,
 }
 
-impl<RT: Runtime> Edge<RT> {
-    pub(super) async fn begin_watch(
-        &self,
-        request: v1::WatchRequest,
-        call: Call<RT>,
-    ) -> Result<WatchStream, Status> {
-        let filter = events::filter(request.filter.as_ref()).map_err(|e| status::malformed(&e))?;
-        let permit = Arc::clone(&self.watches).try_acquire_owned().map_err(|_full| {
+impl Handler for v1::WatchRequest {
+    fn route(&self) -> Route {
+        Route::Leader
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let filter = log::filter(self.filter.as_ref())?;
+        let permit = Arc::clone(&edge.watches).try_acquire_owned().map_err(|_full| {
             let message = format!("{MAX_WATCHES} watches are already running; end one of them");
             status::refused(Code::ResourceExhausted, Reason::Overloaded, &message)
         })?;
-        self.linearize(call).await?;
-        let start = self.replica.machine.changes_start();
-        let cluster = self.replica.machine.read(|state| state.cluster().clone());
-        if !request.incarnation.is_empty() {
-            check_incarnation(&cluster, &request.incarnation)?;
+        edge.linearize(call).await?;
+        let start = edge.replica.machine.changes_start();
+        let cluster = edge.replica.machine.read(|state| state.cluster().clone());
+        if !self.incarnation.is_empty() {
+            check_incarnation(&cluster, &self.incarnation)?;
         }
-        let complete = match parse::revision(&request.after) {
+        let complete = match parse::revision(&self.after) {
             None => cluster.revision,
             Some(Revision { index: 0, position: 0 }) => start.dropped.unwrap_or_default(),
             Some(after) if after <= cluster.revision => after,
             Some(after) => {
                 let problem = format!("is later than the cluster's revision {}", cluster.revision);
-                return Err(status::malformed(&Malformed::new(
-                    "after",
-                    &after.to_string(),
-                    problem,
-                )));
+                return Err(Malformed::new("after", &after.to_string(), problem).into());
             }
         };
-        let (edge, sent, due) = (self.clone(), Line::end_of(complete), Moment::<RT>::now());
+        let (edge, sent, due) = (edge.clone(), Line::end_of(complete), Moment::<RT>::now());
         let watch =
             Watch { edge, filter, cluster, sent, complete, due, ends: due + LIFE, _permit: permit };
         watch.check_kept(start)?;
@@ -113,7 +106,7 @@ impl<RT: Runtime> Watch<RT> {
 
     async fn read(&mut self) -> Result<Vec<v1::Event>, Status> {
         let (filter, sent) = (self.filter.clone(), self.sent);
-        let found = self.edge.read_disk(move |machine| {
+        let found = log::read(&self.edge, move |machine| {
             let search = machine.changes();
             Ok((search.after(&filter, sent, pages::size(0))?, search.cluster))
         });
@@ -130,7 +123,7 @@ impl<RT: Runtime> Watch<RT> {
 
     fn check_kept(&self, start: Start) -> Result<(), Status> {
         let has_gap = start.dropped.is_some_and(|dropped| Line::end_of(dropped) > self.sent);
-        if has_gap { Err(events::trimmed(start)) } else { Ok(()) }
+        if has_gap { Err(log::trimmed(start)) } else { Ok(()) }
     }
 }
 

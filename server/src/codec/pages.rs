@@ -1,16 +1,14 @@
 //! Splits long lists into pages.
 
-use quorate_state::types::{NodeKey, PoolKey};
-use tonic::Status;
+use quorate_state::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
 
-use super::status;
-use crate::codec::Malformed;
+use super::Malformed;
 
 /// Most items of a page, and the default.
 const PAGE: usize = 1000;
 
 /// The size of a page, as requested or the default.
-pub(super) fn size(asked: u32) -> usize {
+pub(crate) fn size(asked: u32) -> usize {
     match usize::try_from(asked) {
         Ok(0) | Err(_) => PAGE,
         Ok(asked) => asked.min(PAGE),
@@ -19,7 +17,7 @@ pub(super) fn size(asked: u32) -> usize {
 
 /// The first page of the items, and the token of the next page, which is empty after the last one. Items with the same
 /// token stay on one page, even if it gets longer than `size`.
-pub(super) fn cut<T>(
+pub(crate) fn cut<T>(
     mut items: impl Iterator<Item = T>,
     size: usize,
     token: impl Fn(&T) -> String,
@@ -38,12 +36,12 @@ pub(super) fn cut<T>(
 }
 
 /// Makes a token of names, which contain no white space.
-pub(super) fn join(parts: &[&str]) -> String {
+pub(crate) fn join(parts: &[&str]) -> String {
     parts.join(" ")
 }
 
 /// The names in a token; `None` for the empty token of the first page.
-pub(super) fn split<const N: usize>(token: &str) -> Result<Option<[&str; N]>, Status> {
+fn split<const N: usize>(token: &str) -> Result<Option<[&str; N]>, Malformed> {
     if token.is_empty() {
         return Ok(None);
     }
@@ -53,19 +51,34 @@ pub(super) fn split<const N: usize>(token: &str) -> Result<Option<[&str; N]>, St
 }
 
 /// The error for a token that this list did not return.
-pub(super) fn bad_token(token: &str) -> Status {
+pub(crate) fn bad_token(token: &str) -> Malformed {
     let problem = "is not a page token of this list; start again without a token";
-    status::malformed(&Malformed::new("page_token", token, problem))
+    Malformed::new("page_token", token, problem)
 }
 
 /// The pool that a token names.
-pub(super) fn pool(token: &str) -> Result<Option<PoolKey>, Status> {
+pub(crate) fn pool(token: &str) -> Result<Option<PoolKey>, Malformed> {
     let key = split::<2>(token)?;
     Ok(key.map(|[space, name]| PoolKey { space: space.to_owned(), name: name.to_owned() }))
 }
 
+/// The attachment of a node that a token names.
+pub(crate) fn attachment(node: &NodeKey, token: &str) -> Result<Option<AttachmentKey>, Malformed> {
+    Ok(split(token)?.map(|parts| {
+        let [container_id, ifname, network] = parts.map(str::to_owned);
+        AttachmentKey { node: node.clone(), container_id, ifname, network }
+    }))
+}
+
+/// The address that a token names.
+pub(crate) fn address(token: &str) -> Result<Option<AddressKey>, Malformed> {
+    let Some([space, address]) = split(token)? else { return Ok(None) };
+    let address = address.parse().map_err(|_not| bad_token(token))?;
+    Ok(Some(AddressKey { space: space.to_owned(), address }))
+}
+
 /// The node that a token names.
-pub(super) fn node(token: &str) -> Result<Option<NodeKey>, Status> {
+pub(crate) fn node(token: &str) -> Result<Option<NodeKey>, Malformed> {
     let key = split::<2>(token)?;
     Ok(key.map(|[cluster, name]| NodeKey { cluster: cluster.to_owned(), name: name.to_owned() }))
 }

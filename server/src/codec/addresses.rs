@@ -1,73 +1,21 @@
-//! The `Admin` calls that read addresses.
+//! The requests and responses of `ListAddresses` and `GetAddress`.
 
 use std::net::IpAddr;
 
 use quorate_proto::v1;
 use quorate_state::record::Allocation;
-use quorate_state::search::{Filter, Hit, STEP, Search, SortBy, Wanted};
+use quorate_state::search::{Filter, Hit, SortBy, Wanted};
 use quorate_state::types::{ClusterTime, NodeKey};
 use quorate_state::usage::Withheld;
 use quorate_state::{AddressStatus, State};
-use tonic::Status;
 
-use super::route::Edge;
-use super::{pages, status};
-use crate::codec::{Malformed, parse, view};
-use crate::runtime::Runtime;
+use super::{Malformed, pages, parse, view};
 
 /// Most other launcher pods in the response about one address.
 const MAX_SHARED_WITH: usize = 100;
 
-impl<RT: Runtime> Edge<RT> {
-    /// A long search gives up the lock and the thread between its steps, so that ADDs go on.
-    pub(super) async fn view_addresses(
-        &self,
-        request: &v1::ListAddressesRequest,
-    ) -> Result<v1::ListAddressesResponse, Status> {
-        let token = &request.page_token;
-        let after =
-            parse::optional_address("page_token", token).map_err(|_not| pages::bad_token(token))?;
-        let filter = filter(request, after).map_err(|e| status::malformed(&e))?;
-        let order = order(request).map_err(|e| status::malformed(&e))?;
-        let mut search = Search::new(&filter, order, pages::size(request.page_size));
-        loop {
-            let now = self.replica.cluster_time();
-            let (header, page) = self.read(|state| {
-                let has_ended = search.step(state, STEP).map_err(|e| status::refusal(&e))?;
-                let lines = search
-                    .hits()
-                    .map(|(address, hit)| line(state, &filter.space, address, hit, now));
-                Ok::<_, Status>(has_ended.then(|| lines.collect()))
-            });
-            if let Some(addresses) = page? {
-                let next_page_token =
-                    search.next_page().map(|last| last.to_string()).unwrap_or_default();
-                return Ok(v1::ListAddressesResponse {
-                    header,
-                    addresses,
-                    next_page_token,
-                    filtered: true,
-                });
-            }
-            tokio::task::yield_now().await;
-        }
-    }
-
-    pub(super) fn view_address(
-        &self,
-        request: &v1::GetAddressRequest,
-    ) -> Result<v1::GetAddressResponse, Status> {
-        let space = parse::space("space", &request.space).map_err(|e| status::malformed(&e))?;
-        let address =
-            parse::address("address", &request.address).map_err(|e| status::malformed(&e))?;
-        let now = self.replica.cluster_time();
-        let (header, found) = self.read(|state| describe(state, &space, address, now));
-        Ok(v1::GetAddressResponse { header, ..found })
-    }
-}
-
 /// What the state knows about an address.
-fn describe(
+pub(crate) fn describe(
     state: &State,
     space: &str,
     address: IpAddr,
@@ -112,7 +60,11 @@ fn identity_of(state: &State, allocation: &Allocation) -> String {
     state.returning_identity(&allocation.attachment, &allocation.pod).unwrap_or_default()
 }
 
-fn filter(request: &v1::ListAddressesRequest, after: Option<IpAddr>) -> Result<Filter, Malformed> {
+/// The addresses that a request asks for.
+pub(crate) fn filter(request: &v1::ListAddressesRequest) -> Result<Filter, Malformed> {
+    let token = &request.page_token;
+    let after =
+        parse::optional_address("page_token", token).map_err(|_not| pages::bad_token(token))?;
     let node = match &request.node {
         Some(node) => NodeKey {
             cluster: parse::optional_name("node.cluster", &node.cluster)?,
@@ -154,7 +106,8 @@ fn wanted(request: &v1::ListAddressesRequest) -> Result<Wanted, Malformed> {
     Ok(flags.into_iter().find_map(|(is_set, wanted)| is_set.then_some(wanted)).unwrap_or_default())
 }
 
-fn order(request: &v1::ListAddressesRequest) -> Result<SortBy, Malformed> {
+/// The order that a request asks for.
+pub(crate) fn order(request: &v1::ListAddressesRequest) -> Result<SortBy, Malformed> {
     let refuse = |problem| Err(Malformed::new("order", &request.order.to_string(), problem));
     match v1::AddressOrder::try_from(request.order) {
         Ok(v1::AddressOrder::Unspecified) => Ok(SortBy::Address),
@@ -167,7 +120,8 @@ fn order(request: &v1::ListAddressesRequest) -> Result<SortBy, Malformed> {
     }
 }
 
-fn line(
+/// An address that a search has found.
+pub(crate) fn line(
     state: &State,
     space: &str,
     address: IpAddr,

@@ -11,9 +11,8 @@ use quorate_state::types::PoolKey;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
-use super::Edge;
 use crate::codec::{command, parse};
-use crate::runtime::Runtime;
+use crate::storage::StateMachine;
 
 /// Most pairs of pool and reason. Further ones are counted without their pool.
 const MAX_SERIES: usize = 2000;
@@ -35,6 +34,38 @@ pub type Tallies = BTreeMap<(Option<PoolKey>, &'static str), Tally>;
 pub struct Failures(Arc<Mutex<Tallies>>);
 
 impl Failures {
+    /// Counts the error of an `Allocate` for the pools of the slot that it names, or else for those of all slots.
+    pub(crate) fn note(
+        &self,
+        machine: &StateMachine,
+        space: &str,
+        slots: &[v1::Slot],
+        error: &Status,
+        now_ms: u64,
+    ) {
+        let info = error.get_details_error_info();
+        let reason = info.as_ref().and_then(|info| Reason::parse(&info.reason));
+        let reason = reason.map_or("OTHER", Reason::as_str);
+        let named =
+            info.and_then(|info| slots.get(info.metadata.get("slot")?.parse::<usize>().ok()?));
+        // A malformed request has no pools.
+        let slots = command::slots(named.map_or(slots, std::slice::from_ref)).unwrap_or_default();
+        let space = parse::space("space", space).unwrap_or_default();
+        let mut pools = BTreeSet::new();
+        machine.read(|state| {
+            for slot in &slots {
+                let space = slot.space.as_ref().unwrap_or(&space);
+                pools.extend(slot.choices.iter().map(|choice| state.pool_of_choice(space, choice)));
+            }
+        });
+        if pools.is_empty() {
+            pools.insert(None);
+        }
+        for pool in pools {
+            self.count(pool, reason, now_ms);
+        }
+    }
+
     fn count(&self, pool: Option<PoolKey>, reason: &'static str, now_ms: u64) {
         let (mut tallies, mut key) = (self.0.lock(), (pool, reason));
         if tallies.len() >= MAX_SERIES && !tallies.contains_key(&key) {
@@ -49,33 +80,6 @@ impl Failures {
         let mut tallies = self.0.lock();
         tallies.retain(|(pool, _), _| pool.as_ref().is_none_or(|pool| state.pool(pool).is_some()));
         tallies.clone()
-    }
-}
-
-impl<RT: Runtime> Edge<RT> {
-    /// Counts the error of an `Allocate` for the pools of the slot that it names, or else for those of all slots.
-    pub(super) fn count_failure(&self, space: &str, slots: &[v1::Slot], error: &Status) {
-        let info = error.get_details_error_info();
-        let reason = info.as_ref().and_then(|info| Reason::parse(&info.reason));
-        let reason = reason.map_or("OTHER", Reason::as_str);
-        let named =
-            info.and_then(|info| slots.get(info.metadata.get("slot")?.parse::<usize>().ok()?));
-        // A malformed request has no pools.
-        let slots = command::slots(named.map_or(slots, std::slice::from_ref)).unwrap_or_default();
-        let space = parse::space("space", space).unwrap_or_default();
-        let mut pools = BTreeSet::new();
-        self.replica.machine.read(|state| {
-            for slot in &slots {
-                let space = slot.space.as_ref().unwrap_or(&space);
-                pools.extend(slot.choices.iter().map(|choice| state.pool_of_choice(space, choice)));
-            }
-        });
-        if pools.is_empty() {
-            pools.insert(None);
-        }
-        for pool in pools {
-            self.failures.count(pool, reason, RT::wall_ms());
-        }
     }
 }
 

@@ -8,17 +8,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::limits::MAX_NODES;
-use quorate_proto::storage::v1::AgentChecked;
-use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
 use quorate_state::State;
+use quorate_state::record::Cluster;
 use quorate_state::types::{NodeKey, Revision};
-use tonic::Status;
 
 use super::duplicates::{self, Sightings};
-use super::route::Call;
-use super::{Edge, pages, status};
-use crate::codec::{parse, view};
+use crate::codec::{Malformed, pages, parse, view};
+use crate::raft::replica::Replica;
 use crate::raft::upkeep::leadership::Tenure;
 use crate::runtime::Runtime;
 
@@ -56,7 +53,7 @@ pub struct Agents(Arc<Mutex<BTreeMap<NodeKey, Arc<Received>>>>);
 
 impl Agents {
     /// Keeps a status. If there are too many, the oldest makes room.
-    fn keep(&self, node: NodeKey, mut status: v1::AgentStatus, at: Tenure) {
+    pub(crate) fn keep(&self, node: NodeKey, mut status: v1::AgentStatus, at: Tenure) {
         let share = (SHARED_FINDINGS / self.0.lock().len().max(1)).min(MAX_FINDINGS);
         let sightings = Sightings::take(&node, &mut status, share);
         let findings = status.findings.take().map(|findings| bounded_findings(findings, share));
@@ -72,8 +69,79 @@ impl Agents {
         }
     }
 
-    pub(super) fn forget(&self, node: &NodeKey) {
+    /// Drops the status of a node.
+    pub(crate) fn forget(&self, node: &NodeKey) {
         self.0.lock().remove(node);
+    }
+
+    /// The first addresses that several running pods have, and the number of all.
+    pub fn duplicates<RT: Runtime>(&self, replica: &Replica<RT>) -> (Vec<v1::Duplicate>, u64) {
+        let statuses = self.after(None, MAX_NODES, replica.tenure());
+        let sightings = statuses.iter().map(|(node, (one, _))| (node, &one.sightings)).collect();
+        replica.machine.read(|state| duplicates::find(state, &sightings))
+    }
+
+    /// One page of the nodes that have a status or should have one. The state knows the latter, so a new leader misses
+    /// a silent agent too. The response has no header, but comes with the cluster record for one.
+    pub fn page<RT: Runtime>(
+        &self,
+        replica: &Replica<RT>,
+        request: &v1::ListAgentsRequest,
+    ) -> Result<(Cluster, v1::ListAgentsResponse), Malformed> {
+        let (after, mut size) = (pages::node(&request.page_token)?, pages::size(request.page_size));
+        let now = replica.tenure();
+        let is_wanted = |key: &NodeKey| {
+            request.node.as_ref().is_none_or(|node| {
+                node.name == key.name && ["", &key.cluster].contains(&node.cluster.as_str())
+            })
+        };
+        // One more than a page shows whether another follows.
+        let most = if request.node.is_some() { MAX_NODES } else { size + 1 };
+        let mut statuses = self.after(after.as_ref(), most, now);
+        statuses.retain(|key, _| is_wanted(key));
+        if request.findings {
+            let mut sum = 0;
+            let too_many = statuses.values().position(|(one, _)| {
+                sum += one.findings.as_ref().map_or(0, |findings| findings.attachments.len());
+                sum > MAX_FINDINGS
+            });
+            size = size.min(too_many.unwrap_or(size));
+        }
+        let (cluster, (page, next_page_token)) = replica.machine.read(|state| {
+            let expected = state.active_nodes(after.as_ref()).take(most).filter(is_wanted);
+            let nodes: BTreeSet<NodeKey> = expected.chain(statuses.keys().cloned()).collect();
+            let nodes =
+                nodes.into_iter().map(|node| (state.holds_any(&node), state.checked(&node), node));
+            let page =
+                pages::cut(nodes, size, |(.., node)| pages::join(&[&node.cluster, &node.name]));
+            (state.cluster().clone(), page)
+        });
+        let agents = page.into_iter().map(|(has_addresses, checked, node)| {
+            let (received, age) = statuses.remove(&node).unzip();
+            let status = received.map(|one| {
+                let findings = one.findings.as_ref().filter(|_| request.findings);
+                let findings =
+                    findings.map(|bare| replica.machine.read(|state| completed(state, bare)));
+                v1::AgentStatus { findings, ..one.status.clone() }
+            });
+            let age_ms = age.unwrap_or(now.elapsed).as_millis().try_into().unwrap_or(u64::MAX);
+            let handovers_checked = checked.map(view::revision);
+            v1::AgentInfo {
+                node: Some(view::node(&node)),
+                status,
+                age_ms,
+                has_addresses,
+                handovers_checked,
+            }
+        });
+        let agents = agents.collect();
+        let (duplicates, duplicate_count) =
+            if request.duplicates { self.duplicates(replica) } else { Default::default() };
+        let header = None;
+        Ok((
+            cluster,
+            v1::ListAgentsResponse { header, agents, next_page_token, duplicates, duplicate_count },
+        ))
     }
 
     /// The first valid statuses after a node, with their ages.
@@ -147,7 +215,7 @@ fn completed(state: &State, findings: &v1::Findings) -> v1::Findings {
 }
 
 /// The revision that an agent has checked, unless it is one of a state that was lost since.
-fn valid_check(state: &State, status: &v1::AgentStatus) -> Option<Revision> {
+pub(crate) fn valid_check(state: &State, status: &v1::AgentStatus) -> Option<Revision> {
     let cluster = state.cluster();
     let is_ours = match status.checked_incarnation.as_str() {
         "" => !status.incarnation_mismatch,
@@ -155,93 +223,6 @@ fn valid_check(state: &State, status: &v1::AgentStatus) -> Option<Revision> {
     };
     parse::revision(&status.handovers_checked)
         .filter(|checked| is_ours && *checked <= cluster.revision)
-}
-
-impl<RT: Runtime> Edge<RT> {
-    pub(super) async fn keep_status(
-        &self,
-        request: v1::PublishStatusRequest,
-        call: Call<RT>,
-    ) -> Result<v1::PublishStatusResponse, Status> {
-        let node = parse::node("node", &request.node).map_err(|e| status::malformed(&e))?;
-        let mut sent = request.status.unwrap_or_default();
-        let (header, news) = self.read(|state| {
-            let checked = valid_check(state, &sent);
-            sent.handovers_checked = checked.map(view::revision);
-            Some(checked.unwrap_or_default()).filter(|checked| state.lacks_check(&node, *checked))
-        });
-        if let Some(checked) = news {
-            let checked =
-                AgentChecked { node: request.node, revision: Some(view::revision(checked)) };
-            self.write(Command::AgentChecked(checked), call).await?;
-        }
-        // Afterwards, so that a node which an operator sees here is also in the state.
-        self.agents.keep(node, sent, self.replica.tenure());
-        Ok(v1::PublishStatusResponse { header })
-    }
-
-    /// The first addresses that several running pods have, and the number of all.
-    pub fn duplicates(&self) -> (Vec<v1::Duplicate>, u64) {
-        let statuses = self.agents.after(None, MAX_NODES, self.replica.tenure());
-        let sightings = statuses.iter().map(|(node, (one, _))| (node, &one.sightings)).collect();
-        self.replica.machine.read(|state| duplicates::find(state, &sightings))
-    }
-
-    /// One page of the nodes that have a status or should have one. The state knows the latter, so a new leader misses
-    /// a silent agent too.
-    pub fn view_agents(
-        &self,
-        request: &v1::ListAgentsRequest,
-    ) -> Result<v1::ListAgentsResponse, Status> {
-        let (after, mut size) = (pages::node(&request.page_token)?, pages::size(request.page_size));
-        let now = self.replica.tenure();
-        let is_wanted = |key: &NodeKey| {
-            request.node.as_ref().is_none_or(|node| {
-                node.name == key.name && ["", &key.cluster].contains(&node.cluster.as_str())
-            })
-        };
-        // One more than a page shows whether another follows.
-        let most = if request.node.is_some() { MAX_NODES } else { size + 1 };
-        let mut statuses = self.agents.after(after.as_ref(), most, now);
-        statuses.retain(|key, _| is_wanted(key));
-        if request.findings {
-            let mut sum = 0;
-            let too_many = statuses.values().position(|(one, _)| {
-                sum += one.findings.as_ref().map_or(0, |findings| findings.attachments.len());
-                sum > MAX_FINDINGS
-            });
-            size = size.min(too_many.unwrap_or(size));
-        }
-        let (header, (page, next_page_token)) = self.read(|state| {
-            let expected = state.active_nodes(after.as_ref()).take(most).filter(is_wanted);
-            let nodes: BTreeSet<NodeKey> = expected.chain(statuses.keys().cloned()).collect();
-            let nodes =
-                nodes.into_iter().map(|node| (state.holds_any(&node), state.checked(&node), node));
-            pages::cut(nodes, size, |(.., node)| pages::join(&[&node.cluster, &node.name]))
-        });
-        let agents = page.into_iter().map(|(has_addresses, checked, node)| {
-            let (received, age) = statuses.remove(&node).unzip();
-            let status = received.map(|one| {
-                let findings = one.findings.as_ref().filter(|_| request.findings);
-                let findings =
-                    findings.map(|bare| self.replica.machine.read(|state| completed(state, bare)));
-                v1::AgentStatus { findings, ..one.status.clone() }
-            });
-            let age_ms = age.unwrap_or(now.elapsed).as_millis().try_into().unwrap_or(u64::MAX);
-            let handovers_checked = checked.map(view::revision);
-            v1::AgentInfo {
-                node: Some(view::node(&node)),
-                status,
-                age_ms,
-                has_addresses,
-                handovers_checked,
-            }
-        });
-        let agents = agents.collect();
-        let (duplicates, duplicate_count) =
-            if request.duplicates { self.duplicates() } else { Default::default() };
-        Ok(v1::ListAgentsResponse { header, agents, next_page_token, duplicates, duplicate_count })
-    }
 }
 
 #[cfg(test)]

@@ -6,9 +6,10 @@ use quorate_state::types::PoolKey;
 use quorate_state::{PoolUsage, State};
 use tonic::Status;
 
-use super::queries::no_pool;
-use super::route::Edge;
-use super::{events, status};
+use super::log;
+use crate::api::edge::{Call, Edge};
+use crate::api::route::{Answer, Handler, Route};
+use crate::api::status;
 use crate::codec::usage::usage;
 use crate::codec::{Malformed, command, parse, view};
 use crate::runtime::Runtime;
@@ -26,15 +27,16 @@ struct MapQuery {
     samples: bool,
 }
 
-impl<RT: Runtime> Edge<RT> {
-    pub(super) async fn view_map(
-        &self,
-        request: &v1::MapPoolRequest,
-    ) -> Result<v1::MapPoolResponse, Status> {
-        let query = MapQuery::parse(request).map_err(|error| status::malformed(&error))?;
-        self.refuse_lost_time(request.at_wall_ms)?;
+impl Handler for v1::MapPoolRequest {
+    fn route(&self) -> Route {
+        Route::read(self.consistency())
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+        let query = MapQuery::parse(&self)?;
+        log::refuse_lost_time(edge, self.at_wall_ms)?;
         let at_ms = query.at_ms;
-        let read = self.read_disk(move |machine| {
+        let read = log::read(edge, move |machine| {
             let (search, mut map) = machine.changes_with(|state| query.read(state));
             if let (Ok((_, _, owners)), Some(at_ms)) = (&mut map, at_ms) {
                 search.rewind(&query.pool.space, at_ms, owners)?;
@@ -44,15 +46,18 @@ impl<RT: Runtime> Edge<RT> {
         let (cluster, map, start) = read.await?;
         let (cidr, counts, owners) = map?;
         if at_ms.is_some_and(|at_ms| !start.reaches(at_ms)) {
-            return Err(events::trimmed(start));
+            return Err(log::trimmed(start));
         }
-        let blocks = counts.into_iter().zip(owners).map(|(now, owners)| v1::Block {
-            cidr: owners.cidr.to_string(),
-            usage: usage(Some(if at_ms.is_some() { past(now, &owners) } else { now })),
-            sample: owners.sample.filter(|_| request.samples),
+        let blocks = counts.into_iter().zip(owners).map(|(now, owners)| {
+            let past = || now.with_past_owners(owners.cidr, owners.count.try_into().unwrap_or(0));
+            v1::Block {
+                cidr: owners.cidr.to_string(),
+                usage: usage(Some(if at_ms.is_some() { past() } else { now })),
+                sample: owners.sample.filter(|_| self.samples),
+            }
         });
         Ok(v1::MapPoolResponse {
-            header: Some(self.header_of(&cluster, cluster.revision)),
+            header: Some(edge.header_of(&cluster, cluster.revision)),
             cidr: cidr.to_string(),
             blocks: blocks.collect(),
             log_begins_wall_ms: start.wall_ms,
@@ -83,11 +88,11 @@ impl MapQuery {
 
     /// The part of the network, and its blocks as they are now.
     fn read(&self, state: &State) -> Result<(IpNet, Vec<PoolUsage>, Vec<BlockOwners>), Status> {
-        let whole = state.pool(&self.pool).ok_or_else(|| no_pool(self.pool.clone()))?.spec.cidr;
+        let whole = state.pool(&self.pool).ok_or_else(|| status::no_pool(&self.pool))?.spec.cidr;
         let (part, space) = (self.part.unwrap_or(whole), &self.pool.space);
         let blocks = state.map(&self.pool, part, self.blocks).ok_or_else(|| {
             let problem = format!("must be a part of the pool's network, {whole}");
-            status::malformed(&Malformed::new("cidr", &part.to_string(), problem))
+            Malformed::new("cidr", &part.to_string(), problem)
         })?;
         let blocks = blocks.into_iter().map(|(cidr, now)| {
             let count = now.used + now.outside + state.further_owners(space, cidr);
@@ -105,23 +110,5 @@ impl MapQuery {
         });
         let (counts, owners) = blocks.unzip();
         Ok((part, counts, owners))
-    }
-}
-
-/// The usage of a block with its past owners. The log has neither rests nor earlier settings.
-fn past(now: PoolUsage, owners: &BlockOwners) -> PoolUsage {
-    let size = 1_u64.checked_shl((owners.cidr.max_prefix_len() - owners.cidr.prefix_len()).into());
-    let all = u64::try_from(owners.count).unwrap_or(0).min(size.unwrap_or(u64::MAX));
-    // Only the sum is known. Of a block with both kinds, as many count as outside as there are now.
-    let used = all.saturating_sub(now.outside).min(now.capacity.try_into().unwrap_or(u64::MAX));
-    let unused = now.capacity - u128::from(used);
-    let reserved = now.reserved.min(unused);
-    PoolUsage {
-        capacity: now.capacity,
-        used,
-        resting: 0,
-        reserved,
-        free: unused - reserved,
-        outside: all - used,
     }
 }

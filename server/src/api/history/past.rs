@@ -3,9 +3,9 @@
 use quorate_proto::v1::{self, EventKind, PastOwner};
 use tonic::Status;
 
-use super::route::Edge;
-use super::{events, status};
-use crate::codec::parse;
+use super::log;
+use crate::api::edge::Edge;
+use crate::codec::{Malformed, parse};
 use crate::runtime::Runtime;
 use crate::storage::Line;
 use crate::storage::state::changes::{Filter, Start};
@@ -13,57 +13,49 @@ use crate::storage::state::changes::{Filter, Start};
 /// Most events in the response about an address.
 const MAX_HISTORY: usize = 100;
 
-impl<RT: Runtime> Edge<RT> {
-    /// What the state and the log of changes know about an address.
-    pub(super) async fn view_address_with_past(
-        &self,
-        request: &v1::GetAddressRequest,
-    ) -> Result<v1::GetAddressResponse, Status> {
-        self.refuse_lost_time(request.at_wall_ms)?;
-        let mut response = self.view_address(request)?;
-        let filter = filter(request)?;
-        let mut rewind =
-            (request.at_wall_ms != 0).then(|| Rewind::new(&response, request.at_wall_ms));
-        // Leave out what happened after the state was read.
-        let revision =
-            response.header.as_ref().and_then(|header| parse::revision(&header.revision));
-        let mut end = revision.map(Line::end_of);
-        let start = loop {
-            let filter = filter.clone();
-            let page =
-                self.read_disk(move |machine| machine.changes().before(&filter, end, MAX_HISTORY));
-            let page = page.await?;
-            if let Some(rewind) = &mut rewind {
-                page.events.iter().for_each(|event| rewind.undo(event));
-            }
-            response.history.extend(page.events);
-            response.history.truncate(MAX_HISTORY);
-            end = page.next;
-            let has_all =
-                response.history.len() == MAX_HISTORY && rewind.iter().all(Rewind::is_complete);
-            if has_all || end.is_none() {
-                break page.start;
-            }
-        };
-        let is_cut = response.history.len() == MAX_HISTORY;
-        let since_ms = response
-            .history
-            .last()
-            .filter(|_| is_cut)
-            .map_or(start.dropped_wall_ms, |it| it.wall_ms);
-        response.lost = self.replica.machine.lost_times(since_ms, u64::MAX);
-        response.past = rewind.map(|rewind| rewind.finish(start)).transpose()?;
-        Ok(response)
-    }
+/// Adds what the log of changes knows about an address to what the state knows.
+pub(in crate::api) async fn add_past<RT: Runtime>(
+    edge: &Edge<RT>,
+    request: &v1::GetAddressRequest,
+    mut response: v1::GetAddressResponse,
+) -> Result<v1::GetAddressResponse, Status> {
+    let filter = filter(request)?;
+    let mut rewind = (request.at_wall_ms != 0).then(|| Rewind::new(&response, request.at_wall_ms));
+    // Leave out what happened after the state was read.
+    let revision = response.header.as_ref().and_then(|header| parse::revision(&header.revision));
+    let mut end = revision.map(Line::end_of);
+    let start = loop {
+        let filter = filter.clone();
+        let page =
+            log::read(edge, move |machine| machine.changes().before(&filter, end, MAX_HISTORY));
+        let page = page.await?;
+        if let Some(rewind) = &mut rewind {
+            page.events.iter().for_each(|event| rewind.undo(event));
+        }
+        response.history.extend(page.events);
+        response.history.truncate(MAX_HISTORY);
+        end = page.next;
+        let has_all =
+            response.history.len() == MAX_HISTORY && rewind.iter().all(Rewind::is_complete);
+        if has_all || end.is_none() {
+            break page.start;
+        }
+    };
+    let is_cut = response.history.len() == MAX_HISTORY;
+    let since_ms =
+        response.history.last().filter(|_| is_cut).map_or(start.dropped_wall_ms, |it| it.wall_ms);
+    response.lost = edge.replica.machine.lost_times(since_ms, u64::MAX);
+    response.past = rewind.map(|rewind| rewind.finish(start)).transpose()?;
+    Ok(response)
 }
 
 /// The events in which the address changed hands. Older clients know no others.
-fn filter(request: &v1::GetAddressRequest) -> Result<Filter, Status> {
+fn filter(request: &v1::GetAddressRequest) -> Result<Filter, Malformed> {
     use EventKind::{Aborted, Allocated, Collected, Lost, Released, Retired, TakenOver};
     let (space, address) = (request.space.clone(), request.address.clone());
     let kinds = [Allocated, Released, Aborted, TakenOver, Collected, Retired, Lost].map(i32::from);
     let message = v1::EventFilter { space, address, kinds: kinds.into(), ..Default::default() };
-    events::filter(Some(&message)).map_err(|e| status::malformed(&e))
+    log::filter(Some(&message))
 }
 
 /// Finds the owners at a past time: begins with the present ones, and undoes event after event.
@@ -120,7 +112,7 @@ impl Rewind {
         if log_tells || state_tells {
             Ok(v1::PastOwners { owners })
         } else {
-            Err(events::trimmed(start))
+            Err(log::trimmed(start))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The arguments of each recorded call, as text. Requests are not checked yet, so any field can be invalid.
+//! The arguments of a recorded call, as text. Requests are not checked yet, so any field can be invalid.
 
 use std::fmt::Display;
 
@@ -6,73 +6,31 @@ use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::v1;
 use quorate_state::command::PoolSpec;
 
-use crate::codec::{change, parse, view};
-
-/// A request that is recorded.
-pub(in crate::api) trait Described {
-    /// Its method and arguments, with the pool, address or node that it is about.
-    fn describe(&self) -> v1::Event;
-}
-
-macro_rules! described {
-    ($($request:ident => |$call:ident, $message:pat_param| $words:expr;)*) => {
-        $(impl Described for v1::$request {
-            fn describe(&self) -> v1::Event {
-                let ($call, $message) = (Description::default(), self);
-                $words.finish(stringify!($request).trim_end_matches("Request"))
-            }
-        })*
-    };
-}
-
-described! {
-    CreatePoolRequest => |call, r| r.spec.iter().fold(call, Description::spec);
-    UpdatePoolRequest => |call, r| r.spec.iter().fold(call, Description::spec);
-    DeletePoolRequest => |call, r| call.pool(&r.space, &r.name);
-    ApplyPoolsRequest => |call, r| call.declaration(r);
-    CreateReservationRequest => |call, r| r.reservation.iter().fold(call, Description::reservation);
-    DeleteReservationRequest => |call, r| call.address(&r.space, &r.first).field("last", &r.last);
-    ReleaseAddressRequest => |call, r| call.address(&r.space, &r.address).owner(&r.attachment);
-    SetHandoverRequest => |call, r| r.handover.iter().fold(call, |call, one| call.handover(one, r.end));
-    ImportRequest => |call, r| call.list("attachments", [r.attachments.len()]);
-    RetireNodeRequest => |call, r| call.node(&r.node).field("machine-id", &r.machine_id);
-    AcceptNodeRequest => |call, r| call.node(&r.node).field("machine-id", &r.machine_id);
-    ExcuseNodeRequest => |call, r| call.node(&r.node);
-    FinishRecoveryRequest => |call, r| call.list("nodes", r.nodes.iter().map(node_name));
-    InitClusterRequest => |call, r| call.flag("fresh", r.fresh).members(&r.members);
-    UpgradeClusterRequest => |call, r| call.list("version", (r.version != 0).then_some(r.version));
-    BackupRequest => |call, _| call;
-    RecordBackupRequest => |call, r| call.word(&r.place);
-    AddMemberRequest => |call, r| call.word(&r.name).flag("learner", r.learner);
-    RemoveMemberRequest => |call, r| call.word(&r.name).list("id", (r.id != 0).then_some(r.id));
-    ReplaceMemberRequest => |call, r| call.word(&r.old).field("new", &r.new);
-    PromoteMemberRequest => |call, r| call.word(&r.name);
-    TransferLeaderRequest => |call, r| call.word(&r.name);
-}
+use super::{change, parse, view};
 
 /// Arguments such as `blue cidr=10.0.0.0/24`. Empty ones are left out.
 #[derive(Default)]
-struct Description {
+pub(crate) struct Description {
     words: Vec<String>,
     event: v1::Event,
 }
 
 impl Description {
-    fn word(mut self, word: &str) -> Self {
+    pub(crate) fn word(mut self, word: &str) -> Self {
         self.words.extend(quoted(word));
         self
     }
 
-    fn field(mut self, name: &str, value: &str) -> Self {
+    pub(crate) fn field(mut self, name: &str, value: &str) -> Self {
         self.words.extend(quoted(value).map(|value| format!("{name}={value}")));
         self
     }
 
-    fn flag(self, name: &str, is_set: bool) -> Self {
+    pub(crate) fn flag(self, name: &str, is_set: bool) -> Self {
         self.list(name, is_set.then_some(true))
     }
 
-    fn list(self, name: &str, values: impl IntoIterator<Item: Display>) -> Self {
+    pub(crate) fn list(self, name: &str, values: impl IntoIterator<Item: Display>) -> Self {
         let values = values.into_iter().take(MAX_TEXT_BYTES).map(|value| value.to_string());
         self.field(name, &values.collect::<Vec<_>>().join(","))
     }
@@ -82,18 +40,18 @@ impl Description {
         self.field("space", if space == quorate_proto::space::DEFAULT_SPACE { "" } else { space })
     }
 
-    fn pool(mut self, space: &str, name: &str) -> Self {
+    pub(crate) fn pool(mut self, space: &str, name: &str) -> Self {
         self.event.pools.extend(parse::name("name", name));
         self.word(name).space(space)
     }
 
-    fn address(mut self, space: &str, address: &str) -> Self {
+    pub(crate) fn address(mut self, space: &str, address: &str) -> Self {
         let parsed = parse::address("address", address);
         self.event.address = parsed.map(|address| address.to_string()).unwrap_or_default();
         self.word(address).space(space)
     }
 
-    fn node(mut self, node: &Option<v1::Node>) -> Self {
+    pub(crate) fn node(mut self, node: &Option<v1::Node>) -> Self {
         if parse::node("node", node).is_ok() {
             self.event.attachment =
                 Some(v1::Attachment { node: node.clone(), ..Default::default() });
@@ -101,20 +59,24 @@ impl Description {
         self.word(&node.as_ref().map(node_name).unwrap_or_default())
     }
 
-    fn owner(mut self, attachment: &Option<v1::Attachment>) -> Self {
+    pub(crate) fn nodes(self, nodes: &[v1::Node]) -> Self {
+        self.list("nodes", nodes.iter().map(node_name))
+    }
+
+    pub(crate) fn owner(mut self, attachment: &Option<v1::Attachment>) -> Self {
         let owner = parse::attachment("attachment", attachment).ok();
         self.event.attachment = owner.as_ref().map(view::attachment);
         self.list("owner", owner)
     }
 
-    fn members(self, members: &[v1::InitMember]) -> Self {
+    pub(crate) fn members(self, members: &[v1::InitMember]) -> Self {
         self.list(
             "members",
             members.iter().map(|member| format!("{}@{}", member.name, member.address)),
         )
     }
 
-    fn reservation(self, reservation: &v1::Reservation) -> Self {
+    pub(crate) fn reservation(self, reservation: &v1::Reservation) -> Self {
         let v1::Reservation { space, first, last, identity, note, .. } = reservation;
         self.address(space, first)
             .field("last", last)
@@ -122,19 +84,19 @@ impl Description {
             .field("note", note)
     }
 
-    fn handover(self, handover: &v1::Handover, end: bool) -> Self {
+    pub(crate) fn handover(self, handover: &v1::Handover, end: bool) -> Self {
         let range = self.word(&handover.cidr).space(&handover.space).flag("end", end);
         let range = range.flag("returned", handover.returned);
         range.flag("importing", handover.importing).list("part", &handover.part)
     }
 
-    fn declaration(self, request: &v1::ApplyPoolsRequest) -> Self {
+    pub(crate) fn declaration(self, request: &v1::ApplyPoolsRequest) -> Self {
         self.flag("prune", request.prune)
             .list("reservations", [request.reservations.len()])
             .list("pools", request.pools.iter().map(pool_name))
     }
 
-    fn spec(self, spec: &v1::PoolSpec) -> Self {
+    pub(crate) fn spec(self, spec: &v1::PoolSpec) -> Self {
         let dns = spec.dns.clone().unwrap_or_default();
         self.pool(&spec.space, pool_name(spec))
             .flag("disabled", spec.disabled())
@@ -154,7 +116,8 @@ impl Description {
             .list("dns-options", dns.options)
     }
 
-    fn finish(self, method: &str) -> v1::Event {
+    /// The event of the call, with the pool, address or node that it is about.
+    pub(crate) fn finish(self, method: &str) -> v1::Event {
         let (method, arguments) = (method.to_owned(), change::cut(self.words.join(" ")));
         let operation = v1::Operation { method, arguments, ..v1::Operation::default() };
         v1::Event { operation: Some(operation), ..self.event }
@@ -162,7 +125,7 @@ impl Description {
 }
 
 /// The settings that a pool has got and lost, such as `blue +last=10.0.0.9 -disabled=true`.
-pub(crate) fn changed_settings(old: &PoolSpec, new: &PoolSpec) -> String {
+pub(super) fn changed_settings(old: &PoolSpec, new: &PoolSpec) -> String {
     let name = Description::default().word(&new.key.name).words;
     let [old, new] =
         [old, new].map(|spec| Description::default().spec(&view::pool_spec(spec)).words);
@@ -179,6 +142,7 @@ fn quoted(value: &str) -> Option<String> {
     (!value.is_empty()).then(|| if is_plain { value.to_owned() } else { format!("{value:?}") })
 }
 
+/// `CLUSTER/NODE`.
 fn node_name(node: &v1::Node) -> String {
     format!("{}/{}", node.cluster, node.name)
 }
@@ -203,8 +167,7 @@ mod tests {
         let arguments = |note: String| {
             let reservation =
                 v1::Reservation { first: "10.0.0.1".into(), note, ..Default::default() };
-            let request = v1::CreateReservationRequest { reservation: Some(reservation) };
-            request.describe().operation.unwrap().arguments
+            Description::default().reservation(&reservation).finish("").operation.unwrap().arguments
         };
         assert_eq!(arguments("a\n\x1b last=b".into()), r#"10.0.0.1 note="a\n\u{1b} last=b""#);
         for start in ["", "x"] {

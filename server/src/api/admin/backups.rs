@@ -1,0 +1,64 @@
+//! Backups: their data, and the note that one was stored.
+
+use quorate_proto::storage::v1::command::Command;
+use quorate_proto::v1;
+use tonic::Status;
+
+use crate::api::edge::{Call, Edge};
+use crate::api::route::{Answer, Handler, Route};
+use crate::api::status;
+use crate::codec::batch::THIRD;
+use crate::runtime::Runtime;
+use crate::storage::state::Export;
+
+impl Handler for v1::BackupRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| call)
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        edge.linearize(call).await?;
+        let export = edge.replica.machine.export(RT::wall_ms()).await;
+        let export = export.map_err(status::storage_failed)?;
+        Ok(Box::pin(futures::stream::unfold(Some(export), |export| async {
+            let (part, export) = next_part::<RT>(export?).await;
+            part.map(|part| (part, export))
+        })))
+    }
+}
+
+/// Reads the next part of a backup. Reading blocks, so it must not run on the threads that handle votes. After an error
+/// there is nothing more to read.
+async fn next_part<RT: Runtime>(
+    mut export: Export,
+) -> (Option<Result<v1::BackupPart, Status>>, Option<Export>) {
+    let failed = |error: &dyn std::fmt::Display| {
+        tracing::error!(%error, "cannot read the backup that is being sent");
+        Some(Err(status::storage_failed(error)))
+    };
+    let read = RT::spawn_blocking(move || {
+        let part = export.next_part();
+        (part, export)
+    });
+    match read.await {
+        Ok((Ok(part), export)) => (part.map(Ok), Some(export)),
+        Ok((Err(error), _)) => (failed(&error), None),
+        Err(error) => (failed(&error), None),
+    }
+}
+
+impl Handler for v1::RecordBackupRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| call.word(&self.place))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let version = edge.replica.machine.read(|state| state.cluster().version);
+        if (1..THIRD).contains(&version) {
+            return Err(status::version_too_low(THIRD, version));
+        }
+        // The command carries the call, and the log of calls keeps the last one.
+        let (header, _noted) = edge.write(Command::Note(v1::Operation::default()), call).await?;
+        Ok(v1::RecordBackupResponse { header })
+    }
+}

@@ -1,0 +1,11 @@
+//! `quorate.v1.Admin` and `quorate.v1.Backups`: the services for people and tools, with one module for each kind of object.
+
+mod addresses;
+mod backups;
+mod cluster;
+mod explain;
+mod handovers;
+mod members;
+mod nodes;
+mod pools;
+mod reservations;

@@ -1,0 +1,94 @@
+//! Nodes, their agents, and what an operator knows about them.
+
+use quorate_proto::storage::v1::command::Command;
+use quorate_proto::storage::v1::{AcceptNode, RetireNode};
+use quorate_proto::v1;
+use quorate_state::{Done, NodeSummary};
+
+use crate::api::edge::{Call, Edge};
+use crate::api::route::{Answer, Handler, Route};
+use crate::api::status;
+use crate::codec::{pages, parse, view};
+use crate::nodes::contacts::Contact;
+use crate::runtime::Runtime;
+
+/// Most nodes of a page. Fewer than in other lists, because the allocations of each node are counted.
+const MAX_NODES: usize = 250;
+
+impl Handler for v1::ListNodesRequest {
+    fn route(&self) -> Route {
+        Route::read(self.consistency())
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+        let after = pages::node(&self.page_token)?;
+        let size = pages::size(self.page_size).min(MAX_NODES);
+        let (header, (recovering, (nodes, next_page_token))) = edge.read(|state| {
+            let nodes = pages::cut(state.nodes(after.as_ref()), size, |node| {
+                pages::join(&[&node.key.cluster, &node.key.name])
+            });
+            (state.cluster().recovering.is_some(), nodes)
+        });
+        let view = |node: NodeSummary| {
+            let Contact { version, wall_ms } = edge.contacts.of(&node.key);
+            v1::NodeInfo { version, last_contact_wall_ms: wall_ms, ..view::node_info(&node) }
+        };
+        let nodes = nodes.into_iter().map(view).collect();
+        Ok(v1::ListNodesResponse { header, nodes, next_page_token, recovering })
+    }
+}
+
+impl Handler for v1::ListAgentsRequest {
+    fn route(&self) -> Route {
+        Route::Read
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+        let (cluster, page) = edge.agents.page(&edge.replica, &self)?;
+        let header = Some(edge.header_of(&cluster, cluster.revision));
+        Ok(v1::ListAgentsResponse { header, ..page })
+    }
+}
+
+impl Handler for v1::RetireNodeRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| call.node(&self.node).field("machine-id", &self.machine_id))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let v1::RetireNodeRequest { node, machine_id } = self;
+        let key = parse::node("node", &node)?;
+        let command = Command::RetireNode(RetireNode { node, machine_id });
+        let (header, done) = edge.write(command, call).await?;
+        let Done::Retired(released) = done else { return Err(status::unexpected(&done)) };
+        edge.agents.forget(&key);
+        let released = released.iter().map(view::attachment).collect();
+        Ok(v1::RetireNodeResponse { header, released })
+    }
+}
+
+impl Handler for v1::AcceptNodeRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| call.node(&self.node).field("machine-id", &self.machine_id))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let v1::AcceptNodeRequest { node, machine_id } = self;
+        let command = Command::AcceptNode(AcceptNode { node, machine_id });
+        let (header, done) = edge.write(command, call).await?;
+        let Done::Accepted(accepted) = done else { return Err(status::unexpected(&done)) };
+        Ok(v1::AcceptNodeResponse { header, accepted })
+    }
+}
+
+impl Handler for v1::ExcuseNodeRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| call.node(&self.node))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let command = Command::ExcuseNode(self.node.unwrap_or_default());
+        let (header, _excused) = edge.write(command, call).await?;
+        Ok(v1::ExcuseNodeResponse { header })
+    }
+}

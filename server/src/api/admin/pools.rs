@@ -1,0 +1,128 @@
+//! Pools: one by one, or declared together with reservations.
+
+use std::sync::Arc;
+
+use quorate_proto::storage::v1::command::Command;
+use quorate_proto::storage::v1::{PoolKey, UpdatePool};
+use quorate_proto::v1;
+use quorate_state::Done;
+use tonic::Status;
+
+use super::reservations::check_identity;
+use crate::api::edge::{Call, Edge};
+use crate::api::route::{Answer, Handler, Route};
+use crate::api::status;
+use crate::codec::describe::Description;
+use crate::codec::{command, declare, pages, view};
+use crate::runtime::Runtime;
+
+/// Most ranges of a pool in a list, so that a page stays small.
+const MAX_RANGES: usize = 16;
+
+impl Handler for v1::CreatePoolRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| self.spec.iter().fold(call, Description::spec))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let command = Command::CreatePool(self.spec.unwrap_or_default());
+        let (header, pool) = write_pool(edge, command, call).await?;
+        Ok(v1::CreatePoolResponse { header, pool })
+    }
+}
+
+impl Handler for v1::UpdatePoolRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| self.spec.iter().fold(call, Description::spec))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let (spec, if_revision) = (self.spec, self.if_revision);
+        let command = Command::UpdatePool(UpdatePool { spec, if_revision });
+        let (header, pool) = write_pool(edge, command, call).await?;
+        Ok(v1::UpdatePoolResponse { header, pool })
+    }
+}
+
+async fn write_pool<RT: Runtime>(
+    edge: &Edge<RT>,
+    command: Command,
+    call: Call<RT>,
+) -> Result<(Option<v1::Header>, Option<v1::PoolStatus>), Status> {
+    let (header, done) = edge.write(command, call).await?;
+    let Done::Pool(pool) = done else { return Err(status::unexpected(&done)) };
+    let pool = edge.replica.machine.read(|state| view::pool(state, &pool));
+    Ok((header, Some(pool)))
+}
+
+impl Handler for v1::DeletePoolRequest {
+    fn route(&self) -> Route {
+        Route::change(|call| call.pool(&self.space, &self.name))
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        let key = PoolKey { space: self.space, name: self.name };
+        let (header, _deleted) = edge.write(Command::DeletePool(key), call).await?;
+        Ok(v1::DeletePoolResponse { header })
+    }
+}
+
+impl Handler for v1::GetPoolRequest {
+    fn route(&self) -> Route {
+        Route::read(self.consistency())
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+        let key = command::pool_key(&self.space, &self.name)?;
+        let (header, pool) =
+            edge.read(|state| state.pool(&key).map(|pool| view::pool(state, pool)));
+        let pool = pool.ok_or_else(|| status::no_pool(&key))?;
+        Ok(v1::GetPoolResponse { header, pool: Some(pool) })
+    }
+}
+
+impl Handler for v1::ListPoolsRequest {
+    fn route(&self) -> Route {
+        Route::read(self.consistency())
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+        let after = pages::pool(&self.page_token)?;
+        let space = (!self.space.is_empty()).then_some(self.space.as_str());
+        let (header, (pools, next_page_token)) = edge.read(|state| {
+            let all = state.pools(space, after.as_ref());
+            let (page, next) = pages::cut(all, pages::size(self.page_size), |pool| {
+                pages::join(&[&pool.spec.key.space, &pool.spec.key.name])
+            });
+            let mut pools: Vec<_> = page.iter().map(|pool| view::pool(state, pool)).collect();
+            pools.iter_mut().for_each(|pool| pool.ranges.truncate(MAX_RANGES));
+            (pools, next)
+        });
+        Ok(v1::ListPoolsResponse { header, pools, next_page_token })
+    }
+}
+
+/// A dry run is a read, and does not go through the log.
+impl Handler for v1::ApplyPoolsRequest {
+    fn route(&self) -> Route {
+        if self.dry_run { Route::Leader } else { Route::change(|call| call.declaration(self)) }
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+        self.reservations.iter().try_for_each(|one| check_identity(edge, one))?;
+        let (header, plan) = if self.dry_run {
+            let declared = declare::declaration(&self)?;
+            edge.linearize(call).await?;
+            let (header, plan) = edge.read(|state| state.plan(&declared));
+            (header, Arc::new(plan.map_err(|refusal| status::refusal(&refusal))?))
+        } else {
+            let (header, done) = edge.write(Command::ApplyPools(self), call).await?;
+            let Done::Declared(plan) = done else { return Err(status::unexpected(&done)) };
+            (header, plan)
+        };
+        let diff = declare::diff(&plan, |before, after| {
+            edge.replica.machine.read(|state| state.left_outside(before, after))
+        });
+        Ok(v1::ApplyPoolsResponse { header, ..diff })
+    }
+}

@@ -1,0 +1,208 @@
+//! The replica as the gRPC handlers see it: writes, linearizable reads, and the headers of responses.
+
+use std::sync::Arc;
+
+use openraft_rt_tokio::TokioRuntime;
+use quorate_proto::reason::Reason;
+use quorate_proto::storage::v1::{Command, command};
+use quorate_proto::v1;
+use quorate_state::record::Cluster;
+use quorate_state::types::Revision;
+use quorate_state::{Done, Outcome, State, planted};
+use tokio::sync::Semaphore;
+use tonic::{Code, Status};
+
+use super::access::Access;
+use super::{audit, status};
+use crate::codec;
+use crate::nodes::agents::Agents;
+use crate::nodes::contacts::Contacts;
+use crate::nodes::failures::Failures;
+use crate::raft::membership::bootstrap;
+use crate::raft::replica::{Leading, ReadError, Replica};
+use crate::runtime::Runtime;
+use crate::types::Moment;
+
+/// Most reads that wait for a majority at the same time; further ones are refused. Writes are limited by the queue of the
+/// batcher.
+const MAX_READS: usize = 4096;
+/// Most threads that read the log of changes at the same time; further reads wait.
+const MAX_DISK_READS: usize = 4;
+/// Most streams of `Watch` at the same time.
+pub(super) const MAX_WATCHES: usize = 64;
+
+/// The replica as the gRPC handlers see it.
+pub struct Edge<RT: Runtime = TokioRuntime> {
+    /// The replica.
+    pub replica: Replica<RT>,
+    /// Checks what each caller may do.
+    pub access: Access,
+    /// When each node called last.
+    pub contacts: Contacts,
+    /// The last status of each agent, while this replica leads.
+    pub agents: Agents,
+    /// The failed allocations of its callers.
+    pub failures: Failures,
+    /// The certificate of this replica, if it uses TLS.
+    pub certificate: Option<quorate_tls::Server>,
+    /// The setting `--backup-max-age-s`.
+    pub expects_backup_s: u64,
+    reads: Arc<Semaphore>,
+    pub(super) disk_reads: Arc<Semaphore>,
+    pub(super) watches: Arc<Semaphore>,
+}
+
+/// What a handler needs to know about a call, apart from its message.
+#[derive(Debug)]
+pub struct Call<RT: Runtime = TokioRuntime> {
+    /// When the response must be ready, so that it reaches the caller in time.
+    pub deadline: Moment<RT>,
+}
+
+impl<RT: Runtime> Clone for Call<RT> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<RT: Runtime> Copy for Call<RT> {}
+
+impl<RT: Runtime> Clone for Edge<RT> {
+    fn clone(&self) -> Self {
+        Edge {
+            replica: self.replica.clone(),
+            access: self.access.clone(),
+            contacts: self.contacts.clone(),
+            agents: self.agents.clone(),
+            failures: self.failures.clone(),
+            certificate: self.certificate.clone(),
+            expects_backup_s: self.expects_backup_s,
+            reads: self.reads.clone(),
+            disk_reads: self.disk_reads.clone(),
+            watches: self.watches.clone(),
+        }
+    }
+}
+
+impl<RT: Runtime> Edge<RT> {
+    /// The gRPC edge of that replica.
+    pub fn new(replica: Replica<RT>, access: Access) -> Edge<RT> {
+        Edge {
+            replica,
+            access,
+            contacts: Contacts::default(),
+            agents: Agents::default(),
+            failures: Failures::default(),
+            certificate: None,
+            expects_backup_s: 0,
+            reads: Arc::new(Semaphore::new(MAX_READS)),
+            disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
+            watches: Arc::new(Semaphore::new(MAX_WATCHES)),
+        }
+    }
+
+    /// Proposes a command, and returns the header of the response and what the command did.
+    pub async fn write(
+        &self,
+        command: command::Command,
+        call: Call<RT>,
+    ) -> Result<(Option<v1::Header>, Done), Status> {
+        let (header, outcome) = self.decide(command, call).await?;
+        Ok((header, outcome.map_err(|refusal| status::refusal(&refusal))?))
+    }
+
+    /// Like [`Edge::write`], but returns what the state machine decided, which can be a refusal.
+    pub async fn decide(
+        &self,
+        mut command: command::Command,
+        call: Call<RT>,
+    ) -> Result<(Option<v1::Header>, Outcome), Status> {
+        let version = self.replica.machine.read(|state| state.cluster().version);
+        codec::batch::drop_newer_fields(&mut command, version);
+        let mut command = Command { command: Some(command), ..Command::default() };
+        codec::command::command(&command)?;
+        if version == 0 {
+            return Err(not_initialized());
+        }
+        let is_upgrade = matches!(command.command, Some(command::Command::RaiseVersion(_)));
+        let needed = codec::batch::version_of(&command);
+        if needed > version && !is_upgrade {
+            return Err(status::version_too_low(needed, version));
+        }
+        if version.max(needed) >= codec::batch::SECOND {
+            audit::sign(&mut command);
+        }
+        let committed =
+            self.replica.propose(command, call.deadline).await.map_err(status::propose)?;
+        Ok((self.header(committed.revision), committed.outcome))
+    }
+
+    /// Waits until this replica has applied everything that was committed before the call.
+    pub async fn linearize(&self, call: Call<RT>) -> Result<(), Status> {
+        planted!(ReadsStale => return Ok(()));
+        let _permit = self.reads.try_acquire().map_err(|_full| {
+            let message =
+                format!("{MAX_READS} reads are already waiting on this replica; try again later");
+            status::refused(Code::ResourceExhausted, Reason::Overloaded, &message)
+        })?;
+        self.replica.read_barrier(call.deadline).await.map_err(|error| {
+            let (code, reason) = match error {
+                // A read can always be retried safely.
+                ReadError::NotLeader | ReadError::NoMajority | ReadError::Disputed => {
+                    (Code::Unavailable, Reason::NoLeader)
+                }
+            };
+            status::refused(code, reason, &error)
+        })?;
+        // Without this check a node would take an empty state for an answer, and release its addresses.
+        let is_initialized = self.replica.machine.read(|state| state.cluster().version > 0);
+        if is_initialized { Ok(()) } else { Err(not_initialized()) }
+    }
+
+    /// The response header of a write, with its revision.
+    pub fn header(&self, revision: Revision) -> Option<v1::Header> {
+        let cluster = self.replica.machine.read(|state| state.cluster().clone());
+        Some(self.header_of(&cluster, revision))
+    }
+
+    /// Reads the state, and returns the result with a header of exactly that state.
+    pub fn read<T>(&self, f: impl FnOnce(&State) -> T) -> (Option<v1::Header>, T) {
+        let (cluster, result) =
+            self.replica.machine.read(|state| (state.cluster().clone(), f(state)));
+        (Some(self.header_of(&cluster, cluster.revision)), result)
+    }
+
+    /// The response header of the present state.
+    pub(super) fn present_header(&self) -> Option<v1::Header> {
+        self.read(|_state| ()).0
+    }
+
+    pub(super) fn header_of(&self, cluster: &Cluster, revision: Revision) -> v1::Header {
+        let (leader, leader_address) = match self.replica.leading() {
+            Leading::Here => {
+                (self.replica.identity.name.clone(), self.replica.identity.address.clone())
+            }
+            Leading::There(member) => (member.name, member.address),
+            Leading::Unknown => Default::default(),
+        };
+        v1::Header {
+            cluster_version: cluster.version,
+            revision: Some(codec::view::revision(revision)),
+            cluster_id: cluster.cluster_id.clone(),
+            incarnation: cluster.incarnation.clone(),
+            leader,
+            leader_address,
+        }
+    }
+
+    /// How old the last backup may get, in seconds. 0 if none is expected, or the cluster cannot record one yet.
+    pub fn backup_max_age_s(&self) -> u64 {
+        let can_record =
+            self.replica.machine.read(|state| state.cluster().version >= codec::batch::THIRD);
+        if can_record { self.expects_backup_s } else { 0 }
+    }
+}
+
+pub(super) fn not_initialized() -> Status {
+    status::refused(Code::Unavailable, Reason::NotInitialized, &bootstrap::NOT_INITIALIZED)
+}

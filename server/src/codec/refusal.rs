@@ -1,0 +1,106 @@
+//! What programs learn about a refusal of the state machine.
+
+use quorate_proto::reason::Reason;
+use quorate_state::Refusal;
+use quorate_state::types::PoolKey;
+use tonic::Code;
+
+/// The code and reason of a refusal.
+pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
+    match refusal {
+        Refusal::PoolExhausted { .. } => (Code::ResourceExhausted, Reason::PoolExhausted),
+        Refusal::PoolNotFound(_) => (Code::NotFound, Reason::PoolNotFound),
+        Refusal::PoolExists { .. } => (Code::AlreadyExists, Reason::PoolExists),
+        Refusal::PoolInUse { .. } | Refusal::RangeInUse { .. } => {
+            (Code::FailedPrecondition, Reason::PoolInUse)
+        }
+        Refusal::PoolImmutable { .. } | Refusal::BadRange { .. } => {
+            (Code::InvalidArgument, Reason::InvalidArgument)
+        }
+        Refusal::Declared { why, .. } => kind(why),
+        Refusal::RevisionMismatch { .. }
+        | Refusal::DiffChanged
+        | Refusal::OwnerChanged(_)
+        | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
+        Refusal::AddressTaken { .. } => (Code::AlreadyExists, Reason::AddressTaken),
+        Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
+        Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
+        Refusal::Fenced { .. } => (Code::FailedPrecondition, Reason::Fenced),
+        Refusal::Superseded { .. } | Refusal::TakeoverUnconfirmed { .. } => {
+            (Code::FailedPrecondition, Reason::Superseded)
+        }
+        Refusal::StaleEpoch { .. } => (Code::FailedPrecondition, Reason::StaleEpoch),
+        Refusal::Retired { .. } => (Code::FailedPrecondition, Reason::NodeRetired),
+        Refusal::Recovering => (Code::FailedPrecondition, Reason::Recovering),
+        Refusal::NodesSilent { .. } | Refusal::NodesUnchecked { .. } => {
+            (Code::FailedPrecondition, Reason::NodesSilent)
+        }
+        Refusal::GatewayInUse { .. } => (Code::FailedPrecondition, Reason::GatewayInUse),
+        Refusal::ReservationExists { .. } => (Code::AlreadyExists, Reason::ReservationExists),
+        Refusal::ReservationNotFound { .. } => (Code::NotFound, Reason::ReservationNotFound),
+        Refusal::UnknownNode(_) => (Code::NotFound, Reason::InvalidArgument),
+        Refusal::NodesUnlisted { .. } => (Code::InvalidArgument, Reason::InvalidArgument),
+        Refusal::AlreadyInitialized => (Code::AlreadyExists, Reason::AlreadyInitialized),
+    }
+}
+
+/// The metadata of a refusal, for programs.
+pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
+    match refusal {
+        Refusal::PoolExhausted { slot, pools, allocated, capacity, cooling } => vec![
+            ("slot", slot.to_string()),
+            ("pools", pools.clone()),
+            ("allocated", allocated.to_string()),
+            ("capacity", capacity.to_string()),
+            ("cooling", cooling.to_string()),
+        ],
+        Refusal::PoolNotFound(pool) | Refusal::PoolExists { pool, .. } => of_pool(pool),
+        Refusal::PoolInUse { pool, allocated } | Refusal::RangeInUse { pool, allocated, .. } => {
+            let mut facts = of_pool(pool);
+            facts.push(("allocated", allocated.to_string()));
+            facts
+        }
+        Refusal::PoolImmutable { .. } => vec![("field", "cidr".to_owned())],
+        Refusal::Declared { why, .. } => facts(why),
+        Refusal::BadRange { field, value, .. } => {
+            vec![("field", (*field).to_owned()), ("value", value.clone())]
+        }
+        Refusal::AddressTaken { address, holder } | Refusal::GatewayInUse { address, holder } => {
+            vec![("address", address.to_string()), ("holder", holder.clone())]
+        }
+        Refusal::AddressIsGateway(address) => vec![("address", address.to_string())],
+        Refusal::AddressOutsidePools { address, ranges } => {
+            vec![("address", address.to_string()), ("ranges", ranges.clone())]
+        }
+        Refusal::Fenced { fence } => vec![("fence", fence.to_string())],
+        Refusal::Superseded { container_id } => vec![("container_id", container_id.clone())],
+        Refusal::TakeoverUnconfirmed { container_id } => {
+            vec![("container_id", container_id.clone()), ("replaces", container_id.clone())]
+        }
+        Refusal::StaleEpoch { epoch } => vec![("epoch", epoch.to_string())],
+        Refusal::Retired { node, machine_id } => {
+            vec![("node", node.to_string()), ("machine_id", machine_id.clone())]
+        }
+        Refusal::NodesSilent { count, names } | Refusal::NodesUnchecked { count, names } => {
+            vec![("count", count.to_string()), ("nodes", names.clone())]
+        }
+        Refusal::NodesUnlisted { names, .. } => {
+            vec![("field", "nodes".to_owned()), ("value", names.clone())]
+        }
+        Refusal::UnknownNode(node) => {
+            vec![("field", "node".to_owned()), ("value", node.to_string())]
+        }
+        Refusal::Recovering
+        | Refusal::RevisionMismatch { .. }
+        | Refusal::DiffChanged
+        | Refusal::OwnerChanged(_)
+        | Refusal::HandoverChanged(_)
+        | Refusal::ReservationExists { .. }
+        | Refusal::ReservationNotFound { .. }
+        | Refusal::AlreadyInitialized => Vec::new(),
+    }
+}
+
+fn of_pool(pool: &PoolKey) -> Vec<(&'static str, String)> {
+    vec![("space", pool.space.clone()), ("pool", pool.name.clone())]
+}
