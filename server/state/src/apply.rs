@@ -44,7 +44,6 @@ pub use availability::Full;
 pub use cooling::{FORCED_REUSE_AFTER_MS, MAX_RESTING, WAIT_MS};
 pub use fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};
 pub use import::{ImportConflict, ImportResult};
-pub use pool::INLINE_COOL_DOWN_MS;
 pub(crate) use recover::blocks_conflict;
 pub(crate) use reservation::check_reserved_range;
 pub use shortage::Shortage;

@@ -390,6 +390,9 @@ pub struct Confirmation {
     pub foreign: Foreign,
 }
 
+/// Cool-down of a pool that was created by an inline range, in milliseconds of cluster time.
+pub const INLINE_COOL_DOWN_MS: u64 = 30_000;
+
 /// The definition of a pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PoolSpec {
@@ -420,6 +423,27 @@ pub struct PoolSpec {
     pub cool_down_ms: u64,
     /// The pool gives no new addresses.
     pub disabled: bool,
+}
+
+impl PoolSpec {
+    /// A pool of all usable addresses of a network, with the settings of an inline range.
+    pub fn of(key: PoolKey, cidr: IpNet) -> PoolSpec {
+        PoolSpec {
+            key,
+            cidr,
+            first: None,
+            last: None,
+            exclude: Vec::new(),
+            gateway: None,
+            allocate_gateway: false,
+            whole_prefix: false,
+            routes: Vec::new(),
+            dns: Dns::default(),
+            order: Order::Lowest,
+            cool_down_ms: INLINE_COOL_DOWN_MS,
+            disabled: false,
+        }
+    }
 }
 
 /// The definition of a reservation.

@@ -49,10 +49,10 @@ pub mod version;
 mod write;
 
 pub use apply::{
-    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, INLINE_COOL_DOWN_MS, ImportConflict, ImportResult,
-    MAX_FENCES_OF_NODE, MAX_RESTING, Shortage, WAIT_MS, explain,
+    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, ImportConflict, ImportResult, MAX_FENCES_OF_NODE,
+    MAX_RESTING, Shortage, WAIT_MS, explain,
 };
-pub use command::Command;
+pub use command::{Command, INLINE_COOL_DOWN_MS};
 pub use duplicates::AddressUser;
 pub use handover::Service;
 pub use invariants::Broken;

@@ -283,7 +283,7 @@ mod tests {
     use crate::command::{HandoverSpec, PoolChoice};
     use crate::record::Allocation;
     use crate::state::At;
-    use crate::types::{AttachmentKey, ClusterTime, Dns, Order, Revision, Stamp};
+    use crate::types::{AttachmentKey, ClusterTime, Order, Revision, Stamp};
 
     /// A state with a record of each kind.
     fn state() -> State {
@@ -291,19 +291,10 @@ mod tests {
         let space = "default".to_owned();
         let key = PoolKey { space: space.clone(), name: "p".into() };
         let spec = PoolSpec {
-            key,
-            cidr: "10.0.0.0/24".parse().unwrap(),
-            first: None,
-            last: None,
             exclude: vec!["10.0.0.4/30".parse().unwrap()],
             gateway: Some("10.0.0.1".parse().unwrap()),
-            allocate_gateway: false,
-            whole_prefix: false,
-            routes: Vec::new(),
-            dns: Dns::default(),
             order: Order::Sequential,
-            cool_down_ms: 30_000,
-            disabled: false,
+            ..PoolSpec::of(key, "10.0.0.0/24".parse().unwrap())
         };
         let (first, last) = ("10.0.0.9".parse().unwrap(), "10.0.0.12".parse().unwrap());
         let identity = Some("ns/pod".to_owned());

@@ -15,12 +15,9 @@ use crate::range::{Bounds, check_exclusions, usable_span};
 use crate::record::Pool;
 use crate::space::{kept_out, next_hops};
 use crate::state::State;
-use crate::types::{Dns, Order, PoolKey, Revision};
+use crate::types::{Order, PoolKey, Revision};
 use crate::version::Rule;
 use crate::write::{Write, exclusions};
-
-/// Cool-down of a pool that was created by an inline range, in milliseconds of cluster time.
-pub const INLINE_COOL_DOWN_MS: u64 = 30_000;
 
 impl Apply<'_> {
     pub(super) fn create_pool(&mut self, spec: &PoolSpec) -> Outcome {
@@ -79,21 +76,8 @@ impl Apply<'_> {
         if let Some(pool) = self.state.pool(&choice.pool) {
             return Arc::clone(pool);
         }
-        let spec = PoolSpec {
-            key: choice.pool.clone(),
-            cidr: choice.cidr,
-            first: None,
-            last: None,
-            exclude: Vec::new(),
-            gateway: None,
-            allocate_gateway: false,
-            whole_prefix: choice.inline.as_ref().is_some_and(|inline| inline.whole_prefix),
-            routes: Vec::new(),
-            dns: Dns::default(),
-            order: Order::Lowest,
-            cool_down_ms: INLINE_COOL_DOWN_MS,
-            disabled: false,
-        };
+        let whole_prefix = choice.inline.as_ref().is_some_and(|inline| inline.whole_prefix);
+        let spec = PoolSpec { whole_prefix, ..PoolSpec::of(choice.pool.clone(), choice.cidr) };
         self.put_pool(spec, true)
     }
 

@@ -8,9 +8,7 @@ use crate::command::{
 };
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::state::{AddressStatus, At, State};
-use crate::types::{
-    AttachmentKey, ClusterTime, Dns, NodeKey, Order, Pod, PoolKey, Revision, Stamp,
-};
+use crate::types::{AttachmentKey, ClusterTime, NodeKey, Order, Pod, PoolKey, Revision, Stamp};
 
 /// A state with a clock. Its invariants are checked after each command.
 struct Bench {
@@ -117,21 +115,7 @@ fn key(name: &str) -> PoolKey {
 }
 
 fn pool(name: &str, cidr: &str) -> PoolSpec {
-    PoolSpec {
-        disabled: false,
-        key: key(name),
-        cidr: cidr.parse().unwrap(),
-        first: None,
-        last: None,
-        exclude: Vec::new(),
-        gateway: None,
-        allocate_gateway: false,
-        whole_prefix: false,
-        routes: Vec::new(),
-        dns: Dns::default(),
-        order: Order::Lowest,
-        cool_down_ms: 30_000,
-    }
+    PoolSpec::of(key(name), cidr.parse().unwrap())
 }
 
 fn inline(cidr: &str) -> InlineRange {

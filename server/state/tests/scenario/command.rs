@@ -46,8 +46,8 @@ use quorate_state::command::{
 };
 use quorate_state::record::Kept;
 use quorate_state::types::{
-    AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision,
-    Route, Stamp,
+    AddressKey, AttachmentKey, ClusterTime, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route,
+    Stamp,
 };
 use quorate_state::{State, VERSION};
 
@@ -474,21 +474,10 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
     ])?;
     let mut spec = match stored {
         Some(spec) => spec,
-        None => PoolSpec {
-            key: pool_key(words)?,
-            cidr: network(words.text("cidr").ok_or("a pool needs a cidr")?)?,
-            first: None,
-            last: None,
-            exclude: Vec::new(),
-            gateway: None,
-            allocate_gateway: false,
-            whole_prefix: false,
-            routes: Vec::new(),
-            dns: Dns::default(),
-            order: Order::Lowest,
-            cool_down_ms: 30_000,
-            disabled: false,
-        },
+        None => PoolSpec::of(
+            pool_key(words)?,
+            network(words.text("cidr").ok_or("a pool needs a cidr")?)?,
+        ),
     };
     let address = |text: &str| if text == "none" { Ok(None) } else { parse(text).map(Some) };
     for (name, value) in &words.pairs {

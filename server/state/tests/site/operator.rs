@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use quorate_state::command::{
     CheckedBy, Command, Declaration, DeclaredPool, HandoverSpec, PoolSpec,
 };
-use quorate_state::types::{AddressKey, Dns, Order, PoolKey};
+use quorate_state::types::{AddressKey, PoolKey};
 use quorate_state::{Done, Outcome, Refusal, State};
 
 use super::{NODES, Plugin, RANGE, SPACE, Site, empty_state};
@@ -159,21 +159,8 @@ impl Site {
     }
 
     pub(super) fn declare(&mut self, cool_down_ms: Option<u64>) {
-        let pool = |cool_down_ms| PoolSpec {
-            key: PoolKey { space: SPACE.into(), name: "lan".into() },
-            cidr: RANGE,
-            first: None,
-            last: None,
-            exclude: Vec::new(),
-            gateway: None,
-            allocate_gateway: false,
-            whole_prefix: false,
-            routes: Vec::new(),
-            dns: Dns::default(),
-            order: Order::Lowest,
-            cool_down_ms,
-            disabled: false,
-        };
+        let key = PoolKey { space: SPACE.into(), name: "lan".into() };
+        let pool = |cool_down_ms| PoolSpec { cool_down_ms, ..PoolSpec::of(key, RANGE) };
         let pools = cool_down_ms.map(pool).map(|spec| DeclaredPool { spec, keeps_disabled: false });
         let pools = Vec::from_iter(pools);
         let declared =
