@@ -9,10 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use openraft::EntryPayload;
-use openraft::storage::{
-    IOFlushed, RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine,
-};
-use openraft::type_config::TypeConfigExt;
+use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -94,10 +91,7 @@ async fn acknowledged_entries_survive_kills() {
         let from = store.state.applied().map_or(0, |id| id.index + 1);
         checkpointed += u64::from(from > 0);
         purged += u64::from(store.log.first_index() > 0);
-        let entries =
-            RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, from..=acknowledged)
-                .await
-                .unwrap();
+        let entries = store.entries(from..=acknowledged).await;
         for entry in &entries {
             assert!(*entry == work(1, entry.log_id.index), "round {round}: {:?}", entry.log_id);
         }
@@ -129,28 +123,19 @@ async fn victim() {
         // Entries without a majority, which another leader replaces.
         if next % 5 == 0 && next > 0 {
             store.append(vec![blank(1, next), blank(1, next + 1)]).await.unwrap();
-            RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, Some(id(1, next - 1)))
-                .await
-                .unwrap();
+            store.truncate_after(Some(id(1, next - 1))).await.unwrap();
             println!("cut {next}");
         }
         let burst = next % 7 + 1;
         let mut flushed = Vec::new();
         for index in next..next + burst {
-            let (done, wait) = <TypeConfig>::oneshot();
-            RaftLogStorage::<TypeConfig>::append(
-                &mut store.log,
-                [work(1, index)],
-                IOFlushed::<TypeConfig>::signal(done),
-            )
-            .await
-            .unwrap();
+            let wait = store.queue(vec![work(1, index)]).await;
             flushed.push((index, wait));
         }
         // A majority has them, so they are applied before they are synced here.
         store.apply((next..next + burst).map(|index| work(1, index)).collect()).await.unwrap();
         for (index, wait) in flushed {
-            wait.await.unwrap().unwrap();
+            wait.await.unwrap();
             println!("ack {index}");
         }
         RaftLogStorage::<TypeConfig>::save_committed(&mut store.log, Some(id(1, next)))
@@ -159,9 +144,7 @@ async fn victim() {
         next += burst;
         let checkpoint = store.state.checkpoint_index();
         if checkpoint > 10 {
-            RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, checkpoint - 10))
-                .await
-                .unwrap();
+            store.purge(id(1, checkpoint - 10)).await.unwrap();
         }
     }
 }
@@ -184,9 +167,7 @@ async fn a_full_disk_stops_the_acknowledgements_and_loses_none() {
     let acknowledged = output.lines().filter_map(|line| number(line, "ack")).max().unwrap();
     assert!(output.contains("\nrefused all\n"), "{output}");
     let mut store = Store::fresh(folder.path());
-    let entries = RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..=acknowledged)
-        .await
-        .unwrap();
+    let entries = store.entries(..=acknowledged).await;
     let expected: Vec<Entry> = (0..=acknowledged).map(|index| work(1, index)).collect();
     assert!(entries == expected, "something up to {acknowledged} is lost");
 }
@@ -221,12 +202,11 @@ async fn victim_of_a_full_disk() {
 /// Truncates entries without a majority, applies the rest, and returns the next index.
 async fn recover(store: &mut Store) -> u64 {
     let from = store.state.applied().map_or(0, |id| id.index + 1);
-    let mut entries: Vec<Entry> =
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, from..).await.unwrap();
+    let mut entries: Vec<Entry> = store.entries(from..).await;
     let blank = entries.iter().position(|entry| entry.payload == EntryPayload::Blank);
     if let Some(blank) = blank {
         let before: Option<LogId> = entries[blank].log_id.index.checked_sub(1).map(|i| id(1, i));
-        RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, before).await.unwrap();
+        store.truncate_after(before).await.unwrap();
         entries.truncate(blank);
     }
     store.apply(entries).await.unwrap();

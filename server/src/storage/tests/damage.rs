@@ -73,7 +73,7 @@ async fn closed() -> TempDir {
         store.commit((round * 20..round * 20 + 20).map(|index| work(1, index)).collect()).await;
         if round == 24 {
             store.state.checkpoint().await.unwrap();
-            RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, 100)).await.unwrap();
+            store.purge(id(1, 100)).await.unwrap();
         }
     }
     store.vote(5).await;
@@ -304,7 +304,7 @@ async fn another_replicas_log_or_state_is_refused() {
     let mut store = Store::fresh(old.path());
     store.commit((10..20).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
-    RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, 15)).await.unwrap();
+    store.purge(id(1, 15)).await.unwrap();
     store.log.barrier().await.unwrap();
     drop(store);
     fs::remove_dir_all(old.path().join("state")).unwrap();
@@ -335,13 +335,13 @@ async fn a_truncation_lowers_what_was_acknowledged() {
     let mut store = Store::fresh(folder.path());
     store.vote(1).await;
     store.append((0..10).map(|index| blank(1, index)).collect()).await.unwrap();
-    RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, Some(id(1, 4))).await.unwrap();
+    store.truncate_after(Some(id(1, 4))).await.unwrap();
     store.log.barrier().await.unwrap();
     drop(store);
     let acks = AckFile::open(&LocalDisk, &folder.path().join("acknowledged")).unwrap().unwrap();
     assert_eq!(acks.promised().synced, Some(id(1, 4)));
     let mut store = Store::fresh(folder.path());
-    RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, None).await.unwrap();
+    store.truncate_after(None).await.unwrap();
     store.log.barrier().await.unwrap();
     drop(store);
     let store = Store::fresh(folder.path());

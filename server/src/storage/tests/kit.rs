@@ -1,12 +1,13 @@
 //! Shared parts of the tests: a disk in a temporary folder, and entries for it.
 
-use std::sync::Arc;
-
+use std::fmt::Debug;
+use std::ops::RangeBounds;
 use std::path::Path;
+use std::sync::Arc;
 
 use futures::stream;
 use openraft::EntryPayload;
-use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
 use openraft::type_config::TypeConfigExt;
 use openraft_rt_tokio::TokioRuntime;
 use prost::Message;
@@ -53,6 +54,31 @@ impl Store {
         let (done, flushed) = <TypeConfig>::oneshot();
         self.log.append(entries, IOFlushed::<TypeConfig>::signal(done)).await?;
         flushed.await.map_err(std::io::Error::other)?
+    }
+
+    /// Appends entries without waiting. The returned future waits for their acknowledgement.
+    pub(super) async fn queue(
+        &mut self,
+        entries: Vec<Entry>,
+    ) -> impl Future<Output = std::io::Result<()>> + use<> {
+        let (done, flushed) = <TypeConfig>::oneshot();
+        self.log.append(entries, IOFlushed::<TypeConfig>::signal(done)).await.unwrap();
+        async { flushed.await.unwrap() }
+    }
+
+    pub(super) async fn entries(
+        &mut self,
+        range: impl RangeBounds<u64> + Clone + Debug + Send,
+    ) -> Vec<Entry> {
+        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut self.log, range).await.unwrap()
+    }
+
+    pub(super) async fn purge(&mut self, upto: LogId) -> std::io::Result<()> {
+        RaftLogStorage::<TypeConfig>::purge(&mut self.log, upto).await
+    }
+
+    pub(super) async fn truncate_after(&mut self, last: Option<LogId>) -> std::io::Result<()> {
+        RaftLogStorage::<TypeConfig>::truncate_after(&mut self.log, last).await
     }
 
     /// Applies entries.

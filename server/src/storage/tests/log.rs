@@ -1,7 +1,6 @@
 //! The log: shared syncs, entries in memory, truncation, purge and restart.
 
-use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
-use openraft::type_config::TypeConfigExt;
+use openraft::storage::{RaftLogReader, RaftLogStorage};
 
 use super::super::{Options, StopReason};
 use super::kit::{Store, blank, folder, id, options, work};
@@ -29,8 +28,7 @@ async fn acknowledged_entries_survive_a_restart() {
         RaftLogStorage::<TypeConfig>::read_committed(&mut store.log).await.unwrap(),
         Some(id(1, 6))
     );
-    let entries =
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap();
+    let entries = store.entries(..).await;
     assert_eq!(entries, (0..10).map(|index| work(1, index)).collect::<Vec<_>>());
     assert_eq!(*store.log.synced().borrow(), Some(id(1, 9)));
 }
@@ -41,22 +39,12 @@ async fn waiting_appends_share_a_sync_and_are_readable_at_once() {
     let mut store = Store::fresh(folder.path());
     let mut flushed = Vec::new();
     for index in 0..500 {
-        let (done, wait) = <TypeConfig>::oneshot();
-        RaftLogStorage::<TypeConfig>::append(
-            &mut store.log,
-            [work(1, index)],
-            IOFlushed::<TypeConfig>::signal(done),
-        )
-        .await
-        .unwrap();
+        let wait = store.queue(vec![work(1, index)]).await;
         flushed.push(wait);
     }
-    assert_eq!(
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap().len(),
-        500
-    );
+    assert_eq!(store.entries(..).await.len(), 500);
     for wait in flushed {
-        wait.await.unwrap().unwrap();
+        wait.await.unwrap();
     }
     let counters = store.log.counters();
     assert_eq!((counters.appends, counters.entries), (500, 500));
@@ -74,17 +62,9 @@ async fn evicted_entries_are_read_from_the_disk() {
         store.append(vec![work(1, index)]).await.unwrap();
     }
     let all: Vec<Entry> = (0..200).map(|index| work(1, index)).collect();
-    assert_eq!(
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap(),
-        all
-    );
+    assert_eq!(store.entries(..).await, all);
     assert!(store.log.counters().disk_reads > 0, "everything was in memory");
-    assert_eq!(
-        indexes(
-            &RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..=2).await.unwrap()
-        ),
-        [0, 1, 2]
-    );
+    assert_eq!(indexes(&store.entries(..=2).await), [0, 1, 2]);
 
     // Replication to a slow follower reads in parts, first from the disk and then from memory.
     let mut next = 0;
@@ -126,26 +106,18 @@ async fn a_truncation_takes_effect_at_once_and_stays() {
     let mut store = Store::open(folder.path(), small).unwrap();
     store.append((0..10).map(|index| blank(1, index)).collect()).await.unwrap();
     // The truncation is only queued, but readers and later appends see it at once.
-    RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, Some(id(1, 4))).await.unwrap();
+    store.truncate_after(Some(id(1, 4))).await.unwrap();
     assert_eq!(store.log.synced().borrow().unwrap().index, 4);
-    assert_eq!(
-        indexes(
-            &RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap()
-        ),
-        [0, 1, 2, 3, 4]
-    );
+    assert_eq!(indexes(&store.entries(..).await), [0, 1, 2, 3, 4]);
     store.append((5..8).map(|index| blank(2, index)).collect()).await.unwrap();
-    let after = RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap();
+    let after = store.entries(..).await;
     assert_eq!(indexes(&after), (0..8).collect::<Vec<_>>());
     assert_eq!(after[5].log_id, id(2, 5));
     drop(store);
 
     let mut store = Store::fresh(folder.path());
-    assert_eq!(
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap(),
-        after
-    );
-    RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, Some(id(1, 2))).await.unwrap();
+    assert_eq!(store.entries(..).await, after);
+    store.truncate_after(Some(id(1, 2))).await.unwrap();
     store.log.barrier().await.unwrap();
     drop(store);
     let store = Store::fresh(folder.path());
@@ -159,13 +131,13 @@ async fn nothing_above_the_checkpoint_is_purged() {
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
     store.commit((10..20).map(|index| work(1, index)).collect()).await;
-    RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, 7)).await.unwrap();
+    store.purge(id(1, 7)).await.unwrap();
     assert_eq!(store.log.first_index(), 8);
-    let error = RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, 12)).await.unwrap_err();
+    let error = store.purge(id(1, 12)).await.unwrap_err();
     assert!(error.to_string().contains("up to"), "{error}");
     let failure = store.log.failed().borrow().clone().unwrap();
     assert!(matches!(*failure, StopReason::PurgeAboveCheckpoint { .. }), "{failure}");
-    let left = RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap();
+    let left = store.entries(..).await;
     assert_eq!(indexes(&left), (8..20).collect::<Vec<_>>());
 }
 
@@ -176,14 +148,12 @@ async fn truncating_committed_entries_stops_the_replica() {
     let mut store = Store::fresh(folder.path());
     store.append((0..10).map(|index| work(1, index)).collect()).await.unwrap();
     RaftLogStorage::<TypeConfig>::save_committed(&mut store.log, Some(id(1, 5))).await.unwrap();
-    RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, Some(id(1, 7))).await.unwrap();
-    let error = RaftLogStorage::<TypeConfig>::truncate_after(&mut store.log, Some(id(1, 4)))
-        .await
-        .unwrap_err();
+    store.truncate_after(Some(id(1, 7))).await.unwrap();
+    let error = store.truncate_after(Some(id(1, 4))).await.unwrap_err();
     assert!(error.to_string().contains("old copy of its disk"), "{error}");
     let failure = store.log.failed().borrow().clone().unwrap();
     assert!(matches!(*failure, StopReason::TruncateBelowCommitted { .. }), "{failure}");
-    let left = RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap();
+    let left = store.entries(..).await;
     assert_eq!(indexes(&left), (0..8).collect::<Vec<_>>());
 }
 
@@ -194,7 +164,7 @@ async fn a_replication_read_of_purged_entries_returns_nothing() {
     let mut store = Store::fresh(folder.path());
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
-    RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, 5)).await.unwrap();
+    store.purge(id(1, 5)).await.unwrap();
     assert!(
         RaftLogReader::<TypeConfig>::limited_get_log_entries(&mut store.log, 4, 9)
             .await
@@ -212,19 +182,14 @@ async fn a_purge_survives_a_restart() {
     let mut store = Store::fresh(folder.path());
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
-    RaftLogStorage::<TypeConfig>::purge(&mut store.log, id(1, 9)).await.unwrap();
+    store.purge(id(1, 9)).await.unwrap();
     store.commit((10..12).map(|index| work(1, index)).collect()).await;
     drop(store);
     let mut store = Store::fresh(folder.path());
     let state = RaftLogStorage::<TypeConfig>::get_log_state(&mut store.log).await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(id(1, 9)));
     assert_eq!(state.last_log_id, Some(id(1, 11)));
-    assert_eq!(
-        indexes(
-            &RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap()
-        ),
-        [10, 11]
-    );
+    assert_eq!(indexes(&store.entries(..).await), [10, 11]);
 }
 
 #[tokio::test]
@@ -247,20 +212,10 @@ async fn a_full_queue_makes_appends_wait_and_loses_none() {
         let entries = if index == 1 { (1..20).collect() } else { vec![index + 18] };
         let entries = if index == 0 { vec![0] } else { entries };
         let entries = entries.into_iter().map(|index| blank(1, index)).collect::<Vec<_>>();
-        let (done, wait) = <TypeConfig>::oneshot();
-        RaftLogStorage::<TypeConfig>::append(
-            &mut store.log,
-            entries,
-            IOFlushed::<TypeConfig>::signal(done),
-        )
-        .await
-        .unwrap();
+        let wait = store.queue(entries).await;
         if index == 49 {
-            wait.await.unwrap().unwrap();
+            wait.await.unwrap();
         }
     }
-    assert_eq!(
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, ..).await.unwrap().len(),
-        68
-    );
+    assert_eq!(store.entries(..).await.len(), 68);
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use openraft::storage::{RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use quorate_proto::raft::v1 as pb;
 
 use super::super::{Options, ReceiveError, Snapshot, StopReason};
@@ -22,8 +22,7 @@ fn send(snapshot: &Snapshot, to: &Store, chunk: usize) -> Result<Snapshot, Recei
 /// Applies the rest of the log, as openraft does after a start.
 pub(super) async fn replay(store: &mut Store) {
     let from = store.state.applied().map_or(0, |id| id.index + 1);
-    let entries =
-        RaftLogReader::<TypeConfig>::try_get_log_entries(&mut store.log, from..).await.unwrap();
+    let entries = store.entries(from..).await;
     store.apply(entries).await.unwrap();
 }
 
@@ -136,7 +135,7 @@ async fn a_snapshot_carries_the_state_to_another_disk() {
         .unwrap()
         .unwrap();
     assert_eq!(current.meta, snapshot.meta);
-    RaftLogStorage::<TypeConfig>::purge(&mut follower.log, id(1, 99)).await.unwrap();
+    follower.purge(id(1, 99)).await.unwrap();
     follower.commit((100..150).map(|index| work(1, index)).collect()).await;
     assert_eq!(follower.digest(), leader.digest());
     assert_eq!(follower.events(&Default::default()), leader.events(&Default::default()));
