@@ -69,7 +69,7 @@ reasons! {
     /// A requested address is a gateway or the next hop of a route; metadata `address`.
     AddressIsGateway = "ADDRESS_IS_GATEWAY", Refused;
     /// No pool of the request has the requested address; metadata `address`, and `ranges`, the
-    /// addresses that the pools hand out.
+    /// addresses that the pools assign.
     AddressOutsidePools = "ADDRESS_OUTSIDE_POOLS", Refused;
     /// The ADD is older than a DEL or abort of its attachment; metadata `fence`.
     Fenced = "FENCED", Refused;

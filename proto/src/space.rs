@@ -10,7 +10,7 @@ pub const DEFAULT_SPACE: &str = "default";
 ///
 /// `base` is the space that the range would be in otherwise; the plugin leaves it empty for the
 /// default space. The plugin sends this name, and the state machine builds it to find the addresses
-/// of the same range that were given out under the other setting.
+/// of the same range that were assigned under the other setting.
 pub fn own_space(base: &str, cidr: impl Display) -> String {
     format!("own:{base}:{cidr}")
 }

@@ -12,7 +12,7 @@ use crate::faults::FaultKind;
 const REQUIRED: [&str; 17] = [
     "ADD: new address",
     "ADD: repeated, same address",
-    "ADD: address taken over from the pod's old sandbox",
+    "ADD: address inherited from the pod's older sandbox",
     "ADD: refused",
     "ADD: outcome unknown",
     "ADD: caller died",
@@ -52,7 +52,7 @@ impl Coverage {
                         *self.answers.entry(name).or_default() += 1;
                     }
                     if took_over(&mut pods, action, answer) {
-                        let name = "ADD: address taken over from the pod's old sandbox";
+                        let name = "ADD: address inherited from the pod's older sandbox";
                         *self.answers.entry(name).or_default() += 1;
                     }
                 }

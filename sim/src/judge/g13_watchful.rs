@@ -41,7 +41,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
                 .map(|other| {
                     let (new, old) = (name(attachment), name(other));
                     let text = format!(
-                        "whereabouts gave {address} to {new} in a takeover, but {old} has it"
+                        "whereabouts assigned {address} to {new} in a takeover, but {old} has it"
                     );
                     finding(Some(other), text)
                 })

@@ -60,7 +60,7 @@ pub struct Finding {
 pub fn promise(guarantee: &str) -> &'static str {
     match guarantee {
         "G1" => "an address has at most one owner at a time",
-        "G2" => "an address is handed out only after a majority has stored the allocation",
+        "G2" => "an address is assigned only after a majority has stored the allocation",
         "G3" => "a repeated ADD gets the same addresses, and a DEL always succeeds",
         "G4" => "a request gets all the addresses that it asks for, or none",
         "G5" => "an ADD has no effect once a later DEL or abort is committed",
@@ -71,10 +71,10 @@ pub fn promise(guarantee: &str) -> &'static str {
         "G10" => "every call ends within its deadline",
         "G12" => "an address stays with a name that returns",
         "G13" => {
-            "the cluster learns the addresses that whereabouts has given, and gives them to no new pod"
+            "the cluster learns the addresses that whereabouts has assigned, and assigns them to no new pod"
         }
         "G14" => "no other pod gets an address that a running virtual machine has had",
-        "cool-down" => "a released address rests for a while before another owner gets it",
+        "cool-down" => "a released address cools down for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
             "once all faults are over, every replica serves and every new container gets an address"

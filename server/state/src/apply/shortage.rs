@@ -93,7 +93,7 @@ impl fmt::Display for Shortage {
             ),
             Shortage::Handover { cidr, importing: true } => write!(
                 f,
-                "the handover of {cidr} gives no address until its import is complete: if `quoratectl import` or \
+                "the handover of {cidr} assigns no address until its import is complete: if `quoratectl import` or \
                  `quoratectl takeover` was interrupted, run it again"
             ),
             Shortage::Handover { cidr, importing: false } => write!(

@@ -28,9 +28,9 @@ fn missing_answers_are_named() {
     };
     let mut run = ScriptedRun::new();
     run.call(add(&a, "u", 5), allocated(&[1], 3));
-    assert!(missing(&run, "ADD: address taken over"));
+    assert!(missing(&run, "ADD: address inherited"));
     run.call(add(&b, "u", 6), allocated(&[1], 4));
-    assert!(!missing(&run, "ADD: address taken over"));
+    assert!(!missing(&run, "ADD: address inherited"));
     assert!(!missing(&run, "ADD: new address"));
     assert!(missing(&run, "ADD: outcome unknown"));
 }
