@@ -941,10 +941,10 @@ rows:
       - {run: DEL a, netns: /proc/self/ns/net, stdout: "", held: []}
   - id: C59
     shows: a plugin that is killed during an ADD
-    notApplicable: "shim/tests/plugin/damage.rs: what it leaves; server/state/tests/guarantees/fenced.rs: its DEL wins"
+    notApplicable: "shim/tests/plugin/damage.rs: what it leaves; server/state/tests/state/guarantees/fenced.rs: its DEL wins"
   - id: C60
     shows: a DEL that overtakes its ADD
-    notApplicable: "server/state/tests/guarantees/fenced.rs: the ADD is refused; shim/tests/plugin/outcomes.rs: FENCED is code 11"
+    notApplicable: "server/state/tests/state/guarantees/fenced.rs: the ADD is refused; shim/tests/plugin/outcomes.rs: FENCED is code 11"
   - id: C61
     shows: one document on standard output, logs elsewhere
     ipam: {subnet: 10.3.61.0/24, log_level: debug, foo: bar}

@@ -15,8 +15,8 @@ use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Pod, Revision, S
 use quorate_state::{At, Done, State, VERSION};
 
 use super::{CASES, Scene, allocations, has_only_inherited, owned};
-use crate::config;
 use crate::model::search::names_and_orders;
+use crate::properties::config;
 
 const SPACE: &str = "default";
 const LAUNCHER: &str = "virt-launcher-web-aaaaa";

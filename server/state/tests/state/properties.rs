@@ -1,12 +1,7 @@
 //! Random sequences of commands, compared with a naive model and checked against each guarantee.
 //!
 //! `PROPTEST_CASES` sets the number of sequences for each property. Seeds that have failed once are
-//! in `regressions.txt`, and as explicit tests.
-
-mod guarantees;
-mod model;
-mod sequence;
-mod site;
+//! in `../regressions.txt`, and as explicit tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +12,14 @@ use quorate_state::command::{Allocate, Command};
 use quorate_state::record::{Key, Record};
 use quorate_state::{At, Changes, Done, State};
 
-use model::{Expected, Model, assert_agrees};
-use sequence::names::{SPACES, UNIVERSE};
-use sequence::{Step, World, judged, sequences};
+use crate::model::{EVERY_NAME, Expected, Model, assert_agrees};
+use crate::sequence::names::{SPACES, UNIVERSE};
+use crate::sequence::{Step, World, judged, sequences};
 
 /// Number of commands after which the whole state is compared, as at the end.
 const LOOK_EVERY: usize = 12;
 
-fn config(cases: u32) -> ProptestConfig {
+pub(crate) fn config(cases: u32) -> ProptestConfig {
     let cases = match std::env::var("PROPTEST_CASES") {
         Ok(given) => given.parse().expect("PROPTEST_CASES is a number"),
         Err(_) => cases,
@@ -137,7 +132,6 @@ fn the_sequences_reach_every_answer() {
             reached.extend(model.side_effects(&rested, &command));
         }
     }
-    let missing: Vec<_> =
-        model::EVERY_NAME.iter().filter(|name| !reached.contains(*name)).collect();
+    let missing: Vec<_> = EVERY_NAME.iter().filter(|name| !reached.contains(*name)).collect();
     assert!(missing.is_empty(), "never reached: {missing:?}");
 }

@@ -5,7 +5,7 @@ use quorate_state::Command;
 use quorate_state::outcome::EventKind;
 
 use super::{CASES, Owned, owned, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 /// Whether a command can cause events of this kind.

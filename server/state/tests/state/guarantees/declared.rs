@@ -5,7 +5,7 @@ use quorate_state::command::{Command, Declaration, DeclaredPool};
 use quorate_state::{At, Done, Refusal, State, VERSION};
 
 use super::{CASES, allocations, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 /// The pools and reservations of a state.

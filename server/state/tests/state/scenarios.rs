@@ -1,17 +1,15 @@
 //! Scenarios: prose, commands and their expected output, one file for each subject, in
-//! `scenarios/*.txt`.
+//! `../scenarios/*.txt`.
 //!
 //! A file consists of paragraphs. One with a line `----` has commands above it and their output
-//! below; all others are prose. `QUORATE_UPDATE=1 cargo test -p quorate-state --test scenarios`
+//! below; all others are prose. `QUORATE_UPDATE=1 cargo test -p quorate-state scenarios`
 //! rewrites the output: check the difference before you commit it. The commands are described in
 //! `scenario/command.rs`.
-
-mod scenario;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use scenario::Runner;
+use crate::scenario::Runner;
 
 fn files() -> Vec<PathBuf> {
     let folder = Path::new("tests/scenarios");
@@ -89,7 +87,7 @@ fn scenarios_answer_as_written() {
     }
     assert!(
         wrong.is_empty(),
-        "{}\nIf the new answers are right: QUORATE_UPDATE=1 cargo test -p quorate-state --test scenarios",
+        "{}\nIf the new answers are right: QUORATE_UPDATE=1 cargo test -p quorate-state scenarios",
         wrong.join("\n"),
     );
 }

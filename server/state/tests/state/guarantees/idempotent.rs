@@ -7,7 +7,7 @@ use quorate_state::types::Revision;
 use quorate_state::{At, Done, State};
 
 use super::{CASES, Scene, allocations, own, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 fn again(

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use quorate_state::types::AttachmentKey;
 
 use super::CASES;
-use crate::config;
+use crate::properties::config;
 use crate::sequence::judged;
 use crate::site::{Interface, Known, Plugin, Reached, SPACE, Site, days};
 

@@ -9,7 +9,7 @@ use quorate_state::types::{Pod, Stamp};
 use quorate_state::{AddressStatus, At, Done, MAX_RESTING, State, VERSION, WAIT_MS};
 
 use super::{CASES, Scene, is_router_in_use, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::names::{are_one_vm, returns_as};
 use crate::sequence::{judged, sequences};
 

@@ -15,7 +15,7 @@ use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp}
 use quorate_state::{AddressStatus, At, Done, Outcome, Refusal, State};
 
 use super::{CASES, allocations, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::names::{self, NETWORKS, SPACES};
 use crate::sequence::{Step, judged, sequences};
 

@@ -7,7 +7,7 @@ use quorate_state::types::AttachmentKey;
 use quorate_state::{Done, State};
 
 use super::{CASES, Owned, allocations, owned, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::names::are_one_vm;
 use crate::sequence::{Step, in_order, judged, sequences};
 

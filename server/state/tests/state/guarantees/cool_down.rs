@@ -11,7 +11,7 @@ use quorate_state::record::{Allocation, Assigned};
 use quorate_state::{AddressStatus, State};
 
 use super::{CASES, Scene, allocations, is_router_in_use, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::names::{UNIVERSE, are_one_vm, fits, returns_as};
 use crate::sequence::{crowded, judged, sequences};
 

@@ -11,7 +11,7 @@ use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
 use quorate_state::{At, Done, State};
 
 use super::{CASES, Scene, allocations, has_only_inherited, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 /// The highest epoch that each node has sent.

@@ -11,8 +11,8 @@ use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp}
 use quorate_state::{At, Done, Outcome, Refusal, State};
 
 use super::CASES;
-use crate::config;
 use crate::model::{Expected, Model};
+use crate::properties::config;
 use crate::sequence::judged;
 
 /// Number of boots with the same node name. Each has its own machine, epoch file and clock.

@@ -9,7 +9,7 @@ use quorate_state::command::{Command, PoolChoice, Slot};
 use quorate_state::record::{Key, Record};
 
 use super::{CASES, Scene, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 /// All records without the parts that every command changes: clock, revision, and epochs and boots

@@ -8,7 +8,7 @@ use quorate_state::types::{AttachmentKey, ClusterTime, Revision};
 use quorate_state::{At, State};
 
 use super::{CASES, allocations, own, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{in_order, judged, sequences};
 
 /// Whether this command may end the attachment.

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use quorate_state::{Key, Record, State};
 
 use super::{CASES, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 proptest! {

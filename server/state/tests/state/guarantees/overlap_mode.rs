@@ -14,7 +14,7 @@ use quorate_state::types::{AttachmentKey, PoolKey};
 use quorate_state::{Refusal, State};
 
 use super::{CASES, Scene, allocations, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::names::are_one_vm;
 use crate::sequence::{Step, judged, sequences};
 

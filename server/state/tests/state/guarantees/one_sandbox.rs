@@ -10,7 +10,7 @@ use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, NodeKey};
 
 use super::{CASES, Scene, allocations, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{in_order, judged, sequences};
 
 /// Node, uid, network, interface.

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 
 use super::CASES;
-use crate::config;
+use crate::properties::config;
 use crate::sequence::judged;
 use crate::site::{Plugin, Reached, SPACE, Site, days, days_of_guests};
 

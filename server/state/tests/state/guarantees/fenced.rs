@@ -9,7 +9,7 @@ use quorate_state::types::{AttachmentKey, ClusterTime, Revision, Stamp};
 use quorate_state::{At, Done, State};
 
 use super::{CASES, Scene, allocations, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{in_order, judged, sequences};
 
 /// The highest stamp that ended each attachment.

@@ -6,7 +6,7 @@ use quorate_state::types::{AttachmentKey, Revision, Stamp};
 use quorate_state::{At, Refusal, State};
 
 use super::{CASES, watch};
-use crate::config;
+use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
 /// An ADD of a pod without a name, on an unknown node, at that time.

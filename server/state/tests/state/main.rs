@@ -1,0 +1,14 @@
+//! The tests of the state machine.
+//!
+//! - `scenarios`: prose with commands and their output; `scenario` runs the commands.
+//! - `properties`: random commands from `sequence`, compared with a naive `model`.
+//! - `guarantees`: one module for each guarantee.
+//! - `site`: the state beside whereabouts, with agents, virtual machines and recoveries.
+
+mod guarantees;
+mod model;
+mod properties;
+mod scenario;
+mod scenarios;
+mod sequence;
+mod site;
