@@ -18,6 +18,16 @@
 //! Deliberately absent: daemons, the Kubernetes API, and any decision about which address to assign, which is the
 //! cluster's alone.
 
+/// The place of a planted bug, which returns a wrong answer if it has one. Other builds do not compile this line.
+macro_rules! planted {
+    (return $wrong:expr) => {
+        #[cfg(feature = "planted-bugs")]
+        if let Some(wrong) = $wrong {
+            return Ok(wrong);
+        }
+    };
+}
+
 pub mod about;
 pub mod attachment;
 pub mod breaker;
@@ -37,6 +47,7 @@ pub mod node;
 pub mod notice;
 pub mod output;
 pub mod owner;
+#[cfg(feature = "planted-bugs")]
 mod planted;
 pub mod program;
 pub mod reclaim;

@@ -26,7 +26,7 @@ use crate::ledger::{self, End, Record};
 use crate::machine::{self, Changed};
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{breaker, clusters, epoch, failure, imported, kernel, log, owner, planted, rewind};
+use crate::{breaker, clusters, epoch, failure, imported, kernel, log, owner, rewind};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
@@ -246,9 +246,7 @@ impl Call {
             Ok(response) => Ok(response),
             Err(StampedError::Epoch(error)) => Err(self.epoch_failure(&error)),
             Err(StampedError::Call(error)) => {
-                if error.effect != Effect::Refused && planted::address_on_timeout() {
-                    return Ok(planted::guess(&self.attachment));
-                }
+                planted!(return crate::planted::address_on_timeout(&error, &self.attachment));
                 if error.effect == Effect::Unknown {
                     self.spool_abort(session);
                 }

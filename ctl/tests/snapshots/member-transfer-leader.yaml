@@ -1,1 +1,0 @@
-leader: quorate-2

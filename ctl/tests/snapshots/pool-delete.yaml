@@ -1,4 +1,0 @@
-deleted: pool default:prod
-revision:
-  index: 99
-  position: 1
