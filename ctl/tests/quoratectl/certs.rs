@@ -1,17 +1,13 @@
 //! Certificates that the real program creates, used by the real program and by connections.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
-
-#[allow(dead_code, reason = "shared with other tests")]
-mod fake;
-
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use fake::{Ended, Replica, quoratectl, quoratectl_with, snapshot};
 use quorate_tls::{Client, Expect, Identity, Pem, Server, Source};
 use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
+
+use crate::fake::{Ended, Replica, quoratectl, quoratectl_with, snapshot};
 
 /// A folder for certificates, which does not exist yet.
 fn folder() -> (TempDir, String) {
@@ -280,7 +276,7 @@ async fn secrets_hold_all_that_pods_need_and_not_the_authoritys_key() {
     let file = |name: &str| std::fs::read_to_string(format!("{dir}/{name}")).unwrap();
     let mut names = Vec::new();
     for document in text.split("\n---\n").skip(1) {
-        let secret: serde_json::Value = serde_norway::from_str(&format!("{document}\n")).unwrap();
+        let secret = &quorate_text::yaml::values(document).unwrap()[0];
         assert_eq!(secret["metadata"]["namespace"], "ipam");
         let data = secret["stringData"].as_object().unwrap();
         assert_eq!(data["ca.crt"], file("ca.crt").as_str());

@@ -7,6 +7,8 @@ use std::time::Duration;
 use quorate_client::Reason;
 use quorate_proto::v1;
 use quorate_scripted::{Answer, Call, Server, answer, header, page, refusal};
+use quorate_text::yaml;
+use serde_json::Value;
 use tonic::{Code, Status};
 
 /// The answers of the replica, and the requests that it got. Calls of plugins are refused.
@@ -218,7 +220,7 @@ pub(crate) async fn quoratectl_with(environment: &[(&str, &str)], arguments: &[&
     Ended { code: status.code().unwrap(), stdout: text(stdout), stderr: text(stderr) }
 }
 
-/// Compares with `tests/snapshots/NAME`, or writes it where `UPDATE_SNAPSHOTS` is set.
+/// Compares with the snapshot of this name in `tests/snapshots`.
 pub(crate) fn snapshot(name: &str, text: &str) {
     // The fixed times of these tests are older each day.
     let ageless =
@@ -229,11 +231,21 @@ pub(crate) fn snapshot(name: &str, text: &str) {
             _ => word.to_owned(),
         });
     let text: String = ageless.collect();
-    let file = std::path::Path::new("tests/snapshots").join(name);
-    if std::env::var_os("UPDATE_SNAPSHOTS").is_some() {
-        std::fs::write(file, text).unwrap();
-        return;
-    }
-    let expected = std::fs::read_to_string(&file).unwrap_or_default();
-    assert!(expected == text, "{name}: expected\n{expected}\ngot\n{text}");
+    insta::with_settings!({snapshot_path => "../snapshots", prepend_module_to_snapshot => false, omit_expression => true}, {
+        insta::assert_snapshot!(name, text);
+    });
+}
+
+/// Compares the table and the JSON of a command with their snapshots. Its YAML must have the same content as the JSON.
+pub(crate) async fn snapshot_formats(name: &str, run: impl AsyncFn(&str) -> String) {
+    snapshot(&format!("{name}.table"), &run("table").await);
+    let json = run("json").await;
+    snapshot(&format!("{name}.json"), &json);
+    let yaml = run("yaml").await;
+    assert!(!yaml.starts_with('{'), "{yaml}");
+    assert_eq!(
+        yaml::values(&yaml).unwrap(),
+        [serde_json::from_str::<Value>(&json).unwrap()],
+        "{name}"
+    );
 }

@@ -1,14 +1,9 @@
 //! The help of every command, and the commands that messages of the whole project advise.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
-
-#[allow(dead_code, reason = "shared with other tests")]
-mod fake;
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use fake::{quoratectl, snapshot};
+use crate::fake::{quoratectl, snapshot};
 
 /// The help of every command, by its words. That of the program itself has none.
 async fn help_of_all() -> BTreeMap<String, String> {

@@ -1,24 +1,20 @@
 //! The real program against a replica with fixed answers: output, requests, exit codes.
 //!
-//! `UPDATE_SNAPSHOTS=1 cargo test -p quorate-ctl` updates `tests/snapshots`.
+//! `INSTA_UPDATE=always` rewrites the expected output in `tests/snapshots`.
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
 
-#[path = "commands/changes.rs"]
+mod certs;
 mod changes;
-#[path = "commands/diagnose.rs"]
 mod diagnose;
 mod fake;
-#[path = "commands/find.rs"]
 mod find;
-#[path = "commands/inspect.rs"]
+mod help;
 mod inspect;
-#[path = "commands/pools.rs"]
 mod pools;
-#[path = "commands/tables.rs"]
 mod tables;
 
-use fake::{Ended, Replica, quoratectl, snapshot};
+use fake::{Ended, Replica, quoratectl, snapshot, snapshot_formats};
 use quorate_client::Reason;
 use quorate_proto::v1;
 use tonic::Code;
@@ -293,13 +289,14 @@ async fn against(replica: &Replica, arguments: &[&str]) -> Ended {
 }
 
 async fn shown(name: &str, arguments: &[&str]) {
-    for format in ["table", "json", "yaml"] {
+    snapshot_formats(name, async |format| {
         let mut all = vec!["-o", format];
         all.extend(arguments);
         let ended = against(&replica("leader", "q1"), &all).await;
         assert_eq!((ended.code, ended.stderr.as_str()), (0, ""), "{all:?}");
-        snapshot(&format!("{name}.{format}"), &ended.stdout);
-    }
+        ended.stdout
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -315,6 +312,8 @@ async fn pools_are_listed_to_the_last_page() {
 #[tokio::test]
 async fn a_pool_is_shown() {
     shown("pool-show", &["pool", "show", "prod"]).await;
+    let file = against(&replica("leader", "q1"), &["pool", "show", "prod", "-o", "yaml"]).await;
+    snapshot("pool-show.yaml", &file.stdout);
 }
 
 #[tokio::test]
@@ -437,13 +436,14 @@ async fn an_address_outside_all_pools_is_not_just_free() {
         state: v1::AddressState::Free.into(),
         ..v1::GetAddressResponse::default()
     };
-    for format in ["table", "json", "yaml"] {
+    snapshot_formats("address-show-outside", async |format| {
         let replica = Replica { address: free.clone(), ..Replica::default() };
         let show = ["-o", format, "address", "show", "192.0.2.1", "--space", "blue"];
         let ended = against(&replica, &show).await;
         assert_eq!((ended.code, ended.stderr.as_str()), (0, ""), "{show:?}");
-        snapshot(&format!("address-show-outside.{format}"), &ended.stdout);
-    }
+        ended.stdout
+    })
+    .await;
 }
 
 /// Such a name looks like another one, or reverses the direction of its line.
@@ -459,7 +459,7 @@ async fn invisible_characters_are_escaped_in_every_format() {
         match format {
             "table" => assert!(ended.stdout.contains(r"shop/db\u{200b}-\u{202e}1\u{feff}")),
             _ => {
-                let read: serde_json::Value = serde_norway::from_str(&ended.stdout).unwrap();
+                let read = &quorate_text::yaml::values(&ended.stdout).unwrap()[0];
                 assert_eq!(read["allocation"]["pod"]["name"], name, "{format}");
             }
         }
@@ -649,14 +649,15 @@ async fn status_shows_every_replica_and_fails_without_a_leader() {
         let text = text.replace(&leader, "LEADER").replace(&follower, "FOLLOWER");
         text.lines().map(|line| format!("{}\n", line.trim_end())).collect::<String>()
     };
-    for format in ["table", "json", "yaml"] {
+    snapshot_formats("cluster-status", async |format| {
         let arguments =
             ["--insecure", "--endpoints", &endpoints, "-o", format, "cluster", "status"];
         let ended = quoratectl(&arguments).await;
         assert_eq!(ended.code, 0, "{}", ended.stderr);
-        snapshot(&format!("cluster-status.{format}"), &named(&ended.stdout));
         assert!(ended.stderr.starts_with("q3: no connection"), "{}", ended.stderr);
-    }
+        named(&ended.stdout)
+    })
+    .await;
     let leaderless = format!("q2={follower},q3=127.0.0.1:1");
     let ended = quoratectl(&["--insecure", "--endpoints", &leaderless, "cluster", "status"]).await;
     assert_eq!(ended.code, 1);

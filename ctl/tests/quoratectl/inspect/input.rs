@@ -51,7 +51,7 @@ async fn encodings_and_repeated_objects_give_the_same_result() {
 async fn all_kinds_of_dumps_give_the_same_result() {
     let items = troubled();
     let expected = findings(&audit(list(&items), "json").await);
-    let yaml = |value: &Value| serde_norway::to_string(value).unwrap();
+    let yaml = |value: &Value| quorate_text::yaml::write(value).unwrap();
     // The API server names the kind only once, and may do so last.
     let (pods, others): (Vec<_>, Vec<_>) =
         items.iter().cloned().partition(|it| it["kind"] == "Pod");

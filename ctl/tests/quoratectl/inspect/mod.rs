@@ -1,10 +1,7 @@
 //! `audit-whereabouts`: what it finds, and what it must leave alone.
 
-#[path = "inspect/hostlocal.rs"]
 mod hostlocal;
-#[path = "inspect/input.rs"]
 mod input;
-#[path = "inspect/real.rs"]
 mod real;
 
 use serde_json::{Value, json};

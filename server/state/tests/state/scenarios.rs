@@ -1,26 +1,14 @@
 //! Scenarios: prose, commands and their expected output, one file for each subject, in
-//! `../scenarios/*.txt`.
+//! `../scenarios/*.snap`.
 //!
-//! A file consists of paragraphs. One with a line `----` has commands above it and their output
-//! below; all others are prose. `QUORATE_UPDATE=1 cargo test -p quorate-state scenarios`
+//! A file is its own snapshot, and consists of paragraphs. One with a line `----` has commands above it and their output
+//! below; all others are prose. `INSTA_UPDATE=always cargo test -p quorate-state scenarios`
 //! rewrites the output: check the difference before you commit it. The commands are described in
 //! `scenario/command.rs`.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use crate::scenario::Runner;
-
-fn files() -> Vec<PathBuf> {
-    let folder = Path::new("tests/scenarios");
-    let mut files: Vec<PathBuf> = fs::read_dir(folder)
-        .expect("the folder of scenarios")
-        .map(|entry| entry.expect("a file in it").path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
-        .collect();
-    files.sort_unstable();
-    files
-}
 
 /// The text of a scenario with the present output.
 fn answered(text: &str) -> String {
@@ -62,34 +50,17 @@ fn a_pool_remembers_256_ranges_and_forgets_only_unused_ones() {
 
 #[test]
 fn scenarios_answer_as_written() {
-    let update = std::env::var_os("QUORATE_UPDATE").is_some();
-    let files = files();
+    let files = fs::read_dir("tests/scenarios").unwrap().map(|entry| entry.unwrap().path());
+    let files: Vec<_> = files.filter(|path| path.extension().unwrap() == "snap").collect();
     assert!(!files.is_empty(), "no scenarios");
-    let mut wrong = Vec::new();
     for path in files {
-        let text = fs::read_to_string(&path).expect("a scenario can be read");
-        let now = answered(&text);
-        if now == text {
-            continue;
-        }
-        if update {
-            fs::write(&path, now).expect("a scenario can be written");
-            continue;
-        }
-        let (line, (expected, got)) = text
-            .lines()
-            .zip(now.lines())
-            .enumerate()
-            .find(|(_, (expected, got))| expected != got)
-            .unwrap_or((0, ("(another length)", "")));
-        let name = path.file_name().expect("it has one").display().to_string();
-        wrong.push(format!("{name}:{}\n  expected: {expected}\n  got:      {got}", line + 1));
+        let text = fs::read_to_string(&path).unwrap();
+        let (_header, scenario) = text.split_once("\n---\n").unwrap();
+        let name = path.file_stem().unwrap().to_str().unwrap();
+        insta::with_settings!({snapshot_path => "../scenarios", prepend_module_to_snapshot => false, omit_expression => true}, {
+            insta::assert_snapshot!(name, answered(scenario));
+        });
     }
-    assert!(
-        wrong.is_empty(),
-        "{}\nIf the new answers are right: QUORATE_UPDATE=1 cargo test -p quorate-state scenarios",
-        wrong.join("\n"),
-    );
 }
 
 #[test]
