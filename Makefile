@@ -143,3 +143,16 @@ sim: setup ## Simulate replicas with their network, disks and clocks (SEEDS=1000
 sim-planted: setup ## Test the simulation with deliberate bugs, which it must find within SEEDS=1000
 	@$(ENV) $(SIMULATION) --features planted-bugs --bin quorate-sim-planted
 	@$(ENV) $(BUILT)/sim/quorate-sim-planted $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
+
+# Releases, and their tests.
+.PHONY: test-upgrade
+
+# The test binaries with ignored tests that need released binaries. Those of `takeover::real` need ../shared/cases instead.
+UPGRADE_TESTS := $(addprefix --test ,compatibility released day_to_day handovers identities metrics stopping)
+
+test-upgrade: ## Test this build beside the released binaries, which it builds from git if they are missing
+	@scripts/setup.sh test
+	@scripts/released.sh --build >/dev/null
+	@$(ENV) cargo build --workspace --locked --bins $(UPGRADE_TESTS)
+	@$(ENV) QUORATE_RELEASED="$$(scripts/released.sh)" \
+	  cargo test --workspace --locked $(UPGRADE_TESTS) -- --ignored --skip takeover::real:: $(ARGS)
