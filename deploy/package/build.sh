@@ -13,12 +13,6 @@
 . deploy/package/build/images.sh
 . deploy/package/build/debs.sh
 
-# Files get the time of the last commit, so that the same binaries and Debian roots give the same archives.
-export SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
-
-# Writes a tar archive to standard output: archive FOLDER MEMBER...
-archive() { tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -cf - "${@:2}"; }
-
 build_chart() {
   quietly helm package deploy/chart --destination "$OUT"
   [ -f "$OUT/$CHART" ] || die "the chart does not have the version $VERSION of Cargo.toml. Correct deploy/chart/Chart.yaml"

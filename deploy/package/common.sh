@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2034
-# Settings and helpers of build.sh and test.sh. Sourcing it changes to the root of the repository.
+# Settings and helpers of the scripts in this folder. Sourcing it changes to the root of the repository.
 set -euo pipefail
 shopt -s inherit_errexit
 umask 022
@@ -18,7 +18,7 @@ die() { say "$*"; exit 1; }
 need() {
   local program
   for program; do
-    command -v "$program" >/dev/null || die "$program is missing. Run scripts/setup.sh package, on Debian 12 or later"
+    command -v "$program" >/dev/null || die "$program is missing. Run scripts/setup.sh ${SETUP_LEVEL:-package}, on Debian 12 or later"
   done
 }
 
@@ -58,9 +58,16 @@ ARCH="$(dpkg --print-architecture)"
 IMAGES=(server agent)
 DEBS=(quorate-server quorate-agent quoratectl)
 CHART="quorate-$VERSION.tgz"
-TOOLS="quorate-tools-$VERSION-linux-$ARCH"
+tools_name() { echo "quorate-tools-$VERSION-linux-$ARCH"; }
+TOOLS="$(tools_name)"
 image_file() { echo "quorate-$1-$VERSION.oci.tar"; }
 deb_file() { echo "${1}_${DEB_VERSION}_$ARCH.deb"; }
+
+# Files get the time of the last commit, so that the same binaries and Debian roots give the same archives.
+export SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+
+# Writes a tar archive to standard output: archive FOLDER MEMBER...
+archive() { tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -cf - "${@:2}"; }
 
 # Prints the names of this version's files that exist in $DIST.
 dist_files() {

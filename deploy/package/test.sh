@@ -7,13 +7,6 @@
 # shellcheck source=deploy/package/test/common.sh
 . "$(dirname "$0")/test/common.sh"
 
-# Runs a script without a network. Its processes and mounts end with it.
-isolated() {
-  # shellcheck disable=SC2016
-  timeout --foreground --signal=KILL 600 unshare --net --pid --mount-proc --fork --kill-child \
-    sh -c 'mount -t tmpfs -o mode=755 run /run && exec bash "$@"' sh "$@" </dev/null
-}
-
 test_images() {
   need_root "testing the images"
   need containerd ctr skopeo jq pigz

@@ -24,6 +24,13 @@ eventually() {
   done
 }
 
+# Runs a script without a network. Its processes and mounts end with it.
+isolated() {
+  # shellcheck disable=SC2016
+  timeout --foreground --signal=KILL 600 unshare --net --pid --mount-proc --fork --kill-child \
+    sh -c 'mount -t tmpfs -o mode=755 run /run && exec bash "$@"' sh "$@" </dev/null
+}
+
 # Prints the block of commands that follows the comment with this name in the manual.
 manual() {
   sed -n "/^<!-- package test: $1 -->/,/^\`\`\`\$/p" docs/operate/packages.md | sed '1,2d;$d' | grep . ||
