@@ -145,7 +145,11 @@ sim-planted: setup ## Test the simulation with deliberate bugs, which it must fi
 	@$(ENV) $(BUILT)/sim/quorate-sim-planted $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
 
 # Releases, and their tests.
-.PHONY: test-upgrade
+.PHONY: test-arm64 test-upgrade
+
+test-arm64: ## Build plugin and agent for arm64, and use them under qemu-user; needs root
+	@scripts/setup.sh arm64
+	@deploy/package/test-arm64.sh
 
 # The test binaries with ignored tests that need released binaries. Those of `takeover::real` need ../shared/cases instead.
 UPGRADE_TESTS := $(addprefix --test ,compatibility released day_to_day handovers identities metrics stopping)

@@ -6,6 +6,7 @@
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
 #   scripts/setup.sh package   also the tools for `make package` and its test
+#   scripts/setup.sh arm64     also compilers for arm64 and qemu-user, for `make test-arm64`
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
 #   scripts/setup.sh bench     also GNU time, for `make bench-shim`
@@ -96,6 +97,13 @@ missing_packers() {
   have systemd-nspawn || echo systemd-container
 }
 
+# Prints missing packages for building and running arm64 programs.
+missing_cross_tools() {
+  have aarch64-linux-gnu-gcc || echo gcc-aarch64-linux-gnu
+  any_file '/usr/aarch64-linux-gnu/lib/libc.a' || any_file '/usr/lib/aarch64-linux-gnu/libc.a' || echo libc6-dev-arm64-cross
+  have qemu-aarch64 || echo qemu-user
+}
+
 # Prints missing packages for the tests of alerts, dashboard and console.
 missing_monitors() {
   have prometheus || echo prometheus
@@ -173,6 +181,7 @@ packages="$(
     test) missing_faults; missing_monitors ;;
     e2e) missing_runtimes; missing_packers ;;
     package) missing_packers ;;
+    arm64) missing_cross_tools ;;
     jepsen) missing_faults ;;
     console) missing_clocks ;;
     bench) missing_meters ;;
@@ -199,6 +208,8 @@ fi
 [ -z "$rust_is_missing" ] || install_rust
 case "$level" in
   helm | package | e2e) have helm || conda_install helm kubernetes-helm=4 ;;&
+  arm64) [ -d "$(rustc --print target-libdir --target aarch64-unknown-linux-gnu)" ] || [ -d "$QUORATE_TOOLS/rust-arm64/bin" ] ||
+    conda_install rust-arm64 rust=1.94 rust-std-aarch64-unknown-linux-gnu=1.94 ;;
   e2e) have minio || conda_install minio minio-server ;;&
   e2e) have kube-apiserver && have kubelet && have etcd ||
     conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;
