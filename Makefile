@@ -144,8 +144,23 @@ sim-planted: setup ## Test the simulation with deliberate bugs, which it must fi
 	@$(ENV) $(SIMULATION) --features planted-bugs --bin quorate-sim-planted
 	@$(ENV) $(BUILT)/sim/quorate-sim-planted $(if $(SEEDS),--seeds $(SEEDS)) $(ARGS)
 
-# Releases, and their tests.
-.PHONY: test-arm64 test-upgrade
+# Releases: see docs/develop/release.md.
+.PHONY: release-check release publish release-test test-arm64 test-upgrade
+
+release-check: ## Check that TAG=vX.Y.Z is the version of Cargo.toml, the chart and the changelog
+	@deploy/package/release/check.sh
+
+release: ## Make the files of a release from dist/amd64 and dist/arm64 (TAG= REPOSITORY_URL=)
+	@scripts/setup.sh release
+	@deploy/package/release/assemble.sh
+
+publish: ## Push images and chart of `make release`, and create the release on GitHub (TAG= REPOSITORY_URL= REGISTRY=)
+	@scripts/setup.sh release
+	@deploy/package/release/publish.sh
+
+release-test: ## Publish what `make package` has built to a registry on loopback, and pull it; needs root
+	@scripts/setup.sh release
+	@deploy/package/release/test.sh
 
 test-arm64: ## Build plugin and agent for arm64, and use them under qemu-user; needs root
 	@scripts/setup.sh arm64

@@ -13,12 +13,15 @@ case ":$PATH:" in
   *:/usr/sbin:*) ;;
   *) PATH="$PATH:/usr/sbin:/sbin" ;;
 esac
-# Where scripts/setup.sh installs programs that Debian lacks: Helm, Kubernetes and MinIO.
+# Where scripts/setup.sh installs programs that Debian lacks, such as Helm and Kubernetes.
 QUORATE_TOOLS="${XDG_CACHE_HOME:-$HOME/.cache}/quorate/tools"
-case ":$PATH:" in
-  *":$QUORATE_TOOLS/"*) ;;
-  *) PATH="$QUORATE_TOOLS/helm/bin:$QUORATE_TOOLS/kubernetes/bin:$QUORATE_TOOLS/minio/bin:$PATH" ;;
-esac
+for quorate_tool in helm kubernetes minio release actionlint; do
+  case ":$PATH:" in
+    *":$QUORATE_TOOLS/$quorate_tool/bin:"*) ;;
+    *) PATH="$QUORATE_TOOLS/$quorate_tool/bin:$PATH" ;;
+  esac
+done
+unset quorate_tool
 export PATH
 
 if command -v gcc >/dev/null 2>&1; then

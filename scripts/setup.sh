@@ -6,7 +6,9 @@
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
 #   scripts/setup.sh package   also the tools for `make package` and its test
+#   scripts/setup.sh release   also the tools for `make release`, `make publish` and their test
 #   scripts/setup.sh arm64     also compilers for arm64 and qemu-user, for `make test-arm64`
+#   scripts/setup.sh workflows also actionlint, which checks the workflows for GitHub
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
 #   scripts/setup.sh bench     also GNU time, for `make bench-shim`
@@ -97,6 +99,12 @@ missing_packers() {
   have systemd-nspawn || echo systemd-container
 }
 
+# Prints missing packages for publishing a release, and for the registry and GitHub of its test.
+missing_publishers() {
+  local program
+  for program in gh docker-registry python3; do have "$program" || echo "$program"; done
+}
+
 # Prints missing packages for building and running arm64 programs.
 missing_cross_tools() {
   have aarch64-linux-gnu-gcc || echo gcc-aarch64-linux-gnu
@@ -181,6 +189,7 @@ packages="$(
     test) missing_faults; missing_monitors ;;
     e2e) missing_runtimes; missing_packers ;;
     package) missing_packers ;;
+    release) missing_packers; missing_publishers ;;
     arm64) missing_cross_tools ;;
     jepsen) missing_faults ;;
     console) missing_clocks ;;
@@ -202,12 +211,16 @@ if [ -n "$packages" ]; then
   for package in $packages; do resolved="$resolved $(resolve "$package")"; done
   # shellcheck disable=SC2086
   apt_install $resolved
-  # Debian has just started it on all interfaces. The tests start their own.
-  if grep -qx prometheus <<<"$packages" && [ -d /run/systemd/system ]; then systemctl disable --quiet --now prometheus; fi
+  # Debian has just started these on all interfaces. The tests start their own.
+  for service in prometheus docker-registry; do
+    if grep -qx "$service" <<<"$packages" && [ -d /run/systemd/system ]; then systemctl disable --quiet --now "$service"; fi
+  done
 fi
 [ -z "$rust_is_missing" ] || install_rust
 case "$level" in
-  helm | package | e2e) have helm || conda_install helm kubernetes-helm=4 ;;&
+  helm | package | release | e2e) have helm || conda_install helm kubernetes-helm=4 ;;&
+  release) { have crane && have syft; } || conda_install release crane syft ;;
+  workflows) have actionlint || conda_install actionlint actionlint ;;
   arm64) [ -d "$(rustc --print target-libdir --target aarch64-unknown-linux-gnu)" ] || [ -d "$QUORATE_TOOLS/rust-arm64/bin" ] ||
     conda_install rust-arm64 rust=1.94 rust-std-aarch64-unknown-linux-gnu=1.94 ;;
   e2e) have minio || conda_install minio minio-server ;;&

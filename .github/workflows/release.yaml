@@ -1,0 +1,83 @@
+# See docs/develop/release.md.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: release-${{ github.ref }}
+
+env:
+  TAG: ${{ github.ref_name }}
+  REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
+  # In a container, the checkout belongs to another user than root, and git would refuse to read it.
+  GIT_CONFIG_COUNT: 1
+  GIT_CONFIG_KEY_0: safe.directory
+  GIT_CONFIG_VALUE_0: "*"
+
+jobs:
+  gate:
+    uses: ./.github/workflows/gate.yaml
+
+  # Each architecture has its own machine, because the replica is linked with Debian's RocksDB.
+  package:
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    container:
+      # Debian 12. The tests make namespaces, loop devices and overlay mounts, and the last need a real file system.
+      image: rust:1.95-bookworm
+      options: --privileged --init
+      volumes: [/dev:/dev, /tmp]
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
+      - run: make release-check
+      - run: make package
+      - run: make package-test
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: ${{ matrix.architecture }}
+          path: dist
+          if-no-files-found: error
+          retention-days: 7
+
+  # Only this job can write, and it compiles nothing.
+  publish:
+    needs: [gate, package]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: rust:1.95-bookworm
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
+      # Writes dist/amd64 and dist/arm64.
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          path: dist
+      - run: make release
+      - run: make publish
+        env:
+          REGISTRY: ghcr.io/${{ github.repository_owner }}
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_PASSWORD: ${{ github.token }}
+          GH_TOKEN: ${{ github.token }}
