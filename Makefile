@@ -96,11 +96,11 @@ e2e: ## Test with real containerd, podman and Kubernetes under faults; needs roo
 	@scripts/setup.sh e2e
 	@$(ENV) cargo build --locked $(BINARIES) -p quorate-e2e
 	@$(ENV) $(BUILT)/debug/quorate-e2e $(ARGS)
-	@$(if $(ARGS),,QUORATE_BIN_DIR=$(BUILT)/debug e2e/kubernetes/test.sh)
+	@$(if $(ARGS),,QUORATE_BIN_DIR=$(BUILT)/debug testbed/e2e/kubernetes/test.sh)
 
 e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on three Kubernetes nodes (ARGS=--quick)
 	@scripts/setup.sh e2e
-	@QUORATE_BIN_DIR=$(BUILT)/debug e2e/kubernetes/test.sh $(ARGS)
+	@QUORATE_BIN_DIR=$(BUILT)/debug testbed/e2e/kubernetes/test.sh $(ARGS)
 
 # Makes a single run if any of these variables is set, and the whole suite otherwise. The default WORKLOAD is `allocate`,
 # the default NEMESIS is `none`.

@@ -243,7 +243,7 @@ fn messages_that_operators_look_up_are_those_of_the_programs() {
 fn tests_start_agents_only_in_the_shared_way() {
     // What leads around `quorate_testbed::agent`, and the files that may use it.
     let ways: [(&str, &[&str]); 5] = [
-        ("unconfined_agent", &["testbed/src/binaries.rs", "e2e/src/"]),
+        ("unconfined_agent", &["testbed/src/binaries.rs", "testbed/e2e/src/"]),
         ("join(\"quorate-agent\")", &["testbed/src/binaries.rs", "agent/support/node.rs"]),
         ("CARGO_BIN_EXE_quorate-agent", &["agent/support/node.rs", "reconcile/support/node.rs"]),
         ("Sockets::Usual", &["shim/agent/src/"]),

@@ -1,5 +1,5 @@
 # Installing again: after the loss of all data, and after a clean uninstall.
-. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
 plugins() { find node-?/opt/cni/bin -name quorate | wc -l; }
 

@@ -8,7 +8,7 @@
 set -euo pipefail
 
 HERE=$(dirname "$(realpath "$0")")
-ROOT=$(realpath "$HERE/../..")
+ROOT=$(realpath "$HERE/../../..")
 . "$ROOT/scripts/env.sh"
 . "$HERE/cluster/wait.sh"
 

@@ -1,5 +1,5 @@
 # The CronJob's backups on a claim and in S3, and the manual's restore from one of them.
-. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
 # Runs the CronJob now, and waits for it: back_up NAME
 back_up() {

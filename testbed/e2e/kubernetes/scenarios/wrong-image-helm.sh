@@ -1,5 +1,5 @@
 # A wrong image at the first install is mended by running Helm again.
-. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
 step "helm install with a wrong registry"
 refuses pre-install chart install --set image.registry=registry.invalid --timeout 15s

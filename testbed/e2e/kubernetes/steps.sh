@@ -1,7 +1,7 @@
 # What the scenarios share. They run in the cluster's network and folder.
 set -Eeuo pipefail
 shopt -s inherit_errexit
-. "$ROOT/e2e/kubernetes/cluster/wait.sh"
+. "$ROOT/testbed/e2e/kubernetes/cluster/wait.sh"
 
 # Only steps and failures are printed. The output of commands goes to a log.
 exec 3>&1 &>logs/scenario.log

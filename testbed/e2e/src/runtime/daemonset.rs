@@ -18,7 +18,7 @@ use super::images::BUSYBOX;
 use super::machine::Machine;
 use super::pod::Pod;
 
-const MANIFEST: &str = include_str!("../../../deploy/kustomize/base/agent.yaml");
+const MANIFEST: &str = include_str!("../../../../deploy/kustomize/base/agent.yaml");
 /// The log of the agent's container, in the machine's folder of logs.
 pub(crate) const LOG: &str = "agent-pod.log";
 /// The folder of the binaries in the image.

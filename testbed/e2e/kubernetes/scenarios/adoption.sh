@@ -1,6 +1,6 @@
 # An installation of 0.1.0 moves to the chart, with its volumes and addresses.
-. "$ROOT/e2e/kubernetes/steps.sh"
-. "$ROOT/e2e/kubernetes/cluster/image.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/cluster/image.sh"
 OLD=$QUORATE_RELEASED/3dfa2c0
 
 # old_image NAME PROGRAM...: prints an image with the Debian layer of today's, and the programs of 0.1.0.
@@ -16,7 +16,7 @@ old_image() (
 step "install 0.1.0"
 old_image quorate-server quoratectl >old-server.tar
 old_image quorate-agent quorate >old-agent.tar
-"$ROOT/e2e/kubernetes/cluster.sh" import . old-{server,agent}.tar
+"$ROOT/testbed/e2e/kubernetes/cluster.sh" import . old-{server,agent}.tar
 "$OLD/quoratectl" certs init --kubernetes --namespace quorate --dns quorate.quorate.svc
 kubectl create namespace quorate
 kubectl apply --server-side -f quorate-certs/secrets.yaml

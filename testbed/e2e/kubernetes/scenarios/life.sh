@@ -1,5 +1,5 @@
 # Upgrades, renewals and lost replicas.
-. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
 # Asks for an eviction as `kubectl drain` does, but leaves the pod alone.
 may_evict() {

@@ -1,5 +1,5 @@
 # From nothing to a pod with an address, with one command.
-. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
 step "helm install on an empty cluster"
 chart install

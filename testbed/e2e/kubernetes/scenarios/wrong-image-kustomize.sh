@@ -1,5 +1,5 @@
 # A wrong image at the first install is mended by applying again.
-. "$ROOT/e2e/kubernetes/steps.sh"
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
 base='resources: [../quorate/deploy/kustomize/base]'
 
