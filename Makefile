@@ -28,7 +28,7 @@ run: setup ## Demonstrate a local cluster: pods, a killed leader, clean-up (KEEP
 
 console: ## Show the console of a local cluster with 5,000 pods (ARGS="--no-browser --port 7680")
 	@scripts/setup.sh console
-	@$(ENV) cargo build --workspace --locked --test console --bin quorate-demo --bin quorate-server --bin quorate --bin quoratectl
+	@$(ENV) cargo build --workspace --locked --test system --bin quorate-demo --bin quorate-server --bin quorate --bin quoratectl
 	@$(BUILT)/debug/quorate-demo $(ARGS)
 
 build: setup ## Build the binaries into target/debug
@@ -129,9 +129,9 @@ deployment: ## Measure how 500 and 1000 pods are created and deleted, next to pu
 
 # `--workspace` gives dependencies the features that they have in `make test`, so that they are not compiled again.
 takeover: setup ## Rehearse the move of 10,000 addresses from whereabouts and back, while pods come and go (SEED=)
-	@$(ENV) cargo build --workspace --locked --test takeover \
+	@$(ENV) cargo build --workspace --locked --test system \
 	  --bin quorate-server --bin quorate --bin quorate-agent --bin quoratectl
-	@$(ENV) cargo test --quiet --workspace --locked --test takeover -- --ignored --nocapture
+	@$(ENV) cargo test --quiet --workspace --locked --test system -- --ignored --nocapture ten_thousand_addresses_move
 
 # The profile `sim` is optimised for thousands of runs, but keeps assertions.
 SIMULATION := cargo build --locked --profile sim -p quorate-sim

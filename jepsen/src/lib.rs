@@ -24,6 +24,3 @@ pub mod run;
 mod stop;
 pub mod suite;
 pub mod workload;
-
-// The models that `make takeover` shares look for these at the root of their crate.
-use workload::takeover::models::{api, pod};

@@ -3,7 +3,7 @@
 # environment, standard input and error codes.
 #
 # Quorate must return the same result, unless `shows` says that it differs and why.
-# The fields are described in testbed/tests/cases/row.rs.
+# The fields are described in testbed/tests/system/plugin/cases/row.rs.
 sequence: {A: 8, B: 12, C: 65, S: 46}
 rows:
 
@@ -970,7 +970,7 @@ rows:
       - {run: ADD b, env: {TRACEPARENT: nonsense, TRACESTATE: "\u00e4", BAGGAGE: "a\nb"}, ips: [10.3.64.3/24]}
   - id: C65
     shows: a hundred concurrent ADDs, on one node and on many
-    notApplicable: "testbed/tests/end_to_end.rs and `make burst`: rows are played one call after another"
+    notApplicable: "testbed/tests/system/plugin/end_to_end.rs and `make burst`: rows are played one call after another"
 
   # ---- S: what the reference library demands -------------------------------------------------
   # Its ADD, CHECK and DEL want CNI_PATH too; the specification does not, and neither do we (C9).

@@ -3,7 +3,7 @@
 # E complete scenarios.
 #
 # Quorate must return the same result, unless `shows` says that it differs and why.
-# The fields are described in testbed/tests/cases/row.rs.
+# The fields are described in testbed/tests/system/plugin/cases/row.rs.
 sequence: {C: 32, H: 42, A: 23, W: 30, K: 6, N: 11, R: 10, P: 6, E: 13}
 rows:
 

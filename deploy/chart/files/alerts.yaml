@@ -2,7 +2,7 @@
 # minute. Each rule keeps the label `namespace`, if there is one, because Alertmanager often routes by it.
 #
 # A new alert needs a section in its runbook page, a unit test in deploy/monitoring/, and a fault in
-# testbed/tests/alerts.rs.
+# testbed/tests/system/monitoring/alerts/.
 groups:
   - name: quorate-replicas
     rules:

@@ -1,7 +1,5 @@
 //! Messages of the real binary for a wrong command line.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
-
 use std::process::Command;
 
 /// After `export QUORATE_TLS_CA=...` for `quoratectl`, a replica that is started by hand gets the variables too.

@@ -1,7 +1,6 @@
 //! TLS connections, below gRPC and HTTP: slow handshakes do not delay others, and probes need no certificate.
 
 #![expect(deprecated, reason = "the provider of the product: see `tls/src/material.rs`")]
-#![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
 
 use std::future::IntoFuture as _;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -6,6 +6,7 @@
 //! - [`node_file`]: when the node file is written; [`incarnation`]: which cluster is pinned.
 //! - [`delivery`]: the spool; [`publish`]: the status for the leader.
 //! - [`commands`]: the other subcommands.
+//! - [`reconcile`]: reconciliation and ledger reports, mostly without a process.
 
 #![allow(clippy::unwrap_used, reason = "what a helper of a test cannot do fails the test")]
 
@@ -17,4 +18,5 @@ mod incarnation;
 mod life;
 mod node_file;
 mod publish;
+mod reconcile;
 mod support;

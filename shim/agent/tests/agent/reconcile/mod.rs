@@ -1,0 +1,14 @@
+//! Tests of reconciliation and ledger reports.
+//!
+//! - [`rules`]: a table of cases; [`guard`] and [`visibility`]: state that lasts between passes.
+//! - [`worlds`]: the rules with random input, and random histories of a node.
+//! - [`passes`]: whole passes with a fake runtime and a fake cluster; [`report`]: ledger reports.
+//! - [`support`]: the fakes, and a node's folder.
+
+mod guard;
+mod passes;
+mod report;
+mod rules;
+mod support;
+mod visibility;
+mod worlds;

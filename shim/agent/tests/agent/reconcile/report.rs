@@ -1,0 +1,233 @@
+//! Ledger reports: differences between ledger and cluster, and when a new incarnation may be
+//! pinned.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use quorate_agent::reconcile::Visibility;
+use quorate_agent::reconcile::{Reconciler, Sockets};
+use quorate_agent::report::{LedgerReport, report_twice};
+use quorate_proto::v1;
+use quorate_shim::{kernel, ledger};
+
+use crate::reconcile::rules::attachment;
+use crate::reconcile::support::Node;
+
+/// The cluster says that the container's address belongs to `holder`.
+fn difference(container: &str, holder: Option<&str>) -> v1::Difference {
+    v1::Difference {
+        attachment: Some(attachment(container).to_wire()),
+        address: "10.0.0.5".into(),
+        space: "default".into(),
+        holder: holder.map(|holder| attachment(holder).to_wire()),
+        ..v1::Difference::default()
+    }
+}
+
+fn without_runtime(node: &Node) -> Reconciler {
+    node.reconciler(Sockets::IfThere(Vec::new()))
+}
+
+/// A report from a process that sees the node's folder of namespaces.
+async fn report(node: &Node) -> LedgerReport {
+    let place = kernel::netns_location(&node.netns.path("any")).unwrap();
+    let visibility =
+        Visibility { with_live_netns: BTreeSet::from([place]), ..Visibility::default() };
+    report_twice(&mut node.session(), &mut without_runtime(node), &visibility, Duration::ZERO)
+        .await
+        .unwrap()
+}
+
+#[tokio::test]
+async fn the_whole_ledger_is_reported_in_pages() {
+    let node = Node::new();
+    assert_eq!(report(&node).await.incarnation, "second", "an empty ledger too");
+    let netns = node.netns.gone("any");
+    for n in 0..1_001 {
+        node.write(&node.record(&format!("c{n}"), &netns));
+    }
+    let found = report(&node).await;
+    assert_eq!((found.claims, found.differences.len()), (1_001, 0));
+    assert!(found.may_pin());
+    let reports = node.cluster.reports();
+    let sizes: Vec<usize> = reports.iter().map(|report| report.claims.len()).collect();
+    assert_eq!(sizes, [0, 0, 0, 1_000, 1], "each report opens with an empty part");
+    let last = &reports[4];
+    assert_eq!((last.machine_id.as_str(), &last.boot_id), ("machine", &kernel::boot_id().unwrap()));
+    let claim = &last.claims[0];
+    assert_eq!(claim.attachment, Some(attachment("c9").to_wire()));
+    assert_eq!((&claim.addresses[0], &claim.spaces[0]), (&"10.0.0.5/24".into(), &"default".into()));
+    assert_eq!(claim.stamp, Some(v1::Stamp { epoch: 1, boot_ns: 1 }));
+    assert_eq!(claim.netns, Some(netns));
+    assert_eq!(claim.pod.clone().unwrap().uid, "uid of c9");
+}
+
+#[tokio::test]
+async fn a_report_has_the_last_address_that_a_lost_cluster_gave() {
+    let node = Node::new();
+    let (dir, late) = (node.session().dir, node.record("late", &node.netns.alive("late")));
+    node.cluster.lose_after(move || ledger::write(&dir, &late).unwrap());
+    assert_eq!(report(&node).await.incarnation, "second");
+    let parts = node.cluster.reports();
+    let last_parts = parts.iter().filter(|part| !part.more);
+    let sent: Vec<_> =
+        last_parts.map(|part| (part.incarnation.as_str(), part.claims.len())).collect();
+    assert_eq!(sent, [("first", 1), ("second", 1)]);
+}
+
+#[tokio::test]
+async fn a_running_container_that_the_cluster_does_not_know_prevents_pinning() {
+    for (holder, twice) in [(Some("other"), true), (None, true), (Some("other"), false)] {
+        let node = Node::new();
+        node.write(&node.record("alive", &node.netns.alive("alive")));
+        let difference = difference("alive", holder);
+        // A DEL that is still running looks the same for a moment.
+        let second = if twice { vec![difference.clone()] } else { Vec::new() };
+        node.cluster.differ(&[vec![difference], second]);
+        let found = report(&node).await;
+        assert_eq!(found.differences.len(), usize::from(twice), "{holder:?}");
+        assert_eq!(found.may_pin(), !twice, "{holder:?}");
+        if let [one] = &found.differences[..] {
+            assert!(one.alive);
+            assert_eq!(one.holder, holder.map(attachment));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_record_that_its_del_has_left_is_removed_unless_the_container_may_run_again() {
+    // The namespace, when the cluster says that the attachment ended, and whether the record stays.
+    for (name, ended_boot_ns, stays) in
+        [("unseen", 2, false), ("unseen", 0, true), ("unseen", u64::MAX, true), ("alive", 2, true)]
+    {
+        let node = Node::new();
+        let netns = if name == "alive" { node.netns.alive(name) } else { v1::Netns::default() };
+        node.write(&node.record(name, &netns));
+        let answer = vec![v1::Difference { ended_boot_ns, ..difference(name, None) }];
+        node.cluster.differ(&[answer.clone(), answer]);
+        let may_pin = report(&node).await.may_pin();
+        assert_eq!(
+            (node.recorded().len() == 1, may_pin),
+            (stays, !stays),
+            "{name} {ended_boot_ns}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_difference_found_only_by_the_second_comparison_waits_for_the_next_report() {
+    let node = Node::new();
+    for name in ["first", "second"] {
+        node.write(&node.record(name, &node.netns.alive(name)));
+    }
+    let answers = ["first", "second"].map(|name| vec![difference(name, None)]);
+    node.cluster.differ(&answers);
+    let found = report(&node).await;
+    assert_eq!(found.differences, []);
+    assert!(!found.may_pin(), "the two comparisons differ");
+}
+
+#[tokio::test]
+async fn an_address_assigned_to_another_container_between_two_comparisons_is_reported() {
+    let node = Node::new();
+    node.write(&node.record("alive", &node.netns.alive("alive")));
+    let answers = [None, Some("other")].map(|holder| vec![difference("alive", holder)]);
+    node.cluster.differ(&answers);
+    let found = report(&node).await;
+    assert_eq!(found.differences[0].holder, Some(attachment("other")));
+    assert!(!found.may_pin());
+}
+
+#[tokio::test]
+async fn gone_containers_prevent_pinning_only_if_they_may_still_be_running() {
+    let node = Node::new();
+    node.write(&node.record("dead", &node.netns.gone("dead")));
+    let mut before = node.record("before", &node.netns.gone("before"));
+    before.boot_id = "earlier".into();
+    node.write(&before);
+    let both = vec![difference("dead", None), difference("before", Some("other"))];
+    node.cluster.differ(&[both.clone(), both.clone(), both]);
+    let found = report(&node).await;
+    assert_eq!(found.differences.len(), 2);
+    assert!(found.may_pin());
+    // A process that sees no namespaces cannot tell that the container is gone.
+    let blind = Visibility::default();
+    let found =
+        report_twice(&mut node.session(), &mut without_runtime(&node), &blind, Duration::ZERO)
+            .await
+            .unwrap();
+    let alive: Vec<bool> = found.differences.iter().map(|one| one.alive).collect();
+    assert_eq!(alive, [true, false]);
+    assert!(!found.may_pin());
+}
+
+#[tokio::test]
+async fn a_running_container_with_another_boot_id_prevents_pinning() {
+    let node = Node::new();
+    let mut alive = node.record("alive", &node.netns.alive("alive"));
+    alive.boot_id = "as the containers see it".into();
+    node.write(&alive);
+    node.cluster.differ(&[vec![difference("alive", None)], vec![difference("alive", None)]]);
+    assert!(!report(&node).await.may_pin());
+}
+
+#[tokio::test]
+async fn an_address_taken_over_by_a_newer_sandbox_of_the_pod_is_not_reported() {
+    let node = Node::new();
+    let netns = node.netns.alive("any");
+    let (old, mut new) = (node.record("old", &netns), node.record("new", &netns));
+    new.stamp.boot_ns = 2;
+    new.pod_uid.clone_from(&old.pod_uid);
+    let answer = vec![difference("old", Some("new"))];
+    for (pod, alarm) in [(old.pod_uid.as_str(), false), ("another pod", true), ("", true)] {
+        new.pod_uid = pod.into();
+        let old = if pod.is_empty() { empty_uid(&old) } else { old.clone() };
+        node.write(&old);
+        node.write(&new);
+        node.cluster.differ(&[answer.clone(), answer.clone()]);
+        let found = report(&node).await;
+        assert_eq!(found.differences[0].alive, alarm, "{pod}");
+        assert_eq!(found.may_pin(), !alarm);
+        // Without a difference, the second answer was not used.
+        node.cluster.differ(&[]);
+    }
+}
+
+fn empty_uid(record: &ledger::Record) -> ledger::Record {
+    let mut record = record.clone();
+    record.pod_uid.clear();
+    record
+}
+
+#[tokio::test]
+async fn containers_under_an_earlier_name_are_not_claimed_and_prevent_pinning_while_they_run() {
+    let node = Node::new();
+    node.write(&node.record("own", &node.netns.alive("own")));
+    let mut foreign = node.record("foreign", &node.netns.alive("foreign"));
+    foreign.attachment.node = "its old name".into();
+    node.write(&foreign);
+    let found = report(&node).await;
+    assert_eq!((found.claims, found.foreign, found.may_pin()), (1, 1, false));
+    node.netns.end("foreign");
+    let found = report(&node).await;
+    assert_eq!((found.claims, found.foreign, found.may_pin()), (1, 0, true));
+    for report in node.cluster.reports().iter().filter(|part| !part.more) {
+        assert_eq!(
+            report.claims.len(),
+            1,
+            "one claim under another name would make the cluster refuse all"
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_unreadable_record_prevents_pinning() {
+    let node = Node::new();
+    node.write(&node.record("dead", &node.netns.gone("dead")));
+    let ledger = node.session().dir.ledger();
+    fs::write(ledger.join("torn"), "quorate-ledger 1 9").unwrap();
+    let found = report(&node).await;
+    assert_eq!((found.claims, &found.damaged[..]), (1, &["torn".to_owned()][..]));
+    assert!(!found.may_pin());
+}

@@ -1,0 +1,105 @@
+//! Backups in a folder. `make e2e` has those in S3.
+
+use std::fs;
+
+use quorate_testbed::cluster::{Cluster, Config};
+use serde_json::Value;
+
+use super::site::Site;
+
+async fn site(flag: &str) -> Site {
+    let config = Config { replicas: 1, arguments: vec![flag.to_owned()], ..Config::default() };
+    let site = Site::on(Cluster::start(config).await.unwrap(), &[]).await;
+    fs::create_dir(site.cluster.folder().join("kept")).unwrap();
+    site
+}
+
+fn names(site: &Site) -> Vec<String> {
+    let list = site.expect("backup list kept -o json", 0, "");
+    list["backups"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|one| one["name"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+fn check(site: &Site) -> Value {
+    let output = site.command("doctor -o json").output().unwrap();
+    let checks = serde_json::from_slice::<Value>(&output.stdout).unwrap()["checks"].take();
+    checks.as_array().unwrap().iter().find(|one| one["check"] == "backups").unwrap().clone()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_oldest_backups_of_the_same_cluster_are_deleted() {
+    let mut site = site("--backup-max-age-s=3600").await;
+    let kept = site.cluster.folder().join("kept");
+    site.expect("backup rotate missing", 1, "missing: no such folder");
+    site.expect("backup s3://bucket/file", 2, "backup rotate");
+    site.expect("backup fetch kept file", 1, "has no backups");
+    assert_eq!(check(&site)["summary"], "none is stored yet");
+    fs::write(kept.join("quorate-by-hand.backup"), "mine").unwrap();
+    site.expect("backup rotate kept --keep 2", 0, "");
+    let first = names(&site).remove(0);
+    site.expect("backup rotate kept --keep 2", 0, "");
+    site.start("web").unwrap();
+    site.expect("backup rotate kept --keep 2", 0, &format!("deleted {first}"));
+    assert_eq!((names(&site).len(), fs::read_dir(&kept).unwrap().count()), (2, 3));
+    site.while_stopped(|_| ()).await;
+    assert!(check(&site)["summary"].as_str().unwrap().starts_with("the newest is"));
+
+    assert_eq!(site.expect("backup fetch kept newest -o json", 0, "")["allocations"], 1);
+    site.expect("backup fetch kept newest", 1, "newest exists");
+    let (lost, file) = (names(&site), site.cluster.folder().join("newest").display().to_string());
+    site.while_stopped(|cluster| {
+        cluster.wipe(0).unwrap();
+        cluster.run_subcommand(0, &["restore", "--from", &file]).unwrap();
+    })
+    .await;
+    for _ in 0..2 {
+        site.expect("backup rotate kept --keep 1", 0, "");
+    }
+    assert_eq!(names(&site)[1..], lost);
+    site.expect("backup fetch kept again", 1, "several clusters");
+    fs::write(kept.join(&lost[0]), "damaged").unwrap();
+    site.expect(&format!("backup fetch kept again --name {}", lost[0]), 1, &lost[0]);
+    site.expect(&format!("backup fetch kept/{} again", lost[1]), 0, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_emptied_file_pushes_out_no_backup_and_a_future_one_is_named() {
+    let site = site("--backup-max-age-s=3600").await;
+    let kept = site.cluster.folder().join("kept");
+    (0..2).for_each(|_| drop(site.expect("backup rotate kept", 0, "")));
+    let before = names(&site);
+    fs::write(kept.join(&before[0]), "").unwrap();
+    site.expect("backup rotate kept --keep 2", 0, "");
+    assert_eq!(names(&site)[1..], before);
+    site.expect(&format!("backup fetch kept file --name kept/{}", before[0]), 1, "add --name");
+    site.expect(&format!("backup list kept/{}", before[0]), 2, "that is a file");
+    site.expect("backup fetch kept missing/file", 1, "missing: no such folder");
+    fs::rename(kept.join(&before[1]), kept.join(before[1].replacen("-2", "-3", 1))).unwrap();
+    site.expect("backup rotate kept --keep 2", 0, "dated in the future");
+    assert_eq!(names(&site).len(), 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_kept_also_if_the_cluster_cannot_note_it_yet() {
+    let site = site("--rehearse-upgrade=-1").await;
+    site.expect("backup rotate kept", 0, "only after `quoratectl cluster upgrade`");
+    assert_eq!(names(&site).len(), 1);
+    assert_eq!(check(&site)["summary"], "their age is known from cluster version 3 on");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_warns_of_an_overdue_backup() {
+    let site = site("--backup-max-age-s=1").await;
+    site.expect("backup rotate kept", 0, "");
+    let warns = async || {
+        let found = check(&site)["findings"].to_string();
+        if found.contains("the last one is kept/quorate-") { Ok(()) } else { Err(found) }
+    };
+    quorate_testbed::wait::until("a warning", quorate_testbed::cluster::PATIENCE, warns)
+        .await
+        .unwrap();
+}

@@ -1,0 +1,9 @@
+//! What operators do every day, with the real `quoratectl` and real replicas.
+
+mod backups;
+mod changes;
+mod diagnose;
+mod find;
+mod pools;
+mod site;
+mod takeover;

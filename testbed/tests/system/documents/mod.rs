@@ -1,0 +1,4 @@
+//! The documents against the repository and the programs.
+
+mod architecture;
+mod runbook;

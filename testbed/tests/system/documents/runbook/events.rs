@@ -1,0 +1,146 @@
+//! What happens between two commands of a page, by the words of its comments.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use quorate_proto::v1::{CreatePoolRequest, Node, PoolSpec};
+use quorate_testbed::checker::Checker;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::plugin::Call;
+use quorate_testbed::requests;
+use quorate_testbed::wait::until;
+use quorate_testbed::worker::Worker;
+use serde_json::json;
+
+use super::desk::Desk;
+
+const POOL: &str = "blue";
+const RANGE: &str = "10.77.0.0/24";
+const CALL: Duration = Duration::from_secs(10);
+
+pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let three = Config { tls: true, ..Config::default() };
+    match words.as_slice() {
+        ["cluster"] => start(desk, three).await,
+        ["cluster", "with", "backups"] => {
+            start(desk, three).await?;
+            desk.run("mkdir backups; quoratectl backup rotate backups")
+        }
+        ["cluster", "uninitialized"] => {
+            desk.connect(Cluster::start(Config { initialize: false, ..three }).await?)
+        }
+        ["cluster", "of", "5,", "3", "initialized"] => {
+            start(desk, Config { replicas: 5, initial_members: Some(3), ..three }).await
+        }
+        ["agent"] => {
+            start(desk, three).await?;
+            let cluster = desk.cluster.as_ref().context("it was started")?;
+            let agent = Worker::start(cluster, "worker-7", "10.20.0.0/24").await?;
+            agent.add("web")?;
+            desk.set_agent(agent)
+        }
+        ["shop"] => shop(desk, three).await,
+        ["certificate", "for", name] => desk.run(&format!("quoratectl certs issue --role admin --name {name}")),
+        ["certificates"] => desk.run("quoratectl certs init"),
+        ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
+        ["kubectl", "prints", name] => desk.kubectl_prints(name),
+        ["network", "of", plugin] => network(desk, three, plugin).await,
+        ["pods", "end"] => desk.pods_end(),
+        [verb, names @ ..] => {
+            let cluster = desk.cluster.as_mut().context("no cluster runs")?;
+            for name in names {
+                befall(cluster, verb, name).await?;
+            }
+            Ok(())
+        }
+        [] => bail!("the comment says nothing"),
+    }
+}
+
+/// Kubernetes has a network of this IPAM plugin without pods, and one node whose agent checks everything.
+async fn network(desk: &mut Desk, replicas: Config, plugin: &str) -> Result<()> {
+    desk.connect(Cluster::start(Config { replicas: 1, ..replicas }).await?)?;
+    let config =
+        json!({"cniVersion": "1.0.0", "type": "macvlan", "ipam": {"type": plugin, "range": RANGE}});
+    let objects = json!({"kind": "List", "items": [
+        {"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
+            "metadata": {"namespace": "default", "name": "blue"}, "spec": {"config": config.to_string()}},
+        {"apiVersion": "whereabouts.cni.cncf.io/v1alpha1", "kind": "IPPool",
+            "metadata": {"namespace": "kube-system", "name": "10.77.0.0-24"}, "spec": {"range": RANGE, "allocations": {}}},
+    ]});
+    desk.write("objects.json", &objects.to_string())?;
+    desk.install("kubectl", include_str!("../../day_to_day/kubectl.sh"))?;
+    let node = Node { cluster: "kubernetes".into(), name: "worker-7".into() };
+    let client = desk.cluster.as_ref().context("no cluster runs")?.client();
+    desk.checker = Some(Checker::start(client, node).await?);
+    Ok(())
+}
+
+async fn with_pool(config: Config) -> Result<Cluster> {
+    let cluster = Cluster::start(config).await?;
+    let spec = PoolSpec { name: POOL.into(), cidr: RANGE.into(), ..PoolSpec::default() };
+    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    Ok(cluster)
+}
+
+/// A healthy cluster with one node, which runs two pods.
+async fn shop(desk: &mut Desk, config: Config) -> Result<()> {
+    let cluster = with_pool(config).await?;
+    let worker = Worker::start(&cluster, "worker-7", RANGE).await?;
+    for pod in ["web-0", "web-1"] {
+        let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={pod}");
+        worker.plugin.run(Call { args, ..Call::new("ADD", pod) })?.succeeded()?;
+    }
+    desk.connect(cluster)?;
+    desk.set_agent(worker)?;
+    until("the agent to report", PATIENCE, async || desk.run("quoratectl doctor")).await
+}
+
+/// A cluster whose nodes hold addresses.
+async fn start(desk: &mut Desk, config: Config) -> Result<()> {
+    let cluster = with_pool(config).await?;
+    for name in ["worker-17", "worker-18"] {
+        let mut attachment = requests::attachment(name, POOL, "c1");
+        attachment.node = Some(Node { cluster: "kubernetes".into(), name: name.into() });
+        cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
+    }
+    desk.connect(cluster)
+}
+
+async fn befall(cluster: &mut Cluster, verb: &str, name: &str) -> Result<()> {
+    let mut all = 0..cluster.size();
+    let i = all.find(|i| cluster.endpoint(*i).name == name);
+    let i = i.with_context(|| format!("no replica is named {name}"))?;
+    match verb {
+        "stop" => cluster.kill(i),
+        "lose" => cluster.wipe(i),
+        "start" => {
+            cluster.restart(i)?;
+            cluster.wait_for_answer(i).await
+        }
+        "wipe" => {
+            cluster.wipe(i)?;
+            cluster.restart(i)?;
+            cluster.voter_id(i).await.map(drop)
+        }
+        "asks" => asks(cluster, name).await,
+        "restart" => {
+            // It was removed, so it has ended by itself.
+            cluster.wait_for_exit(i).await?;
+            cluster.restart(i)?;
+            asks(cluster, name).await
+        }
+        other => bail!("unknown event {other}"),
+    }
+}
+
+/// Waits until a replica asks to be a member.
+async fn asks(cluster: &Cluster, name: &str) -> Result<()> {
+    until(&format!("{name} to ask"), PATIENCE, async || {
+        let asks = cluster.members().await?.applicants;
+        ensure!(asks.iter().any(|applicant| applicant.name == name), "{asks:?}");
+        anyhow::Ok(())
+    })
+    .await
+}

@@ -1,0 +1,133 @@
+//! Every page of `docs/operate/`: its commands run in their order, against real replicas.
+//!
+//! What is between `sh` fences runs in bash, with the real `quoratectl`, `quorate-server`, `quorate` and `quorate-agent`.
+//! `kubectl` and `helm` are scripts that only record their arguments, which must fit the manifests
+//! (`runbook/manifests.rs`). Comments such as `<!-- test: wipe quorate-1 -->` say what happens between two commands, or
+//! what the next block is for (`runbook/events.rs`).
+//!
+//! `cargo test -p quorate-testbed runbook::replicas` runs the commands of `replicas.md`.
+
+mod desk;
+mod events;
+mod helm;
+mod manifests;
+mod page;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+
+use desk::Desk;
+use page::Step;
+
+const FOLDER: &str = "../docs/operate";
+
+/// A test for each page, named after its file.
+macro_rules! pages {
+    ($($page:ident)*) => {
+        $(#[tokio::test(flavor = "multi_thread")]
+        async fn $page() -> Result<()> {
+            follow(&file_name(stringify!($page))).await
+        })*
+
+        const PAGES: &[&str] = &[$(stringify!($page)),*];
+    };
+}
+
+pages! {
+    alerts
+    alerts_nodes
+    audit_whereabouts
+    backup_and_recovery
+    backups
+    certificates
+    changes
+    connect
+    console
+    day_to_day
+    declare
+    diagnose
+    dns
+    find
+    identities
+    index
+    install
+    kustomize
+    limits_and_figures
+    live_migration
+    metrics
+    monitoring
+    nodes
+    own_certificates
+    packages
+    platforms
+    plugin
+    pools
+    replicas
+    rescue_pod
+    spaces
+    spreadsheets
+    takeover
+    uninstall
+    upgrade
+    values
+}
+
+fn file_name(test: &str) -> String {
+    format!("{}.md", test.replace('_', "-"))
+}
+
+async fn follow(page: &str) -> Result<()> {
+    let text = std::fs::read_to_string(Path::new(FOLDER).join(page))?;
+    let mut desk = Desk::new()?;
+    for step in page::steps(&text)? {
+        let done = match &step {
+            Step::Event(words) => events::happen(&mut desk, words).await,
+            Step::File { name, text } => desk.write(name, text),
+            Step::Commands(commands) => desk.run(commands),
+        };
+        done.with_context(|| format!("{page}: {step}"))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn every_page_has_a_test() {
+    let files = std::fs::read_dir(FOLDER).unwrap();
+    let there: BTreeSet<String> =
+        files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
+    assert_eq!(there, PAGES.iter().map(|page| file_name(page)).collect(), "add it to `pages!`");
+}
+
+#[test]
+fn pages_are_short() {
+    for page in PAGES {
+        let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page))).unwrap();
+        // An operator in the middle of a move needs its steps, its messages and the way back on one page.
+        let limit = if *page == "takeover" { 220 } else { 120 };
+        assert!(text.lines().count() < limit, "{page} is a page to look something up: split it");
+    }
+}
+
+/// Reasons for which an address is kept, and the metrics that pages name, are those of real programs.
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_and_their_reasons_are_real() -> Result<()> {
+    let mut desk = Desk::new()?;
+    events::happen(&mut desk, &["agent".to_owned()]).await?;
+    let metrics = desk.metrics().await?;
+    for page in PAGES {
+        let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page)))?;
+        for name in page::metrics(&text) {
+            ensure!(metrics.contains(&name), "{page} names {name}, which no program shows");
+        }
+    }
+    let text = std::fs::read_to_string(Path::new(FOLDER).join("monitoring.md"))?;
+    let kept = metrics.lines().filter_map(|line| line.strip_prefix("quorate_agent_kept{reason=\""));
+    let reasons: Vec<&str> = kept.filter_map(|rest| rest.split('"').next()).collect();
+    ensure!(!reasons.is_empty(), "the agent shows no reasons");
+    for reason in reasons {
+        ensure!(text.contains(&format!("`{reason}`")), "monitoring.md does not explain {reason}");
+    }
+    Ok(())
+}

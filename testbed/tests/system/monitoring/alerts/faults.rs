@@ -1,0 +1,254 @@
+//! The faults. Each one breaks a healthy installation, and records it for as long as its alert needs.
+
+use std::fs::{self, File};
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Result, ensure};
+use quorate_proto::v1;
+use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::plugin::{CLUSTER, Call};
+use quorate_testbed::requests::attachment;
+use quorate_testbed::wait::until;
+
+use super::installation::{CAPACITY, Installation, MACHINE, NODE};
+use super::recording::Scrape;
+
+const MONTH_S: f64 = 30.0 * 86_400.0;
+
+/// The leader stays, and must notice that it is alone.
+pub(crate) async fn the_majority_is_lost(quorate: &mut Installation) -> Result<()> {
+    let leader = quorate.cluster.leader().await?;
+    (0..3).filter(|i| *i != leader).try_for_each(|i| quorate.cluster.kill(i))?;
+    quorate.record(20, |_| true).await
+}
+
+pub(crate) async fn all_replicas_are_down(quorate: &mut Installation) -> Result<()> {
+    (0..3).try_for_each(|i| quorate.cluster.kill(i))?;
+    quorate.record(20, |_| true).await
+}
+
+pub(crate) async fn the_leader_of_five_is_lost(quorate: &mut Installation) -> Result<()> {
+    quorate.cluster.kill(quorate.cluster.leader().await?)?;
+    quorate.record(20, |_| true).await
+}
+
+pub(crate) async fn a_recovery_is_not_finished(quorate: &mut Installation) -> Result<()> {
+    lose_all_disks(quorate, "cluster init").await?;
+    // The agent reports its pod, and then accepts the new cluster.
+    quorate
+        .record_two_leaders(|now| {
+            let doubts = now.sum("node_incarnation_mismatch") + now.sum("node_ledger_differences");
+            now.sum("recovering") == 3.0 && doubts == 0.0
+        })
+        .await
+}
+
+/// The replica asks for more space than a disk has. `full_disks.rs` fills real ones.
+pub(crate) async fn a_disk_is_short(quorate: &mut Installation) -> Result<()> {
+    let follower = (quorate.cluster.leader().await? + 1) % 3;
+    quorate.cluster.restart_with(follower, "--min-free-mib", "1000000000")?;
+    quorate.record(20, |now| now.sum("disk_is_short") > 0.0).await
+}
+
+pub(crate) async fn no_backup_follows_the_last(quorate: &mut Installation) -> Result<()> {
+    let follower = (quorate.cluster.leader().await? + 1) % 3;
+    quorate.cluster.restart_with(follower, "--backup-max-age-s", "3600")?;
+    quorate.ctl("backup rotate .")?;
+    let has_one = |now: &Scrape| {
+        now.sum("backup_max_age_seconds") > 0.0 && now.sum("backup_last_timestamp_seconds") != 0.0
+    };
+    quorate.record(45, has_one).await?;
+    quorate.recording.healthy_so_far();
+    quorate.record(35, has_one).await
+}
+
+pub(crate) async fn a_range_is_full(quorate: &mut Installation) -> Result<()> {
+    let plugin = quorate.node.plugin(
+        quorate.cluster.binaries().plugin(),
+        "green",
+        "10.8.0.7-10.8.0.7/24",
+    )?;
+    plugin.run(Call::new("ADD", "only"))?.succeeded()?;
+    quorate.record(10, |now| now.sum("range_capacity") == 3.0).await
+}
+
+pub(crate) async fn certificates_of_replicas_end(quorate: &mut Installation) -> Result<()> {
+    (0..3).try_for_each(|i| issue_for_29_days(quorate, "peer", &format!("quorate-{i}")))?;
+    until("the replicas to read their files", PATIENCE, async || {
+        // A new connection makes a replica read them.
+        quorate.ctl("cluster status")?;
+        let left = Scrape::of(&quorate.cluster).await?.sum("certificate_expiry_seconds");
+        ensure!(left < 3.0 * MONTH_S, "one still has its old certificate");
+        Ok(())
+    })
+    .await?;
+    quorate.record(20, |_| true).await
+}
+
+pub(crate) async fn the_certificate_of_nodes_ends(quorate: &mut Installation) -> Result<()> {
+    issue_for_29_days(quorate, "node", "*")?;
+    let expires = "node_certificate_expires_timestamp_seconds";
+    quorate.record_two_leaders(|now| (1.0..MONTH_S).contains(&now.sum(expires))).await
+}
+
+pub(crate) async fn a_node_calls_with_a_foreign_certificate(
+    quorate: &mut Installation,
+) -> Result<()> {
+    let plugin = quorate.foreign_plugin()?;
+    for calls in 1..=8 {
+        ensure!(!plugin.run(Call::new("ADD", "web"))?.success);
+        quorate.record(2, |now| now.sum("tls_handshake_failures_total") >= calls.into()).await?;
+    }
+    Ok(())
+}
+
+/// Twelve of fourteen addresses are 86 %. One reservation makes it 93 %.
+pub(crate) async fn a_pool_is_nearly_full(quorate: &mut Installation) -> Result<()> {
+    (1..12).try_for_each(|pod| quorate.call("ADD", pod)?.succeeded())?;
+    record_free(quorate, 10, 2).await?;
+    quorate.recording.healthy_so_far();
+    quorate.ctl("reservation create 10.9.0.14")?;
+    record_free(quorate, 10, 1).await
+}
+
+/// A new pod every half hour, until the pool is half full.
+pub(crate) async fn a_pool_fills_steadily(quorate: &mut Installation) -> Result<()> {
+    record_free(quorate, 70, CAPACITY - 1).await?;
+    quorate.recording.healthy_so_far();
+    for pod in 1..CAPACITY / 2 {
+        quorate.call("ADD", pod)?.succeeded()?;
+        record_free(quorate, 30, CAPACITY - 1 - pod).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn a_pool_is_exhausted(quorate: &mut Installation) -> Result<()> {
+    (1..CAPACITY).try_for_each(|pod| quorate.call("ADD", pod)?.succeeded())?;
+    for minute in 0..8 {
+        if minute == 4 {
+            quorate.change_leader().await?;
+        }
+        ensure!(!quorate.call("ADD", CAPACITY)?.success);
+        record_free(quorate, 1, 0).await?;
+    }
+    Ok(())
+}
+
+/// The test does not wait three minutes for the report to get old. It sees it age, and goes on with a leader that has none.
+pub(crate) async fn the_agent_dies(quorate: &mut Installation) -> Result<()> {
+    quorate.agent = None;
+    quorate.record(1, |now| now.sum("node_report_age_seconds") >= 2.0).await?;
+    quorate.change_leader().await?;
+    quorate.record_two_leaders(|now| now.sum("node_reported") == 0.0).await
+}
+
+/// A DEL is spooled during an outage, and then another process holds the spool's lock.
+pub(crate) async fn a_release_waits(quorate: &mut Installation) -> Result<()> {
+    let lock = File::create(quorate.node.state().join("spool/.lock"))?;
+    lock.lock()?;
+    (0..3).try_for_each(|i| quorate.cluster.kill(i))?;
+    quorate.call("DEL", 0)?.succeeded()?;
+    start_replicas(quorate).await?;
+    quorate.record(10, |now| now.sum("node_spool_entries") > 0.0).await?;
+    quorate.recording.healthy_so_far();
+    for entry in quorate.node.files("spool")? {
+        File::open(entry)?.set_modified(SystemTime::now() - Duration::from_mins(11))?;
+    }
+    quorate.record_two_leaders(|now| now.sum("node_spool_oldest_age_seconds") >= 660.0).await
+}
+
+pub(crate) async fn a_spool_entry_is_damaged(quorate: &mut Installation) -> Result<()> {
+    fs::write(quorate.node.state().join("spool/entry"), "damaged")?;
+    quorate.record_two_leaders(|now| now.sum("node_spool_set_aside") > 0.0).await
+}
+
+/// The operator accepts the node again, but does not drain it first.
+pub(crate) async fn a_living_node_is_retired(quorate: &mut Installation) -> Result<()> {
+    quorate.ctl(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
+    quorate.ctl(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))?;
+    quorate.record_two_leaders(|now| now.sum("node_ledger_differences") > 0.0).await
+}
+
+/// Only the agent knows the first pod, so each leader has to learn of it.
+pub(crate) async fn the_address_of_a_running_pod_is_given_again(
+    quorate: &mut Installation,
+) -> Result<()> {
+    quorate.ctl(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
+    quorate.ctl(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))?;
+    let args = "IP=10.9.0.1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web";
+    quorate.call_with("ADD", 1, args)?.succeeded()?;
+    quorate.record_two_leaders(|now| names_both(now, "shop/web on worker")).await
+}
+
+/// Both pods are owners. The name of the second one needs escapes in a label.
+pub(crate) async fn another_plugin_gives_an_address_in_use(
+    quorate: &mut Installation,
+) -> Result<()> {
+    let pod = v1::Pod { namespace: "shop".into(), name: "w\"}b".into(), ..Default::default() };
+    let foreign = v1::ForeignAttachment {
+        attachment: Some(attachment(NODE, "blue", "foreign")),
+        pod: Some(pod),
+        addresses: vec!["10.9.0.1/28".into()],
+        spaces: vec![String::new()],
+        ..Default::default()
+    };
+    let handover = Some(v1::Handover { cidr: "10.9.0.0/28".into(), ..Default::default() });
+    let request = v1::SetHandoverRequest { handover, ..Default::default() };
+    quorate.cluster.client().set_handover(request, PATIENCE).await?;
+    let request = v1::ImportRequest { attachments: vec![foreign], dry_run: false };
+    quorate.cluster.client().import(request, PATIENCE).await?;
+    quorate.record_two_leaders(|now| names_both(now, r#"shop/w\"}b on worker"#)).await
+}
+
+/// Whether there is one duplicate: of the installation's pod and this one.
+fn names_both(now: &Scrape, other: &str) -> bool {
+    let names = [r#"address="10.9.0.1""#, "pod-0 on worker", other];
+    now.sum("duplicate_addresses") == 1.0 && now.has_labels("duplicate_address_pods", &names)
+}
+
+pub(crate) async fn the_cluster_is_replaced(quorate: &mut Installation) -> Result<()> {
+    lose_all_disks(quorate, "cluster init --fresh").await?;
+    let signs = ["node_incarnation_mismatch", "node_ledger_differences"];
+    quorate.record_two_leaders(|now| signs.iter().all(|sign| now.sum(sign) > 0.0)).await
+}
+
+pub(crate) async fn the_agent_lacks_a_replica(quorate: &mut Installation) -> Result<()> {
+    // An agent would keep the third replica if it found it in the node file.
+    quorate.agent = None;
+    fs::remove_file(quorate.node.node_file())?;
+    quorate.start_agent(NODE, &quorate.cluster.endpoints()[..2])?;
+    quorate.record_two_leaders(|now| now.sum("node_replicas_known") == 2.0).await
+}
+
+pub(crate) async fn the_node_is_renamed(quorate: &mut Installation) -> Result<()> {
+    quorate.start_agent("renamed", &quorate.cluster.endpoints())?;
+    let renamed = "node_earlier_name_attachments";
+    quorate.record(1, |now| now.sum(renamed) > 0.0).await?;
+    // The old name is silent from now on, which a new leader shows at once.
+    quorate.change_leader().await?;
+    quorate.record_two_leaders(|now| now.sum(renamed) > 0.0).await
+}
+
+/// Records the pool once all three replicas show that many free addresses.
+async fn record_free(quorate: &mut Installation, minutes: usize, free: usize) -> Result<()> {
+    quorate.record(minutes, |now| now.sum("pool_free") == 3.0 * free as f64).await
+}
+
+fn issue_for_29_days(quorate: &Installation, role: &str, name: &str) -> Result<()> {
+    let issue = "certs issue --dir certificates --days 29 --force";
+    quorate.ctl(&format!("{issue} --role {role} --name {name}"))
+}
+
+async fn lose_all_disks(quorate: &mut Installation, initialization: &str) -> Result<()> {
+    (0..3).try_for_each(|i| quorate.cluster.wipe(i))?;
+    start_replicas(quorate).await?;
+    quorate.ctl(initialization)
+}
+
+async fn start_replicas(quorate: &mut Installation) -> Result<()> {
+    for i in 0..3 {
+        quorate.cluster.restart(i)?;
+        quorate.cluster.wait_for_answer(i).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,7 @@
+//! The real plugin and agent with real replicas.
+
+mod agent;
+mod cases;
+mod end_to_end;
+mod identities;
+mod usable_addresses;

@@ -1,0 +1,11 @@
+//! Replicas that stop, restart, change their version, and lose their disks or their peers.
+
+mod damaged_disks;
+mod dns;
+mod full_disks;
+mod members;
+mod old_disks;
+mod recovery;
+mod restart;
+mod stopping;
+mod upgrade;

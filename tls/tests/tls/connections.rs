@@ -1,0 +1,512 @@
+//! Which connections are accepted, and the errors on both sides if not.
+
+#![expect(deprecated, reason = "the provider of the product: see `tls/src/material.rs`")]
+
+use std::time::Duration;
+
+use crate::authority::{Authority, DAY, Folder, Issued, Leaf, inline};
+use quorate_tls::client::TlsStream;
+use quorate_tls::handshake::CertificateAlert;
+use quorate_tls::problem::Usage;
+use quorate_tls::{
+    Accepted, Client, Error, Expect, HandshakeError, Identity, Problem, Role, Server,
+};
+use rcgen::ExtendedKeyUsagePurpose;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+
+fn server(authority: &Authority, issued: &Issued) -> (Server, Folder) {
+    let folder = Folder::new(&authority.pem, issued);
+    (Server::new(folder.source()).unwrap(), folder)
+}
+
+fn replica(authority: &Authority) -> (Server, Folder) {
+    server(authority, &authority.named("quorate://peer/quorate-1"))
+}
+
+fn client(ca: &str, issued: &Issued) -> Client {
+    Client::new(&inline(ca, issued)).unwrap()
+}
+
+fn peer(name: &str) -> Expect {
+    Expect::Peer(name.to_owned())
+}
+
+type Both = (
+    Result<TlsStream<DuplexStream>, HandshakeError>,
+    Result<Accepted<DuplexStream>, HandshakeError>,
+);
+
+async fn meet(client: &Client, server: &Server, expected: Expect) -> Both {
+    let (here, there) = duplex(64 * 1024);
+    tokio::join!(client.connect(here, expected), server.accept(there))
+}
+
+/// A client certificate that the server refuses. The client itself accepts it, since it trusts
+/// another CA.
+async fn refusal_of(authority: &Authority, other: &Authority) -> (HandshakeError, HandshakeError) {
+    let (server, _folder) = replica(authority);
+    // The client trusts both CAs, so that only the server refuses.
+    let issued = other.named("quorate://node/*");
+    let client = client(&format!("{}{}", authority.pem, other.pem), &issued);
+    let (here, there) = meet(&client, &server, Expect::AnyPeer).await;
+    (here.unwrap_err(), there.unwrap_err())
+}
+
+#[tokio::test]
+async fn both_sides_know_each_other_and_talk() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    for uri in ["quorate://node/*", "quorate://peer/quorate-2", "quorate://viewer/grafana"] {
+        let client = client(&authority.pem, &authority.named(uri));
+        let (here, there) = meet(&client, &server, peer("quorate-1")).await;
+        let (mut here, mut there) = (here.unwrap(), there.unwrap());
+        assert_eq!(there.identity.to_string(), uri);
+        assert_eq!(client.identity(), there.identity);
+        assert_eq!(here.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
+        here.write_all(b"ping").await.unwrap();
+        there.stream.write_all(b"pong").await.unwrap();
+        let (mut heard, mut said) = ([0; 4], [0; 4]);
+        there.stream.read_exact(&mut heard).await.unwrap();
+        here.read_exact(&mut said).await.unwrap();
+        assert_eq!((&heard, &said), (b"ping", b"pong"));
+    }
+}
+
+/// The client waits for the server to accept its certificate. Data that the server sends first must
+/// not be lost.
+#[tokio::test]
+async fn the_first_bytes_of_a_server_arrive() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    let (here, there) = duplex(64 * 1024);
+    let greeting = async {
+        let mut accepted = server.accept(there).await.unwrap();
+        accepted.stream.write_all(b"hello").await.unwrap();
+        accepted
+    };
+    let (here, _there) = tokio::join!(client.connect(here, Expect::AnyPeer), greeting);
+    let mut heard = [0; 5];
+    here.unwrap().read_exact(&mut heard).await.unwrap();
+    assert_eq!(&heard, b"hello");
+}
+
+#[tokio::test]
+async fn a_replica_must_be_the_one_that_is_expected() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    let (here, there) = meet(&client, &server, peer("quorate-2")).await;
+    let error = here.unwrap_err();
+    let HandshakeError::Theirs { problem: Problem::Unexpected { found, .. }, .. } = &error else {
+        panic!("{error:?}");
+    };
+    assert_eq!(found.to_string(), "quorate://peer/quorate-1");
+    assert!(error.is_certificate());
+    assert_eq!(
+        error.to_string(),
+        "the other side's certificate is quorate://peer/quorate-1, and not \
+         quorate://peer/quorate-2: the address probably leads to another replica (trusted CAs: /etc/node.json \
+         (tls.ca))"
+    );
+    assert!(
+        matches!(there, Err(HandshakeError::Ours { reason: CertificateAlert::NotOurs, .. })),
+        "{there:?}"
+    );
+}
+
+/// A node that listens at a replica's address is refused, although it has a certificate.
+#[tokio::test]
+async fn a_server_of_another_role_is_refused_by_both() {
+    let authority = Authority::new();
+    let node = authority.named("quorate://node/worker-1");
+    let folder = Folder::new(&authority.pem, &node);
+    let error = Server::new(folder.source()).unwrap_err();
+    assert!(matches!(&error, Error::WrongRole { needed: Role::Peer, .. }), "{error}");
+
+    let impostor = rustls_server(&authority, &node);
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    for expected in [Expect::AnyPeer, peer("worker-1")] {
+        let (here, there) = duplex(64 * 1024);
+        let (here, there) = tokio::join!(client.connect(here, expected), impostor.accept(there));
+        let error = here.unwrap_err();
+        assert!(there.is_err());
+        let found = |problem: &Problem| matches!(problem, Problem::Unexpected { found, .. } if found.role() == Role::Node);
+        assert!(
+            matches!(&error, HandshakeError::Theirs { problem, .. } if found(problem)),
+            "{error:?}"
+        );
+    }
+}
+
+/// A TLS server of another program.
+fn rustls_server(authority: &Authority, issued: &Issued) -> tokio_rustls::TlsAcceptor {
+    use rustls::pki_types::pem::PemObject as _;
+    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+    let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
+    let between = CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap();
+    let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
+    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+    let config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![chain, between], key)
+        .unwrap();
+    std::sync::Arc::new(config).into()
+}
+
+#[tokio::test]
+async fn a_replica_with_a_bad_certificate_is_refused_and_the_error_says_why() {
+    let authority = Authority::new();
+    let trusting = client(&authority.pem, &authority.named("quorate://node/*"));
+    let uris: &[&str] = &["quorate://peer/quorate-1"];
+    let usages = &[ExtendedKeyUsagePurpose::ClientAuth][..];
+    let cases: [(&str, Issued); 8] = [
+        ("signed by another CA", Authority::new().named(uris[0])),
+        ("expired at 20", authority.issue(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() })),
+        (
+            "not valid before 20",
+            authority.issue(&Leaf { uris, valid: (60, DAY), ..Leaf::default() }),
+        ),
+        ("not valid for servers", authority.issue(&Leaf { uris, usages, ..Leaf::default() })),
+        ("not valid for servers", authority.issue(&Leaf { uris, usages: &[], ..Leaf::default() })),
+        ("no quorate:// URI", authority.named("spiffe://peer/quorate-1")),
+        ("invalid URI", authority.named("quorate://peer/a b")),
+        (
+            "several quorate:// URIs",
+            authority.issue(&Leaf { uris: &[uris[0], "QUORATE://admin/a"], ..Leaf::default() }),
+        ),
+    ];
+    for (says, issued) in cases {
+        let impostor = rustls_server(&authority, &issued);
+        let (here, there) = duplex(64 * 1024);
+        let (here, there) =
+            tokio::join!(trusting.connect(here, peer("quorate-1")), impostor.accept(there));
+        let error = here.unwrap_err();
+        assert!(error.is_certificate() && there.is_err());
+        assert!(error.to_string().contains(says), "{says}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn a_client_of_another_ca_is_refused_before_it_sends_anything() {
+    let (here, there) = refusal_of(&Authority::new(), &Authority::new()).await;
+    assert!(
+        matches!(&here, HandshakeError::Ours { reason: CertificateAlert::OtherCa, .. }),
+        "{here:?}"
+    );
+    assert!(here.is_certificate());
+    assert_eq!(
+        here.to_string(),
+        "the other side refused the certificate in /etc/node.json (tls.certificate) \
+         (quorate://node/*): it does not trust the CA that signed it; issue a certificate with its \
+         CA"
+    );
+    assert!(
+        matches!(&there, HandshakeError::Theirs { problem: Problem::OtherCa, .. }),
+        "{there:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_client_that_shows_nothing_usable_is_refused() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let uris: &[&str] = &["quorate://node/*"];
+    let usages = &[ExtendedKeyUsagePurpose::ServerAuth][..];
+    let cases: [(&str, Option<Issued>); 5] = [
+        ("no certificate", None),
+        ("no quorate:// URI", Some(authority.issue(&Leaf::default()))),
+        ("not valid for clients", Some(authority.issue(&Leaf { uris, usages, ..Leaf::default() }))),
+        (
+            "expired at",
+            Some(authority.issue(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() })),
+        ),
+        (
+            "not valid before",
+            Some(authority.issue(&Leaf { uris, valid: (60, DAY), ..Leaf::default() })),
+        ),
+    ];
+    for (says, issued) in cases {
+        let (here, there) = duplex(64 * 1024);
+        let connector = rustls_client(issued.as_ref());
+        let placeholder = rustls::pki_types::ServerName::try_from("nobody").unwrap();
+        let connecting = async {
+            // The client finishes its handshake before the server checks the certificate, and gets
+            // the error when it reads.
+            let mut stream = connector.connect(placeholder, here).await?;
+            stream.read_u8().await
+        };
+        let (here, there) = tokio::join!(connecting, server.accept(there));
+        assert!(here.is_err());
+        let error = there.unwrap_err();
+        assert!(error.is_certificate() && error.to_string().contains(says), "{says}: {error}");
+    }
+}
+
+/// A TLS client of another program, which trusts every server.
+fn rustls_client(issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
+    use rustls::pki_types::pem::PemObject as _;
+    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+    let builder = rustls::ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .dangerous()
+        .with_custom_certificate_verifier(std::sync::Arc::new(Trusting));
+    let config = match issued {
+        None => builder.with_no_client_auth(),
+        Some(issued) => {
+            let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
+            let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
+            builder.with_client_auth_cert(vec![chain], key).unwrap()
+        }
+    };
+    std::sync::Arc::new(config).into()
+}
+
+#[derive(Debug)]
+struct Trusting;
+
+impl rustls::client::danger::ServerCertVerifier for Trusting {
+    fn verify_server_cert(
+        &self,
+        _: &rustls::pki_types::CertificateDer<'_>,
+        _: &[rustls::pki_types::CertificateDer<'_>],
+        _: &rustls::pki_types::ServerName<'_>,
+        _: &[u8],
+        _: rustls::pki_types::UnixTime,
+    ) -> Result<rustls::client::danger::ServerCertVerified, rustls::Error> {
+        Ok(rustls::client::danger::ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &rustls::pki_types::CertificateDer<'_>,
+        _: &rustls::DigitallySignedStruct,
+    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &rustls::pki_types::CertificateDer<'_>,
+        _: &rustls::DigitallySignedStruct,
+    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
+        rustls::crypto::ring::default_provider()
+            .signature_verification_algorithms
+            .supported_schemes()
+    }
+}
+
+/// No session is resumed, even if the client has a ticket and tries to: it must send its
+/// certificate again.
+#[tokio::test]
+async fn no_session_is_resumed() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let connector = rustls_client(Some(&authority.named("quorate://node/*")));
+    for round in 0..3 {
+        let (here, there) = duplex(64 * 1024);
+        let placeholder = rustls::pki_types::ServerName::try_from("nobody").unwrap();
+        let (here, there) =
+            tokio::join!(connector.connect(placeholder, here), server.accept(there));
+        let (mut here, mut there) = (here.unwrap(), there.unwrap());
+        // The ticket arrives before the data.
+        there.stream.write_u8(1).await.unwrap();
+        there.stream.flush().await.unwrap();
+        here.read_u8().await.unwrap();
+        let session = here.get_ref().1;
+        assert!(session.tls13_tickets_received() > 0);
+        assert_eq!(session.handshake_kind(), Some(rustls::HandshakeKind::Full), "{round}");
+    }
+}
+
+/// Probes use HTTP, and have no certificate.
+#[tokio::test]
+async fn anybody_may_speak_http() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let (here, there) = duplex(64 * 1024);
+    let placeholder = rustls::pki_types::ServerName::try_from("nobody").unwrap();
+    let connector = rustls_client(None);
+    let (here, there) =
+        tokio::join!(connector.connect(placeholder, here), server.accept_anybody(there));
+    here.unwrap().write_all(b"GET").await.unwrap();
+    let mut heard = [0; 3];
+    there.unwrap().read_exact(&mut heard).await.unwrap();
+    assert_eq!(&heard, b"GET");
+}
+
+#[tokio::test]
+async fn plain_text_against_tls_says_so() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let (mut here, there) = duplex(64 * 1024);
+    here.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+    let error = server.accept(there).await.unwrap_err();
+    assert!(matches!(error, HandshakeError::NotTls), "{error:?}");
+
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    let (here, mut there) = duplex(64 * 1024);
+    // A SETTINGS frame, the first data of an HTTP/2 server without TLS.
+    there.write_all(&[0, 0, 0, 4, 0, 0, 0, 0, 0]).await.unwrap();
+    let error = client.connect(here, Expect::AnyPeer).await.unwrap_err();
+    assert!(matches!(error, HandshakeError::NotTls), "{error:?}");
+    assert!(!error.is_certificate());
+}
+
+#[tokio::test]
+async fn a_peer_that_goes_away_is_no_certificate_error() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    let (here, there) = duplex(64 * 1024);
+    drop(there);
+    let error = client.connect(here, Expect::AnyPeer).await.unwrap_err();
+    assert!(matches!(error, HandshakeError::Io(_)), "{error:?}");
+    let (here, there) = duplex(64 * 1024);
+    drop(here);
+    let error = server.accept(there).await.unwrap_err();
+    assert!(matches!(error, HandshakeError::Io(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_client_that_never_speaks_is_let_go() {
+    let authority = Authority::new();
+    let (server, _folder) = replica(&authority);
+    let (_here, there) = duplex(64 * 1024);
+    let error = server.accept(there).await.unwrap_err();
+    assert!(matches!(error, HandshakeError::TooSlow(_)), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_certificate_that_expires_while_the_process_lives_is_named_by_its_file() {
+    let authority = Authority::new();
+    let leaf = Leaf { uris: &["quorate://node/a"], valid: (-DAY, 1), ..Leaf::default() };
+    let client = client(&authority.pem, &authority.issue(&leaf));
+    let expires = client.expires();
+    while quorate_tls::Moment::now() <= expires {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    let (here, _there) = duplex(64 * 1024);
+    let error = client.connect(here, Expect::AnyPeer).await.unwrap_err();
+    let HandshakeError::Own(Error::Certificate { file, problem }) = &error else {
+        panic!("{error:?}");
+    };
+    assert_eq!(file, "/etc/node.json (tls.certificate)");
+    assert_eq!(*problem, Problem::Expired { since: expires });
+}
+
+#[test]
+fn what_cannot_be_used_is_refused_when_it_is_loaded() {
+    let authority = Authority::new();
+    let good = authority.named("quorate://node/*");
+    let other = authority.named("quorate://node/*");
+    let uris: &[&str] = &["quorate://node/*"];
+    let load = |ca: &str, certificate: &str, key: &str| {
+        let issued = Issued { certificate: certificate.into(), key: key.into() };
+        Client::new(&inline(ca, &issued)).map(|_| ()).unwrap_err()
+    };
+    let half = &good.certificate[..good.certificate.len() / 2];
+    let with = |leaf: &Leaf<'_>| {
+        let issued = authority.issue(leaf);
+        load(&authority.pem, &issued.certificate, &issued.key)
+    };
+    let usages = &[ExtendedKeyUsagePurpose::ServerAuth][..];
+    let cases: [(Error, &str, &str); 12] = [
+        (load("", &good.certificate, &good.key), "(tls.ca)", "no certificate"),
+        (load("nonsense", &good.certificate, &good.key), "(tls.ca)", "no certificate"),
+        (load(&good.certificate, &good.certificate, &good.key), "(tls.certificate)", "not signed"),
+        (load(&authority.pem, half, &good.key), "(tls.certificate)", "not valid PEM"),
+        (load(&authority.pem, &good.key, &good.key), "(tls.certificate)", "no certificate"),
+        (load(&authority.pem, &good.certificate, ""), "(tls.key)", "no private key"),
+        (load(&authority.pem, &good.certificate, &good.certificate), "(tls.key)", "no private key"),
+        (load(&authority.pem, &good.certificate, &other.key), "(tls.key)", "does not match"),
+        (
+            load(&Authority::new().pem, &good.certificate, &good.key),
+            "(tls.certificate)",
+            "(tls.ca)",
+        ),
+        (
+            with(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() }),
+            "(tls.certificate)",
+            "expired at 20",
+        ),
+        (
+            with(&Leaf { uris, valid: (60, DAY), ..Leaf::default() }),
+            "(tls.certificate)",
+            "not valid before",
+        ),
+        (
+            with(&Leaf { uris, usages, ..Leaf::default() }),
+            "(tls.certificate)",
+            "clients (clientAuth)",
+        ),
+    ];
+    for (error, file, says) in cases {
+        let text = error.to_string();
+        assert!(text.contains("/etc/node.json") && text.contains(file), "{text}");
+        assert!(text.contains(says), "{says}: {text}");
+    }
+}
+
+#[test]
+fn a_replica_needs_both_usages_and_a_client_one() {
+    let authority = Authority::new();
+    let usages = &[ExtendedKeyUsagePurpose::ClientAuth][..];
+    let node = authority.issue(&Leaf { uris: &["quorate://node/a"], usages, ..Leaf::default() });
+    assert_eq!(client(&authority.pem, &node).identity(), Identity::new(Role::Node, "a").unwrap());
+    let peer = authority.issue(&Leaf { uris: &["quorate://peer/a"], usages, ..Leaf::default() });
+    let error = Client::new(&inline(&authority.pem, &peer)).map(|_| ()).unwrap_err();
+    assert!(
+        matches!(&error, Error::Certificate { problem: Problem::Usage(Usage::Server), .. }),
+        "{error}"
+    );
+}
+
+#[test]
+fn several_cas_may_be_trusted_while_one_replaces_another() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let both = format!("{}{}", old.pem, new.pem);
+    for authority in [&old, &new] {
+        client(&both, &authority.named("quorate://node/*"));
+    }
+}
+
+#[tokio::test]
+async fn a_ca_between_need_not_say_what_it_signs_for_but_is_bound_by_it() {
+    use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+    let authority = Authority::new();
+    let chained = |between: &Authority, leaf: &Leaf<'_>| {
+        let Issued { certificate, key } = between.issue(leaf);
+        Issued { certificate: format!("{certificate}{}", between.pem), key }
+    };
+    let of = |uri| [uri];
+    let silent = authority.below(&[]);
+    let (a, n) = (of("quorate://peer/a"), of("quorate://node/n"));
+    let replica = chained(&silent, &Leaf { uris: &a, ..Leaf::default() });
+    let node = chained(&silent, &Leaf { uris: &n, usages: &[ClientAuth], ..Leaf::default() });
+    let (server, _folder) = server(&authority, &replica);
+    let (met, accepted) = meet(&client(&authority.pem, &node), &server, peer("a")).await;
+    met.unwrap();
+    assert_eq!(accepted.unwrap().identity.to_string(), "quorate://node/n");
+
+    let load = |issued: &Issued| {
+        let error = Client::new(&inline(&authority.pem, issued)).map(|_| ()).unwrap_err();
+        let usage =
+            matches!(&error, Error::Certificate { problem: Problem::Usage(Usage::Client), .. });
+        assert!(usage, "{error}");
+    };
+    load(&chained(&silent, &Leaf { uris: &n, usages: &[], ..Leaf::default() }));
+    load(&chained(&silent, &Leaf { uris: &n, usages: &[ServerAuth], ..Leaf::default() }));
+    let of_servers = authority.below(&[ServerAuth]);
+    load(&chained(&of_servers, &Leaf { uris: &n, usages: &[ClientAuth], ..Leaf::default() }));
+}

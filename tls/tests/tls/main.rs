@@ -1,0 +1,8 @@
+//! Connections between a client and a server, and certificates that change.
+
+#![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
+
+mod authority;
+mod connections;
+mod loud;
+mod reload;
