@@ -24,7 +24,7 @@ fn without_handover(ids: &[&str]) -> (Node, Runtime) {
     let node = Node::new();
     fs::create_dir(node.cache()).unwrap();
     let listed: Vec<_> = ids.iter().map(|id| ready(id, &node.netns.alive(id).path)).collect();
-    let runtime = Runtime::listing(node.path(), &listed);
+    let runtime = node.runtime(&listed);
     (node, runtime)
 }
 
@@ -169,13 +169,13 @@ async fn ended_pods_are_released_and_reported_as_gone() {
     assert_eq!(reasons(&pass(&node, &runtime).await), [("dead", "young"), ("ends", "young")]);
     node.cluster.age();
     node.netns.end("ends");
-    runtime.set(|_| Ok(vec![]));
+    runtime.list(&[]);
     assert_eq!(pass(&node, &runtime).await.released, 0, "perhaps the wrong runtime");
-    runtime.set(|_| Ok(vec![ready("invisible", "")]));
+    runtime.list(&[ready("invisible", "")]);
     assert_eq!(reasons(&pass(&node, &runtime).await), [("dead", "blind"), ("ends", "blind")]);
 
     let witness = ready("witness", &node.netns.path("witness"));
-    runtime.set(move |_| Ok(vec![witness.clone()]));
+    runtime.list(&[witness.clone()]);
     let claims = report(&node, &runtime).await.claims;
     assert!(matches!(&claims[..], [claim] if claim.imported && claim.gone), "{claims:?}");
     assert_eq!(reasons(&pass(&node, &runtime).await), [("dead", "gone"), ("ends", "gone")]);
@@ -188,7 +188,7 @@ async fn an_address_follows_its_pod_until_a_sandbox_has_another() {
     let witness = ready("witness", &node.netns.alive("witness").path);
     let replace = |by| {
         let listed = vec![witness.clone(), by];
-        runtime.set(move |_| Ok(listed.clone()));
+        runtime.list(&listed);
         node.cluster.age();
     };
     import(&node, "db.1", "db", "10.0.0.1/24");
@@ -217,11 +217,11 @@ async fn without_a_listing_nothing_is_confirmed_or_released_even_after_a_reboot(
     earlier.boot_id = "earlier".into();
     earlier.set_origin(v1::Origin::Confirmed);
     node.cluster.hold(earlier);
-    runtime.set(|_| Err(tonic::Status::unavailable("restarting")));
+    runtime.script(|_| Err(tonic::Status::unavailable("restarting")));
     let outcome = pass(&node, &runtime).await;
     assert_eq!(reasons(&outcome), [("new", "imported"), ("earlier", "listing-failed")]);
     assert_eq!(outcome.handovers_checked, None);
-    runtime.set(|_| Ok(vec![]));
+    runtime.list(&[]);
     assert_eq!(
         reasons(&pass(&node, &runtime).await),
         [("earlier", "earlier-boot"), ("new", "young")]

@@ -12,7 +12,7 @@ async fn ledger_records_of_gone_containers_are_removed() {
     let node = Node::new();
     let (alive, running) = (node.netns.alive("alive"), node.netns.alive("running"));
     let (dead, lost) = (node.netns.gone("dead"), node.netns.gone("lost"));
-    let runtime = Runtime::listing(node.path(), &[ready("running", &running.path)]);
+    let runtime = node.runtime(&[ready("running", &running.path)]);
     node.hold("dead", dead.clone());
     node.hold("running", running.clone());
     for (name, netns) in
@@ -69,7 +69,7 @@ async fn ledger_records_of_gone_containers_are_removed() {
 async fn a_dry_run_shows_what_would_be_released_and_changes_nothing() {
     let node = Node::new();
     let witness = node.netns.alive("witness");
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     let (dead, lost) = (node.netns.gone("dead"), node.netns.gone("lost"));
     node.hold("dead", dead.clone());
     node.hold("witness", witness);
@@ -97,7 +97,7 @@ async fn a_dry_run_shows_what_would_be_released_and_changes_nothing() {
 async fn a_cluster_that_does_not_answer_is_an_error_and_changes_nothing() {
     let mut node = Node::new();
     let witness = node.netns.alive("witness");
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     node.write(&node.record("lost", &node.netns.gone("lost")));
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     node.cluster.address = listener.local_addr().unwrap().to_string();
@@ -106,5 +106,5 @@ async fn a_cluster_that_does_not_answer_is_an_error_and_changes_nothing() {
     session.deadline = Instant::now() + Duration::from_millis(300);
     assert!(node.reconciler_of(&runtime).pass(&mut session, false).await.is_err());
     assert_eq!(node.recorded(), ["lost"]);
-    assert_eq!(runtime.listings(), 0);
+    assert_eq!(runtime.state().listings, 0);
 }

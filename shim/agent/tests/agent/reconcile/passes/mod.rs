@@ -32,8 +32,7 @@ pub(crate) fn hold_earlier(node: &Node) {
 async fn only_gone_containers_are_released_at_their_revision() {
     let node = Node::new();
     let running = node.netns.alive("running");
-    let runtime =
-        Runtime::listing(node.path(), &[ready("running", &running.path), stopped("stopped")]);
+    let runtime = node.runtime(&[ready("running", &running.path), stopped("stopped")]);
     node.hold("running", running);
     node.hold("stopped", node.netns.gone("stopped"));
     node.hold("dead", node.netns.gone("dead"));
@@ -66,8 +65,8 @@ async fn only_gone_containers_are_released_at_their_revision() {
     for victim in &collect.victims {
         assert_eq!(victim.revision, Some(v1::Revision { index: 7, position: 1 }));
     }
-    assert_eq!(runtime.listings(), 2);
-    assert!(!runtime.was_filtered());
+    assert_eq!(runtime.state().listings, 2);
+    assert!(!runtime.state().was_filtered);
 }
 
 #[tokio::test]
@@ -77,7 +76,8 @@ async fn a_sandbox_in_either_listing_is_known() {
     node.hold("first", node.netns.gone("first"));
     node.hold("second", node.netns.gone("second"));
     node.hold("neither", node.netns.gone("neither"));
-    let runtime = Runtime::with(node.path(), move |number| {
+    let runtime = node.runtime(&[]);
+    runtime.script(move |number| {
         let other = stopped(if number == 0 { "first" } else { "second" });
         Ok(vec![ready("witness", &witness.path), other])
     });
@@ -92,7 +92,8 @@ async fn the_stamp_is_older_than_the_listings_so_that_a_later_add_keeps_its_addr
     let witness = node.netns.alive("witness");
     let listed_at = std::sync::Arc::new(std::sync::Mutex::new(0));
     let noted = std::sync::Arc::clone(&listed_at);
-    let runtime = Runtime::with(node.path(), move |number| {
+    let runtime = node.runtime(&[]);
+    runtime.script(move |number| {
         if number == 0 {
             *noted.lock().unwrap() = kernel::boot_ns();
         }
@@ -108,7 +109,7 @@ async fn the_stamp_is_older_than_the_listings_so_that_a_later_add_keeps_its_addr
 async fn attachments_that_changed_meanwhile_are_not_reported_as_released() {
     let node = Node::new();
     let witness = node.netns.alive("witness");
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     node.hold("dead", node.netns.gone("dead"));
     node.write(&node.record("dead", &node.netns.gone("dead")));
     node.cluster.refuse();
@@ -129,7 +130,7 @@ async fn crowd(node: &Node, alive: usize, dead: usize) -> Runtime {
     for n in 0..dead {
         node.hold(&format!("dead{n}"), node.netns.gone(&format!("dead{n}")));
     }
-    Runtime::listing(node.path(), &listed)
+    node.runtime(&listed)
 }
 
 fn guarded(outcome: &Outcome) -> usize {
@@ -141,7 +142,7 @@ async fn more_than_half_of_a_node_waits_except_for_earlier_boots() {
     let node = Node::new();
     let runtime = crowd(&node, 9, 10).await;
     hold_earlier(&node);
-    let sockets = Sockets::Given(vec![runtime.socket.clone()]);
+    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
     let mut reconciler = node.guarded(sockets, Duration::from_secs(3_600));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (1, 10));
@@ -157,7 +158,7 @@ async fn more_than_half_of_a_node_waits_except_for_earlier_boots() {
 async fn a_failed_pass_restarts_the_time_of_the_guard() {
     let node = Node::new();
     let runtime = crowd(&node, 9, 10).await;
-    let sockets = Sockets::Given(vec![runtime.socket.clone()]);
+    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
     let mut reconciler = node.guarded(sockets, Duration::from_nanos(1));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (0, 10));
@@ -183,7 +184,7 @@ async fn after_a_reboot_everything_is_released_without_the_guard() {
         earlier.boot_id = "earlier".into();
         node.cluster.hold(earlier);
     }
-    let sockets = Sockets::Given(vec![runtime.socket.clone()]);
+    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
     let outcome = node.pass(&mut node.guarded(sockets, Duration::from_secs(3_600))).await;
     assert_eq!((outcome.released, guarded(&outcome)), (14, 0));
     assert_eq!(left(&node), "alive0 alive1");
@@ -193,7 +194,7 @@ async fn after_a_reboot_everything_is_released_without_the_guard() {
 async fn half_of_a_node_is_released_at_once() {
     let node = Node::new();
     let runtime = crowd(&node, 10, 10).await;
-    let sockets = Sockets::Given(vec![runtime.socket.clone()]);
+    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
     let outcome = node.pass(&mut node.guarded(sockets, Duration::from_secs(3_600))).await;
     assert_eq!((outcome.released, guarded(&outcome)), (10, 0));
 }
@@ -204,13 +205,13 @@ async fn a_pass_without_listing_restarts_the_time_of_the_guard() {
     let runtime = crowd(&node, 1, 10).await;
     let witness = node.netns.path("alive0");
     // Any time between two passes is long enough.
-    let sockets = Sockets::Given(vec![runtime.socket.clone()]);
+    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
     let mut reconciler = node.guarded(sockets, Duration::from_nanos(1));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (0, 10));
-    runtime.set(|_| Err(tonic::Status::unavailable("restarting")));
+    runtime.script(|_| Err(tonic::Status::unavailable("restarting")));
     assert_eq!(node.pass(&mut reconciler).await.released, 0);
-    runtime.set(move |_| Ok(vec![ready("alive0", &witness)]));
+    runtime.list(&[ready("alive0", &witness)]);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (0, 10), "the time starts again");
     let outcome = node.pass(&mut reconciler).await;

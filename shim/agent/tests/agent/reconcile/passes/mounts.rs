@@ -18,7 +18,7 @@ async fn an_agent_without_the_hosts_mounts_releases_nothing_from_this_boot() {
     node.hold("dead", node.netns.gone("dead"));
     // The sandbox runs, but its namespace is not visible.
     let path = node.netns.path("running");
-    let runtime = Runtime::listing(node.path(), &[ready("running", &path)]);
+    let runtime = node.runtime(&[ready("running", &path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     let expected = [("earlier", "earlier-boot"), ("running", "known"), ("dead", "blind")];
     assert_eq!(reasons(&outcome), expected);
@@ -36,7 +36,7 @@ async fn one_invisible_sandbox_among_many_stops_all_releases() {
         listed.push(ready(&format!("seen{n}"), &node.netns.alive(&format!("seen{n}")).path));
     }
     listed.push(ready("unseen", &node.netns.path("unseen")));
-    let runtime = Runtime::listing(node.path(), &listed);
+    let runtime = node.runtime(&listed);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("dead", "blind")]);
     assert_eq!((outcome.running, outcome.seen), (6, 5));
@@ -46,20 +46,20 @@ async fn one_invisible_sandbox_among_many_stops_all_releases() {
 async fn a_namespace_counts_as_gone_only_after_a_live_one_was_seen_there() {
     let node = Node::new();
     node.hold("dead", node.netns.gone("dead"));
-    let runtime = Runtime::listing(node.path(), &[]);
+    let runtime = node.runtime(&[]);
     let mut reconciler = node.reconciler_of(&runtime);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("dead", "place-unproved")], "a drained node");
     // Then a pod runs for a while.
     let pod = node.netns.alive("pod");
-    runtime.set(move |_| Ok(vec![ready("pod", &pod.path)]));
+    runtime.list(&[ready("pod", &pod.path)]);
     let other = node
         .allocation("other", v1::Netns { path: "/nowhere/x".into(), ..node.netns.gone("dead") });
     node.cluster.hold(other);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("dead", "gone"), ("other", "netns-unknown")]);
     node.netns.end("pod");
-    runtime.set(|_| Ok(Vec::new()));
+    runtime.list(&[]);
     node.hold("later", node.netns.gone("later"));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("other", "netns-unknown"), ("later", "gone")]);
@@ -76,7 +76,7 @@ async fn seeing_one_folder_proves_nothing_about_another() {
     let path = elsewhere.path().join("dead").to_str().unwrap().to_owned();
     node.hold("dead", v1::Netns { path, ..node.netns.gone("dead") });
     let witness = node.netns.alive("witness");
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("dead", "place-unproved")]);
 }
@@ -91,7 +91,7 @@ async fn a_namespace_that_the_plugin_never_saw_is_never_gone() {
         node.hold(name, v1::Netns { path, device: 0, inode: 0 });
     }
     node.hold("nowhere", v1::Netns::default());
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     let unknown = |name| (name, "netns-unknown");
     let expected = ["absent", "there", "nowhere"].map(unknown);
@@ -145,7 +145,7 @@ async fn a_real_namespace_is_gone_once_it_is_unmounted_and_its_file_removed() {
     let seen = kernel::netns(&pod.path);
     assert!(seen.inode != 0 && seen != kernel::netns(&witness.path));
     node.hold("pod", seen);
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     let mut reconciler = node.reconciler_of(&runtime);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("pod", "netns-alive")]);
@@ -171,11 +171,11 @@ async fn namespaces_recorded_by_process_id_are_kept_in_another_pid_namespace() {
     node.hold("first", v1::Netns { path: "/proc/1/ns/net".into(), ..own.clone() });
     node.hold("running", own);
     node.hold("linked", node.netns.alive("linked"));
-    let runtime = Runtime::listing(node.path(), &[]);
+    let runtime = node.runtime(&[]);
     node.session();
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--pid", "--fork", "--mount-proc"]);
-    let mut command = under(command, &node.reconcile_command(&runtime.socket));
+    let mut command = under(command, &node.reconcile_command(runtime.socket()));
     command.args(["--output", "json"]);
     command.args(["--min-age", "1s", "--listings-apart", "1s"]);
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
@@ -194,7 +194,7 @@ async fn a_sandbox_is_visible_only_if_its_namespace_is_the_recorded_one() {
     node.hold("dead", node.netns.gone("dead"));
     let seen = node.netns.alive("running");
     node.hold("running", v1::Netns { inode: seen.inode + 1, ..seen.clone() });
-    let runtime = Runtime::listing(node.path(), &[ready("running", &seen.path)]);
+    let runtime = node.runtime(&[ready("running", &seen.path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("dead", "blind"), ("running", "known")]);
 }

@@ -30,7 +30,7 @@ async fn attachments_under_an_earlier_name_are_released_under_that_name() {
     other.attachment.as_mut().unwrap().node = Some(old());
     other.machine_id = "another".into();
     node.cluster.hold(other);
-    let runtime = Runtime::listing(node.path(), &[ready("alive", &alive.path)]);
+    let runtime = node.runtime(&[ready("alive", &alive.path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("alive", "known"), ("dead", "gone")]);
     assert_eq!(left(&node), "alive other");
@@ -48,7 +48,7 @@ async fn an_earlier_name_that_the_cluster_refuses_is_reported_and_keeps_its_reco
     hold(&node, "dead", &node.netns.gone("dead"));
     node.hold("own", node.netns.gone("own"));
     node.cluster.forbid(&old());
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[ready("witness", &witness.path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("own", "gone")], "its own attachments are still released");
     assert_eq!((left(&node), node.recorded()), ("dead".into(), vec!["dead".to_owned()]));

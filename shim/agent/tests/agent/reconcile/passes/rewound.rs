@@ -34,7 +34,7 @@ async fn an_address_is_kept_while_an_older_sandbox_uses_it_again() {
     for newer in [created_after_snapshot(&node, "lost"), newer, unseen] {
         node.cluster.hold(with_address_of(&record, newer));
     }
-    let runtime = Runtime::listing(node.path(), &[ready("older", &older.path)]);
+    let runtime = node.runtime(&[ready("older", &older.path)]);
     let mut reconciler = node.reconciler_of(&runtime);
     // An operator can confirm that this container is gone. The older one still uses the address.
     reconciler.attest(["unseen".to_owned()]);
@@ -46,7 +46,7 @@ async fn an_address_is_kept_while_an_older_sandbox_uses_it_again() {
     // The older container ends. Its DEL releases nothing.
     node.netns.end("older");
     let witness = node.netns.alive("witness");
-    runtime.set(move |_| Ok(vec![ready("witness", &witness.path)]));
+    runtime.list(&[ready("witness", &witness.path)]);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("lost", "gone"), ("newer", "gone"), ("unseen", "operator")]);
     assert_eq!(left(&node), "");
@@ -61,10 +61,10 @@ async fn containers_from_after_the_snapshot_are_released_in_a_new_epoch() {
     node.cluster.hold(created_after_snapshot(&node, "lost"));
     node.cluster.hold(created_after_snapshot(&node, "known"));
     let listed = [ready("witness", &witness.path), stopped("known")];
-    let runtime = Runtime::listing(node.path(), &listed);
+    let runtime = node.runtime(&listed);
     // Longer than any machine has been running.
     let min_age = Duration::from_secs(1_000_000_000);
-    let sockets = Sockets::Given(vec![runtime.socket.clone()]);
+    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
     let (apart, agree) = (Duration::ZERO, Duration::ZERO);
     let mut reconciler =
         Reconciler::new(PassSettings { sockets, min_age, apart, agree, cache_dirs: vec![] });

@@ -17,7 +17,7 @@ async fn a_sandbox_without_known_path_does_not_stop_other_releases() {
         node.hold("dead", node.netns.gone("dead"));
         node.hold("podman", node.netns.alive("podman"));
         let listed = [ready("witness", &witness.path), ready("kata", netns)];
-        let runtime = Runtime::listing(node.path(), &listed);
+        let runtime = node.runtime(&listed);
         let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
         assert_eq!(reasons(&outcome), [("dead", "gone"), ("podman", "netns-alive")]);
         assert_eq!((outcome.running, outcome.seen, outcome.blind), (2, 1, None));
@@ -31,10 +31,10 @@ async fn a_sandbox_without_known_path_keeps_its_address_while_it_is_listed() {
     let witness = node.netns.alive("witness");
     let kata = ready("kata", "");
     node.hold("kata", v1::Netns::default());
-    let runtime = Runtime::listing(node.path(), &[ready("witness", &witness.path), kata]);
+    let runtime = node.runtime(&[ready("witness", &witness.path), kata]);
     let mut reconciler = node.reconciler_of(&runtime);
     assert_eq!(reasons(&node.pass(&mut reconciler).await), [("kata", "known")]);
-    runtime.set(move |_| Ok(vec![ready("witness", &witness.path)]));
+    runtime.list(&[ready("witness", &witness.path)]);
     assert_eq!(reasons(&node.pass(&mut reconciler).await), [("kata", "netns-unknown")]);
 }
 
@@ -47,7 +47,7 @@ async fn an_address_without_a_sandbox_is_kept_until_an_operator_releases_it() {
     let node = Node::new();
     let witness = node.netns.alive("witness");
     let listed = ready(&id("5d"), &witness.path);
-    let runtime = Runtime::listing(node.path(), &[listed]);
+    let runtime = node.runtime(&[listed]);
     let claim = "1b4e28ba-2fa1-11d2-883f-0016d3cca427";
     node.hold(claim, kernel::netns("/dev/null"));
     let ingress = "cilium-ingress-worker-7";
@@ -92,7 +92,7 @@ async fn an_address_without_a_sandbox_is_kept_until_an_operator_releases_it() {
 async fn reconcile_gone_fails_if_no_runtime_answers() {
     let node = Node::new();
     let witness = node.netns.alive("witness");
-    let runtime = Runtime::listing(node.path(), &[ready(&id("5d"), &witness.path)]);
+    let runtime = node.runtime(&[ready(&id("5d"), &witness.path)]);
     node.hold("claim", kernel::netns("/dev/null"));
     node.session();
     let absent = node.path().join("absent.sock");
@@ -100,7 +100,7 @@ async fn reconcile_gone_fails_if_no_runtime_answers() {
         (&absent, &["--gone", "claim"][..], 1, "claim"),
         (&absent, &["--gone", "claim", "--dry-run"], 1, "claim"),
         (&absent, &[], 0, "claim"),
-        (&runtime.socket, &["--gone", "claim"], 0, ""),
+        (runtime.socket(), &["--gone", "claim"], 0, ""),
     ] {
         let mut command = node.reconcile_command(socket);
         command.args(more);

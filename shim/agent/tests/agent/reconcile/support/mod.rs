@@ -1,9 +1,8 @@
-//! A fake runtime, a fake cluster, and a node that uses both.
+//! A fake cluster, and a node that uses it and the fake runtime of the testbed.
 
 mod cluster;
 mod node;
-mod runtime;
 
 pub(crate) use cluster::Cluster;
 pub(crate) use node::{Node, reasons};
-pub(crate) use runtime::{Runtime, Sandbox, ready, stopped};
+pub(crate) use quorate_testbed::cri::{Runtime, Sandbox, ready, stopped};

@@ -17,7 +17,7 @@ use quorate_shim::session::{CallContext, Session};
 use quorate_testbed::agent;
 use serde_json::json;
 
-use super::{Cluster, Runtime};
+use super::{Cluster, Runtime, Sandbox};
 use crate::reconcile::rules::attachment;
 
 /// The folder in place of `/run/netns`.
@@ -91,6 +91,17 @@ impl Node {
         Session::open(NodeFile::read(&file).unwrap(), frame).unwrap()
     }
 
+    /// Starts a runtime that lists these sandboxes.
+    pub(crate) fn runtime(&self, sandboxes: &[Sandbox]) -> Runtime {
+        self.runtime_at("runtime.sock", sandboxes)
+    }
+
+    pub(crate) fn runtime_at(&self, socket: &str, sandboxes: &[Sandbox]) -> Runtime {
+        let runtime = Runtime::serve(self.path().join(socket)).unwrap();
+        runtime.list(sandboxes);
+        runtime
+    }
+
     pub(crate) fn reconciler(&self, sockets: Sockets) -> Reconciler {
         self.guarded(sockets, Duration::ZERO)
     }
@@ -108,7 +119,7 @@ impl Node {
     }
 
     pub(crate) fn reconciler_of(&self, runtime: &Runtime) -> Reconciler {
-        self.reconciler(Sockets::Given(vec![runtime.socket.clone()]))
+        self.reconciler(Sockets::Given(vec![runtime.socket().to_owned()]))
     }
 
     /// An allocation from the start of this boot.

@@ -45,7 +45,7 @@ async fn a_record_names_the_cluster_version_that_confirmed_it() {
     upgrade(2);
     // A pass asks the runtime after the cluster.
     let web = ready("web", &node.netns.path("web"));
-    runtime.set(move |_| {
+    runtime.script(move |_| {
         upgrade(3);
         Ok(vec![web.clone()])
     });
@@ -105,7 +105,7 @@ async fn a_recovery_gets_them_with_the_report_or_learns_that_some_may_be_missing
         ("10.0.0.1/24".into(), "10.0.0.253 10.0.0.254".into())
     );
     assert!(!sent.unclear);
-    runtime.set(|_| Err(tonic::Status::unavailable("restarting")));
+    runtime.script(|_| Err(tonic::Status::unavailable("restarting")));
     assert!(report(&node, &runtime).await.unclear);
 }
 
@@ -150,7 +150,7 @@ async fn the_record_of_a_gone_launcher_pod_stays_until_a_recovery_ends() {
         node.netns.end(id);
     }
     let listed = vec![ready("witness", &node.netns.path("witness"))];
-    runtime.set(move |_| Ok(listed.clone()));
+    runtime.list(&listed);
     // Old enough for a pass to remove them.
     for mut record in records::read(&node.session().dir).unwrap().records {
         record.stamp.boot_ns = 1;
@@ -180,7 +180,7 @@ async fn a_del_releases_at_once_but_a_removed_file_alone_does_not() {
     ["deleted", "listed", "stopped"].into_iter().for_each(|id| node.netns.end(id));
     let listed =
         vec![stopped("deleted"), stopped("cleaned"), ready("listed", ""), stopped("stopped")];
-    runtime.set(move |_| Ok(listed.clone()));
+    runtime.list(&listed);
     // A pass in between must not forget which files were there.
     let outcome = node.pass(&mut reconciler).await;
     let not_running: Vec<_> =
@@ -253,7 +253,7 @@ async fn the_cached_results_of_a_real_cluster_give_the_addresses_of_its_interfac
                 sandboxes.extend(id.map(|id| ready(id, &node.netns.alive(id).path)));
             }
         }
-        runtime.set(move |_| Ok(sandboxes.clone()));
+        runtime.list(&sandboxes);
         let outcome = pass(&node, &runtime).await;
         assert_eq!(outcome.import_problem, None);
         let cidrs = outcome.attachments.iter().flat_map(|line| &line.addresses);
