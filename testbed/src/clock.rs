@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use crate::cluster::certificates::replace;
+use crate::certificates::replace;
 
 /// The path of the library on Debian, below the folder of an architecture's libraries. This variant is for programs
 /// with threads.

@@ -5,7 +5,7 @@
 //!
 //! - `status`: what the replicas answer, and waiting until they agree.
 //! - `control`: ending, pausing and restarting replicas; their disks.
-//! - [`certificates`], [`mod@identities`]: the CA that each cluster with TLS has for itself.
+//! - [`mod@identities`]: the CA that each cluster with TLS has for itself.
 //! - [`location`]: replicas that are not on loopback.
 
 use std::path::{Path, PathBuf};
@@ -19,7 +19,6 @@ use quorate_proto::v1::{InitClusterRequest, InitMember};
 use crate::binaries::Binaries;
 use crate::process::tail;
 
-pub mod certificates;
 mod control;
 pub mod identities;
 pub mod location;

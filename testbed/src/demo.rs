@@ -8,8 +8,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::task::JoinSet;
 
+use crate::certificates::replace;
 use crate::clock::Clock;
-use crate::cluster::certificates::replace;
 use crate::cluster::location::Location;
 use crate::cluster::{Cluster, Config, PATIENCE};
 use crate::requests;

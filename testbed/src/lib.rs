@@ -3,6 +3,7 @@
 //!
 //! In reading order:
 //! - [`cluster`]: three replicas on loopback, with their disks, certificates and clients.
+//! - [`certificates`]: the certificate authority of all tests.
 //! - [`plugin`]: the CNI plugin, run as a container runtime runs it.
 //! - [`agent`]: the command of an agent that leaves this machine's container runtime alone.
 //! - [`worker`]: a node with an agent, and containers; [`cri`]: a container runtime for the agent to ask.
@@ -17,6 +18,7 @@
 pub mod agent;
 pub mod allocated;
 pub mod binaries;
+pub mod certificates;
 pub mod checker;
 pub mod clock;
 pub mod cluster;

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail};
 use quorate_client::Endpoint;
 use serde_json::{Value, json};
 
-use crate::cluster::certificates::Files;
+use crate::certificates::Files;
 
 /// The CNI cluster name in every node file written here.
 pub const CLUSTER: &str = "local";

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 pub use rustix::process::Signal;
 use rustix::process::{Pid, kill_process};
 
@@ -93,6 +93,24 @@ impl Drop for Process {
         // If this fails, the process is not our child any more.
         drop(self.kill());
     }
+}
+
+/// Runs a program to its end, and returns its standard output.
+///
+/// # Errors
+/// It cannot be started, or fails; the message contains all its output.
+pub fn output_of(command: &mut Command) -> Result<String> {
+    let program = command.get_program().display().to_string();
+    let output = command.output().with_context(|| format!("starting {program}"))?;
+    let [stdout, stderr] =
+        [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
+    let arguments: Vec<_> = command.get_args().collect();
+    ensure!(
+        output.status.success(),
+        "{program} {arguments:?}: {}: {stderr}{stdout}",
+        output.status
+    );
+    Ok(stdout.into_owned())
 }
 
 /// A command that enters a network namespace and becomes the program of its next argument, so that its

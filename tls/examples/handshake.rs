@@ -6,42 +6,13 @@
 #![allow(clippy::print_stdout, reason = "what it is for")]
 
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
-use quorate_tls::{Client, Expect, Pem, Server, Source};
-use rcgen::{
-    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, SanType,
-    SignatureAlgorithm,
-};
+use quorate_testbed::certificates::Authority;
+use quorate_tls::{Client, Expect, Server};
 use rustix::time::{ClockId, clock_gettime};
 
 const ROUNDS: u32 = 2_000;
-
-/// CA, certificate, key.
-fn issue(algorithm: &'static SignatureAlgorithm, uri: &str, ca: &Ca) -> (String, String, String) {
-    let mut params = CertificateParams::default();
-    params.subject_alt_names = vec![SanType::URI(uri.try_into().unwrap())];
-    params.extended_key_usages =
-        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    params.not_after = (SystemTime::now() + Duration::from_secs(3_600)).into();
-    let key = KeyPair::generate_for(algorithm).unwrap();
-    let certificate = params.signed_by(&key, &ca.issuer).unwrap();
-    (ca.pem.clone(), certificate.pem(), key.serialize_pem())
-}
-
-struct Ca {
-    issuer: Issuer<'static, KeyPair>,
-    pem: String,
-}
-
-fn authority(algorithm: &'static SignatureAlgorithm) -> Ca {
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate_for(algorithm).unwrap();
-    let pem = params.self_signed(&key).unwrap().pem();
-    Ca { issuer: Issuer::new(params, key), pem }
-}
 
 fn cpu() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap()
@@ -55,17 +26,9 @@ fn main() {
     for (name, algorithm) in
         [("ECDSA P-256", &rcgen::PKCS_ECDSA_P256_SHA256), ("Ed25519", &rcgen::PKCS_ED25519)]
     {
-        let ca = authority(algorithm);
-        let folder = tempfile::tempdir().unwrap();
-        let path = |name: &str| folder.path().join(name);
-        let (root, certificate, key) = issue(algorithm, "quorate://peer/a", &ca);
-        for (name, text) in [("ca", &root), ("crt", &certificate), ("key", &key)] {
-            std::fs::write(path(name), text).unwrap();
-        }
-        let source = Source { ca: path("ca"), certificate: path("crt"), key: path("key") };
-        let server = Server::new(source).unwrap();
-        let (root, certificate, key) = issue(algorithm, "quorate://node/*", &ca);
-        let pem = Pem::inline(Path::new("node.json"), &root, &certificate, &key);
+        let ca = Authority::with_keys(algorithm);
+        let server = Server::new(ca.issue_named("quorate://peer/a").unwrap().source()).unwrap();
+        let pem = ca.named("quorate://node/*").inline(&ca.pem);
 
         let started = cpu();
         for _ in 0..ROUNDS {

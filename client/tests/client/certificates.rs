@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use crate::authority::{Authority, Folder, inline};
 use crate::fake::{OK, Replica, black_hole};
 use quorate_client::options::CONNECT_TIMEOUT;
 use quorate_client::{Client, Effect, Endpoint, Options, OptionsError};
 use quorate_proto::v1;
+use quorate_testbed::certificates::Authority;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -17,8 +17,8 @@ const AMPLE: Duration = Duration::from_secs(30);
 
 /// A TLS endpoint in front of a scripted replica. `shown` is the name in its certificate.
 async fn door(authority: &Authority, name: &str, shown: &str, replica: &Replica) -> Endpoint {
-    let folder = Folder::new(&authority.pem, &authority.named(&format!("quorate://peer/{shown}")));
-    let server = quorate_tls::Server::new(folder.source()).unwrap();
+    let files = authority.issue_named(&format!("quorate://peer/{shown}")).unwrap();
+    let server = quorate_tls::Server::new(files.source()).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let behind = replica.endpoint.address.clone();
@@ -65,7 +65,7 @@ async fn far(to: &Endpoint, delay: Duration) -> Endpoint {
 
 fn client(trusting: &Authority, of: &Authority, endpoints: &[&Endpoint]) -> Client {
     let mut options = Options::new(endpoints.iter().copied().cloned().collect());
-    let pem = inline(&trusting.pem, &of.named("quorate://node/*"));
+    let pem = of.named("quorate://node/*").inline(&trusting.pem);
     options.tls = Some(quorate_tls::Client::new(&pem).unwrap());
     Client::new(options).unwrap()
 }
@@ -126,7 +126,7 @@ async fn a_client_that_is_refused_has_sent_nothing() {
     let (ours, theirs) = (Authority::new(), Authority::new());
     let replica = Replica::start("q1", &[OK]);
     let endpoint = door(&theirs, "q1", "q1", &replica).await;
-    let pem = inline(&format!("{}{}", ours.pem, theirs.pem), &ours.named("quorate://node/*"));
+    let pem = ours.named("quorate://node/*").inline(&format!("{}{}", ours.pem, theirs.pem));
     let mut options = Options::new(vec![endpoint]);
     options.tls = Some(quorate_tls::Client::new(&pem).unwrap());
     let client = Client::new(options).unwrap();
@@ -213,7 +213,7 @@ async fn a_distant_replica_is_reached_with_a_longer_timeout() {
 
     let patient = |endpoints: &[&Endpoint]| {
         let mut options = Options::new(endpoints.iter().copied().cloned().collect());
-        let pem = inline(&authority.pem, &authority.named("quorate://node/*"));
+        let pem = authority.named("quorate://node/*").inline(&authority.pem);
         options.tls = Some(quorate_tls::Client::new(&pem).unwrap());
         options.connect_timeout = AMPLE;
         Client::new(options).unwrap()

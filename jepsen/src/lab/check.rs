@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::allocated;
-use quorate_testbed::cluster::certificates::replace;
+use quorate_testbed::certificates::replace;
 use quorate_testbed::requests;
 
 use super::disk::Disk;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
 use quorate_testbed::binaries::Binaries;
-use quorate_testbed::cluster::certificates::Authority;
+use quorate_testbed::certificates::Authority;
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::plugin::Node;

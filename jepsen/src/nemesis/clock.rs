@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use quorate_testbed::cluster::certificates::replace;
+use quorate_testbed::certificates::replace;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;

@@ -4,17 +4,15 @@
 
 use std::future::IntoFuture as _;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use prometheus_client::registry::Registry;
 use quorate_server::accept::{Connection, Handshakes, TlsIncoming};
 use quorate_server::http::Secure;
-use quorate_tls::{Client, Expect, Server, Source};
-use rcgen::{
-    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, SanType,
-};
+use quorate_testbed::certificates::{Authority, Leaf};
+use quorate_tls::{Client, Expect, Server};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -23,32 +21,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::client::TlsStream;
 use tonic::transport::server::Connected as _;
 
-/// A CA, a replica and an administrator, as files in that folder.
-fn certificates(folder: &Path) -> Source {
-    let key = KeyPair::generate().unwrap();
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    std::fs::write(folder.join("ca.crt"), params.self_signed(&key).unwrap().pem()).unwrap();
-    let issuer = Issuer::new(params, key);
-    for (uri, name) in [("quorate://peer/q0", "q0"), ("quorate://admin/otto", "otto")] {
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
-        params.subject_alt_names.push(SanType::URI(uri.try_into().unwrap()));
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let certificate = params.signed_by(&key, &issuer).unwrap().pem();
-        std::fs::write(folder.join(format!("{name}.crt")), certificate).unwrap();
-        std::fs::write(folder.join(format!("{name}.key")), key.serialize_pem()).unwrap();
-    }
-    source(folder, "q0")
-}
-
-fn source(folder: &Path, name: &str) -> Source {
-    Source {
-        ca: folder.join("ca.crt"),
-        certificate: folder.join(format!("{name}.crt")),
-        key: folder.join(format!("{name}.key")),
-    }
+/// A CA, a replica and an administrator.
+fn certificates() -> (Authority, Server, Client) {
+    let authority = Authority::new();
+    let leaf = Leaf { uris: &["quorate://peer/q0"], hosts: &["localhost"], ..Leaf::default() };
+    authority.files("q0").replace(&authority.sign(&leaf)).unwrap();
+    let server = Server::new(authority.files("q0").source()).unwrap();
+    let otto = authority.issue_named("quorate://admin/otto").unwrap().client().unwrap();
+    (authority, server, otto)
 }
 
 async fn listener() -> (TcpListener, SocketAddr) {
@@ -81,9 +61,7 @@ async fn counted(registry: &Registry, reason: &str) {
 
 #[tokio::test]
 async fn silent_connections_do_not_delay_others() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::new(certificates(folder.path())).unwrap();
-    let otto = Client::new(&source(folder.path(), "otto").read().unwrap()).unwrap();
+    let (_authority, server, otto) = certificates();
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
     let mut incoming = grpc(server, listener, &mut registry);
@@ -119,10 +97,13 @@ async fn silent_connections_do_not_delay_others() {
 }
 
 /// A TLS connection without a client certificate.
-async fn anonymous(folder: &Path, protocol: &str, address: SocketAddr) -> TlsStream<TcpStream> {
+async fn anonymous(
+    authority: &Authority,
+    protocol: &str,
+    address: SocketAddr,
+) -> TlsStream<TcpStream> {
     let mut roots = RootCertStore::empty();
-    let pem = std::fs::read(folder.join("ca.crt")).unwrap();
-    roots.add(CertificateDer::from_pem_slice(&pem).unwrap()).unwrap();
+    roots.add(CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -137,8 +118,7 @@ async fn anonymous(folder: &Path, protocol: &str, address: SocketAddr) -> TlsStr
 
 #[tokio::test]
 async fn a_probe_needs_no_certificate() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::new(certificates(folder.path())).unwrap();
+    let (authority, server, _otto) = certificates();
     let (listener, address) = listener().await;
     let handshakes = Handshakes::register(&mut Registry::default());
     let incoming = TlsIncoming::accept(listener, handshakes, move |stream| {
@@ -147,7 +127,7 @@ async fn a_probe_needs_no_certificate() {
     });
     let router = axum::Router::new().route("/readyz", axum::routing::get(async || "ok\n"));
     tokio::spawn(axum::serve(Secure::new(incoming, address), router).into_future());
-    let mut stream = anonymous(folder.path(), "http/1.1", address).await;
+    let mut stream = anonymous(&authority, "http/1.1", address).await;
     stream
         .write_all(b"GET /readyz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
         .await
@@ -159,17 +139,15 @@ async fn a_probe_needs_no_certificate() {
 
 #[tokio::test]
 async fn grpc_requires_a_client_certificate() {
-    let folder = tempfile::tempdir().unwrap();
-    let server = Server::new(certificates(folder.path())).unwrap();
+    let (authority, server, otto) = certificates();
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
     let mut incoming = grpc(server, listener, &mut registry);
     // In TLS 1.3 the client finishes its handshake before the server has checked the certificate.
-    let mut stream = anonymous(folder.path(), "h2", address).await;
+    let mut stream = anonymous(&authority, "h2", address).await;
     let ended = stream.read(&mut [0]).await;
     assert!(matches!(ended, Ok(0) | Err(_)), "{ended:?}");
     // The first connection that is served is one with a certificate.
-    let otto = Client::new(&source(folder.path(), "otto").read().unwrap()).unwrap();
     let stream = TcpStream::connect(address).await.unwrap();
     let connected = otto.connect(stream, Expect::AnyPeer).await.unwrap();
     let first = incoming.next().await.unwrap();

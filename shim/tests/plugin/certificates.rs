@@ -3,24 +3,22 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 
-use rcgen::{CertificateParams, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
+use quorate_testbed::certificates::{Authority, ClientAuth, Issued, Leaf};
 use serde_json::{Value, json};
 
 use crate::support::{Node, Server};
 
-/// `tls` of a node file, with a certificate for this identity.
-fn tls(identity: &str, change: impl Fn(&mut CertificateParams)) -> Value {
-    let (key, of_ca) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let ca = params.self_signed(&of_ca).unwrap();
-    let issuer = Issuer::new(params, of_ca);
-    let mut params = CertificateParams::default();
-    params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ClientAuth];
-    params.subject_alt_names = vec![SanType::URI(identity.try_into().unwrap())];
-    change(&mut params);
-    let certificate = params.signed_by(&key, &issuer).unwrap();
-    json!({"ca": ca.pem(), "certificate": certificate.pem(), "key": key.serialize_pem()})
+const NODE: &str = "quorate://node/worker-7";
+
+/// `tls` of a node file, with a certificate that a new CA makes.
+fn tls(make: impl Fn(&Authority) -> Issued) -> Value {
+    let authority = Authority::new();
+    let Issued { certificate, key } = make(&authority);
+    json!({"ca": authority.pem, "certificate": certificate, "key": key})
+}
+
+fn valid(authority: &Authority) -> Issued {
+    authority.sign(&Leaf { uris: &[NODE], usages: &[ClientAuth], ..Leaf::default() })
 }
 
 fn with(node: &Node, server: &Server, tls: &Value) {
@@ -34,13 +32,10 @@ fn with(node: &Node, server: &Server, tls: &Value) {
 fn unusable_certificates_are_a_problem_of_the_node() {
     let server = Server::healthy();
     let node = Node::of(&server);
-    let expired = tls("quorate://node/worker-7", |params| {
-        (params.not_before, params.not_after) =
-            (date_time_ymd(2020, 1, 1), date_time_ymd(2020, 2, 1));
-    });
-    let mut garbage = tls("quorate://node/worker-7", |_| ());
+    let expired = tls(|authority| authority.expired(NODE));
+    let mut garbage = tls(valid);
     garbage["key"] = json!("-----BEGIN PRIVATE KEY-----\nnonsense");
-    let mut torn = tls("quorate://node/worker-7", |_| ());
+    let mut torn = tls(valid);
     torn["certificate"] = json!("");
     for (what, tls, says) in [
         ("expired", expired, "2020-02-01"),
@@ -86,7 +81,7 @@ fn a_server_that_needs_tls_is_recognized_and_the_node_file_named() {
 fn a_server_without_tls_is_not_used() {
     let server = Server::healthy();
     let node = Node::of(&server);
-    with(&node, &server, &tls("quorate://node/worker-7", |_| ()));
+    with(&node, &server, &tls(valid));
     let outcome = node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 500}));
     let message = outcome.assert_error(11);
     assert!(message.starts_with("UNAVAILABLE pool"), "{message}");
@@ -108,7 +103,7 @@ fn a_configuration_may_bring_its_own_certificates_as_files() {
     assert!(message.starts_with("NODE_FILE") && message.contains("/ca"), "{message}");
     node.run("DEL", &node.config("1.0.0", ipam.clone())).assert_silent();
     assert_eq!(node.spooled().len(), 1, "its server is not asked in plain text");
-    let tls = tls("quorate://node/worker-7", |_| ());
+    let tls = tls(valid);
     for (file, key) in [("ca", "ca"), ("c", "certificate"), ("k", "key")] {
         std::fs::write(folder.join(file), tls[key].as_str().unwrap()).unwrap();
     }

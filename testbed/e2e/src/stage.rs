@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_proto::v1::AddressInfo;
 use quorate_testbed::allocated;
-use quorate_testbed::cluster::certificates::Files;
+use quorate_testbed::certificates::Files;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::wait::until;
 use tokio::task::JoinHandle;

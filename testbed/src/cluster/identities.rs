@@ -1,15 +1,17 @@
 //! Certificates for the clients of a test cluster. A test is an administrator unless it asks for another identity.
 
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use quorate_client::{Endpoint, Options};
 
 use super::Cluster;
-use super::certificates::{Authority, Files};
 use crate::binaries::Binaries;
+use crate::certificates::{Authority, Files};
 use crate::plugin::Node;
+use crate::process::output_of;
 
 /// The CA of a cluster, and the administrator's certificate.
 pub(super) struct Security {
@@ -23,9 +25,13 @@ impl Security {
         folder: &Path,
         endpoints: &[Endpoint],
     ) -> Result<Security> {
-        let names: Vec<&str> = endpoints.iter().map(|endpoint| endpoint.name.as_str()).collect();
         let folder = folder.join("certificates");
-        let authority = Arc::new(Authority::init(&binaries.ctl(), &folder, &names)?);
+        let mut init = Command::new(binaries.ctl());
+        init.args(["certs", "init", "--dir"]).arg(&folder);
+        output_of(
+            init.args(endpoints.iter().map(|replica| format!("--replica={}", replica.name))),
+        )?;
+        let authority = Arc::new(Authority::open(&folder)?);
         let admin = authority.files("admin");
         Ok(Security { authority, admin })
     }

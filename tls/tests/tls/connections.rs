@@ -4,19 +4,21 @@
 
 use std::time::Duration;
 
-use crate::authority::{Authority, DAY, Folder, Issued, Leaf, inline};
+use quorate_testbed::certificates::{Authority, ClientAuth, DAY, Issued, Leaf, ServerAuth};
 use quorate_tls::client::TlsStream;
 use quorate_tls::handshake::CertificateAlert;
 use quorate_tls::problem::Usage;
 use quorate_tls::{
     Accepted, Client, Error, Expect, HandshakeError, Identity, Problem, Role, Server,
 };
-use rcgen::ExtendedKeyUsagePurpose;
+
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
+
+use crate::support::Folder;
 
 fn server(authority: &Authority, issued: &Issued) -> (Server, Folder) {
     let folder = Folder::new(&authority.pem, issued);
-    (Server::new(folder.source()).unwrap(), folder)
+    (Server::new(folder.files.source()).unwrap(), folder)
 }
 
 fn replica(authority: &Authority) -> (Server, Folder) {
@@ -24,7 +26,7 @@ fn replica(authority: &Authority) -> (Server, Folder) {
 }
 
 fn client(ca: &str, issued: &Issued) -> Client {
-    Client::new(&inline(ca, issued)).unwrap()
+    Client::new(&issued.inline(ca)).unwrap()
 }
 
 fn peer(name: &str) -> Expect {
@@ -121,7 +123,7 @@ async fn a_server_of_another_role_is_refused_by_both() {
     let authority = Authority::new();
     let node = authority.named("quorate://node/worker-1");
     let folder = Folder::new(&authority.pem, &node);
-    let error = Server::new(folder.source()).unwrap_err();
+    let error = Server::new(folder.files.source()).unwrap_err();
     assert!(matches!(&error, Error::WrongRole { needed: Role::Peer, .. }), "{error}");
 
     let impostor = rustls_server(&authority, &node);
@@ -161,21 +163,21 @@ async fn a_replica_with_a_bad_certificate_is_refused_and_the_error_says_why() {
     let authority = Authority::new();
     let trusting = client(&authority.pem, &authority.named("quorate://node/*"));
     let uris: &[&str] = &["quorate://peer/quorate-1"];
-    let usages = &[ExtendedKeyUsagePurpose::ClientAuth][..];
+    let usages = &[ClientAuth][..];
     let cases: [(&str, Issued); 8] = [
         ("signed by another CA", Authority::new().named(uris[0])),
-        ("expired at 20", authority.issue(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() })),
+        ("expired at 20", authority.sign(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() })),
         (
             "not valid before 20",
-            authority.issue(&Leaf { uris, valid: (60, DAY), ..Leaf::default() }),
+            authority.sign(&Leaf { uris, valid: (60, DAY), ..Leaf::default() }),
         ),
-        ("not valid for servers", authority.issue(&Leaf { uris, usages, ..Leaf::default() })),
-        ("not valid for servers", authority.issue(&Leaf { uris, usages: &[], ..Leaf::default() })),
+        ("not valid for servers", authority.sign(&Leaf { uris, usages, ..Leaf::default() })),
+        ("not valid for servers", authority.sign(&Leaf { uris, usages: &[], ..Leaf::default() })),
         ("no quorate:// URI", authority.named("spiffe://peer/quorate-1")),
         ("invalid URI", authority.named("quorate://peer/a b")),
         (
             "several quorate:// URIs",
-            authority.issue(&Leaf { uris: &[uris[0], "QUORATE://admin/a"], ..Leaf::default() }),
+            authority.sign(&Leaf { uris: &[uris[0], "QUORATE://admin/a"], ..Leaf::default() }),
         ),
     ];
     for (says, issued) in cases {
@@ -214,18 +216,15 @@ async fn a_client_that_shows_nothing_usable_is_refused() {
     let authority = Authority::new();
     let (server, _folder) = replica(&authority);
     let uris: &[&str] = &["quorate://node/*"];
-    let usages = &[ExtendedKeyUsagePurpose::ServerAuth][..];
+    let usages = &[ServerAuth][..];
     let cases: [(&str, Option<Issued>); 5] = [
         ("no certificate", None),
-        ("no quorate:// URI", Some(authority.issue(&Leaf::default()))),
-        ("not valid for clients", Some(authority.issue(&Leaf { uris, usages, ..Leaf::default() }))),
-        (
-            "expired at",
-            Some(authority.issue(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() })),
-        ),
+        ("no quorate:// URI", Some(authority.sign(&Leaf::default()))),
+        ("not valid for clients", Some(authority.sign(&Leaf { uris, usages, ..Leaf::default() }))),
+        ("expired at", Some(authority.sign(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() }))),
         (
             "not valid before",
-            Some(authority.issue(&Leaf { uris, valid: (60, DAY), ..Leaf::default() })),
+            Some(authority.sign(&Leaf { uris, valid: (60, DAY), ..Leaf::default() })),
         ),
     ];
     for (says, issued) in cases {
@@ -391,7 +390,7 @@ async fn a_client_that_never_speaks_is_let_go() {
 async fn a_certificate_that_expires_while_the_process_lives_is_named_by_its_file() {
     let authority = Authority::new();
     let leaf = Leaf { uris: &["quorate://node/a"], valid: (-DAY, 1), ..Leaf::default() };
-    let client = client(&authority.pem, &authority.issue(&leaf));
+    let client = client(&authority.pem, &authority.sign(&leaf));
     let expires = client.expires();
     while quorate_tls::Moment::now() <= expires {
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -413,14 +412,14 @@ fn what_cannot_be_used_is_refused_when_it_is_loaded() {
     let uris: &[&str] = &["quorate://node/*"];
     let load = |ca: &str, certificate: &str, key: &str| {
         let issued = Issued { certificate: certificate.into(), key: key.into() };
-        Client::new(&inline(ca, &issued)).map(|_| ()).unwrap_err()
+        Client::new(&issued.inline(ca)).map(|_| ()).unwrap_err()
     };
     let half = &good.certificate[..good.certificate.len() / 2];
     let with = |leaf: &Leaf<'_>| {
-        let issued = authority.issue(leaf);
+        let issued = authority.sign(leaf);
         load(&authority.pem, &issued.certificate, &issued.key)
     };
-    let usages = &[ExtendedKeyUsagePurpose::ServerAuth][..];
+    let usages = &[ServerAuth][..];
     let cases: [(Error, &str, &str); 12] = [
         (load("", &good.certificate, &good.key), "(tls.ca)", "no certificate"),
         (load("nonsense", &good.certificate, &good.key), "(tls.ca)", "no certificate"),
@@ -461,11 +460,11 @@ fn what_cannot_be_used_is_refused_when_it_is_loaded() {
 #[test]
 fn a_replica_needs_both_usages_and_a_client_one() {
     let authority = Authority::new();
-    let usages = &[ExtendedKeyUsagePurpose::ClientAuth][..];
-    let node = authority.issue(&Leaf { uris: &["quorate://node/a"], usages, ..Leaf::default() });
+    let usages = &[ClientAuth][..];
+    let node = authority.sign(&Leaf { uris: &["quorate://node/a"], usages, ..Leaf::default() });
     assert_eq!(client(&authority.pem, &node).identity(), Identity::new(Role::Node, "a").unwrap());
-    let peer = authority.issue(&Leaf { uris: &["quorate://peer/a"], usages, ..Leaf::default() });
-    let error = Client::new(&inline(&authority.pem, &peer)).map(|_| ()).unwrap_err();
+    let peer = authority.sign(&Leaf { uris: &["quorate://peer/a"], usages, ..Leaf::default() });
+    let error = Client::new(&peer.inline(&authority.pem)).map(|_| ()).unwrap_err();
     assert!(
         matches!(&error, Error::Certificate { problem: Problem::Usage(Usage::Server), .. }),
         "{error}"
@@ -483,10 +482,9 @@ fn several_cas_may_be_trusted_while_one_replaces_another() {
 
 #[tokio::test]
 async fn a_ca_between_need_not_say_what_it_signs_for_but_is_bound_by_it() {
-    use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
     let authority = Authority::new();
     let chained = |between: &Authority, leaf: &Leaf<'_>| {
-        let Issued { certificate, key } = between.issue(leaf);
+        let Issued { certificate, key } = between.sign(leaf);
         Issued { certificate: format!("{certificate}{}", between.pem), key }
     };
     let of = |uri| [uri];
@@ -500,7 +498,7 @@ async fn a_ca_between_need_not_say_what_it_signs_for_but_is_bound_by_it() {
     assert_eq!(accepted.unwrap().identity.to_string(), "quorate://node/n");
 
     let load = |issued: &Issued| {
-        let error = Client::new(&inline(&authority.pem, issued)).map(|_| ()).unwrap_err();
+        let error = Client::new(&issued.inline(&authority.pem)).map(|_| ()).unwrap_err();
         let usage =
             matches!(&error, Error::Certificate { problem: Problem::Usage(Usage::Client), .. });
         assert!(usage, "{error}");

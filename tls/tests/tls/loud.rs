@@ -4,9 +4,10 @@ use std::cell::RefCell;
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-use crate::authority::meeting::{met, until};
-use crate::authority::{Authority, DAY, Folder, Leaf, inline, lasts};
+use quorate_testbed::certificates::{Authority, DAY, Leaf};
 use quorate_tls::{Client, Server};
+
+use crate::support::{Folder, lasting, lasts, met, until};
 
 thread_local! {
     static LOG: RefCell<Vec<u8>> = RefCell::default();
@@ -44,26 +45,25 @@ impl Log {
 async fn what_cannot_be_used_changes_nothing_and_is_said_once() {
     const LOUD: &str = "ERROR";
     let authority = Authority::new();
-    let folder = Folder::new(&authority.pem, &authority.named("quorate://peer/a"));
-    let server = Server::new(folder.source()).unwrap();
-    let client =
-        Client::new(&inline(&authority.pem, &authority.named("quorate://node/*"))).unwrap();
+    let folder = Folder::new(&authority.pem, &lasting(&authority, 1));
+    let server = Server::new(folder.files.source()).unwrap();
+    let client = Client::new(&authority.named("quorate://node/*").inline(&authority.pem)).unwrap();
     let log = Log::install();
 
-    let good = authority.lasting(7);
+    let good = lasting(&authority, 7);
     let expired = Leaf { uris: &["quorate://peer/a"], valid: (-DAY, -60), ..Leaf::default() };
     let half = good.certificate.len() / 2;
     let breaks: [&dyn Fn(); 7] = [
         // Incomplete.
-        &|| std::fs::write(folder.path("tls.crt"), &good.certificate[..half]).unwrap(),
+        &|| std::fs::write(&folder.files.certificate, &good.certificate[..half]).unwrap(),
         // Certificate and key that do not belong together.
-        &|| std::fs::write(folder.path("tls.crt"), &good.certificate).unwrap(),
-        &|| folder.write(&authority.pem, &authority.issue(&expired)),
+        &|| std::fs::write(&folder.files.certificate, &good.certificate).unwrap(),
+        &|| folder.write(&authority.pem, &authority.sign(&expired)),
         &|| folder.write(&Authority::new().pem, &good),
         // Valid, but with another identity.
         &|| folder.write(&authority.pem, &authority.named("quorate://peer/b")),
         &|| folder.write(&authority.pem, &authority.named("quorate://admin/a")),
-        &|| std::fs::remove_file(folder.path("ca.crt")).unwrap(),
+        &|| std::fs::remove_file(&folder.files.ca).unwrap(),
     ];
     for (position, damage) in breaks.into_iter().enumerate() {
         damage();

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests: a panic is the failed test")]
 
-mod authority;
 mod connections;
 mod loud;
 mod reload;
+mod support;

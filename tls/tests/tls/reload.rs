@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::authority::meeting::{met, until};
-use crate::authority::{Authority, Folder, inline, lasts};
+use quorate_testbed::certificates::Authority;
 use quorate_tls::{Client, HandshakeError, Server};
+
+use crate::support::{Folder, lasting, lasts, met, until};
 
 fn named(authority: &Authority, uri: &str) -> Folder {
     Folder::new(&authority.pem, &authority.named(uri))
@@ -15,12 +16,12 @@ async fn a_new_connection_shows_what_is_in_the_files_then() {
     let authority = Authority::new();
     let (peer, node) =
         (named(&authority, "quorate://peer/a"), named(&authority, "quorate://node/a"));
-    let server = Server::new(peer.source()).unwrap();
-    let client = Client::watch(node.source()).unwrap();
+    let server = Server::new(peer.files.source()).unwrap();
+    let client = Client::watch(node.files.source()).unwrap();
     met(&client, &server).await.unwrap();
     node.write(&authority.pem, &authority.named("quorate://node/b"));
     until(&client, &server, |client, _| client.name() == "b").await;
-    peer.write(&authority.pem, &authority.lasting(9));
+    peer.write(&authority.pem, &lasting(&authority, 9));
     until(&client, &server, |_, server| lasts(9, server)).await;
     // A replica uses the same files for connections to others.
     assert!(lasts(9, server.client().expires()));
@@ -30,8 +31,8 @@ async fn a_new_connection_shows_what_is_in_the_files_then() {
 fn a_renewal_is_seen_without_a_new_connection() {
     let authority = Authority::new();
     let peer = named(&authority, "quorate://peer/a");
-    let server = Server::new(peer.source()).unwrap();
-    peer.write(&authority.pem, &authority.lasting(9));
+    let server = Server::new(peer.files.source()).unwrap();
+    peer.write(&authority.pem, &lasting(&authority, 9));
     let start = Instant::now();
     while !lasts(9, server.expires()) {
         assert!(start.elapsed() < Duration::from_secs(30), "the old certificate is still shown");
@@ -47,20 +48,20 @@ async fn a_ca_is_replaced_in_three_steps() {
     let issued = (old.named("quorate://peer/a"), old.named("quorate://node/a"));
     let peer = Folder::new(&old.pem, &issued.0);
     let node = Folder::new(&old.pem, &issued.1);
-    let server = Server::new(peer.source()).unwrap();
-    let client = Client::watch(node.source()).unwrap();
+    let server = Server::new(peer.files.source()).unwrap();
+    let client = Client::watch(node.files.source()).unwrap();
     // 1. All trust both CAs.
     peer.write(&both, &issued.0);
     node.write(&both, &issued.1);
     // 2. All get certificates from the new CA, in any order.
     node.write(&both, &new.named("quorate://node/b"));
     until(&client, &server, |client, _| client.name() == "b").await;
-    peer.write(&both, &new.lasting(5));
+    peer.write(&both, &lasting(&new, 5));
     until(&client, &server, |_, server| lasts(5, server)).await;
     // 3. All trust only the new CA.
-    peer.write(&new.pem, &new.lasting(6));
+    peer.write(&new.pem, &lasting(&new, 6));
     until(&client, &server, |_, server| lasts(6, server)).await;
-    let left_behind = Client::new(&inline(&both, &old.named("quorate://node/old"))).unwrap();
+    let left_behind = Client::new(&old.named("quorate://node/old").inline(&both)).unwrap();
     let error = met(&left_behind, &server).await.unwrap_err();
     assert!(matches!(error, HandshakeError::Ours { .. }), "{error:?}");
 }

@@ -1,6 +1,6 @@
 //! Runs the agent as a process, with a folder as its node and a scripted server.
 //!
-//! - [`support`]: the node, the server, and certificates.
+//! - [`support`]: the node and the server.
 //! - [`life`]: start, stop and repairs; [`disk`]: a full disk; [`host`]: folders that change on the
 //!   host.
 //! - [`node_file`]: when the node file is written; [`incarnation`]: which cluster is pinned.

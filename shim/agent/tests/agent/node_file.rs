@@ -4,16 +4,10 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use quorate_shim::node::NodeFile;
+use quorate_testbed::certificates::{Authority, ClientAuth, Leaf};
 use serde_json::json;
 
-use crate::support::certs::{Authority, files};
 use crate::support::{Node, Server, until};
-
-fn with_tls(node: &Node, mut command: Command) -> Command {
-    let [ca, certificate, key] = files(&node.path("tls"));
-    command.arg("--tls-ca").arg(ca).arg("--tls-cert").arg(certificate).arg("--tls-key").arg(key);
-    command
-}
 
 #[test]
 fn the_node_file_has_identity_and_endpoints_and_only_root_can_read_it() {
@@ -40,39 +34,41 @@ fn the_node_file_has_identity_and_endpoints_and_only_root_can_read_it() {
 fn renewed_certificates_are_written_only_as_a_matching_pair() {
     let node = Node::new();
     let authority = Authority::new();
-    let folder = node.path("tls");
-    authority.issue(&folder, "quorate://node/*");
+    let issue =
+        |uri| authority.sign(&Leaf { uris: &[uri], usages: &[ClientAuth], ..Leaf::default() });
+    let files = authority.files("node");
+    files.replace(&issue("quorate://node/*")).unwrap();
     let mut command = node.identified("run");
     command.args(["--http-listen", "127.0.0.1:0", "--no-reconcile", "--refresh-interval", "50ms"]);
     command.args(["--endpoint", "quorate-0=127.0.0.1:1"]);
-    let agent = node.start(with_tls(&node, command));
-    let [_, certificate, key] = files(&folder);
+    command.args(files.arguments());
+    let agent = node.start(command);
+    let (certificate, key) = (&files.certificate, &files.key);
     let text = |path| std::fs::read_to_string(path).unwrap();
     let in_file = |part: &str| node.node_file()["tls"][part].as_str().map(str::to_owned);
-    assert_eq!(in_file("certificate"), Some(text(&certificate)));
-    assert_eq!(in_file("key"), Some(text(&key)));
+    assert_eq!(in_file("certificate"), Some(text(certificate)));
+    assert_eq!(in_file("key"), Some(text(key)));
     assert!(agent.metric("certificate_expires_timestamp_seconds") > 1e9);
 
     // Certificate and key do not match while the files are replaced one by one.
     let old = node.node_file();
-    let other = node.path("other");
-    authority.issue(&other, "quorate://node/worker-7");
-    std::fs::copy(&files(&other)[1], &certificate).unwrap();
+    let other = issue("quorate://node/worker-7");
+    std::fs::write(certificate, other.certificate).unwrap();
     until("the mismatch to be reported", || {
         let (code, text) = agent.get("/readyz");
         (code == 503 && text.contains("node file: MISSING")).then_some(())
     });
     assert_eq!(node.node_file(), old, "the old file stays");
-    std::fs::copy(&files(&other)[2], &key).unwrap();
-    until("the new pair", || (in_file("key") == Some(text(&key))).then_some(()));
-    assert_eq!(in_file("certificate"), Some(text(&certificate)));
+    std::fs::write(key, other.key).unwrap();
+    until("the new pair", || (in_file("key") == Some(text(key))).then_some(()));
+    assert_eq!(in_file("certificate"), Some(text(certificate)));
     until("readiness", || (agent.get("/readyz").0 == 200).then_some(()));
 
-    authority.issue(&folder, "quorate://node/worker-8");
+    files.replace(&issue("quorate://node/worker-8")).unwrap();
     until("the wrong certificate to be reported", || {
         agent.get("/readyz").1.contains("this node needs quorate://node/worker-7").then_some(())
     });
-    assert_ne!(in_file("key"), Some(text(&key)));
+    assert_ne!(in_file("key"), Some(text(key)));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_client::Endpoint;
-use quorate_testbed::cluster::certificates::Files;
+use quorate_testbed::certificates::Files;
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::wait::until;
 

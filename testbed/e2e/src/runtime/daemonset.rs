@@ -10,7 +10,7 @@ use quorate_cri::v1::{
     LinuxContainerConfig, LinuxContainerSecurityContext, LinuxSandboxSecurityContext, Mount,
     MountPropagation, NamespaceMode, NamespaceOption, PodSandboxConfig, SecurityProfile,
 };
-use quorate_testbed::cluster::certificates::Files;
+use quorate_testbed::certificates::Files;
 use serde_json::Value;
 
 use super::agent;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use quorate_client::{Client, Options};
 use quorate_proto::v1;
-use quorate_testbed::cluster::certificates::{Authority, Files, replace};
+use quorate_testbed::certificates::{Authority, Files, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests::{allocate, attachment};
@@ -47,12 +47,12 @@ async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()
     let mut cluster = secure(3, true).await?;
     let old_admin = cluster.files("quorate://admin/old")?;
     write(&cluster, cluster.client(), "before").await?;
-    let new = Authority::create(cluster.folder(), "new")?;
+    let new = Authority::new();
     let new_admin = new.issue("quorate://admin/new", "admin")?;
     ensure!(answered(&cluster, &new_admin).await.is_err(), "its CA is not trusted yet");
 
     // First all replicas trust both CAs, then the certificates are replaced, then the old CA is removed.
-    let both = [cluster.authority()?.certificate(), new.certificate()].concat();
+    let both = [cluster.authority()?.pem.as_str(), &new.pem].concat();
     let files: Vec<Files> =
         (0..cluster.size()).map(|i| cluster.replica_files(i)).collect::<Result<_>>()?;
     for files in &files {
@@ -63,13 +63,9 @@ async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()
         .await?;
 
     for (i, files) in files.iter().enumerate() {
-        let name = cluster.endpoint(i).name.clone();
-        let issued = new.issue(&format!("quorate://peer/{name}"), &name)?;
-        for (from, to) in [(&issued.key, &files.key), (&issued.certificate, &files.certificate)] {
-            replace(to, &fs::read_to_string(from)?)?;
-        }
+        files.replace(&new.named(&format!("quorate://peer/{}", cluster.endpoint(i).name)))?;
     }
-    replace(&new_admin.ca, new.certificate())?;
+    replace(&new_admin.ca, &new.pem)?;
     until("the new certificates to be shown", PATIENCE, async || {
         for i in 0..cluster.size() {
             let mut options = Options::new(vec![cluster.endpoint(i).clone()]);
@@ -81,7 +77,7 @@ async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()
     .await?;
 
     for files in &files {
-        replace(&files.ca, new.certificate())?;
+        replace(&files.ca, &new.pem)?;
     }
     until("the old CA to be forgotten", PATIENCE, async || {
         ensure!(answered(&cluster, &old_admin).await.is_err(), "it is still trusted");
@@ -106,9 +102,7 @@ async fn a_new_certificate_that_is_not_valid_is_not_used() -> Result<()> {
     let cluster = secure(1, true).await?;
     let files = cluster.replica_files(0)?;
     let admin = cluster.files("quorate://admin/otto")?;
-    let issued = cluster.authority()?.issue_expired("quorate://peer/quorate-0", "expired")?;
-    replace(&files.certificate, &fs::read_to_string(&issued.certificate)?)?;
-    replace(&files.key, &fs::read_to_string(&issued.key)?)?;
+    files.replace(&cluster.authority()?.expired("quorate://peer/quorate-0"))?;
     until("the replica to complain", PATIENCE, async || {
         answered(&cluster, &admin).await?;
         let said = tail(cluster.log(0), 20);
@@ -122,11 +116,11 @@ async fn a_new_certificate_that_is_not_valid_is_not_used() -> Result<()> {
 async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     let arguments = ["--tls-connection-age-s", "1"].map(str::to_owned).to_vec();
     let cluster = Cluster::start(Config { tls: true, arguments, ..Config::default() }).await?;
-    let new = Authority::create(cluster.folder(), "new")?;
+    let new = Authority::new();
     let mut files = new.issue("quorate://node/*", "node")?;
     let shared = cluster.replica_files(0)?.ca;
-    let own = cluster.authority()?.certificate();
-    replace(&shared, &[own, new.certificate()].concat())?;
+    let own = cluster.authority()?.pem.as_str();
+    replace(&shared, &[own, &new.pem].concat())?;
     files.ca = shared.clone();
     // One client keeps its connections.
     let client = client(&cluster, &files)?;
@@ -173,18 +167,16 @@ async fn a_replica_does_not_start_with_a_wrong_certificate_and_names_the_right_o
     let mut cluster = secure(1, true).await?;
     let files = cluster.replica_files(0)?;
     cluster.kill(0)?;
-    let authority = || cluster.authority();
-    let stranger = Authority::create(cluster.folder(), "stranger")?;
+    let authority = cluster.authority()?;
     let own = "quorate://peer/quorate-0";
     let cases = [
-        (authority()?.issue_expired(own, "a")?, ["expired at 2020-02-01", "issue a new one"]),
-        (authority()?.issue("quorate://peer/quorate-1", "b")?, ["quorate-1", "peer/quorate-0"]),
-        (authority()?.issue("quorate://node/*", "c")?, ["quorate://node/*", "peer"]),
-        (stranger.issue(own, "d")?, ["not signed by a CA in", "issue a new certificate"]),
+        (authority.expired(own), ["expired at 2020-02-01", "issue a new one"]),
+        (authority.named("quorate://peer/quorate-1"), ["quorate-1", "peer/quorate-0"]),
+        (authority.named("quorate://node/*"), ["quorate://node/*", "peer"]),
+        (Authority::new().named(own), ["not signed by a CA in", "issue a new certificate"]),
     ];
     for (issued, parts) in cases {
-        replace(&files.key, &fs::read_to_string(&issued.key)?)?;
-        replace(&files.certificate, &fs::read_to_string(&issued.certificate)?)?;
+        files.replace(&issued)?;
         let said = refusal(&mut cluster, 0).await?;
         let file = files.certificate.display().to_string();
         for part in parts.iter().copied().chain([file.as_str()]) {

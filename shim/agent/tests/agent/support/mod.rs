@@ -1,6 +1,5 @@
 //! Helpers for all tests.
 
-pub(crate) mod certs;
 pub(crate) mod node;
 pub(crate) mod server;
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use quorate_client::Endpoint;
-use quorate_testbed::cluster::certificates::Authority;
+use quorate_testbed::certificates::Authority;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Node, Outcome, Plugin};
 use quorate_testbed::process::Process;
@@ -104,7 +104,8 @@ impl Installation {
     /// The plugin of a second node, whose certificate is from another authority.
     pub(crate) fn foreign_plugin(&self) -> Result<Plugin> {
         let (cluster, folder) = (&self.cluster, self.cluster.folder());
-        let files = Authority::create(folder, "other-ca")?.issue_named("quorate://node/*")?;
+        let other = Authority::new();
+        let files = other.issue_named("quorate://node/*")?;
         let node = Node::create_with(folder, "foreign", &cluster.endpoints(), Some(&files))?;
         node.plugin(cluster.binaries().plugin(), "blue", RANGE)
     }

@@ -13,7 +13,7 @@ use kit::{BUDGET, Connection, denied, rpcs};
 use quorate_client::{Client, Effect, Options};
 use quorate_proto::v1;
 use quorate_testbed::allocated;
-use quorate_testbed::cluster::certificates::{Authority, Files, replace};
+use quorate_testbed::certificates::{Authority, Files, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
@@ -363,7 +363,7 @@ async fn connections_in_plain_text_are_closed() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_of_another_ca_are_refused_with_the_reason() -> Result<()> {
     let cluster = secure(1).await?;
-    let stranger = Authority::create(cluster.folder(), "stranger")?;
+    let stranger = Authority::new();
     let files = stranger.issue("quorate://admin/otto", "otto")?;
     let ask = async || {
         let mut options = Options::new(cluster.endpoints());
@@ -375,7 +375,7 @@ async fn clients_of_another_ca_are_refused_with_the_reason() -> Result<()> {
     let error = ask().await?;
     ensure!(error.message.contains("certificate is signed by another CA"), "{error:?}");
     // The client trusts the replica, which does not trust the client.
-    replace(&files.ca, &[stranger.certificate(), cluster.authority()?.certificate()].concat())?;
+    replace(&files.ca, &[stranger.pem.as_str(), &cluster.authority()?.pem].concat())?;
     let error = ask().await?;
     ensure!(error.message.contains("does not trust the CA that signed it"), "{error:?}");
     ensure!(error.effect == Effect::NotProposed, "{error:?}");
