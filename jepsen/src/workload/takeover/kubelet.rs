@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use ipnet::IpNet;
+use quorate_testbed::kubernetes::api::Kind;
+use quorate_testbed::kubernetes::whereabouts;
+use quorate_testbed::kubernetes::whereabouts::{INTERFACE, NETWORK_STATUS};
 use serde_json::{Value, json};
 
 use super::machines::LAUNCHER;
-use super::models::api::Kind;
-use super::models::pod::{INTERFACE, NETWORK_STATUS};
-use super::models::whereabouts;
 use super::node::Node;
 use super::site::{Site, Task};
 use super::{NAMESPACE, Network, WAIT};

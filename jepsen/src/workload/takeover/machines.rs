@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use ipnet::{IpAdd, Ipv4Net, Ipv4Subnets};
 use quorate_proto::v1::ListNodesRequest;
+use quorate_testbed::kubernetes::whereabouts::INTERFACE;
 use rand::Rng;
 use serde_json::json;
 
 use super::kubelet::{Del, Sandbox};
-use super::models::pod::INTERFACE;
 use super::site::{Site, Task, config};
 use super::{AMBER, BLUE, GREEN, Network, VMS};
 use crate::history::call::Owner;

@@ -14,13 +14,12 @@
 //! force. The option `silence` is the first silence in seconds. With `delay`, only whereabouts gives addresses for so
 //! many seconds.
 //!
-//! - `site`: all that the tasks share; `node`: one node; `models`: the other programs.
+//! - `site`: all that the tasks share; `node`: one node. The other programs are models of the testbed.
 //! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
 
 mod kubelet;
 mod machines;
-pub(crate) mod models;
 mod node;
 mod observer;
 mod operator;

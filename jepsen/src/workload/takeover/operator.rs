@@ -7,12 +7,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
+use quorate_testbed::kubernetes::api::Kind;
 use quorate_testbed::plugin::CLUSTER;
 use rand::Rng;
 use serde_json::json;
 
-use super::models::KUBECTL_FOLDER;
-use super::models::api::Kind;
 use super::outdated::SILENT_NODE;
 use super::site::{Site, Task, config};
 use super::{AMBER, BLUE, GREEN, TEAL, VMS, WAIT};
@@ -30,7 +29,7 @@ type Ended = Result<(), String>;
 async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
     let mut command = site.stage.ctl();
     site.kubectl.offer_to(&mut command);
-    command.env("PATH", KUBECTL_FOLDER).args(arguments).current_dir(site.folder.path());
+    command.args(arguments).current_dir(site.folder.path());
     let output = tempfile::NamedTempFile::new_in(site.folder.path())?;
     let file = output.as_file();
     command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?);

@@ -12,11 +12,11 @@ use anyhow::Result;
 use futures::future::join3;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::kubernetes::whereabouts::INTERFACE;
 use serde_json::json;
 
 use super::TEAL;
 use super::kubelet::{Del, Running, Sandbox};
-use super::models::pod::INTERFACE;
 use super::site::{Site, Task};
 use crate::history::call::{Answer, Owner};
 use crate::history::site::{Act, Ipam};

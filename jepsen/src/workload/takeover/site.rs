@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use anyhow::Result;
 use parking_lot::Mutex;
+use quorate_testbed::kubernetes::api::{Api, Kind};
+use quorate_testbed::kubernetes::kubectl::Kubectl;
+use quorate_testbed::kubernetes::whereabouts::Dropped;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::models::api::{Api, Kind};
-use super::models::kubectl::Kubectl;
-use super::models::whereabouts::Dropped;
 use super::node::Node;
 use super::{BLUE, GREEN, Network};
 use crate::checker::takeover::RESTORE;

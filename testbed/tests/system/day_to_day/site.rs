@@ -1,4 +1,4 @@
-//! A replica, and a Kubernetes cluster with whereabouts that is only a file.
+//! A replica, and a Kubernetes cluster with whereabouts that is only its objects.
 
 use std::fs;
 use std::process::Command;
@@ -6,13 +6,15 @@ use std::process::Command;
 use quorate_proto::v1;
 use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config};
+use quorate_testbed::kubernetes::api::{Kind, Shared};
+use quorate_testbed::kubernetes::kubectl::Kubectl;
 use quorate_testbed::plugin::{CLUSTER, Call, Node};
 use serde_json::{Value, json};
 
 pub(crate) const RANGE: &str = "10.5.0.0/24";
 
 fn meta(name: &str) -> Value {
-    json!({"namespace": "shop", "name": name, "resourceVersion": "1", "uid": format!("uid-{name}")})
+    json!({"namespace": "shop", "name": name,  "uid": format!("uid-{name}")})
 }
 
 pub(crate) fn definition(name: &str, mut ipam: Value) -> Value {
@@ -56,6 +58,8 @@ pub(crate) struct Site {
     node: Node,
     /// The agent of that node.
     pub(crate) agent: Checker,
+    pub(crate) api: Shared,
+    kubectl: Kubectl,
 }
 
 impl Site {
@@ -65,31 +69,27 @@ impl Site {
     }
 
     pub(crate) async fn on(cluster: Cluster, objects: &[Value]) -> Site {
-        let script = fs::canonicalize("tests/system/day_to_day/kubectl.sh").unwrap();
-        std::os::unix::fs::symlink(script, cluster.folder().join("kubectl")).unwrap();
-        let agent = checker(&cluster, "n").await;
-        let site = Site { node: cluster.node("n").unwrap(), cluster, agent };
+        let (agent, api) = (checker(&cluster, "n").await, Shared::default());
+        let kubectl = Kubectl::serve(api.clone()).await.unwrap();
+        let site = Site { node: cluster.node("n").unwrap(), cluster, agent, api, kubectl };
         site.save(objects);
         site
     }
 
+    /// Replaces all objects.
     pub(crate) fn save(&self, objects: &[Value]) {
-        let list = json!({"kind": "List", "items": objects});
-        // A command may be reading the file.
-        let folder = self.cluster.folder();
-        fs::write(folder.join("objects.saved"), list.to_string()).unwrap();
-        fs::rename(folder.join("objects.saved"), folder.join("objects.json")).unwrap();
+        self.api.lock().retain(|_| false);
+        objects.iter().for_each(|object| self.put(object.clone()));
     }
 
-    fn objects(&self) -> Vec<Value> {
-        let file = fs::read(self.cluster.folder().join("objects.json")).unwrap();
-        serde_json::from_slice::<Value>(&file).unwrap()["items"].as_array().unwrap().clone()
+    /// Writes all objects to the file `objects.json`.
+    pub(crate) fn write_objects(&self) {
+        let list = json!({"kind": "List", "items": Vec::from_iter(self.api.lock().objects())});
+        fs::write(self.cluster.folder().join("objects.json"), list.to_string()).unwrap();
     }
 
-    pub(crate) fn remove(&self, name: &str) {
-        let mut objects = self.objects();
-        objects.retain(|one| one["metadata"]["name"] != name);
-        self.save(&objects);
+    pub(crate) fn remove(&self, pod: &str) {
+        self.api.lock().delete(Kind::Pod, &format!("shop/{pod}"));
     }
 
     /// Stops the replica, does something to its disk, and starts it again.
@@ -103,20 +103,18 @@ impl Site {
     }
 
     pub(crate) fn put(&self, object: Value) {
-        let mut objects = self.objects();
-        objects.retain(|other| other["metadata"]["name"] != object["metadata"]["name"]);
-        objects.push(object);
-        self.save(&objects);
+        let (kind, key) = Kind::of(&object).unwrap();
+        self.api.lock().put(kind, &key, object);
     }
 
     pub(crate) fn spec(&self, name: &str) -> Value {
-        self.objects().into_iter().find(|one| one["metadata"]["name"] == name).unwrap_or_default()["spec"].clone()
+        let api = self.api.lock();
+        let found = api.objects().find(|one| one["metadata"]["name"] == name);
+        found.map_or(Value::Null, |one| one["spec"].clone())
     }
 
     pub(crate) fn ipam(&self, name: &str) -> Value {
-        let config: Value =
-            serde_json::from_str(self.spec(name)["config"].as_str().unwrap()).unwrap();
-        config["plugins"][0]["ipam"].clone()
+        self.api.lock().config(&format!("shop/{name}")).unwrap()["plugins"][0]["ipam"].take()
     }
 
     /// A shell that runs `quoratectl LINE`.
@@ -125,7 +123,9 @@ impl Site {
         shell
             .args(["-c", &format!("exec \"$0\" --insecure --timeout 30s {line}")])
             .arg(self.cluster.binaries().ctl());
-        shell.env("PATH", format!("{}:/usr/bin:/bin", folder.display())).current_dir(folder);
+        shell
+            .env("PATH", format!("{}:/usr/bin:/bin", self.kubectl.folder().display()))
+            .current_dir(folder);
         shell.env("QUORATE_ENDPOINTS", self.cluster.endpoint(0).to_string());
         shell
     }

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use anyhow::Result;
+use quorate_testbed::kubernetes::api::Kind;
 use quorate_tls::{Client, Pem};
 
-use super::site::{SECRETS, Site};
+use super::site::Site;
 
 const HOOK: &str = "certificates --replicas=3 --days=365";
 const CA: &str = "quorate-ca";
@@ -27,12 +28,12 @@ fn check(site: &Site, authority: &str) -> Result<()> {
 async fn a_run_that_broke_off_is_completed_and_one_more_writes_nothing() -> Result<()> {
     for writes in 0..4 {
         let site = Site::new().await?;
-        site.api.script().max_writes = Some(writes);
+        site.api.lock().faults.max_writes = Some(writes);
         site.hook_fails(HOOK, "500")?;
-        site.api.script().max_writes = None;
+        site.api.lock().faults.max_writes = None;
         site.hook(HOOK)?;
         site.hook(HOOK)?;
-        assert_eq!(site.api.script().writes, 4);
+        assert_eq!(site.api.lock().writes, 4);
         check(&site, &site.file(CA, "tls.crt")?)?;
     }
     Ok(())
@@ -60,9 +61,9 @@ async fn an_authority_signs_only_after_everybody_trusts_it() -> Result<()> {
     };
     let ((old, old_key), (new, new_key)) = (authority_of(&site)?, authority_of(&other)?);
     // As in an installation whose certificates were made by hand.
-    site.api.script().objects.remove(&format!("{SECRETS}/{CA}"));
+    site.api.lock().delete(Kind::Secret, &format!("ipam/{CA}"));
     site.hook_fails(HOOK, "tls.method=provided")?;
-    assert_eq!(site.api.script().writes, 4);
+    assert_eq!(site.api.lock().writes, 4);
     site.put_secret(CA, &[("tls.crt", &new), ("tls.key", &new_key)]);
     site.hook_fails(HOOK, "tls.method=provided")?;
     // The three steps of the manual.

@@ -32,12 +32,12 @@ async fn the_namespace_comes_from_context_flag_or_marker() -> Result<()> {
 async fn a_slow_api_server_and_failed_forwards_do_not_fail_a_command() -> Result<()> {
     let site = Site::new().await?;
     let _cluster = site.deploy(false).await?;
-    site.api.script().delay = Duration::from_millis(600);
+    site.api.lock().faults.delay = Duration::from_millis(600);
     site.expect("--timeout 60s cluster init --fresh", 0, "the cluster is initialized")?;
-    site.api.script().delay = Duration::from_millis(150);
-    site.api.script().failing_forwards = 6;
+    site.api.lock().faults.delay = Duration::from_millis(150);
+    site.api.lock().faults.failing_forwards = 6;
     site.expect("member list", 0, "cannot forward a port")?;
-    site.api.script().delay = Duration::from_secs(3600);
+    site.api.lock().faults.delay = Duration::from_secs(3600);
     site.expect("--timeout 100ms member list", 3, "no answer within 100ms")
 }
 
@@ -45,11 +45,11 @@ async fn a_slow_api_server_and_failed_forwards_do_not_fail_a_command() -> Result
 async fn missing_rights_are_named_and_a_certificate_replaces_the_secret() -> Result<()> {
     let site = Site::new().await?;
     let cluster = site.deploy(true).await?;
-    site.api.script().forbidden = vec!["kube-system", "secrets"];
+    site.api.lock().faults.forbidden = vec!["kube-system", "secrets"];
     site.expect("member list", 1, "read Secret ipam/quorate-admin-tls: Kubernetes answers 403")?;
     let viewer = cluster.files("quorate://viewer/v")?.arguments().join(" ");
     site.expect(&format!("{viewer} member list"), 0, MEMBER)?;
-    site.api.script().forbidden = vec!["portforward"];
+    site.api.lock().faults.forbidden = vec!["portforward"];
     site.expect("cluster status", 3, "pod/quorate-0")?;
     site.expect("cluster status", 3, "pod ipam/quorate-0: Kubernetes answers 403")
 }

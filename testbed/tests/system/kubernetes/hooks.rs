@@ -3,6 +3,7 @@
 use anyhow::Result;
 use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
+use quorate_testbed::kubernetes::api::Kind;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
@@ -21,12 +22,11 @@ fn add_node(site: &Site, name: &str, os: &str) {
         "metadata": {"labels": {"kubernetes.io/os": os}},
         "status": {"conditions": [{"type": "Ready", "status": "True"}]},
     });
-    site.put(&format!("/api/v1/nodes/{name}"), node);
+    site.put((Kind::Node, &format!("/{name}")), node);
 }
 
 fn set_ready_agents(site: &Site, ready: u32) {
-    let path = "/apis/apps/v1/namespaces/ipam/daemonsets/quorate-agent";
-    site.put(path, json!({"status": {"numberReady": ready}}));
+    site.put((Kind::DaemonSet, "ipam/quorate-agent"), json!({"status": {"numberReady": ready}}));
 }
 
 async fn nodes(cluster: &Cluster) -> Result<v1::ListNodesResponse> {
@@ -44,22 +44,22 @@ async fn only_the_first_cluster_is_fresh() -> Result<()> {
     site.hook_fails(INITIALIZE, "the replicas are not ready")?;
     cluster.restart(2)?;
     cluster.wait_for_answer(2).await?;
-    site.api.script().max_writes = Some(0);
+    site.api.lock().faults.max_writes = Some(0);
     site.hook_fails(INITIALIZE, "cannot write ConfigMap")?;
     assert_eq!(cluster.status(0).await?.role, "unborn", "the marker must be written first");
-    site.api.script().max_writes = None;
+    site.api.lock().faults.max_writes = None;
     site.hook_fails(INITIALIZE, "0 of 1 agents are ready")?;
     set_ready_agents(&site, 1);
 
-    let writes = site.api.script().writes;
+    let writes = site.api.lock().writes;
     site.hook("prepare")?;
     site.hook(INITIALIZE)?;
-    assert_eq!(site.api.script().writes, writes);
+    assert_eq!(site.api.lock().writes, writes);
     assert!(!nodes(&cluster).await?.recovering);
 
     // The namespace is deleted, with the volumes. With no node left, nothing but the marker holds the recovery up.
     drop(cluster);
-    site.api.script().objects.retain(|path, _| path == MARKER);
+    site.api.lock().retain(|object| object["metadata"]["name"] == "quorate-installation");
     site.hook("prepare")?;
     let cluster = site.deploy(false).await?;
     site.hook_fails(INITIALIZE, "was in use here before")?;
@@ -70,22 +70,22 @@ async fn only_the_first_cluster_is_fresh() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_sign_of_an_earlier_cluster_rules_out_fresh() -> Result<()> {
     let claimed = |name| json!({"spec": {"claimRef": {"namespace": "gone", "name": name}}});
-    for (path, object, expected) in [
-        ("/api/v1/persistentvolumes/z", claimed("data-quorate-exporter-0"), "new"),
-        ("/api/v1/persistentvolumes/z", claimed("data-quorate-1"), "in-use"),
-        ("/api/v1/namespaces/ipam/persistentvolumeclaims/data-quorate-2", json!({}), "in-use"),
+    for (name, object, expected) in [
+        ((Kind::Volume, "/z"), claimed("data-quorate-exporter-0"), "new"),
+        ((Kind::Volume, "/z"), claimed("data-quorate-1"), "in-use"),
+        ((Kind::VolumeClaim, "ipam/data-quorate-2"), json!({}), "in-use"),
         (REPLICAS, json!({}), "in-use"),
         (MARKER, json!({}), "in-use"),
         (MARKER, json!({"data": {"history": "new"}}), "empty"),
     ] {
         let site = Site::new().await?;
-        site.put("/api/v1/persistentvolumes/a", claimed("data-postgres-0"));
-        site.put(path, object);
+        site.put((Kind::Volume, "/a"), claimed("data-postgres-0"));
+        site.put(name, object);
         site.hook("prepare --skip-replica-check")?;
-        assert_eq!(history(&site), expected, "{path}");
+        assert_eq!(history(&site), expected, "{name:?}");
     }
     let site = Site::new().await?;
-    site.api.script().forbidden = vec!["persistentvolumes"];
+    site.api.lock().faults.forbidden = vec!["persistentvolumes"];
     site.hook_fails("prepare", "403")?;
     assert_eq!(history(&site), Value::Null);
     Ok(())
@@ -132,13 +132,13 @@ async fn a_node_with_an_address_outweighs_an_empty_marker() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn volumes_from_before_an_installation_elsewhere_are_refused() -> Result<()> {
     let site = Site::new().await?;
-    let claim = "/api/v1/namespaces/ipam/persistentvolumeclaims/data-quorate-0";
+    let claim = (Kind::VolumeClaim, "ipam/data-quorate-0");
     site.put(claim, json!({}));
     site.put(MARKER, json!({"data": {"history": "in-use", "namespace": "elsewhere"}}));
     for hook in ["prepare", "prepare --skip-replica-check"] {
         site.hook_fails(hook, "last in use in namespace elsewhere")?;
     }
-    site.api.script().objects.remove(claim);
+    site.api.lock().delete(claim.0, claim.1);
     site.hook("prepare")?;
     assert_eq!(history(&site), "in-use");
     Ok(())
@@ -202,10 +202,10 @@ async fn an_uninstall_needs_proof_that_no_address_is_in_use() -> Result<()> {
         ..Default::default()
     }];
     cluster.client().import(v1::ImportRequest { attachments, dry_run: false }, PATIENCE).await?;
-    site.api.script().forbidden = vec!["portforward"];
+    site.api.lock().faults.forbidden = vec!["portforward"];
     site.hook_fails("uninstall --timeout=2s", "cannot tell")?;
     assert_eq!(history(&site), "in-use");
-    site.api.script().forbidden.clear();
+    site.api.lock().faults.forbidden.clear();
     site.hook("uninstall")?;
     assert_eq!(history(&site), "empty");
     Ok(())

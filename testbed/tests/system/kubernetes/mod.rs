@@ -3,7 +3,6 @@
 //! The server can fail at any write and be slow. `testbed/e2e/kubernetes/` has the same with a real one, and its
 //! access rules.
 
-mod api;
 mod certificates;
 mod connect;
 mod hooks;

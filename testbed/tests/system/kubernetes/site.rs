@@ -9,26 +9,28 @@ use anyhow::{Result, ensure};
 use k8s_openapi::ByteString;
 use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::kubernetes::api::{Kind, Shared};
+use quorate_testbed::kubernetes::http;
 use serde_json::{Map, Value, json};
 
-use super::api::Api;
+/// The kind and the key of an object.
+pub(crate) type Name<'a> = (Kind, &'a str);
 
-pub(crate) const MARKER: &str = "/api/v1/namespaces/kube-system/configmaps/quorate-installation";
-pub(crate) const REPLICAS: &str = "/apis/apps/v1/namespaces/ipam/statefulsets/quorate";
-pub(crate) const SECRETS: &str = "/api/v1/namespaces/ipam/secrets";
+pub(crate) const MARKER: Name<'_> = (Kind::ConfigMap, "kube-system/quorate-installation");
+pub(crate) const REPLICAS: Name<'_> = (Kind::StatefulSet, "ipam/quorate");
 
 pub(crate) struct Site {
-    pub(crate) api: Api,
+    pub(crate) api: Shared,
     folder: tempfile::TempDir,
 }
 
 impl Site {
     /// An empty one. The current context has the namespace `ipam`, and the context `other` has none.
     pub(crate) async fn new() -> Result<Site> {
-        let site = Site { api: Api::default(), folder: tempfile::tempdir()? };
+        let site = Site { api: Shared::default(), folder: tempfile::tempdir()? };
         let config = json!({
             "current-context": "ipam",
-            "clusters": [{"name": "c", "cluster": {"server": site.api.serve().await?}}],
+            "clusters": [{"name": "c", "cluster": {"server": http::serve(site.api.clone()).await?}}],
             "contexts": [
                 {"name": "ipam", "context": {"cluster": "c", "namespace": "ipam"}},
                 {"name": "other", "context": {"cluster": "c", "namespace": ""}},
@@ -50,27 +52,27 @@ impl Site {
         self.put_secret("quorate-admin-tls", &files);
         self.put(REPLICAS, json!({"spec": {"replicas": 3}}));
         let pods = cluster.endpoints().into_iter().map(|pod| (pod.name, pod.address));
-        self.api.script().pods = pods.collect();
+        self.api.lock().forwards = pods.collect();
         Ok(cluster)
     }
 
-    pub(crate) fn put(&self, path: &str, object: Value) {
-        self.api.script().put(path, object);
+    pub(crate) fn put(&self, (kind, key): Name<'_>, object: Value) {
+        self.api.lock().put(kind, key, object);
     }
 
-    pub(crate) fn get(&self, path: &str) -> Value {
-        self.api.script().objects.get(path).cloned().unwrap_or_default()
+    pub(crate) fn get(&self, (kind, key): Name<'_>) -> Value {
+        self.api.lock().get(kind, key).clone()
     }
 
     pub(crate) fn put_secret(&self, name: &str, files: &[(&str, &str)]) {
         let file = |&(file, text): &(&str, &str)| (file.to_owned(), json!(ByteString(text.into())));
         let data: Map<_, _> = files.iter().map(file).collect();
-        self.put(&format!("{SECRETS}/{name}"), json!({"data": data}));
+        self.put((Kind::Secret, &format!("ipam/{name}")), json!({"data": data}));
     }
 
     /// The text of a file in a Secret.
     pub(crate) fn file(&self, secret: &str, file: &str) -> Result<String> {
-        let encoded = self.get(&format!("{SECRETS}/{secret}"))["data"][file].clone();
+        let encoded = self.get((Kind::Secret, &format!("ipam/{secret}")))["data"][file].clone();
         Ok(String::from_utf8(serde_json::from_value::<ByteString>(encoded)?.0)?)
     }
 

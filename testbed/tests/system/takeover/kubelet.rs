@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use parking_lot::Mutex;
 use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::kubernetes::api::{Api, Kind};
+use quorate_testbed::kubernetes::whereabouts::{self, Dropped};
 use serde_json::json;
 
 use super::Scale;
-use super::api::{Api, Kind};
 use super::node::Node;
 use super::pod::{Pod, Sandbox, Workload, ipam};
-use super::whereabouts::{self, Dropped};
 use super::wire::Wire;
 
 const BACK_OFF: Duration = Duration::from_millis(200);

@@ -6,13 +6,13 @@ use std::thread::{JoinHandle, sleep};
 use std::time::Duration;
 
 use anyhow::Result;
+use quorate_testbed::kubernetes::api::Kind;
+use quorate_testbed::kubernetes::whereabouts;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::api::Kind;
 use super::kubelet::{Del, Delays, Kubelets};
 use super::pod::{Sandbox, Workload, ipam};
-use super::whereabouts;
 
 /// The running pods.
 #[derive(Default)]

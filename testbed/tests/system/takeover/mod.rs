@@ -3,25 +3,24 @@
 //! - `wire`: the judge.
 //! - `site`: the real programs, and the operator; `node`: one node.
 //! - `life`, `kubelet`, `pod`: pods that come and go.
-//! - `whereabouts`, `api`, `kubectl`: models of the other programs.
+//!
+//! The models of the other programs are in [`quorate_testbed::kubernetes`].
 
 #![expect(clippy::print_stdout, reason = "`make takeover` shows the results")]
 
-mod api;
-mod kubectl;
 mod kubelet;
 mod life;
 mod node;
 mod pod;
 mod site;
-mod whereabouts;
 mod wire;
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::kubernetes::api::Kind;
+use quorate_testbed::kubernetes::whereabouts;
 
-use self::api::Kind;
 use self::kubelet::{Del, Delays};
 use self::pod::Workload;
 use self::site::{QUORATE, Site, WHEREABOUTS};

@@ -8,13 +8,14 @@ use ipnet::IpNet;
 use quorate_cri::v1::PodSandboxMetadata;
 use quorate_testbed::cluster::Cluster;
 use quorate_testbed::cri::Runtime;
+use quorate_testbed::kubernetes::api::{items, text};
+use quorate_testbed::kubernetes::whereabouts::INTERFACE;
 use quorate_testbed::plugin::{Call, Plugin};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 
 use super::Scale;
-use super::api::{items, text};
-use super::pod::{INTERFACE, NAMESPACE, Sandbox, ipam};
+use super::pod::{NAMESPACE, Sandbox, ipam};
 
 pub(crate) struct Node {
     worker: Worker,

@@ -5,11 +5,10 @@ use std::path::Path;
 
 use ipnet::IpNet;
 use k8s_openapi::ByteString;
+use quorate_testbed::kubernetes::whereabouts::{INTERFACE, NETWORK_STATUS};
 use serde_json::{Value, json};
 
 pub(crate) const NAMESPACE: &str = "shop";
-pub(crate) const INTERFACE: &str = "net1";
-pub(crate) const NETWORK_STATUS: &str = "k8s.v1.cni.cncf.io/network-status";
 
 /// What a pod belongs to. Each workload has its own definition, and all share one IPv4 range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,6 +7,8 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::kubernetes::api::{Api, Kind};
+use quorate_testbed::kubernetes::kubectl::Kubectl;
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::process::Process;
 use quorate_testbed::wait::until;
@@ -15,8 +17,6 @@ use rand::rngs::StdRng;
 use serde_json::json;
 
 use super::Scale;
-use super::api::{Api, Kind};
-use super::kubectl::Kubectl;
 use super::kubelet::Kubelets;
 use super::life::{Churn, Population};
 use super::node::Node;

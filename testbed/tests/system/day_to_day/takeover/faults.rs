@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::kubernetes::api::{Api, Kind};
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::wait::until;
 use serde_json::{Value, json};
@@ -177,24 +178,27 @@ async fn too_many_ranges_are_refused_before_one_is_closed() {
     assert_eq!(handovers(&site).await.handovers[0].revision, before);
 }
 
-/// A way back before its last export, in which whereabouts has an old entry for the address of pod `a`. `change` is a
-/// filter of jq for the objects, and runs between each reading and writing of that entry.
-async fn before_a_contested_export(change: &str) -> Site {
+/// A way back before its last export, in which whereabouts has an old entry for the address of pod `a`. `change` runs
+/// between each reading and writing of that entry.
+async fn before_a_contested_export(change: fn(&mut Api)) -> Site {
     let site = Site::with(&[blue("quorate"), pool(&[])]).await;
     assert_eq!(site.start("a"), Some(1));
     by_hand(&site, "--back", "Step 4");
     site.put(pool(&[(1, "stale")]));
-    let hook = site.cluster.folder().join("before-json-patch");
-    std::fs::write(hook, format!("change '{change}'")).unwrap();
+    site.api.lock().faults.before_json_patch = Some(change);
     site
 }
 
-const POOL: &str = r#"(.items[] | select(.kind == "IPPool"))"#;
+/// whereabouts assigns the address at an offset to a pod.
+fn assign(api: &mut Api, offset: &str, pod: &str) {
+    let entry = json!({"id": pod, "podref": format!("shop/{pod}")});
+    api.patch(Kind::Pool, "shop/10.5.0.0-24", &json!({"spec": {"allocations": {offset: entry}}}))
+        .unwrap();
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_gets_into_a_pool_that_changes_all_the_time() {
-    let busy = r#".spec.allocations["9"] = {id: "x", podref: "shop/x"} | .metadata.resourceVersion += "1""#;
-    let site = before_a_contested_export(&format!("{POOL} |= ({busy})")).await;
+    let site = before_a_contested_export(|api| assign(api, "9", "x")).await;
     by_hand(&site, "--back", "Step 6");
     let entries = &site.spec("10.5.0.0-24")["allocations"];
     assert_eq!([&entries["1"]["podref"], &entries["9"]["podref"]], ["shop/a", "shop/x"]);
@@ -202,9 +206,11 @@ async fn an_export_gets_into_a_pool_that_changes_all_the_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_leaves_an_entry_that_whereabouts_has_just_given() {
-    let given = r#".spec.allocations["1"] = {id: "new", podref: "shop/new"}"#;
-    let ended = r#"del(.items[] | select(.kind == "Pod"))"#;
-    let site = before_a_contested_export(&format!("{POOL}{given} | {ended}")).await;
+    let site = before_a_contested_export(|api| {
+        assign(api, "1", "new");
+        api.delete(Kind::Pod, "shop/a");
+    })
+    .await;
     by_hand(&site, "--back", "Trying again");
     assert_eq!(site.spec("10.5.0.0-24")["allocations"]["1"]["podref"], "shop/new");
 }

@@ -1,4 +1,4 @@
-//! Import, takeover and export, one step at a time. The test `takeover` rehearses them under load.
+//! Import, takeover and export, one step at a time. [`crate::takeover`] rehearses them under load.
 
 mod agents;
 mod faults;
@@ -11,6 +11,7 @@ use std::process::{Child, Stdio};
 
 use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::kubernetes::api::Kind;
 use serde_json::{Value, json};
 
 use crate::day_to_day::site::{RANGE, Site, definition, pod, pool};
@@ -43,6 +44,7 @@ async fn an_import_finds_every_owner_and_can_be_repeated() {
         Site::with(&[blue("whereabouts"), entries, web, twin, pod("starting", ""), ending, job])
             .await;
     site.expect("import", 2, "add --yes");
+    site.write_objects();
     let plan = site.expect("import --dry-run -f objects.json -o json", 0, "");
     let left: Value =
         plan["leftOut"].as_array().unwrap().iter().map(|one| one["reason"].clone()).collect();
@@ -143,7 +145,8 @@ async fn a_range_moves_there_and_back_by_the_printed_commands() {
         owners(&exported["spec"]),
         json!({"1": "web", "2": "late", "3": "b", "128": "gone", "129": "a"})
     );
-    assert_eq!(exported["metadata"]["resourceVersion"], "1");
+    let stored = site.api.lock().get(Kind::Pool, "shop/10.5.0.0-24")["metadata"].clone();
+    assert_eq!(exported["metadata"]["resourceVersion"], stored["resourceVersion"]);
     by_hand(&site, "--back", "Step 4");
     assert_eq!(
         owners(&site.spec("10.5.0.0-24")),
@@ -234,6 +237,7 @@ async fn nothing_opens_until_the_agents_have_checked() {
 async fn what_cannot_move_is_refused_before_any_change() {
     let site = Site::with(&[definition("twin", json!({"range": RANGE}))]).await;
     site.expect(TAKEOVER, 1, "no definition shop/blue");
+    site.write_objects();
     site.expect("import --yes -f objects.json", 1, "no pod was read");
     for (ipam, flags, why) in [
         (json!({"range": RANGE, "node_slice_size": "/28"}), "", "node_slice_size"),
@@ -264,6 +268,7 @@ async fn a_change_of_the_type_alone_is_not_a_move() {
     let odd = pod("old", "10.5.0.1").to_string().replace("net1", &"x".repeat(400));
     let site = Site::with(&[blue("quorate"), odd.parse().unwrap()]).await;
     site.expect(TAKEOVER, 1, "quoratectl import shop/blue");
+    site.write_objects();
     site.expect("import shop/blue --yes -f objects.json", 1, "no IPPool");
     site.agent.pause().await;
     interrupt(&site, "import shop/blue --yes", "check their containers: n");

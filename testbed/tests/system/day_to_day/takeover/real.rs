@@ -28,7 +28,9 @@ fn unpack(site: &Site) -> PathBuf {
 
 /// Makes a state that of the site's Kubernetes.
 fn load(site: &Site, state: &Path) {
-    fs::copy(state.join("cluster.json"), site.cluster.folder().join("objects.json")).unwrap();
+    let list: Value =
+        serde_json::from_slice(&fs::read(state.join("cluster.json")).unwrap()).unwrap();
+    site.save(list["items"].as_array().unwrap());
 }
 
 /// The addresses on interfaces, once for each interface.

@@ -20,10 +20,6 @@ fn old_pool(entries: &[(u32, &str)]) -> Value {
     pool(entries).to_string().replace(r#","ifname":"net1""#, "").parse().unwrap()
 }
 
-fn create(site: &Site, file: &str) {
-    std::fs::write(site.cluster.folder().join(file), "").unwrap();
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_that_is_only_on_the_nodes_must_be_copied_first() {
     let site = Site::with(&[]).await;
@@ -64,10 +60,11 @@ async fn a_name_that_whereabouts_ignores_hides_no_entry() {
     let site =
         Site::with(&[named("whereabouts"), entries, pod("web", "10.5.0.1"), pod("starting", "")])
             .await;
-    create(&site, "old-crds");
+    site.api.lock().faults.old_crds = true;
     site.expect(&format!("{TAKEOVER} --patch"), 0, "Step 6");
     site.expect("address list --space red | grep shop/starting", 0, "");
     let back = &format!("{TAKEOVER} --back --patch");
+    site.write_objects();
     for line in [back, "export-whereabouts", "export-whereabouts -f objects.json"] {
         site.expect(line, 1, "before 0.6.2 ignores its network_name");
     }
@@ -79,7 +76,7 @@ async fn a_name_that_whereabouts_ignores_hides_no_entry() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_way_back_writes_what_the_crds_take() {
     let site = Site::with(&[blue("quorate"), pool(&[])]).await;
-    create(&site, "old-crds");
+    site.api.lock().faults.old_crds = true;
     assert_eq!(site.start("web"), Some(1));
     let reservation = json!({"podref": "shop/web", "containerid": "web"});
     assert_eq!(site.expect("export-whereabouts", 0, "")["items"][1]["spec"], reservation);
@@ -95,7 +92,7 @@ async fn the_way_back_writes_what_the_crds_take() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_way_back_does_not_begin_if_the_export_would_be_refused() {
     let site = Site::with(&[blue("quorate"), pool(&[])]).await;
-    create(&site, "read-only");
+    site.api.lock().faults.read_only = true;
     site.expect(&format!("{TAKEOVER} --back --patch"), 1, "refused a dry run");
     assert_eq!(site.start("web"), Some(1), "Quorate is not limited to a part");
     site.expect("export-whereabouts", 0, "");

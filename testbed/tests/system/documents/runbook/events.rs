@@ -6,6 +6,8 @@ use anyhow::{Context, Result, bail, ensure};
 use quorate_proto::v1::{CreatePoolRequest, Node, PoolSpec};
 use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::kubernetes::api::{Kind, Shared};
+use quorate_testbed::kubernetes::kubectl::Kubectl;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
@@ -63,14 +65,16 @@ async fn network(desk: &mut Desk, replicas: Config, plugin: &str) -> Result<()> 
     desk.connect(Cluster::start(Config { replicas: 1, ..replicas }).await?)?;
     let config =
         json!({"cniVersion": "1.0.0", "type": "macvlan", "ipam": {"type": plugin, "range": RANGE}});
-    let objects = json!({"kind": "List", "items": [
-        {"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
-            "metadata": {"namespace": "default", "name": "blue"}, "spec": {"config": config.to_string()}},
-        {"apiVersion": "whereabouts.cni.cncf.io/v1alpha1", "kind": "IPPool",
-            "metadata": {"namespace": "kube-system", "name": "10.77.0.0-24"}, "spec": {"range": RANGE, "allocations": {}}},
-    ]});
-    desk.write("objects.json", &objects.to_string())?;
-    desk.install("kubectl", include_str!("../../day_to_day/kubectl.sh"))?;
+    let api = Shared::default();
+    api.lock().put(
+        Kind::Definition,
+        "default/blue",
+        json!({"spec": {"config": config.to_string()}}),
+    );
+    let pool = json!({"spec": {"range": RANGE, "allocations": {}}});
+    api.lock().put(Kind::Pool, "kube-system/10.77.0.0-24", pool);
+    let kubectl = Kubectl::serve(api).await?;
+    desk.install("kubectl", &std::fs::read_to_string(kubectl.folder().join("kubectl"))?)?;
     let node = Node { cluster: "kubernetes".into(), name: "worker-7".into() };
     let client = desk.cluster.as_ref().context("no cluster runs")?.client();
     desk.checker = Some(Checker::start(client, node).await?);

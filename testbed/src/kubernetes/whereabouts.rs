@@ -8,19 +8,25 @@ use ipnet::IpNet;
 use serde_json::{Value, json};
 
 use super::api::{Api, Kind, items, text};
-use super::pod::{INTERFACE, NETWORK_STATUS};
+
+/// The interface of every pod that the model sees.
+pub const INTERFACE: &str = "net1";
+/// The annotation with a pod's addresses.
+pub const NETWORK_STATUS: &str = "k8s.v1.cni.cncf.io/network-status";
 
 /// Addresses whose entries whereabouts dropped while a pod still had them, with that pod. The model does not give
 /// them again, so that each duplicate in a rehearsal is a fault of the move.
-pub(crate) type Dropped = BTreeMap<IpAddr, String>;
+pub type Dropped = BTreeMap<IpAddr, String>;
 
 /// A range of an `ipam` section.
-pub(crate) struct Range {
-    pub(crate) net: IpNet,
+pub struct Range {
+    /// Its network.
+    pub net: IpNet,
     exclude: Vec<IpNet>,
 }
 
-pub(crate) fn ranges(ipam: &Value) -> Result<Vec<Range>> {
+/// The ranges of an `ipam` section.
+pub fn ranges(ipam: &Value) -> Result<Vec<Range>> {
     let all = [ipam].into_iter().chain(items(&ipam["ipRanges"]));
     let range = |range: &Value| {
         let exclude = items(&range["exclude"]).iter().map(|net| text(net).parse());
@@ -71,7 +77,7 @@ fn set(api: &mut Api, net: IpNet, offset: i64, entry: &Value) -> Result<()> {
 }
 
 /// Writes the entry and the reservation of an address.
-pub(crate) fn record(api: &mut Api, net: IpNet, offset: i64, pod: &str, id: &str) -> Result<IpNet> {
+pub fn record(api: &mut Api, net: IpNet, offset: i64, pod: &str, id: &str) -> Result<IpNet> {
     if api.get(Kind::Pool, &key(net)).is_null() {
         api.create(Kind::Pool, &key(net), &json!({"spec": {"range": net}}))?;
     }
@@ -89,7 +95,7 @@ fn reserved_for(api: &Api, address: IpAddr) -> Option<&str> {
 }
 
 /// An ADD. A pod whose name has an entry gets that address, even if it is excluded.
-pub(crate) fn add(
+pub fn add(
     api: &mut Api,
     dropped: &Dropped,
     ipam: &Value,
@@ -125,7 +131,7 @@ fn lowest_free(api: &Api, dropped: &Dropped, range: &Range, pod: &str) -> Result
 }
 
 /// A DEL. It ends at the first range that does not know the container.
-pub(crate) fn delete(api: &mut Api, ipam: &Value, id: &str) -> Result<()> {
+pub fn delete(api: &mut Api, ipam: &Value, id: &str) -> Result<()> {
     for Range { net, .. } in ranges(ipam)? {
         let Some(offset) = find(api, net, "id", id) else { break };
         set(api, net, offset, &Value::Null)?;
@@ -135,14 +141,17 @@ pub(crate) fn delete(api: &mut Api, ipam: &Value, id: &str) -> Result<()> {
 }
 
 /// An entry of a pool.
-pub(crate) struct Entry {
+pub struct Entry {
     net: IpNet,
     offset: i64,
-    pub(crate) address: IpAddr,
-    pub(crate) pod: String,
+    /// The address at its offset.
+    pub address: IpAddr,
+    /// Its owner, as `NAMESPACE/NAME`.
+    pub pod: String,
 }
 
-pub(crate) fn all_entries(api: &Api) -> Result<Vec<Entry>> {
+/// The entries of all pools.
+pub fn all_entries(api: &Api) -> Result<Vec<Entry>> {
     let mut all = Vec::new();
     for pool in api.all(Kind::Pool).values() {
         let net = text(&pool["spec"]["range"]).parse()?;
@@ -156,7 +165,7 @@ pub(crate) fn all_entries(api: &Api) -> Result<Vec<Entry>> {
 
 /// A run of the reconciler. It keeps what starting pods have, and what running pods show in their network status,
 /// unless they are terminating.
-pub(crate) fn reconcile(api: &mut Api, dropped: &mut Dropped) -> Result<()> {
+pub fn reconcile(api: &mut Api, dropped: &mut Dropped) -> Result<()> {
     let mut is_stale = |name: &str, address: IpAddr| {
         let pod = api.get(Kind::Pod, name);
         let status = text(&pod["metadata"]["annotations"][NETWORK_STATUS]);

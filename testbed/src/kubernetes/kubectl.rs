@@ -1,26 +1,30 @@
-//! Answers the calls of `bin/kubectl`.
+//! A program `kubectl` that passes its calls to the test.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
-use parking_lot::Mutex;
+use parking_lot::MutexGuard;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-use super::api::{Api, Kind, text};
+use super::api::{Kind, Shared};
 
-/// A server on loopback, which ends with the test.
-pub(crate) struct Kubectl {
-    port: u16,
+/// The program. Its server is on loopback, and ends with the test.
+pub struct Kubectl {
+    folder: tempfile::TempDir,
 }
 
 impl Kubectl {
-    pub(crate) async fn serve(api: Arc<Mutex<Api>>) -> Result<Kubectl> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let port = listener.local_addr()?.port();
+    /// Starts the server, and writes the program.
+    pub async fn serve(api: Shared) -> Result<Kubectl> {
+        let (listener, folder) = (TcpListener::bind("127.0.0.1:0").await?, tempfile::tempdir()?);
+        let (port, program) = (listener.local_addr()?.port(), folder.path().join("kubectl"));
+        std::fs::write(&program, include_str!("kubectl.sh").replace("@PORT@", &port.to_string()))?;
+        std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755))?;
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let api = api.clone();
@@ -28,19 +32,21 @@ impl Kubectl {
                 drop(tokio::task::spawn_blocking(move || answer(&api, stream.into_std()?)).await);
             }
         });
-        Ok(Kubectl { port })
+        Ok(Kubectl { folder })
+    }
+
+    /// The folder of the program, for `PATH`.
+    pub fn folder(&self) -> &Path {
+        self.folder.path()
     }
 
     /// Makes this the only kubectl that a program can find.
-    pub(crate) fn offer_to(&self, command: &mut Command) {
-        command
-            .env_clear()
-            .env("PATH", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/takeover/bin"));
-        command.env("REHEARSAL_PORT", self.port.to_string());
+    pub fn offer_to(&self, command: &mut Command) {
+        command.env_clear().env("PATH", self.folder());
     }
 }
 
-fn answer(api: &Mutex<Api>, mut stream: TcpStream) -> Result<()> {
+fn answer(api: &Shared, mut stream: TcpStream) -> Result<()> {
     stream.set_nonblocking(false)?;
     let mut words = BufReader::new(&stream).split(0);
     let mut next = || anyhow::Ok(String::from_utf8(words.next().context("the call is cut")??)?);
@@ -54,7 +60,7 @@ fn answer(api: &Mutex<Api>, mut stream: TcpStream) -> Result<()> {
     Ok(())
 }
 
-fn run(api: &Mutex<Api>, arguments: &[&str], input: &str) -> Result<String> {
+fn run(api: &Shared, arguments: &[&str], input: &str) -> Result<String> {
     let kind = |name: &str| Kind::find(|[.., plural]| name.split('.').next() == Some(plural));
     match *arguments {
         ["get", kinds, "-A", "-o", "json"] => {
@@ -63,24 +69,26 @@ fn run(api: &Mutex<Api>, arguments: &[&str], input: &str) -> Result<String> {
             for name in kinds.split(',') {
                 let api = api.lock();
                 all.extend(api.all(kind(name)?).values().map(Value::to_string));
-                parking_lot::MutexGuard::unlock_fair(api);
+                MutexGuard::unlock_fair(api);
             }
             return Ok(format!(
                 r#"{{"apiVersion":"v1","items":[{}],"kind":"List"}}"#,
                 all.join(",")
             ));
         }
-        // The model takes every form of an object.
-        ["patch" | "create", .., "--dry-run=server"] => {}
+        ["patch", .., patch, "--dry-run=server"] => {
+            api.lock().admit(&serde_json::from_str(patch)?)?
+        }
         ["patch", of, name, "-n", namespace, "--type", "merge", "-p", patch] => {
             let patch = serde_json::from_str(patch)?;
             api.lock().patch(kind(of)?, &format!("{namespace}/{name}"), &patch)?;
         }
         ["patch", of, name, "-n", namespace, "--type", "json", "-p", patch] => {
-            let operations: Vec<Value> = serde_json::from_str(patch)?;
+            let operations = serde_json::from_str(patch)?;
             api.lock().operate(kind(of)?, &format!("{namespace}/{name}"), &operations)?;
         }
-        [verb @ ("create" | "replace"), "-f", "-"] => {
+        [verb @ ("create" | "replace"), "-f", "-"]
+        | ["create", "-f", "-", verb @ "--dry-run=server"] => {
             let input: Value = serde_json::from_str(input)?;
             let objects =
                 input["items"].as_array().map_or(std::slice::from_ref(&input), Vec::as_slice);
@@ -93,10 +101,11 @@ fn run(api: &Mutex<Api>, arguments: &[&str], input: &str) -> Result<String> {
     Ok(String::new())
 }
 
-fn write(api: &Mutex<Api>, verb: &str, object: &Value) -> Result<()> {
-    let kind =
-        Kind::find(|[version, name, _]| object["apiVersion"] == version && object["kind"] == name)?;
-    let key = ["namespace", "name"].map(|field| text(&object["metadata"][field])).join("/");
-    let change = if verb == "create" { Api::create } else { Api::replace };
-    change(&mut api.lock(), kind, &key, object)
+fn write(api: &Shared, verb: &str, object: &Value) -> Result<()> {
+    let (kind, key) = Kind::of(object)?;
+    match verb {
+        "create" => api.lock().create(kind, &key, object),
+        "replace" => api.lock().replace(kind, &key, object),
+        _dry_run => api.lock().admit(object),
+    }
 }

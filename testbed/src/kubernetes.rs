@@ -1,0 +1,10 @@
+//! A fake Kubernetes API: one store of objects, and the programs that reach it.
+//!
+//! - [`api`]: the objects, the rules of the API server for changing them, and the faults that tests script.
+//! - [`http`]: the API for a kubeconfig, with port-forwards; [`kubectl`]: the API for a program that runs `kubectl`.
+//! - [`whereabouts`]: a model of the plugin that keeps its addresses there.
+
+pub mod api;
+pub mod http;
+pub mod kubectl;
+pub mod whereabouts;
