@@ -95,16 +95,9 @@ impl Cluster {
     /// A binary is missing, or the cluster does not start; the message ends with the replicas' logs.
     pub async fn start(config: Config) -> Result<Cluster> {
         let binaries = config.binaries.clone().map_or_else(Binaries::find, Ok)?;
-        // Another process may take a port between its reservation and its use: then reserve others.
-        for _ in 0..3 {
-            let mut cluster = Cluster::lay_out(&binaries, &config)?;
-            match cluster.come_up(&config).await {
-                Ok(()) => return Ok(cluster),
-                Err(_) if cluster.logs(50).contains("ddress already in use") => {}
-                Err(error) => return Err(error.context(cluster.logs(30))),
-            }
-        }
-        bail!("three times, another process took a port between its reservation and its use")
+        let mut cluster = Cluster::lay_out(&binaries, &config)?;
+        cluster.come_up(&config).await.with_context(|| cluster.logs(30))?;
+        Ok(cluster)
     }
 
     fn lay_out(binaries: &Binaries, config: &Config) -> Result<Cluster> {

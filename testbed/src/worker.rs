@@ -129,7 +129,7 @@ fn run(
     endpoints: &[Endpoint],
     flags: &[String],
 ) -> Result<(Process, String)> {
-    let http = format!("127.0.0.1:{}", ports::reserve(1)?[0]);
+    let http = ports::reserve()?.to_string();
     let mut command = cluster.binaries().agent(node.folder())?;
     command.args(["run", "--cluster", CLUSTER, "--node-name", name]).args(flags);
     command.args(["--http-listen", &http, "--deliver-interval", "500ms"]);

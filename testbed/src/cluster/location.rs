@@ -34,21 +34,19 @@ impl Location {
     /// # Errors
     /// There are not enough free ports.
     pub fn on_loopback(replicas: usize, folder: &Path) -> Result<Vec<Location>> {
-        let ports = ports::reserve(2 * replicas)?;
-        let (ports, http_ports) = ports.split_at(replicas);
-        let locations = (0..).zip(ports).zip(http_ports).map(|((i, port), http_port)| {
+        let location = |i| {
             let name = format!("quorate-{i}");
-            Location {
-                address: format!("127.0.0.1:{port}"),
-                http: format!("127.0.0.1:{http_port}"),
+            Ok(Location {
+                address: ports::reserve()?.to_string(),
+                http: ports::reserve()?.to_string(),
                 data: folder.join(&name),
                 log: folder.join(format!("{name}.log")),
                 netns: None,
                 environment: Vec::new(),
                 name,
-            }
-        });
-        Ok(locations.collect())
+            })
+        };
+        (0..replicas).map(location).collect()
     }
 
     /// The endpoint at which clients and other replicas reach it.

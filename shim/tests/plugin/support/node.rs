@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+use quorate_testbed::ports;
 use serde_json::{Value, json};
 
 use super::mounts::Mounts;
-use super::server::{Server, listen};
+use super::server::Server;
 
 pub(crate) struct Node {
     folder: tempfile::TempDir,
@@ -70,8 +71,7 @@ impl Node {
 
     /// A node whose endpoint refuses connections.
     pub(crate) fn without_server() -> Node {
-        let address = listen().local_addr().unwrap();
-        Node::with_endpoint(&address.to_string())
+        Node::with_endpoint(&ports::reserve().unwrap().to_string())
     }
 
     pub(crate) fn point_at(&self, address: &str) {

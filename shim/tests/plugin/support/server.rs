@@ -1,9 +1,9 @@
 //! A replica that answers like a healthy cluster, unless the test says otherwise.
 
 use std::collections::BTreeMap;
-use std::io;
+
 use std::net::TcpListener;
-use std::sync::atomic::{AtomicU32, Ordering};
+
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 pub(crate) use quorate_scripted::Call;
 use quorate_scripted::{Answer, answer, header, page, refusal};
+use quorate_testbed::ports;
 use tonic::{Code, Status};
 
 /// What to do with a request.
@@ -67,7 +68,9 @@ impl Server {
         let script: Script = Box::new(script);
         let cluster = Arc::new(Cluster { script: Mutex::new(script), state: Mutex::default() });
         let answering = Arc::clone(&cluster);
-        let server = quorate_scripted::Server::start_on(listen(), move |call| {
+        // A plugin that finds this server gone must not find another test's in its place.
+        let listener = TcpListener::bind(ports::reserve().unwrap()).unwrap();
+        let server = quorate_scripted::Server::start_on(listener, move |call| {
             let cluster = Arc::clone(&answering);
             async move { cluster.answer(call).await }
         });
@@ -299,19 +302,4 @@ fn addresses(request: &v1::AllocateRequest) -> Vec<v1::Address> {
         }
     };
     request.slots.iter().map(of_slot).collect()
-}
-
-/// A listener on a port that none of this process had before: whoever finds that its server is gone must not
-/// find another test's in its place. Below the ports that the kernel gives away by itself.
-pub(crate) fn listen() -> TcpListener {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    let first = std::process::id().wrapping_mul(97);
-    loop {
-        let port = first.wrapping_add(TRIED.fetch_add(1, Ordering::Relaxed)) % 20_000 + 10_000;
-        let port = u16::try_from(port).unwrap();
-        match TcpListener::bind(("127.0.0.1", port)) {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-            bound => return bound.unwrap(),
-        }
-    }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use quorate_scripted::{Answer, answer, header, refusal};
+use quorate_testbed::ports;
 use tonic::{Code, Status};
 
 /// A received release or abort.
@@ -47,12 +48,12 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start() -> Server {
-        Server::at("127.0.0.1:0".parse().unwrap())
+        Server::at(Server::address_of_none())
     }
 
-    /// An address without a server.
+    /// An address without a server, which no other test takes.
     pub(crate) fn address_of_none() -> SocketAddr {
-        TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+        ports::reserve().unwrap()
     }
 
     pub(crate) fn at(address: SocketAddr) -> Server {

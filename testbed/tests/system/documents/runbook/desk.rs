@@ -200,7 +200,7 @@ impl Desk {
         let of_node = |real: Option<PathBuf>, name: &str| real.unwrap_or_else(|| folder.join(name));
         let http = match &self.agent {
             Some(agent) => agent.http.clone(),
-            None => format!("127.0.0.1:{}", ports::reserve(1)?[0]),
+            None => ports::reserve()?.to_string(),
         };
         let variables = [
             ("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", folder.join("bin").display())),

@@ -19,7 +19,7 @@ const FILE: &str = "../deploy/chart/files/dashboard.json";
 async fn every_query_gives_data() -> Result<()> {
     let dashboard: Value = serde_json::from_slice(&std::fs::read(FILE)?)?;
     let quorate = Installation::start(3).await?;
-    let address = format!("127.0.0.1:{}", ports::reserve(1)?[0]);
+    let address = ports::reserve()?.to_string();
     let prometheus = start_prometheus(&quorate, &address)?;
     (1..CAPACITY).try_for_each(|pod| quorate.call("ADD", pod)?.succeeded())?;
     let foreign = quorate.foreign_plugin()?;

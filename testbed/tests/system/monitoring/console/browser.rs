@@ -26,7 +26,7 @@ pub(crate) struct Browser {
 
 impl Browser {
     pub(crate) async fn start() -> Result<Browser> {
-        let (folder, port) = (tempfile::tempdir()?, ports::reserve(1)?[0]);
+        let (folder, port) = (tempfile::tempdir()?, ports::reserve()?.port());
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).env("TMPDIR", folder.path());
         let _driver = Process::start(command, &folder.path().join("log"))
