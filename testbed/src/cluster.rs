@@ -3,22 +3,24 @@
 //! A replica is identified by its position, from 0. Dropping the [`Cluster`] ends its processes and removes its
 //! folder; with `KEEP` in the environment the folder stays.
 //!
+//! - `calls`: the calls and the `quoratectl` commands that many tests make.
 //! - `status`: what the replicas answer, and waiting until they agree.
 //! - `control`: ending, pausing and restarting replicas; their disks.
 //! - [`mod@identities`]: the CA that each cluster with TLS has for itself.
 //! - [`location`]: replicas that are not on loopback.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
 use quorate_proto::v1::{InitClusterRequest, InitMember};
 
-use crate::binaries::Binaries;
+use crate::binaries::{Binaries, Release};
 use crate::process::tail;
 
+mod calls;
 mod control;
 pub mod identities;
 pub mod location;
@@ -77,6 +79,13 @@ impl Default for Config {
     }
 }
 
+impl Config {
+    /// The default, with further arguments of each replica, separated by blanks.
+    pub fn with_arguments(line: &str) -> Config {
+        Config { arguments: line.split(' ').map(String::from).collect(), ..Config::default() }
+    }
+}
+
 /// A running cluster.
 pub struct Cluster {
     // Dropped before the folder, so that no process writes into a folder that is being removed.
@@ -97,6 +106,25 @@ impl Cluster {
         let binaries = config.binaries.clone().map_or_else(Binaries::find, Ok)?;
         let mut cluster = Cluster::lay_out(&binaries, &config)?;
         cluster.come_up(&config).await.with_context(|| cluster.logs(30))?;
+        Ok(cluster)
+    }
+
+    /// Starts a cluster of one replica.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`].
+    pub async fn single() -> Result<Cluster> {
+        Cluster::start(Config { replicas: 1, ..Config::default() }).await
+    }
+
+    /// Starts the replicas of a release. All other programs, and replicas that restart, are those of this build.
+    ///
+    /// # Errors
+    /// As [`Cluster::start`].
+    pub async fn of_release(release: Release, config: Config) -> Result<Cluster> {
+        let mut cluster =
+            Cluster::start(Config { binaries: Some(release.binaries()?), ..config }).await?;
+        cluster.use_binaries(&Binaries::find()?);
         Ok(cluster)
     }
 
@@ -135,12 +163,7 @@ impl Cluster {
     }
 
     async fn come_up(&mut self, config: &Config) -> Result<()> {
-        for i in 0..self.replicas.len() {
-            self.restart(i)?;
-        }
-        for i in 0..self.replicas.len() {
-            self.wait_for_answer(i).await?;
-        }
+        self.restart_all().await?;
         if config.initialize {
             let count = config.initial_members.unwrap_or(self.size());
             let members = self.replicas.iter().take(count).map(|replica| InitMember {
@@ -178,21 +201,6 @@ impl Cluster {
     /// restarted.
     pub fn use_binaries(&mut self, binaries: &Binaries) -> Binaries {
         std::mem::replace(&mut self.binaries, binaries.clone())
-    }
-
-    /// Runs `quoratectl` against this cluster, which must not have TLS, and returns what it prints.
-    ///
-    /// # Errors
-    /// `quoratectl` failed; the message is its own.
-    pub fn ctl(&self, arguments: &[&str]) -> Result<String> {
-        let endpoints: Vec<String> = self.endpoints().iter().map(ToString::to_string).collect();
-        let output = Command::new(self.binaries.ctl())
-            .args(["--insecure", "--timeout", "30s", "--endpoints", &endpoints.join(",")])
-            .args(arguments)
-            .output()?;
-        let message = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{}: {message}", arguments.join(" "));
-        Ok(String::from_utf8(output.stdout)?)
     }
 
     /// The number of replicas, running or not.

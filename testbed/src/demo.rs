@@ -60,24 +60,14 @@ impl Demo {
         let mut locations = Location::on_loopback(3, folder.path())?;
         locations.iter_mut().for_each(|location| location.environment = clock.environment());
         // A busy machine must not elect another leader, which would lack the reports of the agents.
-        let arguments = ["--heartbeat-ms=500", "--election-min-ms=1500", "--election-max-ms=3000"]
-            .map(String::from)
-            .into();
-        let cluster =
-            Cluster::start(Config { locations, arguments, show_logs: false, ..Config::default() })
-                .await?;
+        let config = Config::with_arguments(
+            "--heartbeat-ms=500 --election-min-ms=1500 --election-max-ms=3000",
+        );
+        let cluster = Cluster::start(Config { locations, show_logs: false, ..config }).await?;
         for (name, cidr, ..) in POOLS {
             cluster.ctl(&["pool", "create", name, "--cidr", cidr])?;
         }
-        cluster.ctl(&[
-            "pool",
-            "update",
-            "telemetry",
-            "--gateway",
-            "172.21.0.1",
-            "--exclude",
-            "172.21.0.0/28",
-        ])?;
+        cluster.ctl_line("pool update telemetry --gateway 172.21.0.1 --exclude 172.21.0.0/28")?;
         for (range, note) in [
             ("172.21.3.224-172.21.3.254", "probes"),
             ("172.20.15.0-172.20.15.254", "filers"),
@@ -140,7 +130,7 @@ impl Demo {
     async fn report(&self) -> Result<()> {
         let kept = self.pods.get("dmz").and_then(|pods| pods.first()?.attachment.clone());
         for number in 0..NODES {
-            let node = requests::attachment(&node_name(number), "", "").node;
+            let node = Some(requests::node(&node_name(number)));
             let finding = |attachment| v1::Finding {
                 attachment: Some(attachment),
                 reason: "netns-alive".into(),

@@ -90,6 +90,25 @@ impl Plugin {
         self.run_as(Command::new(&self.binary), call)
     }
 
+    /// Runs an ADD, and returns its only address.
+    ///
+    /// # Errors
+    /// The ADD failed, or has more addresses.
+    pub fn add(&self, container: &str) -> Result<String> {
+        match &self.run(Call::new("ADD", container))?.addresses()?[..] {
+            [address] => Ok(address.clone()),
+            addresses => bail!("{container} got {addresses:?}"),
+        }
+    }
+
+    /// Runs a DEL.
+    ///
+    /// # Errors
+    /// The DEL failed.
+    pub fn delete(&self, container: &str) -> Result<()> {
+        self.run(Call::new("DEL", container))?.succeeded()
+    }
+
     /// Runs the plugin once by means of another program, which gets the plugin's path as its last argument.
     ///
     /// # Errors
@@ -237,15 +256,15 @@ impl Node {
     /// # Errors
     /// The configuration cannot be written.
     pub fn plugin(&self, binary: PathBuf, network: &str, range: &str) -> Result<Plugin> {
-        let ipam = json!({"type": "quorate", "range": range, "nodeFile": self.node_file()});
-        self.plugin_with(binary, network, ipam)
+        self.plugin_with(binary, network, json!({"range": range}))
     }
 
-    /// The `quorate` plugin on this node with this `ipam` section.
+    /// The `quorate` plugin on this node with these further keys of the `ipam` section.
     ///
     /// # Errors
     /// The configuration cannot be written.
-    pub fn plugin_with(&self, binary: PathBuf, network: &str, ipam: Value) -> Result<Plugin> {
+    pub fn plugin_with(&self, binary: PathBuf, network: &str, mut ipam: Value) -> Result<Plugin> {
+        (ipam["type"], ipam["nodeFile"]) = (json!("quorate"), json!(self.node_file()));
         let config = json!({
             "cniVersion": "1.0.0", "name": network, "type": "bridge", "ipam": ipam,
         });
@@ -267,28 +286,36 @@ impl Node {
         self.folder.join("state")
     }
 
-    /// The files in a folder of the plugin's state and in its subfolders, without hidden ones: those are locks, and
-    /// files that are being written. Empty if there is no such folder.
+    /// The files in a folder of the plugin's state: see [`files_in`].
     ///
     /// # Errors
     /// A folder cannot be read.
     pub fn files(&self, under: &str) -> Result<Vec<PathBuf>> {
-        let mut folders = vec![self.state().join(under)];
-        let mut files = Vec::new();
-        while let Some(folder) = folders.pop() {
-            let entries = match std::fs::read_dir(&folder) {
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
-                entries => entries.with_context(|| folder.display().to_string())?,
-            };
-            for entry in entries {
-                let entry = entry?;
-                if entry.file_name().as_encoded_bytes().starts_with(b".") {
-                    continue;
-                }
-                let to = if entry.file_type()?.is_dir() { &mut folders } else { &mut files };
-                to.push(entry.path());
-            }
-        }
-        Ok(files)
+        files_in(&self.state().join(under))
     }
+}
+
+/// The files in a folder and its subfolders, without hidden ones: those are locks, and files that are being written.
+/// Empty if there is no such folder.
+///
+/// # Errors
+/// A folder cannot be read.
+pub fn files_in(folder: &Path) -> Result<Vec<PathBuf>> {
+    let mut folders = vec![folder.to_owned()];
+    let mut files = Vec::new();
+    while let Some(folder) = folders.pop() {
+        let entries = match std::fs::read_dir(&folder) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+            entries => entries.with_context(|| folder.display().to_string())?,
+        };
+        for entry in entries {
+            let entry = entry?;
+            if entry.file_name().as_encoded_bytes().starts_with(b".") {
+                continue;
+            }
+            let to = if entry.file_type()?.is_dir() { &mut folders } else { &mut files };
+            to.push(entry.path());
+        }
+    }
+    Ok(files)
 }

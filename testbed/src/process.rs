@@ -104,12 +104,7 @@ pub fn output_of(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("starting {program}"))?;
     let [stdout, stderr] =
         [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text));
-    let arguments: Vec<_> = command.get_args().collect();
-    ensure!(
-        output.status.success(),
-        "{program} {arguments:?}: {}: {stderr}{stdout}",
-        output.status
-    );
+    ensure!(output.status.success(), "{program}: {}: {stderr}{stdout}", output.status);
     Ok(stdout.into_owned())
 }
 

@@ -3,15 +3,22 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_proto::v1::{
-    AllocateRequest, Attachment, Node, PoolChoice, ReleaseRequest, Slot, Stamp, pool_choice::Choice,
+    AllocateRequest, Allocation, Attachment, ConfirmImportsRequest, Confirmation,
+    ForeignAttachment, Handover, Node, Pod, PoolChoice, ReleaseRequest, SetHandoverRequest, Slot,
+    Stamp, pool_choice::Choice,
 };
 
 use crate::plugin::CLUSTER;
 
+/// A node of the tests' cluster.
+pub fn node(name: &str) -> Node {
+    Node { cluster: CLUSTER.to_owned(), name: name.to_owned() }
+}
+
 /// The attachment of `eth0` of a container.
 pub fn attachment(node: &str, network: &str, container: &str) -> Attachment {
     Attachment {
-        node: Some(Node { cluster: CLUSTER.to_owned(), name: node.to_owned() }),
+        node: Some(self::node(node)),
         network: network.to_owned(),
         container_id: container.to_owned(),
         ifname: "eth0".to_owned(),
@@ -36,6 +43,31 @@ pub fn release(attachment: &Attachment) -> ReleaseRequest {
         stamp: Some(stamp()),
         ..ReleaseRequest::default()
     }
+}
+
+/// A pod without a uid.
+pub fn pod(namespace: &str, name: &str) -> Pod {
+    Pod { namespace: namespace.into(), name: name.into(), ..Pod::default() }
+}
+
+/// An attachment that has an address of the default space from another plugin.
+pub fn foreign(attachment: Attachment, pod: Option<Pod>, cidr: &str) -> ForeignAttachment {
+    let (addresses, spaces) = (vec![cidr.to_owned()], vec![String::new()]);
+    ForeignAttachment { attachment: Some(attachment), pod, addresses, spaces, ..Default::default() }
+}
+
+/// The request of an agent that has found such an attachment on its node, with a new stamp.
+pub fn confirm(found: ForeignAttachment, replaces: Vec<Allocation>) -> ConfirmImportsRequest {
+    let node = found.attachment.clone().unwrap_or_default().node;
+    let confirmations = vec![Confirmation { replaces, attachment: Some(found) }];
+    ConfirmImportsRequest { node, stamp: Some(stamp()), confirmations, ..Default::default() }
+}
+
+/// The request that begins the handover of a range, of which Quorate may assign `part`.
+pub fn handover(cidr: &str, part: &[&str]) -> SetHandoverRequest {
+    let part = part.iter().map(ToString::to_string).collect();
+    let handover = Some(Handover { cidr: cidr.into(), part, ..Default::default() });
+    SetHandoverRequest { handover, ..Default::default() }
 }
 
 /// A stamp that is later than all before it. It is a counter and not a time, since only the order matters.

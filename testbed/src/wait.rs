@@ -3,7 +3,9 @@
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
+
+use crate::cluster::PATIENCE;
 
 /// The time between two checks.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -27,6 +29,29 @@ pub async fn until<T, Why: Display>(
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
     }
+}
+
+/// Waits until a condition holds.
+///
+/// # Errors
+/// That takes longer than [`PATIENCE`].
+pub async fn until_true(what: &str, mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+    until(what, PATIENCE, async || holds().await?.then_some(()).context("it is not so")).await
+}
+
+/// Waits until a text contains `part`.
+///
+/// # Errors
+/// That takes longer than [`PATIENCE`]. The message contains the last text.
+pub async fn until_contains(
+    part: &str,
+    mut read: impl AsyncFnMut() -> Result<String>,
+) -> Result<()> {
+    until(&format!("{part:?}"), PATIENCE, async || {
+        let text = read().await?;
+        text.contains(part).then_some(()).context(text)
+    })
+    .await
 }
 
 #[cfg(test)]

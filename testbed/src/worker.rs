@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, PATIENCE};
 use crate::http;
-use crate::plugin::{CLUSTER, Call, Node, Plugin};
+use crate::plugin::{CLUSTER, Node, Plugin};
 use crate::ports;
 use crate::process::Process;
-use crate::wait::until;
+use crate::wait::{until, until_true};
 
 /// A node that was set up by its agent alone.
 pub struct Worker {
@@ -54,11 +54,8 @@ impl Worker {
         until("the node to be ready", PATIENCE, async || ready(&http).await).await?;
         let plugin = node.plugin(node.folder().join("bin/quorate"), "blue", range)?;
         let site = Worker { agent, http, node, plugin, name: name.to_owned(), flags };
-        until("the agent to pin the incarnation", PATIENCE, async || {
-            ensure!(!site.pinned()?.is_empty(), "the node file has none");
-            anyhow::Ok(())
-        })
-        .await?;
+        until_true("the agent to pin the incarnation", async || Ok(!site.pinned()?.is_empty()))
+            .await?;
         Ok(site)
     }
 
@@ -70,22 +67,6 @@ impl Worker {
         self.agent.kill()?;
         (self.agent, self.http) = run(cluster, &self.name, &self.node, endpoints, &self.flags)?;
         until("the node to be ready", PATIENCE, async || ready(&self.http).await).await
-    }
-
-    /// Runs an ADD, and returns the address.
-    ///
-    /// # Errors
-    /// The ADD failed.
-    pub fn add(&self, container: &str) -> Result<String> {
-        Ok(self.plugin.run(Call::new("ADD", container))?.addresses()?.remove(0))
-    }
-
-    /// Runs a DEL.
-    ///
-    /// # Errors
-    /// The DEL failed.
-    pub fn delete(&self, container: &str) -> Result<()> {
-        self.plugin.run(Call::new("DEL", container))?.succeeded()
     }
 
     /// The incarnation in the node file; empty if none is pinned.
@@ -140,10 +121,7 @@ fn run(
         command.args(["--endpoint", &endpoint.to_string()]);
     }
     match cluster.files(&format!("quorate://node/{name}")) {
-        Ok(files) => {
-            command.arg("--tls-ca").arg(files.ca).arg("--tls-cert").arg(files.certificate);
-            command.arg("--tls-key").arg(files.key);
-        }
+        Ok(files) => drop(command.args(files.arguments())),
         Err(_without_tls) => drop(command.arg("--insecure")),
     }
     Ok((Process::start(command, &node.folder().join("agent.log"))?, http))

@@ -23,7 +23,7 @@ const RANGE: &str = "10.0.0.0/8";
 const ENTRY_BYTES: usize = 256;
 /// The number of tasks that share a connection.
 const TASKS_A_CONNECTION: usize = 32;
-const CALL: Duration = Duration::from_secs(10);
+const CALL: Duration = Duration::from_secs(20);
 
 /// The results of `make bench`.
 #[derive(Clone, Debug, Serialize)]
@@ -57,8 +57,7 @@ pub(crate) struct Step {
 /// The cluster does not start, or a call fails, which must not happen under load.
 pub(crate) async fn run(step: Duration, clients: &[usize]) -> Result<Report> {
     let cluster = Cluster::start(Config { show_logs: false, ..Config::default() }).await?;
-    let spec = PoolSpec { name: POOL.to_owned(), cidr: RANGE.to_owned(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    cluster.create_pool(POOL, RANGE).await?;
     let fdatasync = fdatasync(cluster.folder(), step)?;
     let mut steps = Vec::new();
     for clients in clients {
@@ -94,7 +93,7 @@ async fn measure(
     let tasks = (0..clients).map(|task| {
         let client = connections[task % connections.len()].clone();
         let name = format!("bench-{clients}-{task}");
-        tokio::spawn(Pods { client, name, made: 0 }.create_and_delete(end))
+        tokio::spawn(churn(client, name, POOL, move || Instant::now() >= end))
     });
     let mut allocate = Vec::new();
     let mut release = Vec::new();
@@ -117,31 +116,26 @@ async fn measure(
     })
 }
 
-/// A node that creates and deletes one pod after another.
-struct Pods {
+/// Creates and deletes one pod after another on a node, until it `is_done`. Returns the times of allocations and of
+/// releases.
+pub(crate) async fn churn(
     client: Client,
-    name: String,
-    made: u64,
-}
-
-impl Pods {
-    async fn create_and_delete(mut self, end: Instant) -> Result<(Vec<Duration>, Vec<Duration>)> {
-        let (mut allocated, mut released) = (Vec::new(), Vec::new());
-        while Instant::now() < end {
-            self.made += 1;
-            let container = format!("container-{}", self.made);
-            let attachment = requests::attachment(&self.name, POOL, &container);
-            let request = requests::allocate(&attachment, POOL);
-            let start = Instant::now();
-            self.client.allocate(request, CALL).await?;
-            allocated.push(start.elapsed());
-            let request = requests::release(&attachment);
-            let start = Instant::now();
-            self.client.release(request, CALL).await?;
-            released.push(start.elapsed());
-        }
-        Ok((allocated, released))
+    node: String,
+    pool: &str,
+    is_done: impl Fn() -> bool,
+) -> Result<(Vec<Duration>, Vec<Duration>)> {
+    let (mut allocated, mut released) = (Vec::new(), Vec::new());
+    while !is_done() {
+        let attachment =
+            requests::attachment(&node, pool, &format!("container-{}", allocated.len()));
+        let (request, start) = (requests::allocate(&attachment, pool), Instant::now());
+        client.allocate(request, CALL).await?;
+        allocated.push(start.elapsed());
+        let (request, start) = (requests::release(&attachment), Instant::now());
+        client.release(request, CALL).await?;
+        released.push(start.elapsed());
     }
+    Ok((allocated, released))
 }
 
 impl Report {

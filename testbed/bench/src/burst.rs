@@ -1,6 +1,5 @@
 //! Many pods that are created at once, and then deleted, through the real plugin: the load of a big deployment, or of a
-//! drained node. The same run measures host-local in the same way. That reference plugin only writes files of one node,
-//! and calls no service.
+//! drained node. The same run measures host-local in the same way.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,21 +12,21 @@ use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
 use serde::Serialize;
-use serde_json::json;
 
-/// The path of host-local in Debian's package containernetworking-plugins.
-pub(crate) const HOST_LOCAL: &str = "/usr/lib/cni/host-local";
-const RANGE: &str = "10.20.0.0/16";
-const NETWORK: &str = "burst";
+use crate::Count;
+use crate::host_local::{HOST_LOCAL, HostLocal, NETWORK, RANGE};
 
 /// The size of a burst.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct Plan {
     /// The number of pods, each with one ADD and one DEL.
+    #[arg(long, default_value_t = 500, value_parser = Count::new().range(1..=50_000))]
     pub(crate) adds: usize,
     /// The number of plugin processes at a time.
+    #[arg(long, default_value_t = 100, value_parser = Count::new().range(1..=1_000))]
     pub(crate) concurrency: usize,
-    /// The number of nodes that the pods are spread over, each with its own node file and state.
+    /// The number of nodes that the pods are spread over.
+    #[arg(long, default_value_t = 70, value_parser = Count::new().range(1..=10_000))]
     pub(crate) nodes: usize,
 }
 
@@ -89,7 +88,7 @@ impl Side {
 /// The cluster does not start, or a plugin cannot be run.
 pub(crate) async fn run(plan: Plan) -> Result<Report> {
     // One after the other, so that each has the machine for itself.
-    let host_local = if Path::new(HOST_LOCAL).is_file() { Some(host_local(plan)?) } else { None };
+    let host_local = host_local(plan)?;
     let cluster = Cluster::start(Config { show_logs: false, ..Config::default() }).await?;
     let before = term(&cluster).await?;
     let quorate = quorate(&cluster, plan).await?;
@@ -110,16 +109,9 @@ async fn term(cluster: &Cluster) -> Result<u64> {
 /// # Errors
 /// The plugin cannot be run, or the cluster does not answer.
 pub(crate) async fn quorate(cluster: &Cluster, plan: Plan) -> Result<Side> {
-    let nodes = cluster.folder().join("nodes");
-    let plugins = (0..plan.nodes)
-        .map(|n| {
-            Node::create(&nodes, &format!("node-{n}"), &cluster.endpoints())?.plugin(
-                cluster.binaries().plugin(),
-                NETWORK,
-                RANGE,
-            )
-        })
-        .collect::<Result<Vec<Plugin>>>()?;
+    let plugin =
+        |n| cluster.node(&format!("node-{n}"))?.plugin(cluster.binaries().plugin(), NETWORK, RANGE);
+    let plugins = (0..plan.nodes).map(plugin).collect::<Result<Vec<Plugin>>>()?;
     let left = async || anyhow::Ok(allocated::addresses(cluster.client()).await?.len());
     let before = left().await?;
     let (add, del, duplicates) = up_and_down(&plugins, plan)?;
@@ -127,23 +119,12 @@ pub(crate) async fn quorate(cluster: &Cluster, plan: Plan) -> Result<Side> {
     Ok(Side { plugin: "quorate, three replicas".to_owned(), add, del, duplicates, left })
 }
 
-fn host_local(plan: Plan) -> Result<Side> {
+fn host_local(plan: Plan) -> Result<Option<Side>> {
     let folder = tempfile::Builder::new().prefix("quorate-host-local-").tempdir()?;
-    let data = folder.path().join("data");
-    let config = json!({
-        "cniVersion": "1.0.0", "name": NETWORK, "type": "bridge",
-        "ipam": {"type": "host-local", "dataDir": data, "ranges": [[{"subnet": RANGE}]]},
-    });
-    let file = folder.path().join("config.json");
-    let plugin = Plugin::new(PathBuf::from(HOST_LOCAL), file, &config)?;
-    let (add, del, duplicates) = up_and_down(&[plugin], plan)?;
-    let mut left = 0;
-    for entry in std::fs::read_dir(data.join(NETWORK))? {
-        // Files of addresses have the address as their name. Others are a lock, and the last address of each range.
-        let name = entry?.file_name();
-        left += usize::from(name.to_string_lossy().parse::<std::net::IpAddr>().is_ok());
-    }
-    Ok(Side { plugin: "host-local, files of one node".to_owned(), add, del, duplicates, left })
+    let Some(peer) = HostLocal::find(folder.path())? else { return Ok(None) };
+    let (add, del, duplicates) = up_and_down(std::slice::from_ref(&peer.plugin), plan)?;
+    let (plugin, left) = ("host-local, files of one node".to_owned(), peer.allocated()?);
+    Ok(Some(Side { plugin, add, del, duplicates, left }))
 }
 
 fn up_and_down(plugins: &[Plugin], plan: Plan) -> Result<(Phase, Phase, usize)> {

@@ -1,13 +1,11 @@
 //! `quorate-bench` measures the real binaries on this machine. `make bench`, `make bench-million`, `make bench-shim`
-//! and
-//! `make burst` run it.
+//! and `make burst` run it.
 //!
 //! - [`allocation`]: the latency of one allocation and the throughput of many, compared with the disk.
 //! - [`million`]: memory, restarts and snapshots with a million allocations.
 //! - [`plugin`]: one call of the plugin, compared with host-local, and many in a small [`cgroup`].
-//! - [`burst`]: many pods that are created at once, and then deleted, compared with host-local.
+//! - [`burst`]: many pods that are created at once, and then deleted, compared with [`host_local`].
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -18,8 +16,12 @@ use quorate_testbed::program::{Output, print};
 mod allocation;
 mod burst;
 mod cgroup;
+mod host_local;
 mod million;
 mod plugin;
+
+/// Parses a number within a range.
+type Count = clap::builder::RangedU64ValueParser<usize>;
 
 /// Measures real Quorate replicas and plugins on this machine.
 #[derive(Parser)]
@@ -60,37 +62,11 @@ enum Load {
     ///
     /// Exits with 1 unless an ADD takes no longer than host-local's at the first level, hardly longer at the
     /// others, uses at most 8 MiB, and all ADDs in the control group succeed.
-    Plugin {
-        /// The numbers of allocated addresses at which ADDs are measured.
-        #[arg(long, value_delimiter = ',', default_value = "100,1000,10000")]
-        taken: Vec<usize>,
-        /// The number of ADDs of each plugin at each level.
-        #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(10..=10_000))]
-        calls: u32,
-        /// The number of ADDs in a control group with 0.1 processors and 50 MiB.
-        #[arg(long, default_value_t = 440, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-        confined: u32,
-        /// The number of plugin processes at a time there.
-        #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100))]
-        concurrency: u32,
-        /// The plugin to measure, instead of the one beside the other binaries.
-        #[arg(long, value_name = "FILE")]
-        plugin: Option<PathBuf>,
-    },
+    Plugin(plugin::Plan),
     /// Many pods that are created at once, and then deleted, compared with host-local.
     ///
     /// Exits with 1 unless every call succeeds, no address is assigned twice, and none is left.
-    Burst {
-        /// The number of pods, each with one ADD and one DEL.
-        #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..=50_000))]
-        adds: u32,
-        /// The number of plugin processes at a time.
-        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
-        concurrency: u32,
-        /// The number of nodes that the pods are spread over.
-        #[arg(long, default_value_t = 70, value_parser = clap::value_parser!(u32).range(1..=10_000))]
-        nodes: u32,
-    },
+    Burst(burst::Plan),
 }
 
 #[tokio::main]
@@ -111,28 +87,17 @@ async fn main() -> Result<ExitCode> {
             print(output, &report, &report.table())?;
             report.clean()
         }
-        Load::Plugin { mut taken, calls, confined, concurrency, plugin } => {
-            taken.sort_unstable();
+        Load::Plugin(mut plan) => {
+            plan.taken.sort_unstable();
             ensure!(
-                taken.iter().all(|n| (1..=50_000).contains(n)),
+                plan.taken.iter().all(|n| (1..=50_000).contains(n)),
                 "--taken must be from 1 to 50000"
             );
-            let plan = plugin::Plan {
-                taken,
-                calls: calls as usize,
-                confined: confined as usize,
-                concurrency: concurrency as usize,
-            };
-            let report = plugin::run(&plan, plugin).await?;
+            let report = plugin::run(&plan).await?;
             print(output, &report, &report.table())?;
             report.clean()
         }
-        Load::Burst { adds, concurrency, nodes } => {
-            let plan = burst::Plan {
-                adds: adds as usize,
-                concurrency: concurrency as usize,
-                nodes: nodes as usize,
-            };
+        Load::Burst(plan) => {
             let report = burst::run(plan).await?;
             print(output, &report, &report.table())?;
             report.quorate.clean()

@@ -22,6 +22,7 @@ use serde::Serialize;
 
 use self::commands::Commands;
 use self::screens::Screens;
+use crate::allocation::churn;
 
 const POOL: &str = "storage";
 const RANGE: &str = "10.0.0.0/8";
@@ -78,8 +79,7 @@ pub(crate) struct Report {
 pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
     let config = Config { show_logs: false, ..Config::default() };
     let mut cluster = Cluster::start(config).await?;
-    let spec = PoolSpec { name: POOL.to_owned(), cidr: RANGE.to_owned(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    cluster.create_pool(POOL, RANGE).await?;
     let filled = Instant::now();
     fill(&cluster, allocations).await?;
     let filled_s = filled.elapsed().as_secs_f64();
@@ -219,28 +219,15 @@ async fn measure_adds<T>(
 ) -> Result<(Summary, T)> {
     let done = Arc::new(AtomicBool::new(false));
     let clients = (0..CLIENTS).map(|client| {
-        let (connection, done) = (cluster.new_client(), done.clone());
-        tokio::spawn(async move {
-            let (connection, mut durations) = (connection?, Vec::new());
-            for made in 0.. {
-                if done.load(Relaxed) {
-                    break;
-                }
-                let container = format!("measured-{made}");
-                let attachment = requests::attachment(&format!("bench-{client}"), POOL, &container);
-                let start = Instant::now();
-                connection.allocate(requests::allocate(&attachment, POOL), CALL).await?;
-                durations.push(start.elapsed());
-                connection.release(requests::release(&attachment), CALL).await?;
-            }
-            anyhow::Ok(durations)
-        })
+        let (connection, node, done) =
+            (cluster.new_client()?, format!("bench-{client}"), done.clone());
+        Ok(tokio::spawn(churn(connection, node, POOL, move || done.load(Relaxed))))
     });
-    let clients: Vec<_> = clients.collect();
+    let clients = clients.collect::<Result<Vec<_>>>()?;
     let result = meanwhile().await;
     done.store(true, Relaxed);
     let durations = try_join_all(clients).await?.into_iter().collect::<Result<Vec<_>>>()?;
-    Ok((summary(durations.into_iter().flatten()), result?))
+    Ok((summary(durations.into_iter().flat_map(|(adds, _)| adds)), result?))
 }
 
 impl Report {

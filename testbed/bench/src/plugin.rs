@@ -17,14 +17,12 @@ use quorate_testbed::requests;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::burst::{self, HOST_LOCAL};
 use crate::cgroup::Cgroup;
+use crate::host_local::{HostLocal, NETWORK, RANGE};
+use crate::{Count, burst};
 
-const NETWORK: &str = "bench";
-const RANGE: &str = "10.20.0.0/16";
 /// The number of calls at a time while the pool is filled.
 const FILLERS: usize = 64;
-const CALL: Duration = Duration::from_secs(10);
 /// The most memory that the plugin may use.
 const MOST_RSS_KIB: u64 = 8 << 10;
 /// GNU time, which measures the peak memory of a child process without that of its parent.
@@ -40,16 +38,23 @@ const MULTUS_CPUS: f64 = 0.1;
 const MULTUS_MEMORY: u64 = 50 << 20;
 
 /// What to measure.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
-    /// The numbers of allocated addresses at which ADDs are measured, in ascending order.
+    /// The numbers of allocated addresses at which ADDs are measured.
+    #[arg(long, value_delimiter = ',', default_value = "100,1000,10000")]
     pub(crate) taken: Vec<usize>,
     /// The number of ADDs of each plugin at each level.
-    pub(crate) calls: usize,
-    /// The number of ADDs in the small control group.
-    pub(crate) confined: usize,
+    #[arg(long, default_value_t = 200, value_parser = Count::new().range(10..=10_000))]
+    calls: usize,
+    /// The number of ADDs in a control group with 0.1 processors and 50 MiB.
+    #[arg(long, default_value_t = 440, value_parser = Count::new().range(1..=10_000))]
+    confined: usize,
     /// The number of plugin processes at a time there.
-    pub(crate) concurrency: usize,
+    #[arg(long, default_value_t = 8, value_parser = Count::new().range(1..=100))]
+    concurrency: usize,
+    /// The plugin to measure, instead of the one beside the other binaries.
+    #[arg(long, value_name = "FILE")]
+    plugin: Option<PathBuf>,
 }
 
 /// The results of `make bench-shim`.
@@ -88,13 +93,13 @@ pub(crate) struct Level {
     pub(crate) p99_ratio: Option<f64>,
 }
 
-/// Starts a cluster, and measures. `plugin` replaces the plugin beside the other binaries.
+/// Starts a cluster, and measures.
 ///
 /// # Errors
 /// The cluster does not start, a plugin cannot be run, or a call fails.
-pub(crate) async fn run(plan: &Plan, plugin: Option<PathBuf>) -> Result<Report> {
+pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     let cluster = Cluster::start(Config { show_logs: false, ..Config::default() }).await?;
-    let binary = plugin.unwrap_or_else(|| cluster.binaries().plugin());
+    let binary = plan.plugin.clone().unwrap_or_else(|| cluster.binaries().plugin());
     let node = Node::create(&cluster.folder().join("nodes"), "node-0", &cluster.endpoints())?;
     let ours = node.plugin(binary, NETWORK, RANGE)?;
     let peer = HostLocal::find(cluster.folder())?;
@@ -137,51 +142,11 @@ pub(crate) async fn run(plan: &Plan, plugin: Option<PathBuf>) -> Result<Report> 
     Ok(report)
 }
 
-/// host-local with its own data folder.
-struct HostLocal {
-    plugin: Plugin,
-    data: PathBuf,
-}
-
-impl HostLocal {
-    fn find(folder: &Path) -> Result<Option<HostLocal>> {
-        if !Path::new(HOST_LOCAL).is_file() {
-            return Ok(None);
-        }
-        let data = folder.join("host-local");
-        let config = json!({
-            "cniVersion": "1.0.0", "name": NETWORK, "type": "bridge",
-            "ipam": {"type": "host-local", "dataDir": data, "ranges": [[{"subnet": RANGE}]]},
-        });
-        let plugin = Plugin::new(HOST_LOCAL.into(), folder.join("host-local.json"), &config)?;
-        Ok(Some(HostLocal { plugin, data: data.join(NETWORK) }))
-    }
-
-    /// Creates the files that host-local writes for allocated addresses.
-    fn fill(&self, from: usize, to: usize) -> Result<()> {
-        std::fs::create_dir_all(&self.data)?;
-        let base = u32::from(Ipv4Addr::new(10, 20, 0, 2));
-        for number in from..to {
-            let address = Ipv4Addr::from(base + u32::try_from(number)?);
-            std::fs::write(self.data.join(address.to_string()), format!("fill-{number}\r\neth0"))?;
-            if number + 1 == to {
-                std::fs::write(self.data.join("last_reserved_ip.0"), address.to_string())?;
-            }
-        }
-        Ok(())
-    }
-}
-
 /// Allocates addresses for another node, without the plugin.
 async fn fill(cluster: &Cluster, from: usize, to: usize) -> Result<()> {
-    let spec = PoolSpec { name: NETWORK.into(), cidr: RANGE.into(), ..PoolSpec::default() };
-    let client = cluster.client();
-    client.create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    cluster.create_pool(NETWORK, RANGE).await?;
     stream::iter(from..to)
-        .map(|number| async move {
-            let attachment = requests::attachment("filler", NETWORK, &format!("fill-{number}"));
-            client.allocate(requests::allocate(&attachment, NETWORK), CALL).await
-        })
+        .map(async |number| cluster.allocate("filler", NETWORK, &format!("fill-{number}")).await)
         .buffer_unordered(FILLERS)
         .try_for_each(|_taken| std::future::ready(Ok(())))
         .await?;
@@ -212,7 +177,7 @@ fn measure(calls: usize, taken: usize, ours: &Plugin, peer: Option<&HostLocal>) 
 fn add_and_delete(plugin: &Plugin, container: &str) -> Result<Outcome> {
     let add = plugin.run(Call::new("ADD", container))?;
     add.succeeded()?;
-    plugin.run(Call::new("DEL", container))?.succeeded()?;
+    plugin.delete(container)?;
     Ok(add)
 }
 
@@ -232,7 +197,7 @@ fn cpu_of(calls: usize, plugin: &Plugin) -> Result<f64> {
     }
     let ticks = children_ticks()? - before;
     for container in &containers {
-        plugin.run(Call::new("DEL", container))?.succeeded()?;
+        plugin.delete(container)?;
     }
     let milliseconds = ticks * 1000 / USER_HZ;
     let calls = u32::try_from(calls)?;
@@ -265,7 +230,7 @@ fn peak_rss(plugin: &Plugin) -> Result<Option<u64>> {
         // GNU time prints the last line. The plugin may have printed others before.
         let line = outcome.stderr.lines().last().context("GNU time printed nothing")?;
         peak = peak.max(line.trim().parse().with_context(|| outcome.stderr.clone())?);
-        plugin.run(Call::new("DEL", &container))?.succeeded()?;
+        plugin.delete(&container)?;
     }
     Ok(Some(peak))
 }

@@ -28,15 +28,8 @@ mod suite;
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {
-    /// Run only this one; may be repeated.
-    #[arg(long = "scenario", value_name = "NAME")]
-    scenarios: Vec<String>,
-    /// Run only the few that test every change.
-    #[arg(long)]
-    quick: bool,
-    /// Keep the folders of clusters and machines, and print where they are.
-    #[arg(long)]
-    keep: bool,
+    #[command(flatten)]
+    plan: suite::Plan,
     /// List the scenarios.
     #[arg(long)]
     list: bool,
@@ -44,7 +37,7 @@ struct Arguments {
 
 #[tokio::main]
 async fn main() -> Result<ExitCode> {
-    let Arguments { scenarios, quick, keep, list } = Arguments::parse();
+    let Arguments { plan, list } = Arguments::parse();
     let mut stdout = std::io::stdout();
     if list {
         for scenario in scenarios::all() {
@@ -52,7 +45,6 @@ async fn main() -> Result<ExitCode> {
         }
         return Ok(ExitCode::SUCCESS);
     }
-    let plan = suite::Plan { names: scenarios, quick, keep };
     until_interrupted(async {
         let succeeded = suite::run(&plan, &mut stdout).await?;
         Ok(if succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE })

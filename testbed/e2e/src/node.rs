@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use quorate_cri::v1::PodSandboxState;
+use quorate_testbed::plugin::files_in;
 use quorate_testbed::process::tail;
 
 use super::addresses::Dead;
@@ -67,20 +68,7 @@ impl Node {
     /// # Errors
     /// The folder cannot be read.
     pub(crate) fn spooled(&self) -> Result<Vec<PathBuf>> {
-        let folder = self.machine.outside(STATE)?.join("spool");
-        let mut files = Vec::new();
-        let entries = match std::fs::read_dir(&folder) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(files),
-            entries => entries?,
-        };
-        for entry in entries {
-            let entry = entry?;
-            // Hidden files are locks, or are being written.
-            if !entry.file_name().as_encoded_bytes().starts_with(b".") {
-                files.push(entry.path());
-            }
-        }
-        Ok(files)
+        files_in(&self.machine.outside(STATE)?.join("spool"))
     }
 
     /// The last lines of its logs.

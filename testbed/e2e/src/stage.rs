@@ -215,22 +215,12 @@ impl Stage {
         Ok(tried)
     }
 
-    /// Kills all replicas.
-    ///
-    /// # Errors
-    /// One does not run.
-    pub(crate) fn kill_replicas(&mut self) -> Result<()> {
-        (0..self.cluster.size()).try_for_each(|i| self.cluster.kill(i))
-    }
-
     /// Restarts all replicas, and waits until the cluster accepts writes.
     ///
     /// # Errors
     /// It does not.
     pub(crate) async fn restart_replicas(&mut self) -> Result<()> {
-        for i in 0..self.cluster.size() {
-            self.cluster.restart(i)?;
-        }
+        self.cluster.for_all(Cluster::restart)?;
         self.cluster.ready().await
     }
 

@@ -17,14 +17,17 @@ use crate::stage::Stage;
 const DEADLINE: Duration = Duration::from_secs(120);
 
 /// Which scenarios to run, and how.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
-    /// The names of the scenarios; all if it is empty.
-    pub(crate) names: Vec<String>,
-    /// Only those that are marked as quick.
-    pub(crate) quick: bool,
-    /// Keep the folders of clusters and machines, with disks and logs, and print where they are.
-    pub(crate) keep: bool,
+    /// Run only this one; may be repeated.
+    #[arg(long = "scenario", value_name = "NAME")]
+    names: Vec<String>,
+    /// Run only the few that test every change.
+    #[arg(long)]
+    quick: bool,
+    /// Keep the folders of clusters and machines, and print where they are.
+    #[arg(long)]
+    keep: bool,
 }
 
 /// Runs the scenarios of a plan, and returns whether all succeeded.

@@ -6,7 +6,7 @@ use std::process::{Command, ExitStatus};
 use anyhow::{Context, Result, ensure};
 
 use super::{Cluster, PATIENCE};
-use crate::process::{Process, Signal};
+use crate::process::{Process, Signal, output_of, tail};
 
 impl Cluster {
     /// Ends a replica by SIGKILL.
@@ -59,6 +59,26 @@ impl Cluster {
         self.replicas[i].restart(&self.binaries)
     }
 
+    /// Does something to each replica, as in `for_all(Cluster::kill)`.
+    ///
+    /// # Errors
+    /// It fails for one.
+    pub fn for_all(&mut self, act: impl Fn(&mut Cluster, usize) -> Result<()>) -> Result<()> {
+        (0..self.size()).try_for_each(|i| act(self, i))
+    }
+
+    /// Restarts all replicas, and waits until each answers.
+    ///
+    /// # Errors
+    /// One does not.
+    pub async fn restart_all(&mut self) -> Result<()> {
+        self.for_all(Cluster::restart)?;
+        for i in 0..self.size() {
+            self.wait_for_answer(i).await?;
+        }
+        Ok(())
+    }
+
     /// Restarts a replica with another value of a flag, which it keeps in later restarts.
     ///
     /// # Errors
@@ -100,6 +120,17 @@ impl Cluster {
         self.take(i)?.wait_for_exit(PATIENCE).await
     }
 
+    /// Waits until a replica refuses to run. The last lines of its log must contain all `words`.
+    ///
+    /// # Errors
+    /// It runs on, succeeds, crashes, or logs something else.
+    pub async fn wait_for_refusal(&mut self, i: usize, words: &[&str]) -> Result<()> {
+        let (status, log) = (self.wait_for_exit(i).await?, tail(self.log(i), 5));
+        ensure!(status.code().is_some_and(|code| code != 0), "{status}: {log}");
+        ensure!(words.iter().all(|word| log.contains(word)), "not all of {words:?} are in: {log}");
+        Ok(())
+    }
+
     /// The replicas that run, paused ones included.
     pub fn running(&self) -> Vec<usize> {
         (0..self.size()).filter(|i| self.replicas[*i].process.is_some()).collect()
@@ -113,6 +144,26 @@ impl Cluster {
         self.replicas[i].process = None;
         let data = &self.replicas[i].location.data;
         std::fs::remove_dir_all(data).with_context(|| format!("removing {}", data.display()))
+    }
+
+    /// Restarts a replica without its data, and returns its Raft id once it votes again.
+    ///
+    /// # Errors
+    /// That takes longer than [`PATIENCE`].
+    pub async fn rejoin(&mut self, i: usize) -> Result<u64> {
+        self.wipe(i)?;
+        self.restart(i)?;
+        self.voter_id(i).await
+    }
+
+    /// Restarts the first replica with the data of a backup.
+    ///
+    /// # Errors
+    /// The backup is refused.
+    pub fn restore_backup(&mut self, file: &str) -> Result<()> {
+        self.wipe(0)?;
+        self.run_subcommand(0, &["restore", "--from", file])?;
+        self.restart(0)
     }
 
     /// Copies the data of a replica that does not run into the cluster's folder: a snapshot of its volume.
@@ -144,7 +195,5 @@ impl Cluster {
 }
 
 fn copy_folder(from: &Path, to: &Path) -> Result<()> {
-    let status = Command::new("cp").args(["-a", "--"]).arg(from).arg(to).status()?;
-    ensure!(status.success(), "cp: {status}");
-    Ok(())
+    output_of(Command::new("cp").args(["-a", "--"]).args([from, to])).map(drop)
 }

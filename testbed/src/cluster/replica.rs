@@ -1,11 +1,11 @@
 //! One replica of a test cluster.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use quorate_client::Endpoint;
 
 use super::location::Location;
 use crate::binaries::Binaries;
-use crate::process::Process;
+use crate::process::{Process, output_of};
 
 /// A replica, running or not.
 pub(super) struct Replica {
@@ -47,9 +47,6 @@ impl Replica {
     pub(super) fn run_subcommand(&self, binaries: &Binaries, arguments: &[&str]) -> Result<()> {
         let mut command = self.location.command(&binaries.server());
         command.args(arguments).args(&self.arguments).envs(binaries.environment());
-        let output = command.output()?;
-        let message = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{}: {}: {message}", arguments.join(" "), output.status);
-        Ok(())
+        output_of(&mut command).map(drop)
     }
 }

@@ -153,6 +153,20 @@ impl Cluster {
         Ok(self.client.list_members(ListMembersRequest {}, CALL).await?)
     }
 
+    /// Waits until a replica asks to be a member.
+    ///
+    /// # Errors
+    /// That takes longer than [`PATIENCE`].
+    pub async fn wait_for_applicant(&self, i: usize) -> Result<()> {
+        let name = &self.endpoint(i).name;
+        until(&format!("{name} to apply for membership"), PATIENCE, async || {
+            let asks = self.members().await?.applicants;
+            ensure!(asks.iter().any(|applicant| applicant.name == *name), "{asks:?}");
+            Ok(())
+        })
+        .await
+    }
+
     /// Waits until a replica is a voter and the only member with its name, and returns its Raft id.
     ///
     /// # Errors

@@ -15,3 +15,11 @@ mod plugin;
 mod replication;
 mod security;
 mod takeover;
+
+/// The seed of a test's random choices: that in the variable `SEED`, or a new one.
+#[expect(clippy::print_stdout, reason = "a test's output, shown if it fails")]
+fn seed() -> anyhow::Result<u64> {
+    let seed = std::env::var("SEED").map_or_else(|_| Ok(rand::random()), |seed| seed.parse())?;
+    println!("SEED={seed}");
+    Ok(seed)
+}

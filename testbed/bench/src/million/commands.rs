@@ -76,9 +76,9 @@ fn median_ms(cluster: &Cluster, arguments: &[&str], expected: &str) -> Result<f6
 /// Seconds and peak memory in MB, with the default time limit.
 fn export(cluster: &Cluster, allocations: usize) -> Result<(f64, f64)> {
     let started = Instant::now();
-    let mut child = Command::new(cluster.binaries().ctl())
-        .args(cluster.endpoints().iter().map(|endpoint| format!("--endpoints={endpoint}")))
-        .args(["--insecure", "address", "list", "-o", "csv", "--no-headers"])
+    let mut child = cluster
+        .ctl_command()
+        .args(["address", "list", "-o", "csv", "--no-headers"])
         .stdout(Stdio::piped())
         .spawn()?;
     let (mut lines, mut peak) = (0, None);

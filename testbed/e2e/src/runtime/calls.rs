@@ -2,6 +2,7 @@
 //! whether a fault happened during a call.
 
 use anyhow::Result;
+use quorate_testbed::wait::until_true;
 
 use super::machine::Machine;
 
@@ -36,4 +37,21 @@ pub(crate) fn in_flight(machine: &Machine) -> Result<Vec<String>> {
 /// `/proc` cannot be read.
 pub(crate) fn count(machine: &Machine, verb: &str) -> Result<usize> {
     Ok(in_flight(machine)?.iter().filter(|other| *other == verb).count())
+}
+
+/// Waits until at least that many calls with that verb run.
+///
+/// # Errors
+/// That takes too long.
+pub(crate) async fn until_running(machine: &Machine, verb: &str, least: usize) -> Result<()> {
+    until_true(&format!("{least} {verb}s to run"), async || Ok(count(machine, verb)? >= least))
+        .await
+}
+
+/// Waits until no call runs.
+///
+/// # Errors
+/// That takes too long.
+pub(crate) async fn until_ended(machine: &Machine) -> Result<()> {
+    until_true("the plugin's calls to end", async || Ok(in_flight(machine)?.is_empty())).await
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::process::output_of;
 use serde_json::{Value, json};
 
 /// The image of sandboxes.
@@ -34,7 +35,7 @@ impl Images {
         std::fs::write(&source, PAUSE_SOURCE)?;
         let program = folder.join("pause");
         let compiler = ["-Os", "-static", "-o"];
-        run(Command::new("gcc").args(compiler).arg(&program).arg(&source))?;
+        output_of(Command::new("gcc").args(compiler).arg(&program).arg(&source))?;
         let pause = archive(folder, PAUSE, &program, "pause", &[], &json!(["/bin/pause"]))?;
         let program = Path::new("/bin/busybox");
         let entry = json!(["/bin/busybox", "sleep", "1000000"]);
@@ -76,7 +77,7 @@ fn archive(
     let blobs = work.join("oci/blobs/sha256");
     std::fs::create_dir_all(&blobs)?;
     let layer = work.join("layer");
-    run(Command::new("tar").arg("-cf").arg(&layer).arg("-C").arg(&root).arg("."))?;
+    output_of(Command::new("tar").arg("-cf").arg(&layer).arg("-C").arg(&root).arg("."))?;
     let layer = add(&blobs, &layer)?;
 
     let config = add_json(
@@ -109,7 +110,9 @@ fn archive(
     std::fs::write(work.join("oci/index.json"), index.to_string())?;
     std::fs::write(work.join("oci/oci-layout"), r#"{"imageLayoutVersion":"1.0.0"}"#)?;
     let archive = folder.join(format!("{name}.tar"));
-    run(Command::new("tar").arg("-cf").arg(&archive).arg("-C").arg(work.join("oci")).arg("."))?;
+    output_of(
+        Command::new("tar").arg("-cf").arg(&archive).arg("-C").arg(work.join("oci")).arg("."),
+    )?;
     Ok(archive)
 }
 
@@ -122,7 +125,7 @@ fn add_json(work: &Path, blobs: &Path, value: &Value) -> Result<Value> {
 /// Moves a file to the path that its digest determines, and returns its descriptor.
 fn add(blobs: &Path, file: &Path) -> Result<Value> {
     let size = std::fs::metadata(file)?.len();
-    let sum = run(Command::new("sha256sum").arg(file))?;
+    let sum = output_of(Command::new("sha256sum").arg(file))?;
     let digest = sum.split_whitespace().next().context("sha256sum printed nothing")?;
     std::fs::rename(file, blobs.join(digest))?;
     Ok(json!({"digest": format!("sha256:{digest}"), "size": size}))
@@ -135,15 +138,4 @@ fn architecture() -> &'static str {
         "aarch64" => "arm64",
         other => other,
     }
-}
-
-fn run(command: &mut Command) -> Result<String> {
-    let output = command.output().with_context(|| format!("running {command:?}"))?;
-    ensure!(
-        output.status.success(),
-        "{command:?}: {}: {}",
-        output.status,
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use quorate_testbed::process::{Process, tail};
-use quorate_testbed::wait::until;
+use quorate_testbed::process::{Process, output_of, tail};
+use quorate_testbed::wait::{until, until_true};
 
 use super::machine::Machine;
 
@@ -60,13 +60,7 @@ impl Inside {
             .with_context(|| self.pid_file.display().to_string())?;
         let (program, arguments) =
             self.kill.split_first().context("there is no command for signals")?;
-        let output = Command::new(program).args(arguments).arg(name).arg(pid.trim()).output()?;
-        anyhow::ensure!(
-            output.status.success(),
-            "kill -s {name}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(())
+        output_of(Command::new(program).args(arguments).arg(name).arg(pid.trim())).map(drop)
     }
 
     /// Sends a signal, and waits until the program exits.
@@ -74,11 +68,7 @@ impl Inside {
     /// # Errors
     /// It has exited already, or does not exit.
     pub(crate) async fn end(&mut self, signal: &str) -> Result<()> {
-        until("the process id", START, async || {
-            anyhow::ensure!(self.pid_file.exists(), "it is not known yet");
-            anyhow::Ok(())
-        })
-        .await?;
+        until_true("the process id", async || Ok(self.pid_file.exists())).await?;
         self.signal(signal)?;
         self.entered.wait_for_exit(START).await.map(drop)
     }

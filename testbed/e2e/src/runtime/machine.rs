@@ -12,6 +12,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 use quorate_client::Endpoint;
 use quorate_testbed::plugin::CLUSTER;
+use quorate_testbed::process::output_of;
 use serde_json::json;
 
 use super::forward::Forward;
@@ -257,16 +258,8 @@ impl Machine {
     /// # Errors
     /// It failed; the message contains its own.
     pub(crate) fn output(&self, program: &str, arguments: &[&str]) -> Result<String> {
-        let output = self.command(program)?.args(arguments).output()?;
-        if !output.status.success() {
-            bail!(
-                "{program} {arguments:?} on {}: {}: {}",
-                self.name,
-                output.status,
-                String::from_utf8_lossy(&output.stderr).trim()
-            );
-        }
-        Ok(String::from_utf8(output.stdout)?)
+        output_of(self.command(program)?.args(arguments))
+            .with_context(|| format!("{program} {arguments:?} on {}", self.name))
     }
 
     /// Starts a program that keeps running, and logs to a file of that name.
@@ -296,7 +289,5 @@ impl Drop for On {
 }
 
 fn copy(from: &Path, to: &Path) -> Result<()> {
-    let status = Command::new("cp").arg("-a").arg("-L").arg(from).arg(to).status()?;
-    ensure!(status.success(), "cp {}: {status}", from.display());
-    Ok(())
+    output_of(Command::new("cp").args(["-a", "-L"]).args([from, to])).map(drop)
 }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::wait::until;
 use serde_json::json;
 use tokio::time::sleep;
@@ -155,28 +156,22 @@ async fn agent_killed(stage: &mut Stage) -> Result<()> {
     let pods: Vec<Pod> = (0..PODS).map(|i| Pod::new(&format!("pod-{i}"))).collect();
     let ids = stage.run(at, &pods).await?;
     stage.check_count(PODS).await?;
-    stage.kill_replicas()?;
+    stage.cluster.for_all(Cluster::kill)?;
     stage.remove(at, &ids).await?;
     let all = stage.at(at).spooled()?.len();
     ensure!(all >= PODS, "only {all} releases are spooled");
-    for i in 0..stage.cluster.size() {
-        stage.cluster.restart(i)?;
-    }
+    stage.cluster.for_all(Cluster::restart)?;
     // Pause the replicas after the first delivery, so that the next one is in flight when the agent is killed.
     let begin = Instant::now();
     while stage.at(at).spooled()?.len() == all {
         ensure!(begin.elapsed() < SOON, "the agent delivers nothing");
         sleep(Duration::from_millis(1)).await;
     }
-    for i in 0..stage.cluster.size() {
-        stage.cluster.pause(i)?;
-    }
+    stage.cluster.for_all(|cluster, i| cluster.pause(i))?;
     stage.kill_agent(at).await?;
     let left = stage.at(at).spooled()?.len();
     ensure!(0 < left && left < all, "{left} of {all} releases were left when the agent was killed");
-    for i in 0..stage.cluster.size() {
-        stage.cluster.resume(i)?;
-    }
+    stage.cluster.for_all(|cluster, i| cluster.resume(i))?;
     stage.cluster.ready().await?;
     stage.start_agent(at, Visible::All).await?;
     until("an empty spool", SOON, async || {

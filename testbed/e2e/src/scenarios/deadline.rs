@@ -37,31 +37,18 @@ async fn short_deadline(stage: &mut Stage) -> Result<()> {
     let (wanted, begin) = (pod.clone(), Instant::now());
     let tried = tokio::spawn(async move { cri.run_within(&wanted, DEADLINE).await });
     let machine = &stage.at(at).machine;
-    until("the ADD to run", SOON, async || {
-        ensure!(calls::count(machine, "ADD")? > 0, "there is none");
-        anyhow::Ok(())
-    })
-    .await?;
+    calls::until_running(machine, "ADD", 1).await?;
     let event = tried.await?.err().context("it succeeded without a majority")?;
     ensure!(begin.elapsed() < 2 * DEADLINE && event.code() != Code::Unavailable, "{event:?}");
     let at_deadline = calls::in_flight(machine)?;
     ensure!(at_deadline.iter().any(|verb| verb == "ADD"), "the ADD has ended: {at_deadline:?}");
-    until("the DEL to run", SOON, async || {
-        ensure!(calls::count(machine, "DEL")? > 0, "there is none");
-        anyhow::Ok(())
-    })
-    .await?;
+    calls::until_running(machine, "DEL", 1).await?;
     let during_del = calls::in_flight(machine)?;
     for follower in &followers {
         stage.cluster.resume(*follower)?;
     }
     let machine = &stage.at(at).machine;
-    until("the end of the plugin's calls", SOON, async || {
-        let running = calls::in_flight(machine)?;
-        ensure!(running.is_empty(), "{running:?}");
-        anyhow::Ok(())
-    })
-    .await?;
+    calls::until_ended(machine).await?;
     stage.cluster.ready().await?;
     stage.until_held(0, SOON).await?;
     stage.at(at).cri()?.remove_all().await?;

@@ -5,6 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::cluster::Cluster;
 use serde_json::json;
 
 use super::Scenario;
@@ -86,7 +87,7 @@ async fn stateful_set(stage: &mut Stage) -> Result<()> {
     for round in 1..=10 {
         db.remove(stage).await?;
         if round % 3 == 0 {
-            stage.kill_replicas()?;
+            stage.cluster.for_all(Cluster::kill)?;
             stage.restart_replicas().await?;
         }
         let other = Sandbox::start(stage, round / 2 % 2, "web-x7k2p").await?;
@@ -108,7 +109,7 @@ async fn migration(stage: &mut Stage) -> Result<()> {
         let name = format!("virt-launcher-web-{end}");
         let target = Sandbox::start(stage, 1 - source.node, &name).await?;
         ensure!(target.interface.address == address, "{name} has {:?}", target.interface);
-        stage.kill_replicas()?;
+        stage.cluster.for_all(Cluster::kill)?;
         stage.restart_replicas().await?;
         let ended = if succeeds { std::mem::replace(&mut source, target) } else { target };
         ended.remove(stage).await?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::wait::until;
 
 use super::Scenario;
@@ -26,32 +27,18 @@ async fn runtime_killed(stage: &mut Stage) -> Result<()> {
     let at = stage.node("node-1", &[Network::bridge("pods", &["10.77.0.0/24"])]).await?;
     stage.start_agent(at, Visible::All).await?;
     let running_pod = stage.run(at, &[Pod::new("running")]).await?;
-    for i in 0..stage.cluster.size() {
-        stage.cluster.pause(i)?;
-    }
+    stage.cluster.for_all(|cluster, i| cluster.pause(i))?;
     let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
     let pending = stage.begin(at, &pods)?;
     let machine = &stage.at(at).machine;
-    until("ADDs of all pods", SOON, async || {
-        let running = calls::count(machine, "ADD")?;
-        ensure!(running == 4, "{running} run");
-        anyhow::Ok(())
-    })
-    .await?;
+    calls::until_running(machine, "ADD", 4).await?;
     stage.kill_runtime(at).await?;
     let running = calls::count(&stage.at(at).machine, "ADD")?;
     ensure!(stage.created(pending).await.is_err(), "sandboxes were created without containerd");
-    for i in 0..stage.cluster.size() {
-        stage.cluster.resume(i)?;
-    }
+    stage.cluster.for_all(|cluster, i| cluster.resume(i))?;
     // The calls of the plugin continue without containerd.
     let machine = &stage.at(at).machine;
-    until("the plugin's calls to end", SOON, async || {
-        let running = calls::in_flight(machine)?;
-        ensure!(running.is_empty(), "{running:?}");
-        anyhow::Ok(())
-    })
-    .await?;
+    calls::until_ended(machine).await?;
     stage.cluster.ready().await?;
     let orphans = stage.held().await?.len() - 1;
     stage.start_runtime(at).await?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::wait::until;
 use serde_json::json;
 
@@ -47,12 +48,7 @@ async fn leader_killed(stage: &mut Stage) -> Result<()> {
     let pods: Vec<Pod> = (0..6).map(|i| Pod::new(&format!("pod-{i}"))).collect();
     let pending = stage.begin(at, &pods)?;
     let machine = &stage.at(at).machine;
-    until("two ADDs to run", SOON, async || {
-        let running = calls::count(machine, "ADD")?;
-        ensure!(running >= 2, "{running} run");
-        anyhow::Ok(())
-    })
-    .await?;
+    calls::until_running(machine, "ADD", 2).await?;
     stage.cluster.kill(leader)?;
     let running = calls::count(&stage.at(at).machine, "ADD")?;
     ensure!(running > 0, "no ADD ran when the leader was killed");
@@ -71,7 +67,7 @@ async fn leader_killed(stage: &mut Stage) -> Result<()> {
 async fn down_at_add(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.64.0.0/24"]).ipam_key("addTimeoutMs", json!(2_000));
     let at = stage.node("node-1", &[network]).await?;
-    stage.kill_replicas()?;
+    stage.cluster.for_all(Cluster::kill)?;
     let mut pods: Vec<Pod> = (0..2).map(|i| Pod::new(&format!("pod-{i}"))).collect();
     for pod in &pods {
         let event =
@@ -96,7 +92,7 @@ async fn down_at_del(stage: &mut Stage) -> Result<()> {
     let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
     let ids = stage.run(at, &pods).await?;
     stage.check_count(4).await?;
-    stage.kill_replicas()?;
+    stage.cluster.for_all(Cluster::kill)?;
     stage.remove(at, &ids).await?;
     let sandboxes = stage.at(at).cri()?.sandboxes().await?;
     ensure!(sandboxes.is_empty(), "sandboxes are left: {sandboxes:?}");

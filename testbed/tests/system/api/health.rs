@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -50,16 +50,15 @@ async fn a_replica_without_a_majority_is_alive_and_not_serving() -> Result<()> {
 
     cluster.restart(1)?;
     ensure!(next().await? == Some(ServingStatus::Serving));
-    until("the replica to serve", PATIENCE, async || {
-        ensure!(check(&channel, "").await? == ServingStatus::Serving);
-        anyhow::Ok(())
+    until_true("the replica to serve", async || {
+        Ok(check(&channel, "").await? == ServingStatus::Serving)
     })
     .await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tools_that_only_know_the_old_reflection_find_the_services() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let list = ServerReflectionRequest {
         host: String::new(),
         message_request: Some(MessageRequest::ListServices(String::new())),
@@ -106,9 +105,8 @@ async fn a_probe_can_accept_a_replica_that_only_waits_for_initialization() -> Re
     cluster.wait_for_answer(0).await?;
     assert_eq!(probes(&cluster, 0).await?, (503, 503), "wiped");
     assert_eq!(probes(&cluster, 2).await?, (503, 503), "without a majority");
-    until("the replica to ask to join", PATIENCE, async || {
-        ensure!(cluster.status(0).await?.role == "joining");
-        Ok(())
+    until_true("the replica to ask to join", async || {
+        Ok(cluster.status(0).await?.role == "joining")
     })
     .await?;
     cluster.kill(2)?;

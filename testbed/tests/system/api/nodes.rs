@@ -11,13 +11,9 @@ use quorate_proto::v1::{
 };
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::plugin::CLUSTER;
-use quorate_testbed::requests::{attachment, release};
+use quorate_testbed::requests::{self, attachment, release};
 
 const BUDGET: Duration = Duration::from_secs(5);
-
-async fn one_replica() -> Result<Cluster> {
-    Cluster::start(Config { replicas: 1, ..Config::default() }).await
-}
 
 fn slot(cidr: &str, space: &str) -> Slot {
     let range = InlineRange { cidr: cidr.into(), whole_prefix: true, ..InlineRange::default() };
@@ -26,7 +22,7 @@ fn slot(cidr: &str, space: &str) -> Slot {
 }
 
 fn node(name: &str) -> Option<Node> {
-    Some(Node { cluster: CLUSTER.to_owned(), name: name.to_owned() })
+    Some(requests::node(name))
 }
 
 /// The request of an ADD on `node-1`, in boot `b` of machine `m1`.
@@ -74,7 +70,7 @@ async fn listed(client: &Client, page_size: u32) -> Result<Vec<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_slot_has_a_space_and_a_ping_lists_full_slots() -> Result<()> {
-    let mut cluster = one_replica().await?;
+    let mut cluster = Cluster::single().await?;
     let own = "own:lan:10.2.0.8/31";
     let slots = vec![slot("10.2.0.8/31", own), slot("10.2.0.8/31", "")];
     let first = allocate(cluster.client(), add("a", 1, 1, slots.clone())).await?;
@@ -102,7 +98,7 @@ async fn each_slot_has_a_space_and_a_ping_lists_full_slots() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_report_is_answered_even_if_another_incarnation_is_pinned() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     allocate(cluster.client(), add("a", 1, 1, vec![slot("10.2.0.0/24", "")])).await?;
     let mut options = quorate_client::Options::new(cluster.endpoints());
     options.incarnation = "of-another-life".to_owned();
@@ -139,7 +135,7 @@ async fn a_report_is_answered_even_if_another_incarnation_is_pinned() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retired_node_gets_addresses_again_once_it_is_accepted() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let client = cluster.client();
     let slots = vec![slot("10.2.0.0/24", "")];
     for (container, boot_ns) in [("a", 1), ("b", 2)] {
@@ -180,7 +176,7 @@ async fn a_retired_node_gets_addresses_again_once_it_is_accepted() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_machine_takes_over_the_attachments_of_its_node() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let client = cluster.client();
     allocate(client, add("a", 1, 1, vec![slot("10.2.0.0/24", "")])).await?;
     let request = v1::AcceptNodeRequest { node: node("node-1"), machine_id: "m2".into() };

@@ -12,15 +12,12 @@ use quorate_proto::v1::{
     pool_choice::Choice,
 };
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::http;
 use quorate_testbed::requests::{allocate, attachment, release};
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 use tonic::Code;
 
 const BUDGET: Duration = Duration::from_secs(5);
-
-async fn one_replica() -> Result<Cluster> {
-    Cluster::start(Config { replicas: 1, ..Config::default() }).await
-}
 
 fn good() -> AllocateRequest {
     allocate(&attachment("node-1", "blue", "web"), "blue")
@@ -87,7 +84,7 @@ fn refused(error: &CallError, code: Code, reason: Reason) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_a_malformed_request_names_the_field() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     for (field, request) in malformed() {
         let Err(error) = cluster.client().allocate(request, BUDGET).await else {
             bail!("{field}: accepted");
@@ -103,7 +100,7 @@ async fn the_error_of_a_malformed_request_names_the_field() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_of_an_impossible_request_has_a_reason() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let client = cluster.client();
     let cases = [
         (inline(cidr("10.1.2.0/31")), Code::InvalidArgument, Reason::InvalidArgument),
@@ -137,7 +134,7 @@ async fn the_error_of_an_impossible_request_has_a_reason() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_is_too_large_is_refused() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let request = AllocateRequest { boot_id: "x".repeat(5 << 20), ..good() };
     let Err(error) = cluster.client().allocate(request, BUDGET).await else { bail!("accepted") };
     refused(&error, Code::InvalidArgument, Reason::InvalidArgument)?;
@@ -170,7 +167,7 @@ async fn every_answer_carries_its_revision_and_the_leader() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_for_another_incarnation_names_both() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let mut options = quorate_client::Options::new(cluster.endpoints());
     options.incarnation = "of-another-life".to_owned();
     let stranger = Client::new(options)?;
@@ -189,7 +186,7 @@ async fn the_error_for_another_incarnation_names_both() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_pages_of_a_list_are_complete() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let client = cluster.client();
     for number in 0..25 {
         let web = attachment("node-1", "blue", &format!("web-{number}"));
@@ -220,30 +217,19 @@ async fn the_pages_of_a_list_are_complete() -> Result<()> {
     Ok(())
 }
 
-/// Sends a GET request, and returns the status line and the body.
-fn get(address: &str, path: &str) -> Result<(String, String)> {
-    let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(BUDGET))?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").context("the headers do not end")?;
-    Ok((head.lines().next().unwrap_or_default().to_owned(), body.to_owned()))
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn http_serves_probes_and_metrics() -> Result<()> {
     let uninitialized =
         Cluster::start(Config { replicas: 1, initialize: false, ..Config::default() }).await?;
-    let (status, body) = get(uninitialized.http(0), "/readyz")?;
-    ensure!(status.contains("503") && body.contains("cluster init"), "{status} {body}");
-    ensure!(get(uninitialized.http(0), "/livez")?.0.contains("200"));
+    let (status, body) = http::get(uninitialized.http(0), "/readyz").await?;
+    ensure!(status == 503 && body.contains("cluster init"), "{status} {body}");
+    ensure!(http::get(uninitialized.http(0), "/livez").await?.0 == 200);
 
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     cluster.client().allocate(inline(cidr("10.1.2.0/24")), BUDGET).await?;
-    ensure!(get(cluster.http(0), "/readyz")?.0.contains("200"));
-    let (status, metrics) = get(cluster.http(0), "/metrics")?;
-    ensure!(status.contains("200"), "{status}");
+    ensure!(http::get(cluster.http(0), "/readyz").await?.0 == 200);
+    let (status, metrics) = http::get(cluster.http(0), "/metrics").await?;
+    ensure!(status == 200, "{status}");
     for line in [
         "quorate_calls_total{method=\"Ipam/Allocate\",code=\"0\"} 1",
         "quorate_raft_is_leader 1",
@@ -260,19 +246,15 @@ async fn http_serves_probes_and_metrics() -> Result<()> {
 async fn without_a_majority_no_replica_reports_that_it_leads() -> Result<()> {
     let mut cluster = Cluster::start(Config::default()).await?;
     let leader = cluster.leader().await?;
-    let leads = |cluster: &Cluster| {
-        let (_, metrics) = get(cluster.http(leader), "/metrics")?;
+    let leads = async |cluster: &Cluster| {
+        let (_, metrics) = http::get(cluster.http(leader), "/metrics").await?;
         anyhow::Ok(metrics.lines().any(|line| line == "quorate_raft_is_leader 1"))
     };
-    ensure!(leads(&cluster)?);
+    ensure!(leads(&cluster).await?);
     for i in (0..cluster.size()).filter(|i| *i != leader) {
         cluster.kill(i)?;
     }
-    until("the old leader to step down", PATIENCE, async || {
-        ensure!(!leads(&cluster)?, "its metrics say that it leads");
-        Ok(())
-    })
-    .await
+    until_true("the old leader to step down", async || Ok(!leads(&cluster).await?)).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -284,7 +266,7 @@ async fn standard_tools_find_the_health_service_and_all_others() -> Result<()> {
     use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
     use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let address = format!("http://{}", cluster.endpoint(0).address);
     let channel = tonic::transport::Endpoint::from_shared(address)?.connect().await?;
     let request = HealthCheckRequest { service: "quorate.v1.Ipam".to_owned() };

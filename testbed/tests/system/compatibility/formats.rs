@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Plugin};
+use quorate_testbed::process::output_of;
 use quorate_testbed::wait::until;
 use serde_json::{Value, json};
 
@@ -62,9 +63,7 @@ impl Sample {
         let folder = tempfile::tempdir()?;
         let archive = folder.path().join("sample.tar.gz");
         std::fs::write(&archive, format.archive)?;
-        let unpacked =
-            Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(folder.path()).status()?;
-        ensure!(unpacked.success(), "the sample could not be unpacked");
+        output_of(Command::new("tar").arg("-xzf").arg(&archive).arg("-C").arg(folder.path()))?;
         Ok(Sample { format, folder })
     }
 
@@ -86,10 +85,7 @@ impl Sample {
     /// Starts one replica from the backup.
     async fn restored(&self) -> Result<Cluster> {
         let mut cluster = Cluster::start(Config { replicas: 1, ..config() }).await?;
-        cluster.wipe(0)?;
-        let backup = self.path("quorate.backup");
-        cluster.run_subcommand(0, &["restore", "--from", backup.to_str().context("a path")?])?;
-        cluster.restart(0)?;
+        cluster.restore_backup(self.path("quorate.backup").to_str().context("a path")?)?;
         cluster.ready().await?;
         Ok(cluster)
     }
@@ -156,8 +152,7 @@ impl Sample {
 }
 
 fn list(cluster: &Cluster, line: &str) -> Result<Value> {
-    let words: Vec<&str> = line.split(' ').chain(["-o", "json"]).collect();
-    Ok(serde_json::from_str(&cluster.ctl(&words)?)?)
+    Ok(serde_json::from_str(&cluster.ctl_line(&format!("{line} -o json"))?)?)
 }
 
 fn containers(cluster: &Cluster) -> Result<BTreeSet<String>> {

@@ -40,19 +40,17 @@ async fn work_together(programs: &Binaries, replicas: &Binaries, release: Releas
     ensure!(cluster.ctl(&["address", "show", &address])?.contains("web"));
     let later = LATER_COMMANDS.iter().filter(|_| release != Release::V0_1);
     for line in COMMANDS.iter().chain(later) {
-        let words: Vec<&str> = line.split(' ').chain(["-o", "json"]).collect();
-        serde_json::from_str::<Value>(&cluster.ctl(&words)?).context(*line)?;
+        serde_json::from_str::<Value>(&cluster.ctl_line(&format!("{line} -o json"))?)
+            .context(*line)?;
     }
-    let backup = cluster.folder().join("quorate.backup");
-    let backup = backup.to_str().context("a path")?;
-    cluster.ctl(&["backup", backup])?;
+    let backup = &cluster.backup()?;
     cluster.ctl(&["backup", "verify", backup])?;
 
     // The plugin of the other build finds this one's ledger, and the agent delivers that plugin's spool.
-    let ipam = json!({"type": "quorate", "nodeFile": worker.node.node_file(), "delTimeoutMs": 300});
+    let ipam = json!({"delTimeoutMs": 300});
     let other = worker.node.plugin_with(replicas.plugin(), "blue", ipam)?;
     cluster.kill(0)?;
-    other.run(Call::new("DEL", "web"))?.succeeded()?;
+    other.delete("web")?;
     ensure!(worker.node.files("spool")?.len() == 1 && worker.node.files("ledger")?.is_empty());
     cluster.use_binaries(replicas);
     cluster.restart(0)?;
@@ -83,7 +81,7 @@ async fn todays_programs_work_with_released_replicas() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_program_of_the_0_2_0_client_runs() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let printed = super::client_0_2::main(&cluster.endpoint(0).to_string()).await?;
     assert_eq!(
         printed,

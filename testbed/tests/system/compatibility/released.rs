@@ -13,19 +13,6 @@ use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests;
 
 const POOL: &str = "blue";
-const CALL: Duration = Duration::from_secs(10);
-
-async fn pool(cluster: &Cluster) -> Result<()> {
-    let spec = PoolSpec { name: POOL.into(), cidr: "10.7.0.0/16".into(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
-    Ok(())
-}
-
-async fn add(cluster: &Cluster, container: &str) -> Result<()> {
-    let attachment = requests::attachment("n", POOL, container);
-    cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
-    Ok(())
-}
 
 /// Restarts one replica with the binaries of another build.
 fn restart_with_build(cluster: &mut Cluster, i: usize, build: &Binaries) -> Result<()> {
@@ -115,22 +102,20 @@ async fn a_new_cluster_never_accepts_a_build_that_is_too_old() -> Result<()> {
 async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
     let released = Release::V0_1.binaries()?;
     // The cluster has the version of the released build.
-    let binaries = Some(released.clone());
-    let mut cluster = Cluster::start(Config { binaries, ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
+    let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
     for i in [0, 2] {
         ensure!(cluster.terminate(i).await?.success());
         cluster.restart(i)?;
         cluster.ready().await?;
     }
-    pool(&cluster).await?;
+    cluster.create_pool(POOL, "10.7.0.0/16").await?;
     ensure!(cluster.terminate(1).await?.success());
     let copy = cluster.copy_disk(1, "copy")?;
     restart_with_build(&mut cluster, 1, &released)?;
     cluster.ready().await?;
     cluster.make_leader(0).await?;
     for i in 0..5 {
-        add(&cluster, &format!("c{i}")).await?;
+        cluster.allocate("n", POOL, &format!("c{i}")).await?;
     }
     cluster.agreement().await?;
     cluster.restore_disk(1, &copy)?;
@@ -139,7 +124,7 @@ async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
     restart_with_build(&mut cluster, 1, &released)?;
     cluster.wait_for_answer(1).await?;
     for i in 5..30 {
-        add(&cluster, &format!("c{i}")).await?;
+        cluster.allocate("n", POOL, &format!("c{i}")).await?;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(cluster.exit_status(0)?.is_none(), "the leader has exited");

@@ -13,7 +13,7 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Node, Plugin};
 use quorate_testbed::process::tail;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::{allocated, requests};
 use serde_json::{Value, json};
 use tokio::sync::RwLock;
@@ -52,7 +52,7 @@ impl Load {
             if count % 9 == 0 {
                 running.insert(container, address);
             } else {
-                plugin.run(Call::new("DEL", &container))?.succeeded()?;
+                plugin.delete(&container)?;
             }
             self.pods.fetch_add(1, Relaxed);
         }
@@ -61,11 +61,7 @@ impl Load {
 
     async fn goes_on(&self) -> Result<()> {
         let before = self.pods.load(Relaxed);
-        until("further pods", PATIENCE, async || {
-            ensure!(self.pods.load(Relaxed) > before + 10, "the nodes have stopped");
-            anyhow::Ok(())
-        })
-        .await
+        until_true("further pods", async || Ok(self.pods.load(Relaxed) > before + 10)).await
     }
 }
 
@@ -99,12 +95,10 @@ impl Site {
     /// Runs an ADD or a DEL. Only a full pool may refuse, since the versions differ in when a pool is full.
     fn run(&mut self, verb: &str, (node, container, pod, ifname, ipam): Pod<'_>) -> Result<()> {
         let (node, build) = &self.nodes[node];
-        let mut ipam = ipam.clone();
-        (ipam["type"], ipam["nodeFile"]) = (json!("quorate"), json!(node.node_file()));
         let container = self.container(container);
         let args = args(&container, pod);
         let call = Call { ifname, args: &args, ..Call::new(verb, &container) };
-        let outcome = node.plugin_with(build.plugin(), "red", ipam)?.run(call)?;
+        let outcome = node.plugin_with(build.plugin(), "red", ipam.clone())?.run(call)?;
         if verb == "DEL" {
             self.running.remove(&container);
             outcome.succeeded()?;
@@ -176,31 +170,13 @@ impl Site {
         let (client, container) = (cluster.client(), format!("moved-{}", self.round));
         let address = format!("10.30.0.{}", self.round);
         let attachment = requests::attachment("importer", "green", &container);
-        let pod = v1::Pod {
-            namespace: "shop".into(),
-            name: container.clone(),
-            uid: container.clone(),
-            ..Default::default()
-        };
-        let foreign = v1::ForeignAttachment {
-            attachment: Some(attachment.clone()),
-            pod: Some(pod),
-            addresses: vec![format!("{address}/24")],
-            spaces: vec![String::new()],
-            ..Default::default()
-        };
+        let pod = v1::Pod { uid: container.clone(), ..requests::pod("shop", &container) };
+        let foreign = requests::foreign(attachment.clone(), Some(pod), &format!("{address}/24"));
         let import = v1::ImportRequest { attachments: vec![foreign.clone()], ..Default::default() };
         client.import(import, PATIENCE).await?;
-        let get =
-            v1::GetAttachmentRequest { attachment: Some(attachment.clone()), ..Default::default() };
+        let get = v1::GetAttachmentRequest { attachment: Some(attachment), ..Default::default() };
         let replaces = client.get_attachment(get, PATIENCE).await?.allocation.into_iter().collect();
-        let confirm = v1::ConfirmImportsRequest {
-            node: attachment.node,
-            stamp: Some(requests::stamp()),
-            confirmations: vec![v1::Confirmation { replaces, attachment: Some(foreign) }],
-            ..Default::default()
-        };
-        client.confirm_imports(confirm, PATIENCE).await?;
+        client.confirm_imports(requests::confirm(foreign, replaces), PATIENCE).await?;
         self.running.insert(container, address);
         self.run("ADD", (1, "beside", "beside", "net1", &json!({"range": HANDOVER})))
     }
@@ -222,9 +198,7 @@ async fn upgrade_from(release: Release) -> Result<()> {
     let mut cluster =
         Cluster::start(Config { binaries: Some(old.clone()), ..Config::default() }).await?;
     if release != Release::V0_1 {
-        let part = vec!["10.30.0.128/25".to_owned()];
-        let handover = Some(v1::Handover { cidr: HANDOVER.into(), part, ..Default::default() });
-        let request = v1::SetHandoverRequest { handover, ..Default::default() };
+        let request = requests::handover(HANDOVER, &["10.30.0.128/25"]);
         cluster.client().set_handover(request, PATIENCE).await?;
     }
     let load = Arc::new(Load::default());
@@ -232,8 +206,8 @@ async fn upgrade_from(release: Release) -> Result<()> {
     let (mut site, mut churning) = (Site::default(), Vec::new());
     // Nodes may be upgraded before or after the cluster, so both plugins call replicas of both builds.
     for (name, build) in [("old", &old), ("new", &new)] {
-        let node = Node::create(cluster.folder(), name, &cluster.endpoints())?;
-        let ipam = json!({"type": "quorate", "range": "10.20.0.0/16", "gateway": "10.20.0.1", "nodeFile": node.node_file()});
+        let node = cluster.node(name)?;
+        let ipam = json!({"range": "10.20.0.0/16", "gateway": "10.20.0.1"});
         let (plugin, load) = (node.plugin_with(build.plugin(), "blue", ipam)?, load.clone());
         churning.push(tokio::task::spawn_blocking(move || load.churn(&plugin, name)));
         site.nodes.push((node, build.clone()));

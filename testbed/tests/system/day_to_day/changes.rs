@@ -6,7 +6,7 @@ use quorate_proto::reason::Reason;
 use quorate_proto::v1::{self, EventFilter, EventKind, WatchRequest};
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests::{allocate, attachment, release};
+use quorate_testbed::requests::{self, allocate, attachment, release};
 use quorate_testbed::wait::until;
 use tonic::Streaming;
 
@@ -18,8 +18,7 @@ async fn create(client: &Client, cidr: &str) -> Result<()> {
 
 async fn add(client: &Client, name: &str) -> Result<()> {
     let mut request = allocate(&attachment("n1", "net", name), "blue");
-    request.pod =
-        Some(v1::Pod { namespace: "shop".into(), name: name.into(), ..Default::default() });
+    request.pod = Some(requests::pod("shop", name));
     client.allocate(request, PATIENCE).await?;
     Ok(())
 }
@@ -147,7 +146,7 @@ async fn a_watch_ends_with_its_leader_and_resumes_without_a_gap() -> Result<()> 
     let (client, follower) = (cluster.client(), (cluster.leader().await? + 1) % 3);
     create(client, "10.1.0.0/24").await?;
     add(client, "before").await?;
-    let watcher = Client::new(Options::new(vec![cluster.endpoint(follower).clone()]))?;
+    let watcher = cluster.client_of(follower)?;
     let request =
         WatchRequest { filter: Some(of_kind(EventKind::Allocated)), ..Default::default() };
     let mut stream = watcher.watch(request.clone(), PATIENCE).await?;
@@ -173,8 +172,7 @@ async fn a_revision_counts_as_sent_only_after_its_last_event() -> Result<()> {
     }
     let mut stream = cluster.client().watch(WatchRequest::default(), PATIENCE).await?;
     let before = stream.message().await?.unwrap().header.unwrap().revision;
-    let retire =
-        v1::RetireNodeRequest { node: attachment("n1", "", "").node, ..Default::default() };
+    let retire = v1::RetireNodeRequest { node: Some(requests::node("n1")), ..Default::default() };
     let retired = cluster.client().retire_node(retire, PATIENCE).await?.header.unwrap().revision;
     let (first, second) = (next(&mut stream).await?, next(&mut stream).await?);
     assert_eq!(
@@ -243,12 +241,8 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
     let mut cluster = single(Config::default()).await?;
     add(cluster.client(), "a").await?;
     let before = events(cluster.client(), EventFilter::default()).await?;
-    let file = cluster.folder().join("backup").display().to_string();
-    cluster.ctl(&["backup", &file])?;
-    cluster.kill(0)?;
-    cluster.wipe(0)?;
-    cluster.run_subcommand(0, &["restore", "--from", &file])?;
-    cluster.restart(0)?;
+    let file = cluster.backup()?;
+    cluster.restore_backup(&file)?;
     assert_eq!(events(cluster.client(), EventFilter::default()).await?, before);
     let trend = v1::GetPoolTrendRequest { name: "blue".into(), ..Default::default() };
     let hour = cluster.client().get_pool_trend(trend, PATIENCE).await?.hours.pop().unwrap();
@@ -281,12 +275,8 @@ async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_versio
         let mut cluster = single(Config { arguments, ..Config::default() }).await?;
         add(cluster.client(), "a").await?;
         let last = events(cluster.client(), EventFilter::default()).await?.pop().unwrap().wall_ms;
-        let file = cluster.folder().join("backup").display().to_string();
-        cluster.ctl(&["backup", &file])?;
-        cluster.kill(0)?;
-        cluster.wipe(0)?;
-        cluster.run_subcommand(0, &["restore", "--from", &file])?;
-        cluster.restart(0)?;
+        let file = cluster.backup()?;
+        cluster.restore_backup(&file)?;
         let node = attachment("n1", "net", "a").node;
         let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
         cluster.client().excuse_node(v1::ExcuseNodeRequest { node }, PATIENCE).await?;
@@ -296,9 +286,8 @@ async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_versio
         let lost = cluster.client().get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
         assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
         for view in views {
-            let mut ctl = std::process::Command::new(cluster.binaries().ctl());
-            ctl.args(["--insecure", "--endpoints", &cluster.endpoint(0).to_string()]);
-            let notes = String::from_utf8(ctl.args(view.split(' ')).output()?.stderr)?;
+            let notes =
+                String::from_utf8(cluster.ctl_command().args(view.split(' ')).output()?.stderr)?;
             assert!(notes.contains("may be missing"), "{view}: {notes}");
         }
     }

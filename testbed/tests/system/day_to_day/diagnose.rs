@@ -36,11 +36,8 @@ fn ok(cluster: &Cluster, line: &str) -> Value {
 }
 
 /// The plugin of `secret-node`, with its configuration in `secret-node/secret-net.json`.
-fn plugin(cluster: &Cluster, mut ipam: Value) -> Result<Plugin> {
-    let node = cluster.node("secret-node")?;
-    ipam["type"] = json!("quorate");
-    ipam["nodeFile"] = json!(node.node_file());
-    node.plugin_with(cluster.binaries().plugin(), "secret-net", ipam)
+fn plugin(cluster: &Cluster, ipam: Value) -> Result<Plugin> {
+    cluster.node("secret-node")?.plugin_with(cluster.binaries().plugin(), "secret-net", ipam)
 }
 
 fn add(plugin: &Plugin, pod: &str) -> Result<Outcome> {
@@ -55,13 +52,9 @@ fn forecast(cluster: &Cluster, pod: &str) -> Value {
     ok(cluster, &line)["networks"][0]["now"].take()
 }
 
-async fn single() -> Result<Cluster> {
-    Cluster::start(Config { replicas: 1, ..Config::default() }).await
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn explain_predicts_what_the_plugin_gets() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     let ipam = json!({"range": "10.1.0.0/28", "gateway": "10.1.0.1", "exclude": ["10.1.0.8/29"], "liveMigration": true});
     let plugin = plugin(&cluster, ipam)?;
     let agree = |pod| -> Result<()> {
@@ -74,7 +67,7 @@ async fn explain_predicts_what_the_plugin_gets() -> Result<()> {
     };
     agree("db-0")?;
     ok(&cluster, "reservation create 10.1.0.7 --identity secret-shop/vip");
-    plugin.run(Call::new("DEL", "db-0"))?.succeeded()?;
+    plugin.delete("db-0")?;
     ["vip", "web", "db-0", "virt-launcher-vm-aaaaa", "virt-launcher-vm-bbbbb", "x", "y"]
         .into_iter()
         .try_for_each(agree)?;
@@ -89,7 +82,7 @@ async fn explain_predicts_what_the_plugin_gets() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn explain_follows_a_pod_from_its_refusal_to_its_address() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     ok(&cluster, "pool create a --space blue --cidr 10.1.0.0/24");
     ok(&cluster, "pool disable a --space blue");
     let plugin = plugin(&cluster, json!({"space": "blue", "pools": [["a", "b"]]}))?;
@@ -123,28 +116,16 @@ async fn explain_follows_a_pod_from_its_refusal_to_its_address() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     ok(&cluster, "pool create a --cidr 10.1.0.0/24");
     for node in ["w1", "w2"] {
-        cluster
-            .client()
-            .allocate(allocate(&attachment(node, "net", "stuck"), "a"), PATIENCE)
-            .await?;
+        cluster.allocate(node, "a", "stuck").await?;
     }
     let mut agent = cluster.binaries().agent(cluster.folder())?;
-    agent.args([
-        "run",
-        "--insecure",
-        "--cluster",
-        CLUSTER,
-        "--node-name=w1",
-        "--http-listen=127.0.0.1:0",
-        "--status-interval=100ms",
-    ]);
-    agent
-        .arg(format!("--endpoint={}", cluster.endpoint(0)))
-        .arg("--plugin")
-        .arg(cluster.binaries().plugin());
+    agent.args(["run", "--insecure", "--cluster", CLUSTER, "--node-name=w1"]);
+    agent.args(["--http-listen=127.0.0.1:0", "--status-interval=100ms"]);
+    agent.arg(format!("--endpoint={}", cluster.endpoint(0)));
+    agent.arg("--plugin").arg(cluster.binaries().plugin());
     std::fs::write(cluster.folder().join("machine-id-file"), "9f8c2d1e5b7a4c3f8e6d0a1b2c3d4e5f")?;
     agent.arg("--machine-id-file").arg(cluster.folder().join("machine-id-file"));
     let agent = Process::start(agent, &cluster.folder().join("agent.log"))?;
@@ -170,33 +151,16 @@ async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> 
 /// What the agent of a node sends about a container that has an address from whereabouts.
 async fn found_by_agent(cluster: &Cluster, node: &str, pod: &str, cidr: &str) -> Result<()> {
     let attachment = attachment(node, "secret-net", &format!("id-{node}"));
-    let node = attachment.node.clone();
-    let foreign = v1::ForeignAttachment {
-        attachment: Some(attachment),
-        pod: Some(v1::Pod {
-            namespace: "secret-lab".into(),
-            name: pod.into(),
-            ..Default::default()
-        }),
-        addresses: vec![cidr.into()],
-        spaces: vec![String::new()],
-        ..Default::default()
-    };
-    let request = v1::ConfirmImportsRequest {
-        node,
-        stamp: Some(requests::stamp()),
-        confirmations: vec![v1::Confirmation { replaces: Vec::new(), attachment: Some(foreign) }],
-        ..Default::default()
-    };
+    let foreign = requests::foreign(attachment, Some(requests::pod("secret-lab", pod)), cidr);
+    let request = requests::confirm(foreign, Vec::new());
     ensure!(cluster.client().confirm_imports(request, PATIENCE).await?.allocations.len() == 1);
     Ok(())
 }
 
 /// `quoratectl` with tables as its output.
 fn for_people(cluster: &Cluster, line: &str) -> Command {
-    let mut command = Command::new(cluster.binaries().ctl());
-    command.args(["--insecure", "--timeout=30s", &format!("--endpoints={}", cluster.endpoint(0))]);
-    command.args(line.split(' '));
+    let mut command = cluster.ctl_command();
+    command.arg("--timeout=30s").args(line.split(' '));
     command
 }
 
@@ -209,7 +173,7 @@ fn text(cluster: &Cluster, line: &str) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_pods_on_one_address_are_named_everywhere() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     add(&plugin(&cluster, json!({"range": "10.1.0.0/24"}))?, "secret-a")?.succeeded()?;
     found_by_agent(&cluster, "secret-other", "<b>`secret`", "10.1.0.1/24").await?;
     let (code, report) = run(&cluster, "doctor");
@@ -240,7 +204,7 @@ async fn two_pods_on_one_address_are_named_everywhere() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn addresses_of_whereabouts_in_a_pool_call_for_a_takeover() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     let pools = || run(&cluster, "doctor").1["checks"][7].take();
     ok(&cluster, "pool create a --cidr 10.1.0.0/24");
     ok(&cluster, "reservation create 10.1.0.128-10.1.0.254");
@@ -264,7 +228,7 @@ async fn addresses_of_whereabouts_in_a_pool_call_for_a_takeover() -> Result<()> 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_that_a_launcher_pod_only_keeps_is_shown_as_such() -> Result<()> {
     const KEPT: &str = "for the VM's guest, not on the pod's interface";
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     let plugin = plugin(&cluster, json!({"range": "10.1.0.0/24"}))?;
     add(&plugin, "virt-launcher-vm-aaaaa")?.succeeded()?;
     assert!(!ok(&cluster, "address show 10.1.0.1").to_string().contains("kept"));
@@ -292,7 +256,7 @@ async fn an_address_that_a_launcher_pod_only_keeps_is_shown_as_such() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pod_that_is_newer_than_the_agents_checks_is_not_released() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     ok(&cluster, "pool create a --cidr 10.1.0.0/24");
     let attachment = attachment("w1", "net", "young");
     cluster.client().allocate(allocate(&attachment, "a"), PATIENCE).await?;
@@ -319,7 +283,7 @@ async fn a_pod_that_is_newer_than_the_agents_checks_is_not_released() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_findings_are_cut_and_come_in_pages() -> Result<()> {
-    let cluster = single().await?;
+    let cluster = Cluster::single().await?;
     ok(&cluster, "pool create a --cidr 10.1.0.0/24");
     for (node, count) in [("w1", 300), ("w2", 501), ("w3", 300)] {
         let attachment = attachment(node, "net", "c");

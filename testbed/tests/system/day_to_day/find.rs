@@ -13,7 +13,7 @@ const CALL: Duration = Duration::from_secs(30);
 
 /// What a command prints, with single blanks between its words.
 fn words(cluster: &Cluster, line: &str) -> Result<String> {
-    let printed = cluster.ctl(&line.split_whitespace().collect::<Vec<_>>())?;
+    let printed = cluster.ctl_line(line)?;
     Ok(printed.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
@@ -26,7 +26,7 @@ async fn add(cluster: &Cluster, space: &str, node: &str, pod: &str) -> Result<St
     let (namespace, name) = pod.split_once('/').unwrap();
     let request = v1::AllocateRequest {
         space: space.into(),
-        pod: Some(v1::Pod { namespace: namespace.into(), name: name.into(), ..v1::Pod::default() }),
+        pod: Some(requests::pod(namespace, name)),
         ..requests::allocate(&requests::attachment(node, "net", name), "p")
     };
     let allocation = cluster.client().allocate(request, CALL).await?.allocation.unwrap();

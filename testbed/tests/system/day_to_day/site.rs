@@ -9,6 +9,7 @@ use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::kubernetes::api::{Kind, Shared};
 use quorate_testbed::kubernetes::kubectl::Kubectl;
 use quorate_testbed::plugin::{CLUSTER, Call, Node};
+use quorate_testbed::requests;
 use serde_json::{Value, json};
 
 pub(crate) const RANGE: &str = "10.5.0.0/24";
@@ -49,8 +50,7 @@ pub(crate) fn pod(name: &str, address: &str) -> Value {
 }
 
 pub(crate) async fn checker(cluster: &Cluster, name: &str) -> Checker {
-    let node = v1::Node { cluster: CLUSTER.into(), name: name.into() };
-    Checker::start(cluster.client(), node).await.unwrap()
+    Checker::start(cluster.client(), requests::node(name)).await.unwrap()
 }
 
 pub(crate) struct Site {
@@ -64,7 +64,7 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) async fn with(objects: &[Value]) -> Site {
-        let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await.unwrap();
+        let cluster = Cluster::single().await.unwrap();
         Site::on(cluster, objects).await
     }
 

@@ -5,6 +5,7 @@ use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::kubernetes::api::Kind;
 use quorate_testbed::plugin::Call;
+use quorate_testbed::requests;
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 
@@ -107,7 +108,7 @@ async fn a_second_attempt_gives_addresses_once_every_node_has_reported() -> Resu
     let worker = Worker::start(&cluster, "worker", RANGE).await?;
     site.hook(INITIALIZE)?;
     assert_eq!(history(&site), "in-use");
-    worker.add("web").map(drop)
+    worker.plugin.add("web").map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -186,21 +187,13 @@ async fn an_uninstall_needs_proof_that_no_address_is_in_use() -> Result<()> {
     let cluster = site.deploy(true).await?;
     site.hook("prepare")?;
     let worker = Worker::start(&cluster, "worker", RANGE).await?;
-    worker.add("web")?;
+    worker.plugin.add("web")?;
     site.hook_fails("uninstall", "1 in all")?;
-    worker.delete("web")?;
+    worker.plugin.delete("web")?;
     // Its DEL goes to whereabouts.
-    let handover = Some(v1::Handover { cidr: RANGE.into(), ..Default::default() });
-    cluster
-        .client()
-        .set_handover(v1::SetHandoverRequest { handover, ..Default::default() }, PATIENCE)
-        .await?;
-    let attachments = vec![v1::ForeignAttachment {
-        attachment: Some(quorate_testbed::requests::attachment("other", "blue", "old")),
-        addresses: vec!["10.20.0.9/24".into()],
-        spaces: vec![String::new()],
-        ..Default::default()
-    }];
+    cluster.client().set_handover(requests::handover(RANGE, &[]), PATIENCE).await?;
+    let old = requests::attachment("other", "blue", "old");
+    let attachments = vec![requests::foreign(old, None, "10.20.0.9/24")];
     cluster.client().import(v1::ImportRequest { attachments, dry_run: false }, PATIENCE).await?;
     site.api.lock().faults.forbidden = vec!["portforward"];
     site.hook_fails("uninstall --timeout=2s", "cannot tell")?;

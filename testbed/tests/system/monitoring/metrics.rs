@@ -10,8 +10,8 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::CLUSTER;
-use quorate_testbed::requests::{allocate, attachment, release};
-use quorate_testbed::wait::until;
+use quorate_testbed::requests::{self, allocate, attachment, release};
+use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::Worker;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -38,25 +38,17 @@ async fn sum(cluster: &Cluster, series: &str) -> Result<f64> {
 }
 
 async fn reaches(cluster: &Cluster, series: &str, least: f64) -> Result<()> {
-    until(series, PATIENCE, async || {
-        ensure!(sum(cluster, series).await? >= least);
-        Ok(())
-    })
-    .await
+    until_true(series, async || Ok(sum(cluster, series).await? >= least)).await
 }
 
 fn of_node(name: &str, node: &str) -> String {
     format!("node_{name}{{cluster={CLUSTER},node={node}}}")
 }
 
-fn client_of(cluster: &Cluster, i: usize) -> Result<Client> {
-    Ok(Client::new(Options::new(vec![cluster.endpoint(i).clone()]))?)
-}
-
 fn status_of(node: &str) -> v1::PublishStatusRequest {
     let kept = vec![v1::KeptAttachments { reason: "young".into(), count: 3 }];
     let status = Some(v1::AgentStatus { kept, ..Default::default() });
-    v1::PublishStatusRequest { node: attachment(node, "", "").node, status }
+    v1::PublishStatusRequest { node: Some(requests::node(node)), status }
 }
 
 /// Replica 0 leads, and a busy machine causes no election.
@@ -85,7 +77,7 @@ async fn a_forwarded_failure_is_counted_once_for_the_pool_that_is_full() -> Resu
     let mut both = add("c", "red");
     both.slots.extend(add("c", "blue").slots);
     for request in [both, add("d", "invented")] {
-        ensure!(client_of(&cluster, 1)?.allocate(request, PATIENCE).await.is_err());
+        ensure!(cluster.client_of(1)?.allocate(request, PATIENCE).await.is_err());
     }
     for (series, expected) in [
         (failures.as_str(), 1.0),
@@ -107,21 +99,16 @@ async fn a_forwarded_failure_is_counted_once_for_the_pool_that_is_full() -> Resu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_gauges_of_a_pool_add_up_after_it_has_shrunk() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     cluster.ctl(&["pool", "create", "blue", "--cidr", "10.1.0.0/28"])?;
     for container in ["1", "2", "3", "4"] {
-        cluster
-            .client()
-            .allocate(allocate(&attachment("n", "net", container), "blue"), PATIENCE)
-            .await?;
+        cluster.allocate("n", "blue", container).await?;
     }
-    cluster.client().release(release(&attachment("n", "net", "4")), PATIENCE).await?;
+    cluster.client().release(release(&attachment("n", "blue", "4")), PATIENCE).await?;
     let (first, last) = ("10.1.0.8".into(), "10.1.0.10".into());
     let reservation = Some(v1::Reservation { first, last, ..Default::default() });
-    cluster
-        .client()
-        .create_reservation(v1::CreateReservationRequest { reservation }, PATIENCE)
-        .await?;
+    let request = v1::CreateReservationRequest { reservation };
+    cluster.client().create_reservation(request, PATIENCE).await?;
     cluster.ctl(&["pool", "update", "blue", "--first", "10.1.0.3", "--exclude", "10.1.0.9"])?;
     let page = scrape(cluster.http(0)).await?;
     let gauges = ["capacity", "used", "reserved", "free", "allocated"]
@@ -133,7 +120,7 @@ async fn the_gauges_of_a_pool_add_up_after_it_has_shrunk() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_and_agents_have_the_conventional_metrics() -> Result<()> {
     let before = UNIX_EPOCH.elapsed()?.as_secs_f64() - 2.0;
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let worker = Worker::start(&cluster, "w", "10.2.0.0/24").await?;
     for (address, prefix) in [(cluster.http(0), ""), (&worker.http, "agent_")] {
         let page = scrape(address).await?;
@@ -155,7 +142,7 @@ async fn replicas_and_agents_have_the_conventional_metrics() -> Result<()> {
 async fn only_the_leader_shows_a_node_until_it_is_retired() -> Result<()> {
     let cluster = steady(Config { tls: true, ..Config::default() }).await?;
     let mut worker = Worker::start(&cluster, "w", "10.2.0.0/24").await?;
-    worker.add("web")?;
+    worker.plugin.add("web")?;
     let versions = format!("w,version={VERSION},plugin_version={VERSION}");
     reaches(&cluster, &of_node("agent_info", &versions), 1.0).await?;
     let page = scrape(cluster.http(0)).await?;
@@ -194,15 +181,12 @@ async fn pages_list_nodes_with_and_without_a_status() -> Result<()> {
     let cluster = steady(Config::default()).await?;
     cluster.ctl(&["pool", "create", "blue", "--cidr", "10.1.0.0/24"])?;
     for node in ["a", "c", "d"] {
-        cluster
-            .client()
-            .allocate(allocate(&attachment(node, "net", "web"), "blue"), PATIENCE)
-            .await?;
+        cluster.allocate(node, "blue", "web").await?;
     }
     let mut states = Vec::new();
     for _round in 0..2 {
         for node in ["b", "c", "e", "f", "g"] {
-            client_of(&cluster, 1)?.publish_status(status_of(node), PATIENCE).await?;
+            cluster.client_of(1)?.publish_status(status_of(node), PATIENCE).await?;
         }
         states.push(cluster.agreement().await?);
     }
@@ -210,7 +194,7 @@ async fn pages_list_nodes_with_and_without_a_status() -> Result<()> {
     let (mut pages, mut page_token) = (Vec::new(), String::new());
     while pages.is_empty() || !page_token.is_empty() {
         let request = v1::ListAgentsRequest { page_size: 2, page_token, ..Default::default() };
-        let page = client_of(&cluster, 2)?.list_agents(request, PATIENCE).await?;
+        let page = cluster.client_of(2)?.list_agents(request, PATIENCE).await?;
         let names = page
             .agents
             .into_iter()
@@ -231,7 +215,7 @@ async fn a_leader_of_the_released_build_refuses_a_status_at_once() -> Result<()>
     cluster.restart(1)?;
     cluster.ready().await?;
     for i in [0, 1] {
-        let client = client_of(&cluster, i)?;
+        let client = cluster.client_of(i)?;
         let error =
             client.publish_status(status_of("w"), PATIENCE).await.err().context("accepted")?;
         assert_eq!((error.code, client.attempts()), (tonic::Code::Unimplemented, 1));
@@ -241,7 +225,7 @@ async fn a_leader_of_the_released_build_refuses_a_status_at_once() -> Result<()>
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_in_labels_are_escaped_once() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let name = r#"a"b\c"#;
     cluster.ctl(&["pool", "create", "10.1.0.0/24", "--space", name])?;
     cluster.client().publish_status(status_of(name), PATIENCE).await?;

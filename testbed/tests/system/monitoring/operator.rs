@@ -11,11 +11,7 @@ use serde_json::Value;
 
 /// Runs `quoratectl`, and returns the JSON that it prints and its exit code.
 fn ctl(cluster: &Cluster, arguments: &[&str]) -> Result<(Value, Option<i32>)> {
-    let endpoints: Vec<String> = cluster.endpoints().iter().map(ToString::to_string).collect();
-    let output = Command::new(cluster.binaries().ctl())
-        .args(["--insecure", "-o", "json", "--endpoints", &endpoints.join(",")])
-        .args(arguments)
-        .output()?;
+    let output = cluster.ctl_command().args(["-o", "json"]).args(arguments).output()?;
     let printed = String::from_utf8(output.stdout)?;
     let value = serde_json::from_str(&printed).with_context(|| {
         format!("{arguments:?}: {printed} {}", String::from_utf8_lossy(&output.stderr))
@@ -38,7 +34,7 @@ async fn a_cluster_is_initialized_once_and_shows_who_holds_an_address() -> Resul
 
     let pool = ["pool", "create", "blue", "--cidr", "10.20.0.0/24", "--gateway", "10.20.0.1"];
     assert_eq!(ctl(&cluster, &pool)?.1, Some(0));
-    let node = Node::create(cluster.folder(), "node-7", &cluster.endpoints())?;
+    let node = cluster.node("node-7")?;
     let plugin = node.plugin(cluster.binaries().plugin(), "net", "10.20.0.0/24")?;
     let args = "IgnoreUnknown=1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web-0";
     let address = plugin.run(Call { args, ..Call::new("ADD", "c1") })?.addresses()?.remove(0);
@@ -49,7 +45,7 @@ async fn a_cluster_is_initialized_once_and_shows_who_holds_an_address() -> Resul
     for part in [address.as_str(), "web-0", "shop", "node-7"] {
         assert!(text.contains(part), "no {part} in {text}");
     }
-    plugin.run(Call::new("DEL", "c1"))?.succeeded()?;
+    plugin.delete("c1")?;
     let (shown, _) = ctl(&cluster, &["address", "show", &address])?;
     assert!(shown.to_string().contains("web-0"), "the last owner is shown: {shown}");
     Ok(())

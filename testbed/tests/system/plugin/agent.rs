@@ -7,9 +7,9 @@ use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
-use quorate_testbed::process::Signal;
+use quorate_testbed::process::{Signal, output_of};
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::Value;
 
@@ -20,27 +20,13 @@ async fn taken(cluster: &Cluster) -> Result<usize> {
     Ok(allocated::addresses(cluster.client()).await?.len())
 }
 
-fn stop_all(cluster: &mut Cluster) -> Result<()> {
-    for i in 0..cluster.size() {
-        cluster.kill(i)?;
-    }
-    Ok(())
-}
-
-async fn start_all(cluster: &mut Cluster) -> Result<()> {
-    for i in 0..cluster.size() {
-        cluster.restart(i)?;
-    }
-    cluster.ready().await
-}
-
 /// With certificates, as it is deployed. The agent installs all that the plugin needs; from then on the plugin works
 /// without the agent.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_agent_installs_all_that_the_plugin_needs() -> Result<()> {
     let mut cluster = Cluster::start(Config { tls: true, ..Config::default() }).await?;
     let mut site = Worker::start(&cluster, NODE, RANGE).await?;
-    let address = site.add("web")?;
+    let address = site.plugin.add("web")?;
     until("the call to be counted", PATIENCE, async || {
         let calls = site.metric(r#"calls_total{verb="ADD",code="0",reason=""}"#).await?;
         ensure!(calls == 1.0, "{calls}");
@@ -50,17 +36,18 @@ async fn the_agent_installs_all_that_the_plugin_needs() -> Result<()> {
 
     site.agent.signal(Signal::TERM)?;
     ensure!(site.agent.wait_for_exit(PATIENCE).await?.success(), "{}", site.agent.tail(20));
-    assert_eq!(site.add("web")?, address, "an ADD without an agent");
+    assert_eq!(site.plugin.add("web")?, address, "an ADD without an agent");
 
     // The plugin spools the DELs of an outage. The next plugin call or the agent delivers them.
-    site.add("db")?;
-    stop_all(&mut cluster)?;
-    site.delete("web")?;
-    site.delete("db")?;
+    site.plugin.add("db")?;
+    cluster.for_all(Cluster::kill)?;
+    site.plugin.delete("web")?;
+    site.plugin.delete("db")?;
     assert_eq!(site.node.files("spool")?.len(), 2);
     let endpoints = cluster.endpoints();
     site.restart(&cluster, &endpoints).await?;
-    start_all(&mut cluster).await?;
+    cluster.restart_all().await?;
+    cluster.ready().await?;
     site.empty_spool().await?;
     assert_eq!(taken(&cluster).await?, 0);
     assert_eq!(site.metric(r#"deliveries_total{outcome="set_aside"}"#).await?, 0.0);
@@ -76,26 +63,31 @@ async fn no_release_is_lost_while_the_agent_is_killed() -> Result<()> {
     let mut site = Worker::start(&cluster, NODE, RANGE).await?;
     let names: Vec<String> = (0..PODS).map(|i| format!("pod-{i}")).collect();
     for name in &names {
-        site.add(name)?;
+        site.plugin.add(name)?;
     }
-    stop_all(&mut cluster)?;
+    cluster.for_all(Cluster::kill)?;
     for name in &names {
-        site.delete(name)?;
+        site.plugin.delete(name)?;
     }
     assert_eq!(site.node.files("spool")?.len(), PODS);
-    start_all(&mut cluster).await?;
+    cluster.restart_all().await?;
+    cluster.ready().await?;
     // Create some containers again while their DELs may still be in the spool. Each ADD also delivers other releases.
     let endpoints = cluster.endpoints();
     let mut back = Vec::new();
     for name in names.iter().take(10) {
         site.restart(&cluster, &endpoints).await?;
-        back.push(site.add(name)?);
+        back.push(site.plugin.add(name)?);
     }
     site.empty_spool().await?;
     assert_eq!(taken(&cluster).await?, back.len());
     for (name, address) in names.iter().zip(&back) {
-        assert_eq!(&site.add(name)?, address, "{name} keeps the address that it got after its DEL");
-        site.delete(name)?;
+        assert_eq!(
+            &site.plugin.add(name)?,
+            address,
+            "{name} keeps the address that it got after its DEL"
+        );
+        site.plugin.delete(name)?;
     }
     assert_eq!(taken(&cluster).await?, 0);
     Ok(())
@@ -105,7 +97,7 @@ async fn no_release_is_lost_while_the_agent_is_killed() -> Result<()> {
 /// them.
 #[tokio::test(flavor = "multi_thread")]
 async fn addresses_of_an_earlier_boot_are_released_but_not_by_a_dry_run() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let mut site = Worker::start(&cluster, NODE, RANGE).await?;
     site.agent.kill()?;
     let file: Value = serde_json::from_slice(&std::fs::read(site.node.node_file())?)?;
@@ -116,13 +108,11 @@ async fn addresses_of_an_earlier_boot_are_released_but_not_by_a_dry_run() -> Res
     request.boot_id = "long-ago".to_owned();
     request.machine_id = file["machineId"].as_str().context("no machine id")?.to_owned();
     cluster.client().allocate(request, PATIENCE).await?;
-    site.add("web")?;
+    site.plugin.add("web")?;
     let reconcile = |more: &[&str]| -> Result<Value> {
         let mut command = cluster.binaries().agent(site.node.folder())?;
-        command.args(["reconcile", "-o", "json"]);
-        let output = command.args(more).output()?;
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Ok(serde_json::from_slice(&output.stdout)?)
+        let printed = output_of(command.args(["reconcile", "-o", "json"]).args(more))?;
+        Ok(serde_json::from_str(&printed)?)
     };
     let shown = reconcile(&["--dry-run"])?;
     assert_eq!((&shown["dryRun"], &shown["released"]), (&true.into(), &1.into()), "{shown}");
@@ -137,7 +127,7 @@ async fn addresses_of_an_earlier_boot_are_released_but_not_by_a_dry_run() -> Res
 /// does not know, the node does not accept the new cluster: it could assign that address again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_is_accepted_once_it_contradicts_no_running_container() -> Result<()> {
-    let lost = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let lost = Cluster::single().await?;
     let mut site = Worker::start(&lost, NODE, RANGE).await?;
     let first = site.pinned()?;
     let namespace = Namespace::create()?;
@@ -145,15 +135,11 @@ async fn a_new_cluster_is_accepted_once_it_contradicts_no_running_container() ->
     let call = |command| Call { netns: &netns, ..Call::new(command, "web") };
     site.plugin.run(call("ADD"))?.succeeded()?;
 
-    let new = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let new = Cluster::single().await?;
     // The replicas have the names of the old ones.
     site.restart(&new, &new.endpoints()).await?;
-    until("the agent to report the contradiction", PATIENCE, async || {
-        let (_, text) = http::get(&site.http, "/readyz").await?;
-        ensure!(text.contains("does not know 1 addresses that are in use"), "{text}");
-        anyhow::Ok(())
-    })
-    .await?;
+    let readiness = async || Ok(http::get(&site.http, "/readyz").await?.1);
+    until_contains("does not know 1 addresses that are in use", readiness).await?;
     assert_eq!(site.pinned()?, first);
     assert_eq!(site.metric("incarnation_mismatch").await?, 1.0);
     let refused = site.plugin.run(Call::new("ADD", "db"))?;
@@ -163,13 +149,10 @@ async fn a_new_cluster_is_accepted_once_it_contradicts_no_running_container() ->
     // Once the container is gone, no running container uses an unknown address.
     site.plugin.run(call("DEL"))?.succeeded()?;
     drop(namespace);
-    until("the agent to pin the new incarnation", PATIENCE, async || {
-        ensure!(site.pinned()? != first, "it is still the old one");
-        anyhow::Ok(())
-    })
-    .await?;
+    until_true("the agent to pin the new incarnation", async || Ok(site.pinned()? != first))
+        .await?;
     site.empty_spool().await?;
-    site.add("db")?;
+    site.plugin.add("db")?;
     assert_eq!(taken(&new).await?, 1);
     Ok(())
 }

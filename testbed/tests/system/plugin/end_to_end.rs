@@ -24,20 +24,9 @@ struct Site {
 impl Site {
     async fn start() -> Result<Site> {
         let cluster = Cluster::start(Config::default()).await?;
-        let node = Node::create(cluster.folder(), "node-7", &cluster.endpoints())?;
+        let node = cluster.node("node-7")?;
         let plugin = node.plugin(cluster.binaries().plugin(), "blue", RANGE)?;
         Ok(Site { cluster, node, plugin })
-    }
-
-    /// Runs an ADD, and returns the address.
-    fn add(&self, container: &str) -> Result<String> {
-        let mut addresses = self.plugin.run(Call::new("ADD", container))?.addresses()?;
-        ensure!(addresses.len() == 1, "{addresses:?}");
-        Ok(addresses.remove(0))
-    }
-
-    fn delete(&self, container: &str) -> Result<()> {
-        self.plugin.run(Call::new("DEL", container))?.succeeded()
     }
 
     /// The containers that hold an address, with the address.
@@ -60,16 +49,16 @@ async fn an_address_is_held_from_add_to_del() -> Result<()> {
     let address = first.addresses()?.remove(0);
     assert_eq!(site.taken().await?, [("web".to_owned(), address.clone())]);
 
-    assert_eq!(site.add("web")?, address, "a repeated ADD returns the same address");
-    assert_ne!(site.add("db")?, address);
+    assert_eq!(site.plugin.add("web")?, address, "a repeated ADD returns the same address");
+    assert_ne!(site.plugin.add("db")?, address);
 
     let check = site.plugin.with_previous(&first.stdout)?;
     check.run(Call::new("CHECK", "web"))?.succeeded()?;
 
-    site.delete("web")?;
-    site.delete("db")?;
+    site.plugin.delete("web")?;
+    site.plugin.delete("db")?;
     assert_eq!(site.taken().await?, []);
-    site.delete("web")?;
+    site.plugin.delete("web")?;
     assert!(!check.run(Call::new("CHECK", "web"))?.success, "nothing is left to check");
     assert_eq!(site.node.files("spool")?, Vec::<std::path::PathBuf>::new());
     Ok(())
@@ -78,11 +67,11 @@ async fn an_address_is_held_from_add_to_del() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_add_succeeds_right_after_the_leader_was_killed() -> Result<()> {
     let mut site = Site::start().await?;
-    let before = site.add("web")?;
+    let before = site.plugin.add("web")?;
     let leader = site.cluster.leader().await?;
     site.cluster.kill(leader)?;
     let start = Instant::now();
-    let after = site.add("db")?;
+    let after = site.plugin.add("db")?;
     println!("an ADD right after the leader was killed took {:?}", start.elapsed());
     assert_ne!(before, after);
 
@@ -103,7 +92,7 @@ async fn every_replica_accepts_calls() -> Result<()> {
         let plugin = node.plugin(site.cluster.binaries().plugin(), "blue", RANGE)?;
         plugin.run(Call::new("ADD", &name))?.succeeded()?;
         assert_eq!(site.taken().await?.len(), 1);
-        plugin.run(Call::new("DEL", &name))?.succeeded()?;
+        plugin.delete(&name)?;
         assert_eq!(site.taken().await?.len(), 0);
     }
     Ok(())
@@ -112,7 +101,7 @@ async fn every_replica_accepts_calls() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_an_add_fails_in_time_and_is_aborted_later() -> Result<()> {
     let site = Site::start().await?;
-    site.add("web")?;
+    site.plugin.add("web")?;
     // A leader without followers appends the request to its log, and never learns whether it is committed.
     let leader = site.cluster.leader().await?;
     let followers: Vec<usize> = (0..site.cluster.size()).filter(|i| *i != leader).collect();
@@ -139,7 +128,7 @@ async fn without_a_majority_an_add_fails_in_time_and_is_aborted_later() -> Resul
 #[tokio::test(flavor = "multi_thread")]
 async fn a_del_without_a_majority_is_delivered_later() -> Result<()> {
     let mut site = Site::start().await?;
-    site.add("web")?;
+    site.plugin.add("web")?;
     site.cluster.kill(0)?;
     site.cluster.kill(1)?;
     let refused = site.plugin.run(Call::new("ADD", "db"))?;

@@ -6,7 +6,7 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Node, Plugin};
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 
@@ -14,12 +14,11 @@ const RANGE: &str = "10.20.0.0/24";
 
 /// Today's plugin on a node, for a network with these further keys.
 fn plugin(cluster: &Cluster, node: &str, ipam: Value) -> Result<Plugin> {
-    plugin_on(&Node::create(cluster.folder(), node, &cluster.endpoints())?, ipam)
+    plugin_on(&cluster.node(node)?, ipam)
 }
 
 fn plugin_on(node: &Node, mut ipam: Value) -> Result<Plugin> {
     ipam["range"] = json!(RANGE);
-    ipam["nodeFile"] = json!(node.node_file());
     node.plugin_with(Binaries::find()?.plugin(), "named", ipam)
 }
 
@@ -32,13 +31,9 @@ fn add(plugin: &Plugin, container: &str, pod: &str) -> Result<String> {
     Ok(plugin.run(call)?.addresses()?.remove(0))
 }
 
-fn delete(plugin: &Plugin, container: &str) -> Result<()> {
-    plugin.run(Call::new("DEL", container))?.succeeded()
-}
-
 /// Checks that the output of `quoratectl` has this text, however its columns are aligned.
 fn shows(cluster: &Cluster, command: &str, text: &str) -> Result<()> {
-    let printed = cluster.ctl(&command.split(' ').collect::<Vec<_>>())?;
+    let printed = cluster.ctl_line(command)?;
     let words = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(words.contains(text), "{command} does not show {text:?}:\n{printed}");
     Ok(())
@@ -46,12 +41,12 @@ fn shows(cluster: &Cluster, command: &str, text: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let node = plugin(&cluster, "n1", json!({}))?;
     let identity = format!("{CLUSTER}/shop/db-0");
     assert_eq!(add(&node, "a", "db-0")?, "10.20.0.1");
     shows(&cluster, "address list -o wide", &identity)?;
-    delete(&node, "a")?;
+    node.delete("a")?;
     shows(&cluster, "address list", "no addresses")?;
     shows(&cluster, "address list --resting", &format!("10.20.0.1 {identity} eth0"))?;
     shows(
@@ -63,15 +58,15 @@ async fn an_operator_sees_for_whom_an_address_waits_and_who_took_it() -> Result<
     shows(&cluster, "address show 10.20.0.1", "lost to shop/web shop/db-0")?;
     shows(&cluster, "address list --resting", "no addresses in cool-down")?;
     assert_eq!(add(&node, "c", "db-1")?, "10.20.0.2");
-    delete(&node, "b")?;
-    delete(&node, "c")?;
+    node.delete("b")?;
+    node.delete("c")?;
     cluster.ctl(&["pool", "delete", RANGE])?;
     shows(&cluster, "address show 10.20.0.2", "lost shop/db-1")
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let vm = format!("{CLUSTER}/shop/virt-launcher-web");
     cluster.ctl(&["reservation", "create", "10.20.0.1", "--identity", &vm])?;
     for name in ["aaaaa", "bbbbb"] {
@@ -90,11 +85,11 @@ async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_sees_which_addresses_a_launcher_pod_only_keeps() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let node = plugin(&cluster, "n1", json!({}))?;
     for (name, source) in [("aaaaa", None), ("bbbbb", Some("aaaaa")), ("ccccc", Some("bbbbb"))] {
         add(&node, name, &format!("virt-launcher-web-{name}"))?;
-        source.map_or(Ok(()), |source| delete(&node, source))?;
+        source.map_or(Ok(()), |source| node.delete(source))?;
     }
     let pod = "shop/virt-launcher-web-ccccc";
     for address in ["10.20.0.1 (kept)", "10.20.0.2 (spare)", "10.20.0.3"] {
@@ -107,7 +102,7 @@ async fn an_operator_sees_which_addresses_a_launcher_pod_only_keeps() -> Result<
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_lost_its_disks_learns_identities_from_its_nodes() -> Result<()> {
-    let mut cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let mut cluster = Cluster::single().await?;
     let netns = Namespace::create()?;
     let mut workers = Vec::new();
     for name in ["aaaaa", "bbbbb"] {
@@ -127,9 +122,8 @@ async fn a_cluster_that_lost_its_disks_learns_identities_from_its_nodes() -> Res
     let incarnation = cluster.members().await?.header.unwrap_or_default().incarnation;
     for worker in &mut workers {
         worker.restart(&cluster, &cluster.endpoints()).await?;
-        until("the node to accept the new cluster", PATIENCE, async || {
-            ensure!(worker.pinned()? == incarnation);
-            anyhow::Ok(())
+        until_true("the node to accept the new cluster", async || {
+            Ok(worker.pinned()? == incarnation)
         })
         .await?;
     }
@@ -144,7 +138,7 @@ fn keep_their_addresses(cluster: &Cluster, round: &str) -> Result<[bool; 3]> {
     let named = plugin(cluster, &format!("{round}-named"), json!({"identity": round}))?;
     let restart = |plugin: &Plugin, pod: &str| {
         let before = add(plugin, "old", pod)?;
-        delete(plugin, "old")?;
+        plugin.delete("old")?;
         anyhow::Ok(add(plugin, "new", pod)? == before)
     };
     let launch = |end: &str| add(&plain, end, &format!("virt-launcher-{round}-{end}"));
@@ -158,10 +152,7 @@ fn keep_their_addresses(cluster: &Cluster, round: &str) -> Result<[bool; 3]> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn released_replicas_and_these_decide_alike_until_the_upgrade() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let mut cluster =
-        Cluster::start(Config { binaries: Some(released), ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
+    let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
     // First an old replica leads, then a new one beside an old one, then all are new.
     for (replaced, leader) in [(0, 2), (1, 0), (2, 0)] {
         ensure!(cluster.terminate(replaced).await?.success());

@@ -8,40 +8,27 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config};
+use quorate_testbed::plugin::files_in;
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;
 
-const CALL: Duration = Duration::from_secs(10);
-
 async fn with_an_address(config: Config) -> Result<Cluster> {
     let cluster = Cluster::start(config).await?;
-    let spec = PoolSpec { cidr: "10.20.0.0/16".to_owned(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    cluster.create_pool("blue", "10.20.0.0/16").await?;
     write(&cluster, "first").await?;
     Ok(cluster)
 }
 
 async fn write(cluster: &Cluster, container: &str) -> Result<()> {
-    let attachment = requests::attachment("node-1", "blue", container);
-    cluster.client().allocate(requests::allocate(&attachment, "10.20.0.0/16"), CALL).await?;
-    Ok(())
+    Ok(cluster.allocate("node-1", "blue", container).await.map(drop)?)
 }
 
-/// Starts a replica that has to refuse its disk, and returns the end of its log.
-async fn refusal(cluster: &mut Cluster, i: usize) -> Result<String> {
-    fs::write(cluster.log(i), "")?;
-    cluster.restart(i)?;
-    let status = cluster.wait_for_exit(i).await?;
-    let log = tail(cluster.log(i), 20);
-    ensure!(!status.success(), "{status}: {log}");
-    ensure!(status.code().is_some(), "it has to exit, and not to crash: {status}: {log}");
-    Ok(log)
-}
-
-fn contains(log: &str, words: &[&str]) {
-    for word in words {
-        assert!(log.contains(word), "{word:?} is not in: {log}");
-    }
+/// Starts the first replica, which has to refuse its disk, and log its data folder and these words.
+async fn refuses(cluster: &mut Cluster, words: &[&str]) -> Result<()> {
+    fs::write(cluster.log(0), "")?;
+    cluster.restart(0)?;
+    let data = cluster.data(0).display().to_string();
+    cluster.wait_for_refusal(0, &[words, &[&data]].concat()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -51,9 +38,7 @@ async fn the_disk_of_another_replica_is_refused() -> Result<()> {
     cluster.kill(1)?;
     fs::rename(cluster.data(0), cluster.folder().join("aside"))?;
     fs::rename(cluster.data(1), cluster.data(0))?;
-    let log = refusal(&mut cluster, 0).await?;
-    contains(&log, &["quorate-0", "quorate-1", cluster.data(0).to_str().context("a path")?]);
-    Ok(())
+    refuses(&mut cluster, &["quorate-0", "quorate-1"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,26 +49,16 @@ async fn the_disk_of_another_cluster_is_refused() -> Result<()> {
     other.kill(0)?;
     fs::rename(cluster.data(0), cluster.folder().join("aside"))?;
     fs::rename(other.data(0), cluster.data(0))?;
-    let log = refusal(&mut cluster, 0).await?;
-    contains(&log, &["cluster", cluster.data(0).to_str().context("a path")?]);
-    Ok(())
+    refuses(&mut cluster, &["cluster"]).await
 }
 
 /// The largest file with that extension in a folder and its subfolders.
 fn largest(folder: &Path, extension: &str) -> Result<PathBuf> {
-    let mut folders = vec![folder.to_owned()];
-    let mut found: Option<(u64, PathBuf)> = None;
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder)? {
-            let entry = entry?;
-            if entry.file_type()?.is_dir() {
-                folders.push(entry.path());
-            } else if entry.path().extension().is_some_and(|is| is == extension) {
-                found = found.max(Some((entry.metadata()?.len(), entry.path())));
-            }
-        }
-    }
-    Ok(found.with_context(|| format!("no *.{extension}"))?.1)
+    let files = files_in(folder)?.into_iter();
+    let files = files.filter(|file| file.extension().is_some_and(|is| is == extension));
+    files
+        .max_by_key(|file| file.metadata().map_or(0, |of| of.len()))
+        .with_context(|| format!("no *.{extension}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -100,13 +75,11 @@ async fn a_damaged_log_is_refused() -> Result<()> {
     let mut flipped = whole.clone();
     flipped[whole.len() / 2] ^= 0x10;
     fs::write(&file, flipped)?;
-    let log = refusal(&mut cluster, 0).await?;
-    contains(&log, &[cluster.data(0).to_str().context("a path")?]);
+    refuses(&mut cluster, &[]).await?;
 
     // A truncated log looks like a write that a crash interrupted, but these entries were acknowledged.
     fs::write(&file, &whole[..whole.len() - whole.len() / 4])?;
-    let log = refusal(&mut cluster, 0).await?;
-    contains(&log, &[cluster.data(0).to_str().context("a path")?]);
+    refuses(&mut cluster, &[]).await?;
 
     // The other two still accept writes.
     write(&cluster, "after").await
@@ -115,9 +88,9 @@ async fn a_damaged_log_is_refused() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_is_terminated_hands_over() -> Result<()> {
     // Elections are so slow that the test would notice one.
-    let flags = ["--heartbeat-ms", "500", "--election-min-ms", "5000", "--election-max-ms", "7000"];
-    let arguments = flags.map(str::to_owned).to_vec();
-    let mut cluster = with_an_address(Config { arguments, ..Config::default() }).await?;
+    let config =
+        Config::with_arguments("--heartbeat-ms 500 --election-min-ms 5000 --election-max-ms 7000");
+    let mut cluster = with_an_address(config).await?;
     let leader = cluster.leader().await?;
     let start = Instant::now();
     let status = cluster.terminate(leader).await?;

@@ -12,7 +12,7 @@ use quorate_proto::v1::{InitClusterRequest, InitMember, PingRequest};
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_contains};
 
 /// Set inside the namespaces.
 const INSIDE: &str = "QUORATE_TEST_DNS_INSIDE";
@@ -73,13 +73,8 @@ async fn inside(folder: &Path) -> Result<()> {
     std::fs::write(cluster.data(2).join("peers"), "")?;
     restart_all(&mut cluster)?;
     for i in 0..3 {
-        until("the status to name the lookup", PATIENCE, async || {
-            let waits_for = cluster.status(i).await?.waits_for;
-            let failed = format!("the DNS lookup of {}:7600 failed", host((i + 1) % 3));
-            ensure!(waits_for.contains(&failed), "it waits for {waits_for:?}");
-            anyhow::Ok(())
-        })
-        .await?;
+        let failed = format!("the DNS lookup of {}:7600 failed", host((i + 1) % 3));
+        until_contains(&failed, async || Ok(cluster.status(i).await?.waits_for)).await?;
     }
     hosts(Some(0))?;
     all_serve(&cluster).await
@@ -118,12 +113,7 @@ async fn start(folder: &Path) -> Result<Cluster> {
     .await?;
     all_serve(&cluster).await?;
     for (i, other) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-        until("the address to be stored", PATIENCE, async || {
-            let stored = tail(&cluster.data(i).join("peers"), 10);
-            ensure!(stored.contains(&ip(other)), "replica {i} has {stored:?}");
-            anyhow::Ok(())
-        })
-        .await?;
+        until_contains(&ip(other), async || Ok(tail(&cluster.data(i).join("peers"), 10))).await?;
     }
     Ok(cluster)
 }
@@ -136,10 +126,8 @@ fn restart_all(cluster: &mut Cluster) -> Result<()> {
 /// Waits until each replica answers a call that needs the leader: followers have to pass it on.
 async fn all_serve(cluster: &Cluster) -> Result<()> {
     cluster.ready().await?;
-    for endpoint in cluster.endpoints() {
-        let mut options = Options::new(vec![endpoint]);
-        options.tls = cluster.options()?.tls;
-        Client::new(options)?.ping(PingRequest::default(), PATIENCE).await?;
+    for i in 0..cluster.size() {
+        cluster.client_of(i)?.ping(PingRequest::default(), PATIENCE).await?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use quorate_client::{CallError, Reason};
 use quorate_proto::v1::{CreatePoolRequest, ListAddressesRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 
 const POOL: &str = "blue";
 const CALL: Duration = Duration::from_secs(5);
@@ -17,15 +17,12 @@ const FLAG: &str = "--min-free-mib";
 
 async fn with_a_pool() -> Result<Cluster> {
     let cluster = Cluster::start(Config::default()).await?;
-    let (name, cidr) = (POOL.into(), "10.78.0.0/16".into());
-    let spec = Some(PoolSpec { name, cidr, ..PoolSpec::default() });
-    cluster.client().create_pool(CreatePoolRequest { spec }, CALL).await?;
+    cluster.create_pool(POOL, "10.78.0.0/16").await?;
     Ok(cluster)
 }
 
 async fn add(cluster: &Cluster, container: &str) -> Result<(), CallError> {
-    let attachment = requests::attachment("n", POOL, container);
-    cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await.map(drop)
+    cluster.allocate("n", POOL, container).await.map(drop)
 }
 
 #[tokio::test]
@@ -38,11 +35,7 @@ async fn a_replica_without_free_space_does_not_lead() -> Result<()> {
     let name = cluster.endpoint(leader).name.clone();
     let request = quorate_proto::v1::TransferLeaderRequest { name };
     drop(cluster.client().transfer_leader(request, CALL).await);
-    until("another one to lead", PATIENCE, async || {
-        ensure!(cluster.leader().await? != leader, "it still leads");
-        anyhow::Ok(())
-    })
-    .await?;
+    until_true("another one to lead", async || Ok(cluster.leader().await? != leader)).await?;
     add(&cluster, "c1").await?;
     Ok(())
 }
@@ -67,11 +60,8 @@ async fn without_free_space_on_a_majority_only_reads_work() -> Result<()> {
     ensure!(listed.len() == 1, "{listed:?}");
     // Free space on one replica is not enough: the others would run full, and reads need a majority too.
     cluster.restart_with(0, FLAG, "0")?;
-    until("the replica with free space to lead", PATIENCE, async || {
-        ensure!(cluster.leader().await? == 0, "another one leads");
-        anyhow::Ok(())
-    })
-    .await?;
+    until_true("the replica with free space to lead", async || Ok(cluster.leader().await? == 0))
+        .await?;
     until("a write to be refused again", PATIENCE, async || {
         let refused = add(&cluster, "c2").await.err().context("it was written")?;
         ensure!(refused.reason == Some(Reason::DiskFull), "{refused}");

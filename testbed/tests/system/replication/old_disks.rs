@@ -11,12 +11,15 @@ use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 
 const POOL: &str = "blue";
 const CALL: Duration = Duration::from_secs(10);
 /// Longer than an election, and longer than a replica asks the others before it opens its log.
 const SILENCE: Duration = Duration::from_millis(2_500);
+
+/// The log of a replica that refuses its disk says why, and what to do.
+const OLD_COPY: [&str; 2] = ["older copy", "wipe the data folder"];
 
 /// A cluster, and the addresses of its pods.
 struct Pods {
@@ -28,9 +31,7 @@ struct Pods {
 impl Pods {
     async fn start(replicas: usize) -> Result<Pods> {
         let cluster = Cluster::start(Config { replicas, ..Config::default() }).await?;
-        let spec =
-            PoolSpec { name: POOL.into(), cidr: "10.9.0.0/16".into(), ..PoolSpec::default() };
-        cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+        cluster.create_pool(POOL, "10.9.0.0/16").await?;
         let mut pods = Pods { cluster, given: BTreeSet::new(), asked: 0 };
         pods.add(CALL).await?;
         Ok(pods)
@@ -85,15 +86,6 @@ impl Pods {
         self.cluster.ready().await?;
         Ok(copy)
     }
-
-    /// Checks that the replica exits, and that its log says what to do.
-    async fn refuses(&mut self, i: usize) -> Result<()> {
-        let ended = self.cluster.wait_for_exit(i).await?;
-        ensure!(!ended.success(), "{ended}");
-        let log = tail(self.cluster.log(i), 5);
-        ensure!(log.contains("older copy") && log.contains("wipe the data folder"), "{log}");
-        Ok(())
-    }
 }
 
 /// The leader does not answer while the replica starts, and is killed once it has answered.
@@ -105,7 +97,7 @@ async fn an_old_disk_waits_until_a_slow_leader_answers() -> Result<()> {
     pods.cluster.restart(1)?;
     tokio::time::sleep(SILENCE).await;
     pods.cluster.resume(0)?;
-    pods.refuses(1).await?;
+    pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
     pods.cluster.kill(0)?;
     pods.cluster.resume(2)?;
     pods.add_for(SILENCE).await?;
@@ -132,7 +124,7 @@ async fn orderly_restarts_do_not_make_an_old_disk_good() -> Result<()> {
     }
     pods.add_for(SILENCE).await?;
     pods.cluster.resume(0)?;
-    pods.refuses(1).await?;
+    pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
     pods.add(CALL).await
 }
 
@@ -145,11 +137,8 @@ async fn the_answer_of_a_replica_that_missed_writes_is_not_enough() -> Result<()
         pods.cluster.make_leader(if paused_one_leads { 2 } else { 0 }).await?;
         let copy = pods.copy(1).await?;
         pods.cluster.pause(2)?;
-        until("the others to elect a leader", PATIENCE, async || {
-            ensure!(pods.cluster.leader().await? != 2);
-            anyhow::Ok(())
-        })
-        .await?;
+        until_true("the others to elect a leader", async || Ok(pods.cluster.leader().await? != 2))
+            .await?;
         for _ in 0..3 {
             pods.add(CALL).await?;
         }
@@ -161,7 +150,7 @@ async fn the_answer_of_a_replica_that_missed_writes_is_not_enough() -> Result<()
         let waits_for = pods.cluster.status(1).await?.waits_for;
         ensure!(waits_for.contains("answers from quorate-0"), "{waits_for}");
         pods.cluster.resume(0)?;
-        pods.refuses(1).await?;
+        pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
         pods.add(CALL).await?;
     }
     Ok(())
@@ -197,9 +186,7 @@ async fn a_disk_from_before_the_initialization_is_refused() -> Result<()> {
     cluster.ready().await?;
     cluster.restore_disk(1, &copy)?;
     cluster.restart(1)?;
-    ensure!(!cluster.wait_for_exit(1).await?.success());
-    let log = tail(cluster.log(1), 5);
-    ensure!(log.contains("wipe the data folder"), "{log}");
+    cluster.wait_for_refusal(1, &["wipe the data folder"]).await?;
     Ok(())
 }
 
@@ -256,7 +243,7 @@ async fn an_old_disk_also_asks_the_members_that_it_lists() -> Result<()> {
     pods.cluster.restore_disk(1, &copy)?;
     let itself = pods.cluster.endpoint(1).to_string();
     pods.cluster.restart_with(1, "--peer", &itself)?;
-    pods.refuses(1).await?;
+    pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
     ensure!(pods.cluster.exit_status(0)?.is_none(), "the leader has exited");
     pods.add(CALL).await
 }
@@ -286,7 +273,7 @@ async fn a_running_replica_stops_if_the_leader_knows_more_of_its_disk() -> Resul
     let mut client = raft::raft_client::RaftClient::connect(address).await?;
     // The replica may exit before it answers.
     drop(client.append(futures::stream::iter([message])).await);
-    pods.refuses(1).await?;
+    pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
     pods.add(CALL).await
 }
 

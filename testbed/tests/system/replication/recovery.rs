@@ -15,16 +15,16 @@ use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_contains};
 use quorate_testbed::worker::{Namespace, Worker};
 
 const CALL: Duration = Duration::from_secs(10);
 /// It has six addresses.
 const RANGE: &str = "10.20.0.0/29";
 
-fn ctl(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
-    cluster.ctl(arguments)
-}
+/// The file `nodes` is in the cluster's folder.
+const FINISH: &str = "recovery finish --yes --nodes nodes";
+const RECOVER: [&str; 4] = ["recover", "--from-single-survivor", "--confirm", "quorate-0"];
 
 /// A running container.
 struct Container {
@@ -63,14 +63,6 @@ async fn with_two_nodes() -> Result<(Cluster, Worker, Worker)> {
     Ok((cluster, one, two))
 }
 
-fn lose_all_disks(cluster: &mut Cluster) -> Result<()> {
-    for i in 0..cluster.size() {
-        cluster.kill(i)?;
-        cluster.wipe(i)?;
-    }
-    Ok(())
-}
-
 /// Starts replica 0, which has the recovered data, and adds the two others, which are empty.
 async fn grow(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(0)?;
@@ -84,7 +76,7 @@ async fn grow(cluster: &mut Cluster) -> Result<()> {
     }
     for name in ["quorate-1", "quorate-2"] {
         until(&format!("{name} to apply for membership"), PATIENCE, async || {
-            ctl(cluster, &["member", "add", name]).map(drop)
+            cluster.ctl(&["member", "add", name]).map(drop)
         })
         .await?;
     }
@@ -105,13 +97,8 @@ async fn finish(cluster: &Cluster, workers: [&Worker; 2], running: &[&Container]
     ensure!(refused.error_code()? == 11, "{}", refused.stdout);
     ensure!(is_recovering(cluster).await?, "the metrics do not show it");
     // The list makes it wait also for nodes that the cluster has forgotten.
-    let list = cluster.folder().join("workers");
-    std::fs::write(&list, "local/worker-1\nlocal/worker-2\n")?;
-    let list = list.to_str().context("a path")?;
-    until("all nodes to report", PATIENCE, async || {
-        ctl(cluster, &["recovery", "finish", "--yes", "--nodes", list]).map(drop)
-    })
-    .await?;
+    std::fs::write(cluster.folder().join("nodes"), "local/worker-1\nlocal/worker-2\n")?;
+    until("all nodes to report", PATIENCE, async || cluster.ctl_line(FINISH).map(drop)).await?;
     let mut used: BTreeSet<String> = BTreeSet::new();
     for container in running {
         ensure!(used.insert(container.address.clone()), "two containers use {}", container.address);
@@ -125,7 +112,7 @@ async fn finish(cluster: &Cluster, workers: [&Worker; 2], running: &[&Container]
     })
     .await?;
     let mut given = 0;
-    while let Ok(address) = workers[given % 2].add(&format!("new-{given}")) {
+    while let Ok(address) = workers[given % 2].plugin.add(&format!("new-{given}")) {
         ensure!(used.insert(address.clone()), "G1: {address} is given to two containers");
         given += 1;
     }
@@ -141,11 +128,9 @@ async fn a_restored_cluster_assigns_no_address_that_was_assigned_after_the_backu
     let ended = Container::start(&one, "ended")?;
     let address = ended.address.clone();
 
-    let file = cluster.folder().join("quorate.backup");
-    let file = file.to_str().context("a path")?;
-    ctl(&cluster, &["backup", file])?;
-    ensure!(ctl(&cluster, &["backup", "verify", file])?.contains("whole"));
-    ensure!(ctl(&cluster, &["backup", file]).is_err(), "an existing backup must not be replaced");
+    let file = &cluster.backup()?;
+    ensure!(cluster.ctl(&["backup", "verify", file])?.contains("whole"));
+    ensure!(cluster.ctl(&["backup", file]).is_err(), "an existing backup must not be replaced");
 
     // After the backup, an address moves from one node to the other.
     ended.end(&one)?;
@@ -153,7 +138,7 @@ async fn a_restored_cluster_assigns_no_address_that_was_assigned_after_the_backu
     ensure!(moved.address == address, "{} and not {address}", moved.address);
     let later = Container::start(&two, "later")?;
 
-    lose_all_disks(&mut cluster)?;
+    cluster.for_all(Cluster::wipe)?;
     cluster.run_subcommand(0, &["restore", "--from", file])?;
     ensure!(
         cluster.run_subcommand(0, &["restore", "--from", file]).is_err(),
@@ -173,17 +158,12 @@ async fn a_cluster_that_is_initialized_after_all_disks_were_lost_asks_the_nodes(
     let (mut cluster, one, two) = with_two_nodes().await?;
     let running = [Container::start(&one, "a")?, Container::start(&two, "b")?];
 
-    lose_all_disks(&mut cluster)?;
-    for i in 0..cluster.size() {
-        cluster.restart(i)?;
-        cluster.wait_for_answer(i).await?;
-    }
+    cluster.for_all(Cluster::wipe)?;
+    cluster.restart_all().await?;
     // Without --fresh, the cluster first asks the nodes what they hold.
-    ctl(&cluster, &["cluster", "init"])?;
-    let list = cluster.folder().join("nodes");
-    std::fs::write(&list, "local/worker-1\nlocal/worker-3 # gone\n")?;
-    let finish_with = ["recovery", "finish", "--yes", "--nodes", list.to_str().context("a path")?];
-    ensure!(ctl(&cluster, &finish_with).is_err(), "worker-3 has not reported");
+    cluster.ctl(&["cluster", "init"])?;
+    std::fs::write(cluster.folder().join("nodes"), "local/worker-1\nlocal/worker-3 # gone\n")?;
+    ensure!(cluster.ctl_line(FINISH).is_err(), "worker-3 has not reported");
     finish(&cluster, [&one, &two], &running.iter().collect::<Vec<_>>()).await
 }
 
@@ -192,39 +172,24 @@ async fn a_cluster_on_older_copies_of_all_disks_asks_the_nodes() -> Result<()> {
     let (mut cluster, one, two) = with_two_nodes().await?;
     let kept = Container::start(&one, "kept")?;
 
-    let copy = |cluster: &Cluster, i| cluster.folder().join(format!("copy-{i}"));
-    for i in 0..cluster.size() {
-        cluster.kill(i)?;
-        copy_folder(cluster.data(i), &copy(&cluster, i))?;
-    }
-    for i in 0..cluster.size() {
-        cluster.restart(i)?;
-    }
+    cluster.for_all(Cluster::kill)?;
+    let copies = [0, 1, 2].map(|i| cluster.copy_disk(i, &format!("copy-{i}")));
+    cluster.restart_all().await?;
     cluster.ready().await?;
     let later = Container::start(&two, "later")?;
 
-    lose_all_disks(&mut cluster)?;
-    for i in 0..cluster.size() {
-        copy_folder(&copy(&cluster, i), cluster.data(i))?;
-        cluster.restart(i)?;
+    for (i, copy) in copies.into_iter().enumerate() {
+        cluster.restore_disk(i, &copy?)?;
     }
+    cluster.restart_all().await?;
     cluster.ready().await?;
     until("a node to report a forgotten allocation", PATIENCE, async || {
-        let status = ctl(&cluster, &["recovery", "status"])?;
+        let status = cluster.ctl(&["recovery", "status"])?;
         ensure!(status.starts_with("the cluster is recovering"), "{status}");
         anyhow::Ok(())
     })
     .await?;
     finish(&cluster, [&one, &two], &[&kept, &later]).await
-}
-
-fn copy_folder(from: &Path, to: &Path) -> Result<()> {
-    if to.exists() {
-        std::fs::remove_dir_all(to)?;
-    }
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status()?;
-    ensure!(copied.success(), "{} was not copied", from.display());
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -238,13 +203,12 @@ async fn a_single_surviving_replica_becomes_a_cluster_with_all_its_data() -> Res
     }
     cluster.agreement().await?;
     cluster.kill(0)?;
-    let recover = ["recover", "--from-single-survivor", "--confirm", "quorate-0"];
-    let refused = cluster.run_subcommand(0, &recover).expect_err("the others run").to_string();
+    let refused = cluster.run_subcommand(0, &RECOVER).expect_err("the others run").to_string();
     ensure!(refused.contains("3 of 3 voters"), "{refused}");
     // It refuses without `--peer` flags as well, since the disk lists the others.
     let arguments = cluster.arguments(0).iter().filter(|argument| !argument.starts_with("--peer="));
     let unnamed =
-        Command::new(cluster.binaries().server()).args(recover).args(arguments).output()?;
+        Command::new(cluster.binaries().server()).args(RECOVER).args(arguments).output()?;
     let refused = String::from_utf8_lossy(&unnamed.stderr);
     ensure!(refused.contains("3 of 3 voters"), "{refused}");
     for i in 1..3 {
@@ -252,10 +216,7 @@ async fn a_single_surviving_replica_becomes_a_cluster_with_all_its_data() -> Res
         cluster.wipe(i)?;
     }
     // The others are started with empty disks before the recovery, and learn of the old cluster.
-    for i in 0..3 {
-        cluster.restart(i)?;
-        cluster.wait_for_answer(i).await?;
-    }
+    cluster.restart_all().await?;
     until("the others to learn of the old cluster", PATIENCE, async || {
         for i in 1..3 {
             let waits_for = cluster.status(i).await?.waits_for;
@@ -273,22 +234,18 @@ async fn a_single_surviving_replica_becomes_a_cluster_with_all_its_data() -> Res
     // A recovery that fails half-way may have applied entries that were never committed. The replica must not start.
     let in_the_way = cluster.data(0).join("survived.partial");
     std::fs::create_dir(&in_the_way)?;
-    ensure!(cluster.run_subcommand(0, &recover).is_err(), "it cannot write its state");
+    ensure!(cluster.run_subcommand(0, &RECOVER).is_err(), "it cannot write its state");
     cluster.restart(0)?;
-    ensure!(!cluster.wait_for_exit(0).await?.success());
-    let log = tail(cluster.log(0), 5);
-    ensure!(log.contains("run `quorate-server recover` again"), "{log}");
+    cluster.wait_for_refusal(0, &["run `quorate-server recover` again"]).await?;
     std::fs::remove_dir(&in_the_way)?;
-    cluster.run_subcommand(0, &recover)?;
+    cluster.run_subcommand(0, &RECOVER)?;
     ensure!(Path::exists(&cluster.data(0).join("aside-log")));
     grow(&mut cluster).await?;
     ensure!(allocated::addresses(cluster.client()).await?.len() == attachments.len());
-    let list = cluster.folder().join("nodes");
-    std::fs::write(&list, "local/n\n")?;
-    let finish = ["recovery", "finish", "--yes", "--nodes", list.to_str().context("a path")?];
-    ensure!(ctl(&cluster, &finish).is_err(), "node n has not reported");
-    ctl(&cluster, &["recovery", "skip-node", "local/n", "--yes"])?;
-    ctl(&cluster, &finish)?;
+    std::fs::write(cluster.folder().join("nodes"), "local/n\n")?;
+    ensure!(cluster.ctl_line(FINISH).is_err(), "node n has not reported");
+    cluster.ctl(&["recovery", "skip-node", "local/n", "--yes"])?;
+    cluster.ctl_line(FINISH)?;
     for attachment in &attachments {
         cluster.client().release(requests::release(attachment), CALL).await?;
     }
@@ -303,9 +260,7 @@ async fn two_empty_replicas_join_a_recovered_cluster_together() -> Result<()> {
         let mut cluster = Cluster::start(Config::default()).await?;
         pool(&cluster).await?;
         cluster.agreement().await?;
-        let file = cluster.folder().join("quorate.backup");
-        let file = file.to_str().context("a path")?;
-        ctl(&cluster, &["backup", file])?;
+        let file = &cluster.backup()?;
         for i in 0..cluster.size() {
             cluster.kill(i)?;
             if restored || i > 0 {
@@ -315,16 +270,13 @@ async fn two_empty_replicas_join_a_recovered_cluster_together() -> Result<()> {
         if restored {
             cluster.run_subcommand(0, &["restore", "--from", file])?;
         } else {
-            cluster.run_subcommand(
-                0,
-                &["recover", "--from-single-survivor", "--confirm", "quorate-0"],
-            )?;
+            cluster.run_subcommand(0, &RECOVER)?;
         }
         grow(&mut cluster).await?;
         for i in 0..cluster.size() {
             ensure!(cluster.exit_status(i)?.is_none(), "quorate-{i} has exited");
         }
-        ensure!(ctl(&cluster, &["pool", "list"])?.contains("blue"), "its pool is lost");
+        ensure!(cluster.ctl(&["pool", "list"])?.contains("blue"), "its pool is lost");
     }
     Ok(())
 }
@@ -334,20 +286,15 @@ async fn two_empty_replicas_join_a_recovered_cluster_together() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn adding_a_replica_that_has_exited_refers_to_its_log() -> Result<()> {
     let mut cluster = Cluster::start(Config::default()).await?;
-    ctl(&cluster, &["member", "remove", "quorate-2"])?;
+    cluster.ctl(&["member", "remove", "quorate-2"])?;
     let add = ["member", "add", "quorate-2"];
     cluster.wipe(2)?;
-    let never_asked = format!("{:#}", ctl(&cluster, &add).expect_err("it does not run"));
+    let never_asked = format!("{:#}", cluster.ctl(&add).expect_err("it does not run"));
     ensure!(never_asked.contains("with an empty data folder"), "{never_asked}");
     cluster.restart(2)?;
-    until("quorate-2 to apply for membership", PATIENCE, async || {
-        let members = ctl(&cluster, &["member", "list"])?;
-        ensure!(members.contains("asks to be a member"), "{members}");
-        anyhow::Ok(())
-    })
-    .await?;
+    until_contains("asks to be a member", async || cluster.ctl(&["member", "list"])).await?;
     cluster.kill(2)?;
-    let ended = format!("{:#}", ctl(&cluster, &add).expect_err("it has exited"));
+    let ended = format!("{:#}", cluster.ctl(&add).expect_err("it has exited"));
     ensure!(ended.contains("asked to join"), "{ended}");
     ensure!(!ended.contains("empty data folder"), "{ended}");
     Ok(())
@@ -364,23 +311,21 @@ async fn a_cluster_whose_logs_are_all_damaged_is_recovered_from_the_state() -> R
     std::fs::remove_dir_all(cluster.data(0).join("log"))?;
     cluster.terminate(1).await?;
     damage(cluster.data(1))?;
-    let recover = ["recover", "--from-single-survivor", "--confirm", "quorate-0"];
-    let refused = cluster.run_subcommand(0, &recover).expect_err("another voter runs").to_string();
+    let refused = cluster.run_subcommand(0, &RECOVER).expect_err("another voter runs").to_string();
     ensure!(refused.contains("another voter of this cluster runs"), "{refused}");
     cluster.terminate(2).await?;
     damage(cluster.data(2))?;
     cluster.restart(0)?;
-    ensure!(!cluster.wait_for_exit(0).await?.success(), "it runs with a damaged log");
-    let log = tail(cluster.log(0), 5);
-    ensure!(log.contains("its state reaches log index "), "{log}");
-    ensure!(log.contains("see `quorate-server recover --help`"), "{log}");
 
-    cluster.run_subcommand(0, &recover)?;
+    let words = ["its state reaches log index ", "see `quorate-server recover --help`"];
+    cluster.wait_for_refusal(0, &words).await?;
+
+    cluster.run_subcommand(0, &RECOVER)?;
     for i in 1..cluster.size() {
         cluster.wipe(i)?;
     }
     grow(&mut cluster).await?;
-    ensure!(ctl(&cluster, &["pool", "list"])?.contains("blue"), "the state lacks its pool");
+    ensure!(cluster.ctl(&["pool", "list"])?.contains("blue"), "the state lacks its pool");
     finish(&cluster, [&one, &two], &running.iter().collect::<Vec<_>>()).await
 }
 
@@ -388,27 +333,23 @@ async fn a_cluster_whose_logs_are_all_damaged_is_recovered_from_the_state() -> R
 #[tokio::test(flavor = "multi_thread")]
 async fn a_record_that_a_del_has_left_does_not_keep_a_node_from_the_restored_cluster() -> Result<()>
 {
-    let mut cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let mut cluster = Cluster::single().await?;
     let mut worker = Worker::start(&cluster, "worker-1", RANGE).await?;
     worker.agent.kill()?;
-    worker.add("gone")?;
+    worker.plugin.add("gone")?;
     let record = worker.node.files("ledger")?.remove(0);
     let content = std::fs::read(&record)?;
-    worker.delete("gone")?;
+    worker.plugin.delete("gone")?;
     // As the plugins of 0.1.0 and 0.2.0 do when the ADD gets its answer after the DEL.
     std::fs::write(&record, content)?;
 
-    let (backup, list) = (cluster.folder().join("backup"), cluster.folder().join("nodes"));
-    let (backup, list) = (backup.to_str().context("a path")?, list.to_str().context("a path")?);
-    std::fs::write(list, "local/worker-1")?;
-    ctl(&cluster, &["backup", backup])?;
-    lose_all_disks(&mut cluster)?;
-    cluster.run_subcommand(0, &["restore", "--from", backup])?;
-    cluster.restart(0)?;
+    std::fs::write(cluster.folder().join("nodes"), "local/worker-1")?;
+    let backup = cluster.backup()?;
+    cluster.restore_backup(&backup)?;
     worker.restart(&cluster, &cluster.endpoints()).await?;
     until("the node to get an address", PATIENCE, async || {
-        ctl(&cluster, &["recovery", "finish", "--yes", "--nodes", list])?;
-        worker.add("new")
+        cluster.ctl_line(FINISH)?;
+        worker.plugin.add("new")
     })
     .await?;
     ensure!(!record.exists());
@@ -418,7 +359,7 @@ async fn a_record_that_a_del_has_left_does_not_keep_a_node_from_the_restored_clu
 /// A container whose address an operator has released may still run.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_nodes_own_release_shows_that_a_claim_has_ended() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     pool(&cluster).await?;
     let client = cluster.client();
     for container in ["by-node", "by-operator"] {
@@ -437,7 +378,7 @@ async fn only_the_nodes_own_release_shows_that_a_claim_has_ended() -> Result<()>
             client.release(del, CALL).await?;
         } else {
             let address = cidr.split('/').next().unwrap_or_default();
-            ctl(&cluster, &["address", "release", address, "--owner", container, "--force"])?;
+            cluster.ctl(&["address", "release", address, "--owner", container, "--force"])?;
         }
         let claim = v1::Claim {
             attachment: add.attachment,

@@ -114,32 +114,21 @@ async fn kill_at_random(cluster: &mut Cluster, rng: &mut StdRng) -> Result<usize
 }
 
 /// A cluster with a pool. It writes checkpoints so often that kills interrupt some; `flags` limit the log.
-async fn cluster_with_short_log(flags: &[&str]) -> Result<Cluster> {
-    let flags = [&["--checkpoint-interval-ms", "100"], flags].concat();
-    let arguments = flags.into_iter().map(str::to_owned).collect();
-    let cluster = Cluster::start(Config { arguments, ..Config::default() }).await?;
-    let spec =
-        PoolSpec { name: POOL.to_owned(), cidr: "10.20.0.0/16".to_owned(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+async fn cluster_with_short_log(flags: &str) -> Result<Cluster> {
+    let cluster =
+        Cluster::start(Config::with_arguments(&format!("--checkpoint-interval-ms 100 {flags}")))
+            .await?;
+    cluster.create_pool(POOL, "10.20.0.0/16").await?;
     Ok(cluster)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_replicas_agree_on_all_that_was_acknowledged() -> Result<()> {
-    let seed: u64 = match std::env::var("SEED") {
-        Ok(seed) => seed.parse()?,
-        Err(_) => rand::rng().random(),
-    };
-    println!("SEED={seed}");
+    let seed = crate::seed()?;
     let mut rng = StdRng::seed_from_u64(seed);
 
     // So many checkpoints and snapshots that kills interrupt some.
-    let flags = ["--checkpoint-interval-ms", "100", "--snapshot-after-entries", "500"];
-    let arguments = flags.map(str::to_owned).to_vec();
-    let mut cluster = Cluster::start(Config { arguments, ..Config::default() }).await?;
-    let spec =
-        PoolSpec { name: POOL.to_owned(), cidr: "10.20.0.0/16".to_owned(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    let mut cluster = cluster_with_short_log("--snapshot-after-entries 500").await?;
 
     let held = Held::default();
     let stop = AtomicBool::new(false);
@@ -189,24 +178,23 @@ async fn killed_replicas_agree_on_all_that_was_acknowledged() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_missed_many_entries_gets_a_snapshot() -> Result<()> {
-    gets_a_snapshot(&["--snapshot-after-entries", "100", "--keep-entries", "50"]).await
+    gets_a_snapshot("--snapshot-after-entries 100 --keep-entries 50").await
 }
 
 /// The size of the log counts too, since one entry can be as large as a thousand others.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_missed_large_entries_gets_a_snapshot() -> Result<()> {
-    gets_a_snapshot(&["--snapshot-after-bytes", "20000"]).await
+    gets_a_snapshot("--snapshot-after-bytes 20000").await
 }
 
-async fn gets_a_snapshot(flags: &[&str]) -> Result<()> {
+async fn gets_a_snapshot(flags: &str) -> Result<()> {
     let mut cluster = cluster_with_short_log(flags).await?;
     let behind = (cluster.leader().await? + 1) % cluster.size();
     cluster.agreement().await?;
     let known = cluster.status(behind).await?.last_log_index;
     cluster.kill(behind)?;
     for round in 0.. {
-        let attachment = requests::attachment("node-1", POOL, &format!("c{round}"));
-        cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
+        cluster.allocate("node-1", POOL, &format!("c{round}")).await?;
         let purged = cluster.status(cluster.leader().await?).await?.purged_index;
         if purged > known {
             break;

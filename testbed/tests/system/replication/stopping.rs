@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 
 const WAITS: &str = "not stopping yet";
 const RELIEVED: &str = "the others are a majority";
@@ -19,11 +19,7 @@ fn has_logged(cluster: &Cluster, i: usize, text: &str) -> Result<bool> {
 
 async fn stays(cluster: &Cluster, i: usize) -> Result<()> {
     cluster.ask_to_stop(i)?;
-    until("the replica to delay its stop", PATIENCE, async || {
-        ensure!(has_logged(cluster, i, WAITS)?);
-        Ok(())
-    })
-    .await
+    until_true("the replica to delay its stop", async || Ok(has_logged(cluster, i, WAITS)?)).await
 }
 
 async fn leaves(cluster: &mut Cluster, i: usize, why: &str) -> Result<()> {
@@ -119,12 +115,9 @@ async fn a_learner_an_applicant_and_a_sole_voter_do_not_wait() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn replicas_of_the_released_build_count() -> Result<()> {
-    let released = Release::V0_1.binaries()?;
-    let mut cluster =
-        Cluster::start(Config { binaries: Some(released), ..Config::default() }).await?;
-    let released = cluster.use_binaries(&Binaries::find()?);
+    let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
     cluster.restart_with(0, "--stop-wait-s", "600")?;
-    cluster.use_binaries(&released);
+    cluster.use_binaries(&Release::V0_1.binaries()?);
     cluster.ready().await?;
     cluster.make_leader(1).await?;
     cluster.wipe(2)?;

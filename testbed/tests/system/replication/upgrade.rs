@@ -10,17 +10,11 @@ use quorate_proto::v1::{CreatePoolRequest, PoolSpec, UpgradeClusterRequest};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_contains};
 
 const CALL: Duration = Duration::from_secs(10);
 /// With this flag a replica supports one version more than this build has.
 const NEWER: (&str, &str) = ("--rehearse-upgrade", "1");
-
-async fn pool(cluster: &Cluster) -> Result<()> {
-    let spec = PoolSpec { name: "blue".into(), cidr: "10.7.0.0/16".into(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
-    Ok(())
-}
 
 async fn upgrade(cluster: &Cluster, version: u32) -> Result<u32, quorate_client::CallError> {
     let request = UpgradeClusterRequest { version };
@@ -30,7 +24,7 @@ async fn upgrade(cluster: &Cluster, version: u32) -> Result<u32, quorate_client:
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_version_needs_all_members_and_excludes_older_builds() -> Result<()> {
     let mut cluster = Cluster::start(Config::default()).await?;
-    pool(&cluster).await?;
+    cluster.create_pool("blue", "10.7.0.0/16").await?;
     let old = cluster.status(0).await?.cluster_version;
     ensure!(old >= 1 && cluster.status(0).await?.supports == old);
 
@@ -57,12 +51,7 @@ async fn a_new_version_needs_all_members_and_excludes_older_builds() -> Result<(
     // With an empty disk, it is not accepted as a member.
     cluster.wipe(0)?;
     cluster.restart(0)?;
-    until("its status to name what it waits for", PATIENCE, async || {
-        let waits_for = cluster.status(0).await?.waits_for;
-        ensure!(waits_for.contains("a newer build"), "{waits_for:?}");
-        anyhow::Ok(())
-    })
-    .await?;
+    until_contains("a newer build", async || Ok(cluster.status(0).await?.waits_for)).await?;
     cluster.restart_with(0, NEWER.0, NEWER.1)?;
     cluster.voter_id(0).await?;
     cluster.ready().await?;
@@ -72,7 +61,7 @@ async fn a_new_version_needs_all_members_and_excludes_older_builds() -> Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn no_add_fails_during_a_rolling_restart() -> Result<()> {
     let mut cluster = Cluster::start(Config::default()).await?;
-    pool(&cluster).await?;
+    cluster.create_pool("blue", "10.7.0.0/16").await?;
     let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let callers: Vec<_> = (0..8)
         .map(|caller| {

@@ -12,7 +12,7 @@ use quorate_testbed::certificates::{Authority, Files, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests::{allocate, attachment};
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 
 const BUDGET: Duration = Duration::from_secs(10);
 
@@ -32,21 +32,13 @@ async fn answered(cluster: &Cluster, files: &Files) -> Result<()> {
     Ok(())
 }
 
-async fn write(cluster: &Cluster, client: &Client, container: &str) -> Result<()> {
-    let spec =
-        v1::PoolSpec { name: "blue".into(), cidr: "10.2.0.0/24".into(), ..Default::default() };
-    client.create_pool(v1::CreatePoolRequest { spec: Some(spec) }, BUDGET).await?;
-    let web = attachment("worker-7", "blue", container);
-    client.allocate(allocate(&web, "blue"), BUDGET).await?;
-    cluster.agreement().await?;
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()> {
     let mut cluster = secure(3, true).await?;
     let old_admin = cluster.files("quorate://admin/old")?;
-    write(&cluster, cluster.client(), "before").await?;
+    cluster.create_pool("blue", "10.2.0.0/24").await?;
+    cluster.allocate("worker-7", "blue", "before").await?;
+    cluster.agreement().await?;
     let new = Authority::new();
     let new_admin = new.issue("quorate://admin/new", "admin")?;
     ensure!(answered(&cluster, &new_admin).await.is_err(), "its CA is not trusted yet");
@@ -79,9 +71,8 @@ async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()
     for files in &files {
         replace(&files.ca, &new.pem)?;
     }
-    until("the old CA to be forgotten", PATIENCE, async || {
-        ensure!(answered(&cluster, &old_admin).await.is_err(), "it is still trusted");
-        Ok(())
+    until_true("the old CA to be forgotten", async || {
+        Ok(answered(&cluster, &old_admin).await.is_err())
     })
     .await?;
     // Restarted replicas connect to the others with the new certificates.
@@ -127,9 +118,7 @@ async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     let ping = async || client.ping(v1::PingRequest::default(), BUDGET).await.map(drop);
     until("the new CA to be trusted", PATIENCE, ping).await?;
     // The server closes them again and again, and no call fails because of that.
-    let spec =
-        v1::PoolSpec { name: "blue".into(), cidr: "10.2.0.0/16".into(), ..Default::default() };
-    cluster.client().create_pool(v1::CreatePoolRequest { spec: Some(spec) }, BUDGET).await?;
+    cluster.create_pool("blue", "10.2.0.0/16").await?;
     let end = Instant::now() + Duration::from_secs(3);
     let mut made = 0;
     while Instant::now() < end {
@@ -197,9 +186,7 @@ async fn replicas_verify_the_names_of_others_and_not_their_addresses() -> Result
         address: cluster.endpoint(address).address.clone(),
     };
     let swapped = vec![member(0, 0), member(1, 2), member(2, 1)];
-    let mut options = Options::new(vec![cluster.endpoint(0).clone()]);
-    options.tls = Some(cluster.files("quorate://admin/otto")?.client()?);
-    let client = Client::new(options)?;
+    let client = cluster.client_of(0)?;
     let request = v1::InitClusterRequest { members: swapped, fresh: true };
     let error = client.init_cluster(request, BUDGET).await.err().context("it was initialized")?;
     for part in ["is quorate://peer/quorate-2, and not quorate://peer/quorate-1", "quorate-1"] {

@@ -17,6 +17,7 @@ mod wire;
 
 use std::time::Duration;
 
+use crate::seed;
 use anyhow::{Context, Result, ensure};
 use quorate_testbed::kubernetes::api::Kind;
 use quorate_testbed::kubernetes::whereabouts;
@@ -84,12 +85,6 @@ async fn a_move_turns_back_halfway() -> Result<()> {
     })
     .await?;
     judge_the_way_back(site).await
-}
-
-fn seed() -> Result<u64> {
-    let seed = std::env::var("SEED").map_or_else(|_| Ok(rand::random()), |seed| seed.parse())?;
-    println!("SEED={seed}");
-    Ok(seed)
 }
 
 async fn there_and_back(scale: Scale, seed: u64) -> Result<()> {

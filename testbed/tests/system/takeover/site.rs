@@ -40,11 +40,10 @@ impl Site {
     /// A cluster whose pods have addresses from whereabouts, with Quorate installed beside it.
     pub(crate) async fn start(scale: Scale, seed: u64) -> Result<Site> {
         // The replicas are debug builds, and share the processors with all nodes.
-        let arguments = ["--heartbeat-ms=500", "--election-min-ms=1500", "--election-max-ms=3000"]
-            .map(String::from)
-            .into();
-        let cluster =
-            Cluster::start(Config { arguments, show_logs: false, ..Config::default() }).await?;
+        let config = Config::with_arguments(
+            "--heartbeat-ms=500 --election-min-ms=1500 --election-max-ms=3000",
+        );
+        let cluster = Cluster::start(Config { show_logs: false, ..config }).await?;
         let nodes = (0..scale.nodes).map(|number| Node::start(&cluster, number, scale));
         let kubelets = Arc::new(Kubelets::new(scale, futures::future::try_join_all(nodes).await?));
         define(&mut kubelets.api.lock(), WHEREABOUTS, scale)?;
@@ -82,17 +81,11 @@ impl Site {
     }
 
     pub(crate) fn ctl(&mut self, arguments: &[&str]) -> Result<Process> {
-        let endpoints: Vec<_> = self.cluster.endpoints().iter().map(ToString::to_string).collect();
-        let mut command = Command::new(self.cluster.binaries().ctl());
-        self.kubectl.offer_to(&mut command);
-        command
-            .args(["--insecure", "--timeout=30s", "--endpoints", &endpoints.join(",")])
-            .args(arguments);
+        let mut command = self.cluster.ctl_command();
+        self.kubectl.offer_to(command.arg("--timeout=30s").args(arguments));
         self.runs += 1;
-        Process::start(
-            command,
-            &self.cluster.folder().join(format!("quoratectl-{}.log", self.runs)),
-        )
+        let log = self.cluster.folder().join(format!("quoratectl-{}.log", self.runs));
+        Process::start(command, &log)
     }
 
     /// Starts or continues the move to a plugin.

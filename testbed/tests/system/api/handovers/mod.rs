@@ -9,26 +9,20 @@ use anyhow::{Context, Result};
 use quorate_proto::limits::{MAX_IMPORTS, MAX_PROGRESS_BYTES};
 use quorate_proto::v1::{self, ImportOutcome};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests::{allocate, attachment, stamp};
+use quorate_testbed::requests::{self, allocate, attachment, stamp};
 
 const RANGE: &str = "10.0.0.0/15";
 
 fn handover(cidr: &str, part: &[&str], progress: &str) -> v1::SetHandoverRequest {
-    let part = part.iter().map(ToString::to_string).collect();
-    let handover =
-        v1::Handover { cidr: cidr.into(), part, progress: progress.into(), ..Default::default() };
-    v1::SetHandoverRequest { handover: Some(handover), end: false, ..Default::default() }
+    let mut request = requests::handover(cidr, part);
+    request.handover.get_or_insert_default().progress = progress.into();
+    request
 }
 
 fn foreign(i: u32, address: &str) -> v1::ForeignAttachment {
-    v1::ForeignAttachment {
-        attachment: Some(attachment(&format!("n{}", i % 500), "blue", &format!("{i:064x}"))),
-        pod: Some(v1::Pod { uid: i.to_string(), ..Default::default() }),
-        addresses: vec![address.to_owned()],
-        spaces: vec![String::new()],
-        netns: None,
-        routers: Vec::new(),
-    }
+    let attachment = attachment(&format!("n{}", i % 500), "blue", &format!("{i:064x}"));
+    let pod = v1::Pod { uid: i.to_string(), ..Default::default() };
+    requests::foreign(attachment, Some(pod), address)
 }
 
 async fn import(
@@ -64,14 +58,10 @@ async fn a_large_import_is_replicated_and_survives_a_restore() -> Result<()> {
     refused(add("b").await, "the handover of 10.0.0.0/15");
     cluster.agreement().await?;
 
-    let file = cluster.folder().join("backup").display().to_string();
-    cluster.ctl(&["backup", &file])?;
+    let file = cluster.backup()?;
     (0..3).try_for_each(|i| cluster.kill(i))?;
-    let mut restored = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
-    restored.kill(0)?;
-    restored.wipe(0)?;
-    restored.run_subcommand(0, &["restore", "--from", &file])?;
-    restored.restart(0)?;
+    let mut restored = Cluster::single().await?;
+    restored.restore_backup(&file)?;
     let listed = restored.client().list_handovers(Default::default(), PATIENCE).await?.handovers;
     assert_eq!(Some(v1::Handover { age_ms: 0, ..listed[0].clone() }), begun.handover);
     assert!(listed[0].age_ms > 0);
@@ -82,7 +72,7 @@ async fn a_large_import_is_replicated_and_survives_a_restore() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_is_planned_recorded_and_confirmed() -> Result<()> {
     use ImportOutcome::{Conflict, Imported, Known};
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let client = cluster.client();
     let all = [1, 1, 2].map(|i| foreign(i, "10.0.0.7/15"));
     let planned = import(&cluster, &all, true).await?;
@@ -108,18 +98,9 @@ async fn an_import_is_planned_recorded_and_confirmed() -> Result<()> {
     assert_eq!((&*listed.handovers[0].cidr, &*listed.handovers[0].progress), (RANGE, ""));
     assert_eq!(listed.allocations[0].origin(), v1::Origin::Imported);
     let confirm = |node, foreign: &v1::ForeignAttachment| {
-        let one = v1::Confirmation {
-            replaces: listed.allocations.clone(),
-            attachment: Some(foreign.clone()),
-        };
-        let (node, stamp) = (attachment(node, "", "").node, Some(stamp()));
-        let request = v1::ConfirmImportsRequest {
-            node,
-            stamp,
-            confirmations: vec![one],
-            ..Default::default()
-        };
-        client.confirm_imports(request, PATIENCE)
+        let request = requests::confirm(foreign.clone(), listed.allocations.clone());
+        let node = Some(requests::node(node));
+        client.confirm_imports(v1::ConfirmImportsRequest { node, ..request }, PATIENCE)
     };
     refused(confirm("n1", &all[2]).await, "attachment.attachment.node");
     refused(confirm("n2", &all[2]).await, "replaces[0].attachment.node");
@@ -129,7 +110,7 @@ async fn an_import_is_planned_recorded_and_confirmed() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_beyond_the_limits_are_refused() -> Result<()> {
-    let cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let cluster = Cluster::single().await?;
     let set = |request| cluster.client().set_handover(request, PATIENCE);
     let notes = "x".repeat(MAX_PROGRESS_BYTES);
     refused(set(handover(RANGE, &["10.2.0.0/24"], "")).await, "must be inside");

@@ -13,7 +13,7 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{CLUSTER, Call};
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::worker::Worker;
 use serde_json::json;
 
@@ -87,15 +87,10 @@ impl Node {
     }
 }
 
-async fn one_replica() -> Result<Cluster> {
-    Cluster::start(Config { replicas: 1, ..Config::default() }).await
-}
-
 /// A replica of this build, in a cluster that release 0.2.0 has made.
 async fn at_version_2() -> Result<Cluster> {
-    let binaries = Some(Release::V0_2.binaries()?);
-    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
+    let mut cluster =
+        Cluster::of_release(Release::V0_2, Config { replicas: 1, ..Config::default() }).await?;
     cluster.kill(0)?;
     cluster.restart(0)?;
     cluster.ready().await?;
@@ -116,11 +111,10 @@ async fn in_use(cluster: &Cluster) -> Result<Vec<String>> {
 }
 
 async fn finish_recovery(cluster: &Cluster, nodes: &[&str]) -> Result<()> {
-    let list = cluster.folder().join("nodes");
     let lines: Vec<_> = nodes.iter().map(|node| format!("{CLUSTER}/{node}\n")).collect();
-    fs::write(&list, lines.concat())?;
-    let line = ["recovery", "finish", "--yes", "--nodes", list.to_str().context("a path")?];
-    until("the nodes to report", PATIENCE, async || cluster.ctl(&line).map(drop)).await
+    fs::write(cluster.folder().join("nodes"), lines.concat())?;
+    let line = "recovery finish --yes --nodes nodes";
+    until("the nodes to report", PATIENCE, async || cluster.ctl_line(line).map(drop)).await
 }
 
 /// The pods of each duplicate, once there are that many duplicates.
@@ -138,7 +132,7 @@ async fn duplicates(cluster: &Cluster, count: u64) -> Result<Vec<String>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_change_of_only_the_type_a_duplicate_is_named_and_no_further_one_is_made()
 -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     let node = Node::start(&cluster, "a", "300ms").await?;
     node.run_foreign("old", "10.5.0.1")?;
     node.run_foreign("other", "10.5.0.2")?;
@@ -155,17 +149,13 @@ async fn after_a_change_of_only_the_type_a_duplicate_is_named_and_no_further_one
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_learns_what_whereabouts_gave_while_the_cluster_was_lost() -> Result<()> {
-    let mut cluster = one_replica().await?;
+    let mut cluster = Cluster::single().await?;
     serve(&cluster)?;
     let node = Node::start(&cluster, "a", "300ms").await?;
-    let backup = cluster.folder().join("night.backup");
-    let backup = backup.to_str().context("a path")?;
-    cluster.ctl(&["backup", backup])?;
+    let backup = &cluster.backup()?;
     cluster.kill(0)?;
-    cluster.wipe(0)?;
     node.run_foreign("web", "10.5.0.1")?;
-    cluster.run_subcommand(0, &["restore", "--from", backup])?;
-    cluster.restart(0)?;
+    cluster.restore_backup(backup)?;
     finish_recovery(&cluster, &["a"]).await?;
     assert_eq!(in_use(&cluster).await?, ["10.5.0.1"]);
     Ok(())
@@ -173,7 +163,7 @@ async fn a_recovery_learns_what_whereabouts_gave_while_the_cluster_was_lost() ->
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_imported_address_that_an_old_disk_lacks_starts_a_recovery() -> Result<()> {
-    lose_an_import(one_replica().await?).await
+    lose_an_import(Cluster::single().await?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -196,12 +186,8 @@ async fn lose_an_import(mut cluster: Cluster) -> Result<()> {
     cluster.kill(0)?;
     cluster.restore_disk(0, &copy)?;
     cluster.restart(0)?;
-    until("a recovery", PATIENCE, async || {
-        let nodes = cluster.client().list_nodes(Default::default(), PATIENCE).await?;
-        ensure!(nodes.recovering, "there is none");
-        anyhow::Ok(())
-    })
-    .await?;
+    let nodes = async || cluster.client().list_nodes(Default::default(), PATIENCE).await;
+    until_true("a recovery", async || Ok(nodes().await?.recovering)).await?;
     finish_recovery(&cluster, &["a"]).await?;
     assert_eq!(in_use(&cluster).await?, ["10.5.0.1"]);
     Ok(())
@@ -241,7 +227,7 @@ async fn a_new_leader_waits_for_a_node_that_fell_silent_under_the_old_one() -> R
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_imported_pod_that_is_made_again_at_once_gets_its_address_back() -> Result<()> {
-    let cluster = one_replica().await?;
+    let cluster = Cluster::single().await?;
     serve(&cluster)?;
     // No later pass may be what releases the address.
     let mut node = Node::start(&cluster, "a", "1h").await?;
@@ -259,19 +245,14 @@ async fn an_imported_pod_that_is_made_again_at_once_gets_its_address_back() -> R
 async fn a_backup_from_before_the_upgrade_does_not_lose_the_address_of_a_guest() -> Result<()> {
     let mut cluster = at_version_2().await?;
     let node = Node::start(&cluster, "a", "300ms").await?;
-    let backup = cluster.folder().join("before.backup");
-    let backup = backup.to_str().context("a path")?;
-    cluster.ctl(&["backup", backup])?;
+    let backup = &cluster.backup()?;
     upgrade(&cluster).await?;
     assert_eq!(node.run("virt-launcher-erp-aaaaa", "source")?, "10.5.0.1");
     node.run("virt-launcher-erp-bbbbb", "target")?;
     node.worker.plugin.run(Call { ifname: "net1", ..Call::new("DEL", "source") })?;
     node.runtime.remove("source");
 
-    cluster.kill(0)?;
-    cluster.wipe(0)?;
-    cluster.run_subcommand(0, &["restore", "--from", backup])?;
-    cluster.restart(0)?;
+    cluster.restore_backup(backup)?;
     until("a report that cannot count yet", PATIENCE, async || {
         let nodes = cluster.client().list_nodes(Default::default(), PATIENCE).await?.nodes;
         ensure!(nodes.iter().any(|one| one.standing() == v1::ReportStanding::Waits), "{nodes:?}");
@@ -287,13 +268,11 @@ async fn a_backup_from_before_the_upgrade_does_not_lose_the_address_of_a_guest()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_guest_of_whereabouts_keeps_its_address_while_a_recovery_waits_for_another_node()
 -> Result<()> {
-    let mut cluster = one_replica().await?;
+    let mut cluster = Cluster::single().await?;
     let node = Node::start(&cluster, "a", "300ms").await?;
     let mut slow = Node::start(&cluster, "slow", "300ms").await?;
     assert_eq!(slow.run("web", "web")?, "10.5.0.1");
-    let backup = cluster.folder().join("night.backup");
-    let backup = backup.to_str().context("a path")?;
-    cluster.ctl(&["backup", backup])?;
+    let backup = &cluster.backup()?;
     slow.worker.plugin.run(Call { ifname: "net1", ..Call::new("DEL", "web") })?;
     slow.runtime.remove("web");
     slow.worker.agent.kill()?;
@@ -306,10 +285,7 @@ async fn a_guest_of_whereabouts_keeps_its_address_while_a_recovery_waits_for_ano
     node.wait_for_files("imported", 1).await?;
     node.wait_for_pass("before", "10.5.0.3").await?;
 
-    cluster.kill(0)?;
-    cluster.wipe(0)?;
-    cluster.run_subcommand(0, &["restore", "--from", backup])?;
-    cluster.restart(0)?;
+    cluster.restore_backup(backup)?;
     // The backup has the guest's address for `web`, so these passes see the target without it.
     node.wait_for_pass("during", "10.5.0.4").await?;
     node.wait_for_pass("later", "10.5.0.5").await?;

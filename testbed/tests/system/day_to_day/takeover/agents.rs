@@ -45,10 +45,8 @@ async fn the_last_step_waits_for_a_node_that_an_earlier_run_did_not_wait_for() {
 
 /// A replica of release 0.2.0, which has this build after its next start.
 async fn at_version_2() -> Site {
-    let binaries = Some(Release::V0_2.binaries().unwrap());
-    let config = Config { replicas: 1, binaries, ..Config::default() };
-    let mut cluster = Cluster::start(config).await.unwrap();
-    cluster.use_binaries(&Binaries::find().unwrap());
+    let config = Config { replicas: 1, ..Config::default() };
+    let cluster = Cluster::of_release(Release::V0_2, config).await.unwrap();
     Site::on(cluster, &[blue("whereabouts")]).await
 }
 

@@ -5,6 +5,7 @@ use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::kubernetes::api::{Api, Kind};
 use quorate_testbed::plugin::CLUSTER;
+use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use serde_json::{Value, json};
 
@@ -50,7 +51,7 @@ async fn only_pods_that_run_count_as_owners() {
     site.expect("import shop/blue --yes", 0, "");
     site.expect(TAKEOVER, 0, "");
     site.agent.pause().await;
-    let node = Some(v1::Node { cluster: CLUSTER.into(), name: "n".into() });
+    let node = Some(requests::node("n"));
     let revision = handovers(&site).await.header.unwrap().revision;
     let publish = async |revision, stopped| {
         let findings = Some(v1::Findings { revision, stopped, ..Default::default() });
@@ -227,20 +228,9 @@ async fn a_way_back_is_not_taken_for_a_takeover() {
 async fn a_takeover_that_is_found_done_ends_the_warning_of_doctor() {
     let site = Site::with(&[blue("quorate"), pool(&[])]).await;
     assert_eq!(site.start("a"), Some(1));
-    let node = Some(v1::Node { cluster: CLUSTER.into(), name: "other".into() });
-    let (network, container_id, ifname) = ("blue".into(), "old".into(), "net1".into());
-    let attachment = Some(v1::ForeignAttachment {
-        attachment: Some(v1::Attachment { node: node.clone(), network, container_id, ifname }),
-        addresses: vec!["10.5.0.9/24".into()],
-        spaces: vec![String::new()],
-        ..Default::default()
-    });
-    let request = v1::ConfirmImportsRequest {
-        node,
-        stamp: Some(v1::Stamp { epoch: 1, boot_ns: 1 }),
-        confirmations: vec![v1::Confirmation { attachment, replaces: Vec::new() }],
-        ..Default::default()
-    };
+    let old =
+        v1::Attachment { ifname: "net1".into(), ..requests::attachment("other", "blue", "old") };
+    let request = requests::confirm(requests::foreign(old, None, "10.5.0.9/24"), Vec::new());
     site.cluster.client().confirm_imports(request, PATIENCE).await.unwrap();
     let warning = "doctor | grep last.found";
     site.expect(warning, 0, "");

@@ -39,7 +39,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
             start(desk, three).await?;
             let cluster = desk.cluster.as_ref().context("it was started")?;
             let agent = Worker::start(cluster, "worker-7", "10.20.0.0/24").await?;
-            agent.add("web")?;
+            agent.plugin.add("web")?;
             desk.set_agent(agent)
         }
         ["shop"] => shop(desk, three).await,
@@ -83,8 +83,7 @@ async fn network(desk: &mut Desk, replicas: Config, plugin: &str) -> Result<()> 
 
 async fn with_pool(config: Config) -> Result<Cluster> {
     let cluster = Cluster::start(config).await?;
-    let spec = PoolSpec { name: POOL.into(), cidr: RANGE.into(), ..PoolSpec::default() };
-    cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
+    cluster.create_pool(POOL, RANGE).await?;
     Ok(cluster)
 }
 
@@ -123,28 +122,14 @@ async fn befall(cluster: &mut Cluster, verb: &str, name: &str) -> Result<()> {
             cluster.restart(i)?;
             cluster.wait_for_answer(i).await
         }
-        "wipe" => {
-            cluster.wipe(i)?;
-            cluster.restart(i)?;
-            cluster.voter_id(i).await.map(drop)
-        }
-        "asks" => asks(cluster, name).await,
+        "wipe" => cluster.rejoin(i).await.map(drop),
+        "asks" => cluster.wait_for_applicant(i).await,
         "restart" => {
             // It was removed, so it has ended by itself.
             cluster.wait_for_exit(i).await?;
             cluster.restart(i)?;
-            asks(cluster, name).await
+            cluster.wait_for_applicant(i).await
         }
         other => bail!("unknown event {other}"),
     }
-}
-
-/// Waits until a replica asks to be a member.
-async fn asks(cluster: &Cluster, name: &str) -> Result<()> {
-    until(&format!("{name} to ask"), PATIENCE, async || {
-        let asks = cluster.members().await?.applicants;
-        ensure!(asks.iter().any(|applicant| applicant.name == name), "{asks:?}");
-        anyhow::Ok(())
-    })
-    .await
 }

@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use quorate_proto::v1;
-use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call};
-use quorate_testbed::requests::attachment;
+use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 
 use super::installation::{CAPACITY, Installation, MACHINE, NODE};
@@ -53,7 +53,7 @@ pub(crate) async fn a_disk_is_short(quorate: &mut Installation) -> Result<()> {
 pub(crate) async fn no_backup_follows_the_last(quorate: &mut Installation) -> Result<()> {
     let follower = (quorate.cluster.leader().await? + 1) % 3;
     quorate.cluster.restart_with(follower, "--backup-max-age-s", "3600")?;
-    quorate.ctl("backup rotate .")?;
+    quorate.cluster.ctl_line("backup rotate .")?;
     let has_one = |now: &Scrape| {
         now.sum("backup_max_age_seconds") > 0.0 && now.sum("backup_last_timestamp_seconds") != 0.0
     };
@@ -63,11 +63,8 @@ pub(crate) async fn no_backup_follows_the_last(quorate: &mut Installation) -> Re
 }
 
 pub(crate) async fn a_range_is_full(quorate: &mut Installation) -> Result<()> {
-    let plugin = quorate.node.plugin(
-        quorate.cluster.binaries().plugin(),
-        "green",
-        "10.8.0.7-10.8.0.7/24",
-    )?;
+    let binary = quorate.cluster.binaries().plugin();
+    let plugin = quorate.node.plugin(binary, "green", "10.8.0.7-10.8.0.7/24")?;
     plugin.run(Call::new("ADD", "only"))?.succeeded()?;
     quorate.record(10, |now| now.sum("range_capacity") == 3.0).await
 }
@@ -76,7 +73,7 @@ pub(crate) async fn certificates_of_replicas_end(quorate: &mut Installation) -> 
     (0..3).try_for_each(|i| issue_for_29_days(quorate, "peer", &format!("quorate-{i}")))?;
     until("the replicas to read their files", PATIENCE, async || {
         // A new connection makes a replica read them.
-        quorate.ctl("cluster status")?;
+        quorate.cluster.ctl_line("cluster status")?;
         let left = Scrape::of(&quorate.cluster).await?.sum("certificate_expiry_seconds");
         ensure!(left < 3.0 * MONTH_S, "one still has its old certificate");
         Ok(())
@@ -107,7 +104,7 @@ pub(crate) async fn a_pool_is_nearly_full(quorate: &mut Installation) -> Result<
     (1..12).try_for_each(|pod| quorate.call("ADD", pod)?.succeeded())?;
     record_free(quorate, 10, 2).await?;
     quorate.recording.healthy_so_far();
-    quorate.ctl("reservation create 10.9.0.14")?;
+    quorate.cluster.ctl_line("reservation create 10.9.0.14")?;
     record_free(quorate, 10, 1).await
 }
 
@@ -148,7 +145,7 @@ pub(crate) async fn a_release_waits(quorate: &mut Installation) -> Result<()> {
     lock.lock()?;
     (0..3).try_for_each(|i| quorate.cluster.kill(i))?;
     quorate.call("DEL", 0)?.succeeded()?;
-    start_replicas(quorate).await?;
+    quorate.cluster.restart_all().await?;
     quorate.record(10, |now| now.sum("node_spool_entries") > 0.0).await?;
     quorate.recording.healthy_so_far();
     for entry in quorate.node.files("spool")? {
@@ -164,8 +161,7 @@ pub(crate) async fn a_spool_entry_is_damaged(quorate: &mut Installation) -> Resu
 
 /// The operator accepts the node again, but does not drain it first.
 pub(crate) async fn a_living_node_is_retired(quorate: &mut Installation) -> Result<()> {
-    quorate.ctl(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
-    quorate.ctl(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))?;
+    retire_and_accept(&quorate.cluster)?;
     quorate.record_two_leaders(|now| now.sum("node_ledger_differences") > 0.0).await
 }
 
@@ -173,8 +169,7 @@ pub(crate) async fn a_living_node_is_retired(quorate: &mut Installation) -> Resu
 pub(crate) async fn the_address_of_a_running_pod_is_given_again(
     quorate: &mut Installation,
 ) -> Result<()> {
-    quorate.ctl(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
-    quorate.ctl(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))?;
+    retire_and_accept(&quorate.cluster)?;
     let args = "IP=10.9.0.1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web";
     quorate.call_with("ADD", 1, args)?.succeeded()?;
     quorate.record_two_leaders(|now| names_both(now, "shop/web on worker")).await
@@ -184,16 +179,10 @@ pub(crate) async fn the_address_of_a_running_pod_is_given_again(
 pub(crate) async fn another_plugin_gives_an_address_in_use(
     quorate: &mut Installation,
 ) -> Result<()> {
-    let pod = v1::Pod { namespace: "shop".into(), name: "w\"}b".into(), ..Default::default() };
-    let foreign = v1::ForeignAttachment {
-        attachment: Some(attachment(NODE, "blue", "foreign")),
-        pod: Some(pod),
-        addresses: vec!["10.9.0.1/28".into()],
-        spaces: vec![String::new()],
-        ..Default::default()
-    };
-    let handover = Some(v1::Handover { cidr: "10.9.0.0/28".into(), ..Default::default() });
-    let request = v1::SetHandoverRequest { handover, ..Default::default() };
+    let pod = Some(requests::pod("shop", "w\"}b"));
+    let foreign =
+        requests::foreign(requests::attachment(NODE, "blue", "foreign"), pod, "10.9.0.1/28");
+    let request = requests::handover("10.9.0.0/28", &[]);
     quorate.cluster.client().set_handover(request, PATIENCE).await?;
     let request = v1::ImportRequest { attachments: vec![foreign], dry_run: false };
     quorate.cluster.client().import(request, PATIENCE).await?;
@@ -234,21 +223,18 @@ async fn record_free(quorate: &mut Installation, minutes: usize, free: usize) ->
     quorate.record(minutes, |now| now.sum("pool_free") == 3.0 * free as f64).await
 }
 
+fn retire_and_accept(cluster: &Cluster) -> Result<String> {
+    cluster.ctl_line(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
+    cluster.ctl_line(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))
+}
+
 fn issue_for_29_days(quorate: &Installation, role: &str, name: &str) -> Result<()> {
     let issue = "certs issue --dir certificates --days 29 --force";
-    quorate.ctl(&format!("{issue} --role {role} --name {name}"))
+    quorate.cluster.ctl_line(&format!("{issue} --role {role} --name {name}")).map(drop)
 }
 
 async fn lose_all_disks(quorate: &mut Installation, initialization: &str) -> Result<()> {
     (0..3).try_for_each(|i| quorate.cluster.wipe(i))?;
-    start_replicas(quorate).await?;
-    quorate.ctl(initialization)
-}
-
-async fn start_replicas(quorate: &mut Installation) -> Result<()> {
-    for i in 0..3 {
-        quorate.cluster.restart(i)?;
-        quorate.cluster.wait_for_answer(i).await?;
-    }
-    Ok(())
+    quorate.cluster.restart_all().await?;
+    quorate.cluster.ctl_line(initialization).map(drop)
 }

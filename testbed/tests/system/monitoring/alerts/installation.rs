@@ -14,7 +14,6 @@ use quorate_testbed::worker::Namespace;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::recording::{Recording, Scrape};
-use super::rules::succeeds;
 
 /// The name of the node.
 pub(crate) const NODE: &str = "worker";
@@ -24,7 +23,7 @@ pub(crate) const MACHINE: &str = "0123456789abcdef0123456789abcdef";
 pub(crate) const CAPACITY: usize = 14;
 const RANGE: &str = "10.9.0.0/28";
 
-/// Limits how many installations run at once: however many cores there are, they share one disk.
+/// Limits how many installations a process runs at once: however many cores there are, they share one disk.
 static TURNS: Semaphore = Semaphore::const_new(3);
 
 /// The processes, and what was scraped from them.
@@ -43,9 +42,10 @@ impl Installation {
     pub(crate) async fn start(replicas: usize) -> Result<Installation> {
         let _turn = TURNS.acquire().await?;
         // A busy machine must not look like a fault.
-        let timing = ["--heartbeat-ms=200", "--election-min-ms=600", "--election-max-ms=1200"];
-        let arguments = timing.map(String::from).into();
-        let config = Config { replicas, arguments, tls: true, ..Config::default() };
+        let timing = Config::with_arguments(
+            "--heartbeat-ms=200 --election-min-ms=600 --election-max-ms=1200",
+        );
+        let config = Config { replicas, tls: true, ..timing };
         let cluster = Cluster::start(config).await?;
         let node = cluster.node(NODE)?;
         let plugin = node.plugin(cluster.binaries().plugin(), "blue", RANGE)?;
@@ -108,14 +108,6 @@ impl Installation {
         let files = other.issue_named("quorate://node/*")?;
         let node = Node::create_with(folder, "foreign", &cluster.endpoints(), Some(&files))?;
         node.plugin(cluster.binaries().plugin(), "blue", RANGE)
-    }
-
-    /// Runs `quoratectl` as the administrator, in the cluster's folder.
-    pub(crate) fn ctl(&self, line: &str) -> Result<()> {
-        let mut ctl = Command::new(self.cluster.binaries().ctl());
-        ctl.args(self.cluster.endpoints().iter().map(|one| format!("--endpoints={one}")));
-        ctl.args(self.cluster.authority()?.files("admin").arguments()).arg("--timeout=30s");
-        succeeds(ctl.args(line.split(' ')).current_dir(self.cluster.folder()))
     }
 
     /// Waits for a scrape that shows something, and lets it stand for some minutes. A scrape from the middle of an

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use quorate_testbed::process::output_of;
 use serde_json::Value;
 
 /// The rules, as the chart installs them.
@@ -26,13 +27,5 @@ pub(crate) fn unit_tests() -> Result<Vec<PathBuf>> {
 
 /// Runs a file of tests with `promtool`.
 pub(crate) fn run_test(file: &Path) -> Result<()> {
-    succeeds(Command::new("promtool").args(["test", "rules"]).arg(file))
-}
-
-/// Runs a program. If it fails, the error has its output.
-pub(crate) fn succeeds(command: &mut Command) -> Result<()> {
-    let output = command.output().with_context(|| format!("starting {command:?}"))?;
-    let text = [output.stdout, output.stderr].concat();
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&text));
-    Ok(())
+    output_of(Command::new("promtool").args(["test", "rules"]).arg(file)).map(drop)
 }

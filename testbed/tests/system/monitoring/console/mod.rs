@@ -7,7 +7,7 @@ use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::demo::Demo;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_true};
 use quorate_testbed::{http, requests};
 
 use browser::{Browser, DOWN, ENTER, HOME, RIGHT};
@@ -147,7 +147,7 @@ async fn changes(browser: &Browser, cluster: &Cluster) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_sites_names_and_users_are_refused() -> Result<()> {
-    let mut cluster = Cluster::start(Config { replicas: 1, ..Config::default() }).await?;
+    let mut cluster = Cluster::single().await?;
     let console = Console::start(&cluster, &["--no-browser"]).await?;
     let Console { address, root, .. } = &console;
     for (request, expected) in [
@@ -244,11 +244,7 @@ async fn the_map_of_a_past_time_is_the_map_that_was_shown_then() -> Result<()> {
         }
         let at_ms = now_ms()?;
         shown.push((space, at_ms, map(&cluster, space, 0).await?));
-        until("the next millisecond", PATIENCE, async || {
-            ensure!(now_ms()? > at_ms);
-            anyhow::Ok(())
-        })
-        .await?;
+        until_true("the next millisecond", async || Ok(now_ms()? > at_ms)).await?;
     }
     cluster.terminate(0).await?;
     cluster.restart(0)?;

@@ -10,10 +10,11 @@ use quorate_proto::v1::{
     AddMemberRequest, CreatePoolRequest, InitClusterRequest, InitMember, ListAddressesRequest,
     PoolSpec, RemoveMemberRequest, ReplaceMemberRequest, TransferLeaderRequest,
 };
+use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;
-use quorate_testbed::wait::until;
+use quorate_testbed::wait::{until, until_contains};
 
 mod relay;
 
@@ -24,9 +25,9 @@ const CALL: Duration = Duration::from_secs(10);
 
 /// Makes snapshots and purges the log often, so that a new member needs a snapshot.
 fn config() -> Config {
-    let arguments = "--snapshot-after-entries 50 --keep-entries 10 --checkpoint-interval-ms 50";
-    let arguments = arguments.split(' ').map(ToOwned::to_owned).collect();
-    Config { arguments, ..Config::default() }
+    Config::with_arguments(
+        "--snapshot-after-entries 50 --keep-entries 10 --checkpoint-interval-ms 50",
+    )
 }
 
 /// The addresses that the cluster has acknowledged.
@@ -34,19 +35,18 @@ fn config() -> Config {
 struct Held(BTreeSet<String>);
 
 impl Held {
-    async fn pool(cluster: &Cluster) -> Result<Held> {
-        let (name, cidr) = (POOL.into(), "10.77.0.0/16".into());
-        let spec = Some(PoolSpec { name, cidr, ..PoolSpec::default() });
-        cluster.client().create_pool(CreatePoolRequest { spec }, CALL).await?;
-        Ok(Held::default())
+    /// Starts a cluster with a pool, and allocates that many addresses.
+    async fn start(config: Config, count: usize) -> Result<(Cluster, Held)> {
+        let (cluster, mut held) = (Cluster::start(config).await?, Held::default());
+        cluster.create_pool(POOL, "10.77.0.0/16").await?;
+        held.allocate(&cluster, count).await?;
+        Ok((cluster, held))
     }
 
     async fn allocate(&mut self, cluster: &Cluster, count: usize) -> Result<()> {
         for _ in 0..count {
             let container = format!("c{}", self.0.len());
-            let attachment = requests::attachment("n", POOL, &container);
-            let answer =
-                cluster.client().allocate(requests::allocate(&attachment, POOL), CALL).await?;
+            let answer = cluster.allocate("n", POOL, &container).await?;
             for address in answer.allocation.context("no allocation")?.addresses {
                 let bare = address.cidr.split('/').next().unwrap_or_default().to_owned();
                 ensure!(self.0.insert(bare), "G1: {} twice", address.cidr);
@@ -57,8 +57,7 @@ impl Held {
 
     /// Checks that the cluster lists exactly these addresses.
     async fn check(&self, cluster: &Cluster) -> Result<()> {
-        let request = ListAddressesRequest { page_size: 1_000, ..ListAddressesRequest::default() };
-        let listed = cluster.client().list_addresses(request, CALL).await?.addresses;
+        let listed = allocated::addresses(cluster.client()).await?;
         let listed: BTreeSet<String> = listed.into_iter().map(|info| info.address).collect();
         ensure!(listed == self.0, "G9: listed {listed:?}, acknowledged {:?}", self.0);
         Ok(())
@@ -68,13 +67,9 @@ impl Held {
 /// A snapshot is sent even if the log is complete, since applying the whole log again would take far longer.
 #[tokio::test]
 async fn a_replica_that_lost_its_disk_gets_a_snapshot() -> Result<()> {
-    let mut cluster = Cluster::start(Config::default()).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 30).await?;
+    let (mut cluster, mut held) = Held::start(Config::default(), 30).await?;
     let follower = (cluster.leader().await? + 1) % cluster.size();
-    cluster.wipe(follower)?;
-    cluster.restart(follower)?;
-    cluster.voter_id(follower).await?;
+    cluster.rejoin(follower).await?;
     cluster.ready().await?;
     let log = tail(cluster.log(follower), 1_000);
     ensure!(log.contains("installing a snapshot from the leader"), "{log}");
@@ -83,8 +78,7 @@ async fn a_replica_that_lost_its_disk_gets_a_snapshot() -> Result<()> {
 
 #[tokio::test]
 async fn each_replica_that_loses_its_disk_gets_a_new_id() -> Result<()> {
-    let mut cluster = Cluster::start(config()).await?;
-    let mut held = Held::pool(&cluster).await?;
+    let (mut cluster, mut held) = Held::start(config(), 0).await?;
     let mut ids = BTreeSet::new();
     for i in 0..cluster.size() {
         ids.insert(cluster.status(i).await?.id);
@@ -125,9 +119,7 @@ async fn a_replica_that_lost_its_disk_finds_a_leader_that_its_flags_do_not_name(
 
 #[tokio::test]
 async fn a_replica_that_lost_its_disk_waits_while_another_one_is_down() -> Result<()> {
-    let mut cluster = Cluster::start(config()).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 30).await?;
+    let (mut cluster, mut held) = Held::start(config(), 30).await?;
     cluster.kill(1)?;
     cluster.wipe(2)?;
     cluster.restart(2)?;
@@ -151,15 +143,11 @@ async fn a_replica_that_lost_its_disk_waits_while_another_one_is_down() -> Resul
 
 #[tokio::test]
 async fn a_replica_that_returns_with_its_replaced_disk_joins_under_a_new_id() -> Result<()> {
-    let mut cluster = Cluster::start(config()).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 30).await?;
+    let (mut cluster, mut held) = Held::start(config(), 30).await?;
     let old = cluster.status(1).await?.id;
     cluster.kill(1)?;
     let kept = cluster.copy_disk(1, "kept")?;
-    cluster.wipe(1)?;
-    cluster.restart(1)?;
-    let new = cluster.voter_id(1).await?;
+    let new = cluster.rejoin(1).await?;
     ensure!(new != old);
     held.allocate(&cluster, 30).await?;
 
@@ -179,9 +167,7 @@ async fn a_replica_that_returns_with_its_replaced_disk_joins_under_a_new_id() ->
 
 #[tokio::test]
 async fn a_disk_that_is_restored_to_an_older_state_is_refused() -> Result<()> {
-    let mut cluster = Cluster::start(config()).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 30).await?;
+    let (mut cluster, mut held) = Held::start(config(), 30).await?;
     let leader = cluster.leader().await?;
     // A follower, and then the leader: the others know how much each had on its disk.
     for i in [(leader + 1) % 3, leader] {
@@ -198,9 +184,7 @@ async fn a_disk_that_is_restored_to_an_older_state_is_refused() -> Result<()> {
         let log = tail(cluster.log(i), 5);
         ensure!(log.contains("wipe the data folder"), "{log}");
         // As the message says.
-        cluster.wipe(i)?;
-        cluster.restart(i)?;
-        cluster.voter_id(i).await?;
+        cluster.rejoin(i).await?;
         cluster.ready().await?;
     }
     held.check(&cluster).await?;
@@ -212,9 +196,8 @@ async fn a_disk_that_is_restored_to_an_older_state_is_refused() -> Result<()> {
 /// has asked the other members.
 #[tokio::test]
 async fn a_disk_from_when_it_was_the_only_member_assigns_no_address() -> Result<()> {
-    let mut cluster = Cluster::start(Config { initial_members: Some(1), ..config() }).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 5).await?;
+    let (mut cluster, mut held) =
+        Held::start(Config { initial_members: Some(1), ..config() }, 5).await?;
     ensure!(cluster.terminate(0).await?.success());
     let kept = cluster.copy_disk(0, "kept")?;
     cluster.restart(0)?;
@@ -226,28 +209,20 @@ async fn a_disk_from_when_it_was_the_only_member_assigns_no_address() -> Result<
         .await?;
     }
     held.allocate(&cluster, 30).await?;
-    for i in 0..3 {
-        cluster.kill(i)?;
-    }
+    cluster.for_all(Cluster::kill)?;
     cluster.restore_disk(0, &kept)?;
     cluster.restart(0)?;
     cluster.wait_for_answer(0).await?;
-    until("it to wait for the others", PATIENCE, async || {
-        let waits_for = cluster.status(0).await?.waits_for;
-        ensure!(waits_for.contains("quorate-1, quorate-2 to respond"), "{waits_for}");
-        anyhow::Ok(())
+    until_contains("quorate-1, quorate-2 to respond", async || {
+        Ok(cluster.status(0).await?.waits_for)
     })
     .await?;
     let request = requests::allocate(&requests::attachment("n", POOL, "x"), POOL);
     ensure!(cluster.client().allocate(request, Duration::from_secs(2)).await.is_err(), "G1");
     cluster.restart(1)?;
     cluster.restart(2)?;
-    ensure!(!cluster.wait_for_exit(0).await?.success());
-    let log = tail(cluster.log(0), 5);
-    ensure!(log.contains("wipe the data folder"), "{log}");
-    cluster.wipe(0)?;
-    cluster.restart(0)?;
-    cluster.voter_id(0).await?;
+    cluster.wait_for_refusal(0, &["wipe the data folder"]).await?;
+    cluster.rejoin(0).await?;
     held.allocate(&cluster, 5).await?;
     held.check(&cluster).await?;
     cluster.agreement().await?;
@@ -256,9 +231,7 @@ async fn a_disk_from_when_it_was_the_only_member_assigns_no_address() -> Result<
 
 #[tokio::test]
 async fn a_snapshot_is_sent_again_after_an_interrupted_transfer() -> Result<()> {
-    let mut cluster = Cluster::start(config()).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 500).await?;
+    let (mut cluster, mut held) = Held::start(config(), 500).await?;
     let lost = 2;
     let relay = Relay::to(&cluster.endpoint(lost).address).await?;
     let mut peers = cluster.endpoints();
@@ -324,17 +297,10 @@ async fn a_snapshot_is_sent_again_after_an_interrupted_transfer() -> Result<()> 
 
 #[tokio::test]
 async fn three_become_five_and_three_again() -> Result<()> {
-    let mut cluster =
-        Cluster::start(Config { replicas: 5, initial_members: Some(3), ..config() }).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 80).await?;
+    let (mut cluster, mut held) =
+        Held::start(Config { replicas: 5, initial_members: Some(3), ..config() }, 80).await?;
     for (i, name) in [(3, "quorate-3"), (4, "quorate-4")] {
-        until("it to apply for membership", PATIENCE, async || {
-            let asks = cluster.members().await?.applicants;
-            ensure!(asks.iter().any(|applicant| applicant.name == name), "{asks:?}");
-            anyhow::Ok(())
-        })
-        .await?;
+        cluster.wait_for_applicant(i).await?;
         let request = AddMemberRequest { name: name.into(), learner: false };
         cluster.client().add_member(request.clone(), PATIENCE).await?;
         // Repeat the request, as after a lost answer.
@@ -372,20 +338,13 @@ async fn three_become_five_and_three_again() -> Result<()> {
 /// members of the first one that they were removed.
 #[tokio::test]
 async fn a_replica_that_waits_to_join_cannot_be_initialized() -> Result<()> {
-    let mut cluster =
-        Cluster::start(Config { replicas: 4, initial_members: Some(3), ..config() }).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 30).await?;
-    until("it to apply for membership", PATIENCE, async || {
-        let asks = cluster.members().await?.applicants;
-        ensure!(asks.iter().any(|applicant| applicant.name == "quorate-3"), "{asks:?}");
-        anyhow::Ok(())
-    })
-    .await?;
+    let (mut cluster, mut held) =
+        Held::start(Config { replicas: 4, initial_members: Some(3), ..config() }, 30).await?;
+    cluster.wait_for_applicant(3).await?;
     let endpoint = cluster.endpoint(3).clone();
-    let member = InitMember { name: endpoint.name.clone(), address: endpoint.address.clone() };
+    let member = InitMember { name: endpoint.name, address: endpoint.address };
     let request = InitClusterRequest { members: vec![member], fresh: true };
-    let refused = Client::new(Options::new(vec![endpoint]))?.init_cluster(request, CALL).await;
+    let refused = cluster.client_of(3)?.init_cluster(request, CALL).await;
     let refused = refused.err().context("there are two clusters")?;
     ensure!(refused.reason == Some(Reason::AlreadyInitialized), "{refused:?}");
     for i in 0..3 {
@@ -397,10 +356,8 @@ async fn a_replica_that_waits_to_join_cannot_be_initialized() -> Result<()> {
 
 #[tokio::test]
 async fn a_leader_can_be_replaced_by_a_replica_with_another_name() -> Result<()> {
-    let mut cluster =
-        Cluster::start(Config { replicas: 4, initial_members: Some(3), ..config() }).await?;
-    let mut held = Held::pool(&cluster).await?;
-    held.allocate(&cluster, 80).await?;
+    let (mut cluster, mut held) =
+        Held::start(Config { replicas: 4, initial_members: Some(3), ..config() }, 80).await?;
     let request = TransferLeaderRequest { name: "quorate-1".into() };
     let leader = cluster.client().transfer_leader(request, CALL).await?.leader;
     ensure!(leader == "quorate-1", "{leader} leads");
@@ -422,12 +379,7 @@ async fn a_leader_can_be_replaced_by_a_replica_with_another_name() -> Result<()>
     let ended = cluster.wait_for_exit(1).await?;
     ensure!(ended.code() == Some(3), "{ended}");
     cluster.restart(1)?;
-    until("it to apply for membership", PATIENCE, async || {
-        let asks = cluster.members().await?.applicants;
-        ensure!(asks.iter().any(|applicant| applicant.name == "quorate-1"), "{asks:?}");
-        anyhow::Ok(())
-    })
-    .await?;
+    cluster.wait_for_applicant(1).await?;
     held.allocate(&cluster, 20).await?;
     held.check(&cluster).await?;
     Ok(())

@@ -23,9 +23,7 @@ use tonic::Code;
 
 async fn secure(replicas: usize) -> Result<Cluster> {
     let cluster = Cluster::start(Config { replicas, tls: true, ..Config::default() }).await?;
-    let spec =
-        v1::PoolSpec { name: "blue".into(), cidr: "10.2.0.0/24".into(), ..Default::default() };
-    cluster.client().create_pool(v1::CreatePoolRequest { spec: Some(spec) }, BUDGET).await?;
+    cluster.create_pool("blue", "10.2.0.0/24").await?;
     Ok(cluster)
 }
 
@@ -69,7 +67,7 @@ async fn the_plugin_works_with_tls_when_the_leader_is_killed() -> Result<()> {
     cluster.ready().await?;
     cluster.agreement().await?;
     for container in ["c1", "c2"] {
-        plugin.run(Call::new("DEL", container))?.succeeded()?;
+        plugin.delete(container)?;
     }
     ensure!(allocated::addresses(cluster.client()).await?.is_empty());
     Ok(())
@@ -78,29 +76,21 @@ async fn the_plugin_works_with_tls_when_the_leader_is_killed() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn quoratectl_uses_the_certificate_of_its_user() -> Result<()> {
     let cluster = secure(3).await?;
-    let ctl = |files: &Files, arguments: &[&str]| {
-        let endpoints: Vec<String> = cluster.endpoints().iter().map(ToString::to_string).collect();
-        Command::new(cluster.binaries().ctl())
-            .args(files.arguments())
-            .args(["--endpoints", &endpoints.join(","), "-o", "json"])
-            .args(arguments)
-            .output()
+    let viewer = cluster.authority()?.files("viewer").arguments();
+    let ctl = |identity: &[String], arguments: &[&str]| {
+        let mut ctl = Command::new(cluster.binaries().ctl());
+        ctl.args(cluster.endpoints().iter().map(|endpoint| format!("--endpoints={endpoint}")));
+        ctl.args(identity).args(["-o", "json"]).args(arguments).output()
     };
-    let [admin, viewer] =
-        ["admin", "viewer"].map(|name| cluster.authority().map(|a| a.files(name)));
     let create = ["pool", "create", "red", "--cidr", "10.3.0.0/24"];
-    let denied = ctl(&viewer?, &create)?;
+    let denied = ctl(&viewer, &create)?;
     let message = String::from_utf8_lossy(&denied.stderr);
     ensure!(!denied.status.success(), "{denied:?}");
     ensure!(message.contains("quorate://viewer/viewer may not"), "{message}");
-    let made = ctl(&admin?, &create)?;
-    ensure!(made.status.success(), "{made:?}");
-    let viewer = cluster.authority()?.files("viewer");
+    cluster.ctl(&create)?;
     let seen = ctl(&viewer, &["pool", "list"])?;
     ensure!(String::from_utf8_lossy(&seen.stdout).contains("10.3.0.0/24"), "{seen:?}");
-    let insecure = Command::new(cluster.binaries().ctl())
-        .args(["--insecure", "--endpoints", &cluster.endpoint(0).to_string(), "cluster", "status"])
-        .output()?;
+    let insecure = ctl(&["--insecure".into()], &["cluster", "status"])?;
     ensure!(!insecure.status.success(), "{insecure:?}");
     Ok(())
 }
