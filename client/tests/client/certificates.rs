@@ -63,11 +63,16 @@ async fn far(to: &Endpoint, delay: Duration) -> Endpoint {
     Endpoint { name: to.name.clone(), address }
 }
 
-fn client(trusting: &Authority, of: &Authority, endpoints: &[&Endpoint]) -> Client {
-    let mut options = Options::new(endpoints.iter().copied().cloned().collect());
-    let pem = of.named("quorate://node/*").inline(&trusting.pem);
-    options.tls = Some(quorate_tls::Client::new(&pem).unwrap());
-    Client::new(options).unwrap()
+fn options(authority: &Authority, endpoints: &[&Endpoint]) -> Options {
+    let tls = quorate_tls::Client::new(&authority.named("quorate://node/*").inline(&authority.pem));
+    Options {
+        tls: Some(tls.unwrap()),
+        ..Options::new(endpoints.iter().copied().cloned().collect())
+    }
+}
+
+fn client(authority: &Authority, endpoints: &[&Endpoint]) -> Client {
+    Client::new(options(authority, endpoints)).unwrap()
 }
 
 #[tokio::test]
@@ -76,7 +81,7 @@ async fn a_replica_is_identified_by_its_certificate_and_any_will_do_without_a_na
     let replica = Replica::start("q1", &[OK]);
     for name in ["q1", ""] {
         let endpoint = door(&authority, name, "q1", &replica).await;
-        let client = client(&authority, &authority, &[&endpoint]);
+        let client = client(&authority, &[&endpoint]);
         client.ping(v1::PingRequest::default(), AMPLE).await.unwrap();
     }
     assert_eq!(replica.calls(), 2);
@@ -90,7 +95,7 @@ async fn the_others_answer_where_one_shows_a_wrong_certificate() {
     let second = door(&authority, "q2", "q2", &right).await;
     // The first replica is chosen at random.
     for _ in 0..8 {
-        let client = client(&authority, &authority, &[&first, &second]);
+        let client = client(&authority, &[&first, &second]);
         client.delete_pool(v1::DeletePoolRequest::default(), AMPLE).await.unwrap();
     }
     assert_eq!((wrong.calls(), right.calls()), (0, 8));
@@ -102,7 +107,7 @@ async fn a_call_that_no_replica_can_answer_fails_at_once_and_says_what_to_do() {
     let replica = Replica::start("q1", &[OK]);
     let first = door(&authority, "q1", "q9", &replica).await;
     let second = door(&authority, "q2", "q9", &replica).await;
-    let client = client(&authority, &authority, &[&first, &second]);
+    let client = client(&authority, &[&first, &second]);
     let started = Instant::now();
     let error = client.allocate(v1::AllocateRequest::default(), AMPLE).await.unwrap_err();
     assert!(started.elapsed() < AMPLE / 2, "{:?}", started.elapsed());
@@ -148,13 +153,13 @@ async fn a_handshake_that_hangs_is_no_connection_and_the_next_replica_is_asked()
     let authority = Authority::new();
     let replica = Replica::start("q2", &[OK]);
     let hole = black_hole("q1").await;
-    let only = client(&authority, &authority, &[&hole]);
+    let only = client(&authority, &[&hole]);
     let request = v1::DeletePoolRequest::default();
     let error = only.delete_pool(request.clone(), Duration::from_secs(1)).await.unwrap_err();
     assert_eq!((error.code, error.effect), (Code::Unavailable, Effect::NotProposed));
     let open = door(&authority, "q2", "q2", &replica).await;
     for _ in 0..4 {
-        let both = client(&authority, &authority, &[&hole, &open]);
+        let both = client(&authority, &[&hole, &open]);
         both.delete_pool(request.clone(), AMPLE).await.unwrap();
     }
 }
@@ -164,7 +169,7 @@ async fn a_handshake_that_hangs_is_no_connection_and_the_next_replica_is_asked()
 async fn one_side_without_tls_is_named() {
     let authority = Authority::new();
     let replica = Replica::start("q1", &[OK]);
-    let secured = client(&authority, &authority, &[&replica.endpoint]);
+    let secured = client(&authority, &[&replica.endpoint]);
     let started = Instant::now();
     let error = secured.ping(v1::PingRequest::default(), AMPLE).await.unwrap_err();
     assert_eq!((error.code, error.effect), (Code::Unavailable, Effect::NotProposed));
@@ -193,7 +198,7 @@ async fn a_port_of_http_is_named() {
         }
     });
     let authority = Authority::new();
-    let client = client(&authority, &authority, &[&endpoint]);
+    let client = client(&authority, &[&endpoint]);
     let error = client.ping(v1::PingRequest::default(), AMPLE).await.unwrap_err();
     assert!(error.message.contains("serves HTTP, not gRPC"), "{error}");
 }
@@ -207,16 +212,12 @@ async fn a_distant_replica_is_reached_with_a_longer_timeout() {
     let open = door(&authority, "q1", "q1", &replica).await;
     let distant = far(&open, CONNECT_TIMEOUT * 3 / 5).await;
     let request = v1::DeletePoolRequest::default();
-    let strict = client(&authority, &authority, &[&distant]);
+    let strict = client(&authority, &[&distant]);
     let error = strict.delete_pool(request.clone(), CONNECT_TIMEOUT * 2).await.unwrap_err();
     assert_eq!((error.effect, replica.calls()), (Effect::NotProposed, 0), "{error}");
 
     let patient = |endpoints: &[&Endpoint]| {
-        let mut options = Options::new(endpoints.iter().copied().cloned().collect());
-        let pem = authority.named("quorate://node/*").inline(&authority.pem);
-        options.tls = Some(quorate_tls::Client::new(&pem).unwrap());
-        options.connect_timeout = AMPLE;
-        Client::new(options).unwrap()
+        Client::new(Options { connect_timeout: AMPLE, ..options(&authority, endpoints) }).unwrap()
     };
     patient(&[&distant]).delete_pool(request.clone(), AMPLE).await.unwrap();
     assert_eq!(replica.calls(), 1);

@@ -4,22 +4,15 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::support::{Call, Node, Server};
+use crate::support::{Call, Node, Server, with_keys};
 
 const ORIGINAL: &str = "0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a";
 const CLONE: &str = "c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1c1";
 
 /// A node file as the agent writes it on this machine.
 fn write_node_file(node: &Node, server: &Server, change: Value) {
-    let mut file = json!({
-        "cluster": "prod", "node": "worker-7", "machineId": ORIGINAL, "incarnation": "birth-1",
-        "endpoints": [{"name": "quorate-1", "address": server.address}],
-        "insecure": true, "stateDir": node.state(),
-    });
-    for (key, value) in change.as_object().unwrap() {
-        file[key] = value.clone();
-    }
-    node.write_node_file(file);
+    node.point_at(&server.address);
+    node.change_node_file(with_keys(json!({"machineId": ORIGINAL}), change));
 }
 
 /// A node on the original machine with a running container, `c1`.
@@ -65,7 +58,7 @@ fn a_clone_releases_and_gets_nothing_until_it_has_its_own_node_file() {
 
         // Nothing has changed for the original.
         node.on_machine(Some(ORIGINAL));
-        node.run("STATUS", &node.config("1.1.0", json!({"range": "10.0.0.0/24"}))).assert_silent();
+        node.status().assert_silent();
 
         fs::remove_file(node.state().join("spool/0-old.release")).unwrap_or_default();
         write_node_file(&node, &server, written);

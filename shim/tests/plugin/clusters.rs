@@ -128,11 +128,7 @@ fn records_of_an_older_plugin_are_found() {
 #[test]
 fn a_del_goes_to_the_nodes_own_cluster_although_the_network_now_names_another_one() {
     let two = Two::new();
-    two.node.write_node_file(json!({
-        "cluster": "prod", "node": "worker-7", "machineId": "machine", "incarnation": "",
-        "endpoints": [{"name": "quorate-1", "address": two.first.address}],
-        "insecure": true, "stateDir": two.node.state(),
-    }));
+    two.node.change_node_file(json!({"incarnation": ""}));
     two.run_own("ADD", "job").assert_ok();
     two.run("DEL", "job").assert_silent();
     assert_eq!((two.held(), two.second.names().as_str()), ((0, 0), ""));

@@ -17,10 +17,6 @@ const DISKS: [Disk; 2] = [
     ("read-only", |disk| disk.set_read_only(true), |disk| disk.set_read_only(false)),
 ];
 
-fn status(node: &Node) -> crate::support::Outcome {
-    node.run("STATUS", &node.config("1.1.0", json!({"range": "10.0.0.0/24"})))
-}
-
 /// Visible files in a folder of the disk.
 fn names(disk: &Mounts, folder: &str) -> Vec<String> {
     let Ok(listing) = fs::read_dir(disk.path(folder)) else { return Vec::new() };
@@ -39,14 +35,14 @@ fn on_an_unwritable_disk_an_add_fails_because_of_the_epoch() {
         let message = outcome.assert_within(BOUND).assert_error(11);
         assert!(message.starts_with("EPOCH pool 10.0.0.0/24: make"), "{kind}: {message}");
         assert_eq!(server.names(), "", "{kind}: the cluster was not asked");
-        let message = status(&node).assert_error(50);
+        let message = node.status().assert_error(50);
         assert!(message.contains("make the state folder writable"), "{kind}: {message}");
         // A DEL continues without storing the epoch.
         node.del().assert_within(BOUND).assert_silent();
         assert_eq!(server.names(), "release", "{kind}");
         cure(&disk);
         node.add_one().assert_ok();
-        status(&node).assert_silent();
+        node.status().assert_silent();
     }
 }
 
@@ -64,7 +60,7 @@ fn addresses_that_cannot_be_recorded_are_released_at_once() {
         let message = outcome.assert_within(BOUND).assert_error(11);
         assert!(message.starts_with("LEDGER pool 10.0.0.0/24: make"), "{kind}: {message}");
         assert!(server.allocations().is_empty(), "{kind}");
-        let message = status(&node).assert_error(50);
+        let message = node.status().assert_error(50);
         assert!(message.starts_with("LEDGER: make the state folder writable"), "{kind}: {message}");
         cure(&disk);
         node.add_one().assert_ok();
@@ -76,10 +72,7 @@ fn addresses_that_cannot_be_recorded_are_released_at_once() {
 #[test]
 fn an_unknown_outcome_on_an_unwritable_disk_is_undone_by_the_del() {
     for (kind, break_it, _) in DISKS {
-        let server = Server::with(|call| match call {
-            Call::Allocate(_) => Reply::Silence,
-            _ => Reply::Healthy,
-        });
+        let server = Server::silent_at("allocate");
         let mut node = Node::of(&server);
         let disk = node.on_a_small_disk("64k");
         node.del().assert_silent();

@@ -110,10 +110,7 @@ fn addresses_that_cannot_be_recorded_are_not_printed() {
 
 #[test]
 fn if_addresses_can_be_neither_recorded_nor_released_an_abort_is_spooled() {
-    let server = Server::with(|call| match call {
-        Call::Abort(_) => Reply::Silence,
-        _ => Reply::Healthy,
-    });
+    let server = Server::silent_at("abort");
     let node = Node::of(&server);
     fs::create_dir_all(node.state()).unwrap();
     fs::write(node.state().join("ledger"), "not a folder").unwrap();

@@ -9,7 +9,7 @@ use quorate_proto::v1;
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::support::{Call, Node, Reply, Server};
+use crate::support::{Call, Node, Reply, Server, with_keys};
 
 fn check(node: &Node, version: &str, previous: Option<Value>) -> crate::support::Outcome {
     let mut config = node.config(version, json!({"range": "10.0.0.0/24"}));
@@ -111,11 +111,7 @@ pub(crate) fn gone() -> v1::Netns {
 }
 
 pub(crate) fn gc(node: &Node, lists: Value) -> crate::support::Outcome {
-    let mut config = node.config("1.1.0", json!({}));
-    for (key, value) in lists.as_object().unwrap() {
-        config[key] = value.clone();
-    }
-    node.run("GC", &config)
+    node.run("GC", &with_keys(node.config("1.1.0", json!({})), lists))
 }
 
 pub(crate) fn left(server: &Server) -> Vec<String> {
@@ -252,15 +248,11 @@ fn gc_removes_ledger_records_and_delivers_spooled_calls() {
     assert!(other.names("ledger").is_empty() && other.names("spool").is_empty());
 }
 
-fn status(node: &Node) -> crate::support::Outcome {
-    node.run("STATUS", &node.config("1.1.0", json!({"range": "10.0.0.0/24"})))
-}
-
 #[test]
 fn status_is_silent_while_the_node_can_serve() {
     let server = Server::healthy();
     let node = Node::of(&server);
-    status(&node).assert_silent();
+    node.status().assert_silent();
     // An error that every node gets is not a problem of this node.
     for (reason, code) in [
         (Reason::Overloaded, Code::ResourceExhausted),
@@ -270,7 +262,7 @@ fn status_is_silent_while_the_node_can_serve() {
         (Reason::InvalidArgument, Code::InvalidArgument),
     ] {
         server.set_script(move |_| Reply::Refuse(code, reason, vec![]));
-        let outcome = status(&node);
+        let outcome = node.status();
         outcome.assert_silent();
         assert!(outcome.stderr.contains(reason.as_str()), "{outcome:?}");
     }
@@ -288,7 +280,7 @@ fn a_full_pool_is_reported_and_fails_status_only_if_configured() {
         _ => Reply::Healthy,
     });
     let node = Node::of(&server);
-    let outcome = status(&node);
+    let outcome = node.status();
     outcome.assert_silent();
     assert!(outcome.stderr.contains("POOL_EXHAUSTED"), "{outcome:?}");
     assert!(outcome.stderr.contains("(506/506 used)"), "{outcome:?}");
@@ -317,22 +309,22 @@ fn status_says_50_for_a_fault_of_the_node() {
         drop(fs::remove_dir_all(&path));
         fs::create_dir_all(node.state()).unwrap();
         fs::write(&path, "not a folder").unwrap();
-        let message = status(&node).assert_error(50);
+        let message = node.status().assert_error(50);
         assert!(message.contains(path.to_str().unwrap()), "{message}");
         fs::remove_file(&path).unwrap();
     }
-    status(&node).assert_silent();
+    node.status().assert_silent();
     fs::remove_file(node.state().join("epoch")).unwrap();
     fs::create_dir(node.state().join("epoch")).unwrap();
-    let message = status(&node).assert_error(50);
+    let message = node.status().assert_error(50);
     assert!(message.contains("epoch"), "{message}");
     fs::remove_dir(node.state().join("epoch")).unwrap();
-    status(&node).assert_silent();
+    node.status().assert_silent();
     fs::write(node.node_file(), "{").unwrap();
-    let message = status(&node).assert_error(50);
+    let message = node.status().assert_error(50);
     assert!(message.contains(node.node_file().to_str().unwrap()), "{message}");
     fs::remove_file(node.node_file()).unwrap();
-    status(&node).assert_error(50);
+    node.status().assert_error(50);
 }
 
 #[test]
@@ -341,7 +333,7 @@ fn status_fails_only_after_a_minute_without_majority() {
         let server = Box::leak(Box::new(Server::with(|_| Reply::Silence)));
         Node::of(server)
     }] {
-        let outcome = status(&node);
+        let outcome = node.status();
         outcome.assert_silent();
         outcome.assert_within(Duration::from_secs(2));
         let path = node.state().join("breaker");
@@ -349,10 +341,10 @@ fn status_fails_only_after_a_minute_without_majority() {
         let since = outage["sinceNs"].as_u64().unwrap();
         outage["sinceNs"] = json!(since.saturating_sub(58_000_000_000));
         fs::write(&path, outage.to_string()).unwrap();
-        status(&node).assert_silent();
+        node.status().assert_silent();
         outage["sinceNs"] = json!(since.saturating_sub(61_000_000_000));
         fs::write(&path, outage.to_string()).unwrap();
-        let outcome = status(&node);
+        let outcome = node.status();
         let message = outcome.assert_error(50);
         assert!(message.contains("unreachable for 6"), "{message}");
         outcome.assert_within(Duration::from_secs(2));

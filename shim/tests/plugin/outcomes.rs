@@ -80,10 +80,7 @@ fn every_reason_has_its_code_and_an_early_remedy() {
 
 #[test]
 fn an_add_with_unknown_outcome_is_undone_by_the_next_run() {
-    let server = Server::with(|call| match call {
-        Call::Allocate(_) => Reply::Silence,
-        _ => Reply::Healthy,
-    });
+    let server = Server::silent_at("allocate");
     let node = Node::of(&server);
     let outcome = node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 600}));
     outcome.assert_error(11);
@@ -109,10 +106,7 @@ fn an_add_with_unknown_outcome_is_undone_by_the_next_run() {
 
 #[test]
 fn an_add_first_delivers_spooled_calls_of_its_own_attachment() {
-    let server = Server::with(|call| match call {
-        Call::Allocate(_) => Reply::Silence,
-        _ => Reply::Healthy,
-    });
+    let server = Server::silent_at("allocate");
     let mut node = Node::of(&server);
     for container in ["c1", "c2"] {
         node.env("CNI_CONTAINERID", container);

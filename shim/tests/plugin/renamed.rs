@@ -9,11 +9,8 @@ use crate::support::{Call, Node, Reply, Server};
 
 /// Renames the node. Its state folder stays the same.
 fn rename(node: &Node, address: &str, cluster: &str, name: &str) {
-    node.write_node_file(json!({
-        "cluster": cluster, "node": name, "machineId": "machine", "incarnation": "birth-1",
-        "endpoints": [{"name": "quorate-1", "address": address}],
-        "insecure": true, "stateDir": node.state(),
-    }));
+    node.point_at(address);
+    node.change_node_file(json!({"cluster": cluster, "node": name}));
 }
 
 fn of(attachment: Option<&v1::Attachment>) -> String {
@@ -78,11 +75,7 @@ fn a_del_on_a_copy_of_a_running_machine_releases_nothing_of_the_original() {
     let server = Server::healthy();
     let node = Node::of(&server);
     node.add_one().assert_ok();
-    node.write_node_file(json!({
-        "cluster": "prod", "node": "worker-8", "machineId": "copy", "incarnation": "birth-1",
-        "endpoints": [{"name": "quorate-1", "address": server.address}],
-        "insecure": true, "stateDir": node.state(),
-    }));
+    node.change_node_file(json!({"node": "worker-8", "machineId": "copy"}));
     node.run("DEL", &node.config("1.0.0", json!({}))).assert_silent();
     assert_eq!(released_of(&server), ["prod/worker-8"]);
     assert_eq!(server.allocations().len(), 1);

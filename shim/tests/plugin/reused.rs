@@ -2,36 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command};
+
+use quorate_testbed::worker::Namespace;
 
 use crate::support::{Node, Server};
-
-/// A process in its own network namespace.
-struct Sandbox(Child);
-
-impl Sandbox {
-    fn new() -> Sandbox {
-        let mut command = Command::new("unshare");
-        command.args(["--map-root-user", "--net", "sleep", "600"]);
-        let sandbox = Sandbox(command.spawn().unwrap());
-        let own = fs::read_link("/proc/self/ns/net").unwrap();
-        while fs::read_link(sandbox.path()).unwrap() == own {
-            std::thread::yield_now();
-        }
-        sandbox
-    }
-
-    fn path(&self) -> String {
-        format!("/proc/{}/ns/net", self.0.id())
-    }
-}
-
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
 
 fn in_sandbox<'a>(node: &'a mut Node, path: &str) -> &'a mut Node {
     node.env("CNI_NETNS", path)
@@ -41,7 +15,7 @@ fn in_sandbox<'a>(node: &'a mut Node, path: &str) -> &'a mut Node {
 fn a_second_sandbox_neither_gets_nor_releases_addresses_of_the_first() {
     let server = Server::healthy();
     let mut node = Node::of(&server);
-    let (first, second) = (Sandbox::new(), Sandbox::new());
+    let (first, second) = (Namespace::create().unwrap(), Namespace::create().unwrap());
     in_sandbox(&mut node, &first.path()).add_one().assert_ok();
     let msg = in_sandbox(&mut node, &second.path()).add_one().assert_error(11);
     assert!(msg.starts_with("CONTAINER_IN_USE pool 10.0.0.0/24: send its DEL first"), "{msg}");
@@ -63,10 +37,10 @@ fn a_second_sandbox_neither_gets_nor_releases_addresses_of_the_first() {
 fn a_sandbox_that_is_restarted_in_a_new_namespace_keeps_its_addresses() {
     let server = Server::healthy();
     let mut node = Node::of(&server);
-    let first = Sandbox::new();
+    let first = Namespace::create().unwrap();
     in_sandbox(&mut node, &first.path()).add_one().assert_ok();
     drop(first);
-    let second = Sandbox::new();
+    let second = Namespace::create().unwrap();
     in_sandbox(&mut node, &second.path()).add_one().assert_ok();
     assert_eq!(server.allocations().len(), 1);
     // The runtime may pass no path, one that no longer exists, or a plain file.
@@ -81,7 +55,7 @@ fn a_sandbox_that_is_restarted_in_a_new_namespace_keeps_its_addresses() {
 fn a_second_sandbox_that_is_already_gone_releases_nothing() {
     let server = Server::healthy();
     let mut node = Node::of(&server);
-    let first = Sandbox::new();
+    let first = Namespace::create().unwrap();
     let folder = node.state().join("netns");
     fs::create_dir_all(&folder).unwrap();
     in_sandbox(&mut node, &first.path()).add_one().assert_ok();

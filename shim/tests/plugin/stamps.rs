@@ -170,10 +170,7 @@ fn an_entry_without_a_stored_epoch_has_a_boot_id() {
     }
 
     // An ADD whose abort is spooled.
-    let server = Server::with(|call| match call {
-        Call::Allocate(_) => Reply::Silence,
-        _ => Reply::Healthy,
-    });
+    let server = Server::silent_at("allocate");
     let node = Node::of(&server);
     node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 400})).assert_error(11);
     let [entry] = node.spooled().try_into().unwrap();

@@ -2,6 +2,7 @@
 
 #![expect(deprecated, reason = "the provider of the product: see `tls/src/material.rs`")]
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_testbed::certificates::{Authority, ClientAuth, DAY, Issued, Leaf, ServerAuth};
@@ -11,6 +12,10 @@ use quorate_tls::problem::Usage;
 use quorate_tls::{
     Accepted, Client, Error, Expect, HandshakeError, Identity, Problem, Role, Server,
 };
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
@@ -41,17 +46,6 @@ type Both = (
 async fn meet(client: &Client, server: &Server, expected: Expect) -> Both {
     let (here, there) = duplex(64 * 1024);
     tokio::join!(client.connect(here, expected), server.accept(there))
-}
-
-/// A client certificate that the server refuses. The client itself accepts it, since it trusts
-/// another CA.
-async fn refusal_of(authority: &Authority, other: &Authority) -> (HandshakeError, HandshakeError) {
-    let (server, _folder) = replica(authority);
-    // The client trusts both CAs, so that only the server refuses.
-    let issued = other.named("quorate://node/*");
-    let client = client(&format!("{}{}", authority.pem, other.pem), &issued);
-    let (here, there) = meet(&client, &server, Expect::AnyPeer).await;
-    (here.unwrap_err(), there.unwrap_err())
 }
 
 #[tokio::test]
@@ -143,19 +137,17 @@ async fn a_server_of_another_role_is_refused_by_both() {
 
 /// A TLS server of another program.
 fn rustls_server(authority: &Authority, issued: &Issued) -> tokio_rustls::TlsAcceptor {
-    use rustls::pki_types::pem::PemObject as _;
-    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
     let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
     let between = CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
         .with_single_cert(vec![chain, between], key)
         .unwrap();
-    std::sync::Arc::new(config).into()
+    Arc::new(config).into()
 }
 
 #[tokio::test]
@@ -164,13 +156,11 @@ async fn a_replica_with_a_bad_certificate_is_refused_and_the_error_says_why() {
     let trusting = client(&authority.pem, &authority.named("quorate://node/*"));
     let uris: &[&str] = &["quorate://peer/quorate-1"];
     let usages = &[ClientAuth][..];
+    let valid = |valid| authority.sign(&Leaf { uris, valid, ..Leaf::default() });
     let cases: [(&str, Issued); 8] = [
         ("signed by another CA", Authority::new().named(uris[0])),
-        ("expired at 20", authority.sign(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() })),
-        (
-            "not valid before 20",
-            authority.sign(&Leaf { uris, valid: (60, DAY), ..Leaf::default() }),
-        ),
+        ("expired at 20", valid((-DAY, -60))),
+        ("not valid before 20", valid((60, DAY))),
         ("not valid for servers", authority.sign(&Leaf { uris, usages, ..Leaf::default() })),
         ("not valid for servers", authority.sign(&Leaf { uris, usages: &[], ..Leaf::default() })),
         ("no quorate:// URI", authority.named("spiffe://peer/quorate-1")),
@@ -193,7 +183,13 @@ async fn a_replica_with_a_bad_certificate_is_refused_and_the_error_says_why() {
 
 #[tokio::test]
 async fn a_client_of_another_ca_is_refused_before_it_sends_anything() {
-    let (here, there) = refusal_of(&Authority::new(), &Authority::new()).await;
+    let (authority, other) = (Authority::new(), Authority::new());
+    let (server, _folder) = replica(&authority);
+    // The client trusts both CAs, so that only the server refuses.
+    let client =
+        client(&format!("{}{}", authority.pem, other.pem), &other.named("quorate://node/*"));
+    let (here, there) = meet(&client, &server, Expect::AnyPeer).await;
+    let (here, there) = (here.unwrap_err(), there.unwrap_err());
     assert!(
         matches!(&here, HandshakeError::Ours { reason: CertificateAlert::OtherCa, .. }),
         "{here:?}"
@@ -217,20 +213,18 @@ async fn a_client_that_shows_nothing_usable_is_refused() {
     let (server, _folder) = replica(&authority);
     let uris: &[&str] = &["quorate://node/*"];
     let usages = &[ServerAuth][..];
+    let valid = |valid| authority.sign(&Leaf { uris, valid, ..Leaf::default() });
     let cases: [(&str, Option<Issued>); 5] = [
         ("no certificate", None),
         ("no quorate:// URI", Some(authority.sign(&Leaf::default()))),
         ("not valid for clients", Some(authority.sign(&Leaf { uris, usages, ..Leaf::default() }))),
-        ("expired at", Some(authority.sign(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() }))),
-        (
-            "not valid before",
-            Some(authority.sign(&Leaf { uris, valid: (60, DAY), ..Leaf::default() })),
-        ),
+        ("expired at", Some(valid((-DAY, -60)))),
+        ("not valid before", Some(valid((60, DAY)))),
     ];
     for (says, issued) in cases {
         let (here, there) = duplex(64 * 1024);
         let connector = rustls_client(issued.as_ref());
-        let placeholder = rustls::pki_types::ServerName::try_from("nobody").unwrap();
+        let placeholder = ServerName::try_from("nobody").unwrap();
         let connecting = async {
             // The client finishes its handshake before the server checks the certificate, and gets
             // the error when it reads.
@@ -246,14 +240,12 @@ async fn a_client_that_shows_nothing_usable_is_refused() {
 
 /// A TLS client of another program, which trusts every server.
 fn rustls_client(issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
-    use rustls::pki_types::pem::PemObject as _;
-    use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-    let provider = std::sync::Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(std::sync::Arc::new(Trusting));
+        .with_custom_certificate_verifier(Arc::new(Trusting));
     let config = match issued {
         None => builder.with_no_client_auth(),
         Some(issued) => {
@@ -262,46 +254,44 @@ fn rustls_client(issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
             builder.with_client_auth_cert(vec![chain], key).unwrap()
         }
     };
-    std::sync::Arc::new(config).into()
+    Arc::new(config).into()
 }
 
 #[derive(Debug)]
 struct Trusting;
 
-impl rustls::client::danger::ServerCertVerifier for Trusting {
+impl ServerCertVerifier for Trusting {
     fn verify_server_cert(
         &self,
-        _: &rustls::pki_types::CertificateDer<'_>,
-        _: &[rustls::pki_types::CertificateDer<'_>],
-        _: &rustls::pki_types::ServerName<'_>,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
         _: &[u8],
-        _: rustls::pki_types::UnixTime,
-    ) -> Result<rustls::client::danger::ServerCertVerified, rustls::Error> {
-        Ok(rustls::client::danger::ServerCertVerified::assertion())
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
         &self,
         _: &[u8],
-        _: &rustls::pki_types::CertificateDer<'_>,
+        _: &CertificateDer<'_>,
         _: &rustls::DigitallySignedStruct,
-    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn verify_tls13_signature(
         &self,
         _: &[u8],
-        _: &rustls::pki_types::CertificateDer<'_>,
+        _: &CertificateDer<'_>,
         _: &rustls::DigitallySignedStruct,
-    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Ok(HandshakeSignatureValid::assertion())
     }
 
     fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-        rustls::crypto::ring::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
+        default_provider().signature_verification_algorithms.supported_schemes()
     }
 }
 
@@ -314,7 +304,7 @@ async fn no_session_is_resumed() {
     let connector = rustls_client(Some(&authority.named("quorate://node/*")));
     for round in 0..3 {
         let (here, there) = duplex(64 * 1024);
-        let placeholder = rustls::pki_types::ServerName::try_from("nobody").unwrap();
+        let placeholder = ServerName::try_from("nobody").unwrap();
         let (here, there) =
             tokio::join!(connector.connect(placeholder, here), server.accept(there));
         let (mut here, mut there) = (here.unwrap(), there.unwrap());
@@ -334,7 +324,7 @@ async fn anybody_may_speak_http() {
     let authority = Authority::new();
     let (server, _folder) = replica(&authority);
     let (here, there) = duplex(64 * 1024);
-    let placeholder = rustls::pki_types::ServerName::try_from("nobody").unwrap();
+    let placeholder = ServerName::try_from("nobody").unwrap();
     let connector = rustls_client(None);
     let (here, there) =
         tokio::join!(connector.connect(placeholder, here), server.accept_anybody(there));
@@ -415,10 +405,11 @@ fn what_cannot_be_used_is_refused_when_it_is_loaded() {
         Client::new(&issued.inline(ca)).map(|_| ()).unwrap_err()
     };
     let half = &good.certificate[..good.certificate.len() / 2];
-    let with = |leaf: &Leaf<'_>| {
-        let issued = authority.sign(leaf);
+    let with = |leaf| {
+        let issued = authority.sign(&leaf);
         load(&authority.pem, &issued.certificate, &issued.key)
     };
+    let valid = |valid| with(Leaf { uris, valid, ..Leaf::default() });
     let usages = &[ServerAuth][..];
     let cases: [(Error, &str, &str); 12] = [
         (load("", &good.certificate, &good.key), "(tls.ca)", "no certificate"),
@@ -434,18 +425,10 @@ fn what_cannot_be_used_is_refused_when_it_is_loaded() {
             "(tls.certificate)",
             "(tls.ca)",
         ),
+        (valid((-DAY, -60)), "(tls.certificate)", "expired at 20"),
+        (valid((60, DAY)), "(tls.certificate)", "not valid before"),
         (
-            with(&Leaf { uris, valid: (-DAY, -60), ..Leaf::default() }),
-            "(tls.certificate)",
-            "expired at 20",
-        ),
-        (
-            with(&Leaf { uris, valid: (60, DAY), ..Leaf::default() }),
-            "(tls.certificate)",
-            "not valid before",
-        ),
-        (
-            with(&Leaf { uris, usages, ..Leaf::default() }),
+            with(Leaf { uris, usages, ..Leaf::default() }),
             "(tls.certificate)",
             "clients (clientAuth)",
         ),

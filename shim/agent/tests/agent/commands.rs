@@ -7,7 +7,7 @@ use quorate_shim::ledger;
 use serde_json::Value;
 
 use crate::support::node::stderr;
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 #[test]
 fn uninstall_is_refused_while_the_node_holds_addresses() {
@@ -20,7 +20,7 @@ fn uninstall_is_refused_while_the_node_holds_addresses() {
     agent.signal(rustix::process::Signal::TERM);
     assert!(agent.end().success());
 
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     node.spool("c2");
     let refused = uninstall(&[]);
     let text = stderr(&refused);
@@ -72,13 +72,13 @@ fn uninstall_does_not_trust_an_empty_ledger() {
     let path = node.dir().ledger().join("c1:eth0:net");
     std::fs::File::options().write(true).open(path).unwrap().set_modified(hour_ago).unwrap();
 
-    server.set_held(vec![v1::Allocation {
+    server.state().allocations = vec![v1::Allocation {
         attachment: Some(node.attachment("c2").to_wire()),
         addresses: vec![v1::Address { cidr: "10.0.0.6/24".into(), ..Default::default() }],
         ..Default::default()
-    }]);
+    }];
     refused(1, "container c2 holds 10.0.0.6/24");
-    server.set_held(Vec::new());
+    server.state().allocations = Vec::new();
     let address = server.address;
     drop(server);
     refused(3, "cannot ask the cluster");
@@ -95,14 +95,14 @@ fn addresses_from_another_plugin_do_not_stop_an_uninstall() {
     assert!(
         install.args(["--insecure", "--endpoint", &server.endpoint()]).status().unwrap().success()
     );
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     let record = ledger::read(&node.dir().ledger().join("c1:eth0:net")).unwrap().unwrap();
     ledger::write(&node.dir(), &ledger::Record { imported: true, ..record }).unwrap();
-    server.set_held(vec![v1::Allocation {
+    server.state().allocations = vec![v1::Allocation {
         attachment: Some(node.attachment("c1").to_wire()),
         origin: v1::Origin::Confirmed.into(),
         ..Default::default()
-    }]);
+    }];
     let output = node.command("uninstall").output().unwrap();
     assert!(output.status.success() && !node.plugin().exists(), "{}", stderr(&output));
 }
@@ -110,7 +110,7 @@ fn addresses_from_another_plugin_do_not_stop_an_uninstall() {
 #[test]
 fn a_damaged_record_is_not_an_empty_ledger() {
     let node = Node::new();
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     let file = node.dir().ledger().read_dir().unwrap().next().unwrap().unwrap().path();
     std::fs::write(&file, "torn").unwrap();
     let refused = node.command("uninstall").output().unwrap();
@@ -122,7 +122,7 @@ fn a_damaged_record_is_not_an_empty_ledger() {
 fn status_shows_the_node_with_an_agent_and_without() {
     let server = Server::start();
     let node = Node::new();
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     let status = |more: &[&str]| {
         let output = node.command("status").args(more).output().unwrap();
         assert!(output.status.success(), "{}", stderr(&output));
@@ -134,7 +134,7 @@ fn status_shows_the_node_with_an_agent_and_without() {
         assert!(text.contains(part), "{part}: {text}");
     }
     let agent = node.run(&[&server.endpoint()]);
-    until("contact", || agent.get("/readyz").1.contains("last contact").then_some(()));
+    wait_for("contact", || agent.get("/readyz").1.contains("last contact"));
     drop(server);
     node.spool("c2");
     let shown: Value =

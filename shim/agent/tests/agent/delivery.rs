@@ -12,7 +12,7 @@ use quorate_shim::{clusters, spool};
 use rustix::process::Signal;
 use tonic::Code;
 
-use crate::support::{Node, PATIENCE, Reply, Server, until};
+use crate::support::{Node, PATIENCE, Reply, Server, until, wait_for};
 
 fn names(range: std::ops::Range<u32>) -> Vec<String> {
     range.map(|n| format!("c{n}")).collect()
@@ -26,16 +26,12 @@ fn the_spool_is_delivered_in_order_once_the_servers_are_back() {
         node.spool(&name);
     }
     let agent = node.run(&[&format!("quorate-0={address}")]);
-    until("the servers to be missed", || {
-        agent.get("/readyz").1.contains("servers: TROUBLE").then_some(())
-    });
+    wait_for("the servers to be missed", || agent.get("/readyz").1.contains("servers: TROUBLE"));
     assert_eq!((node.spooled(), agent.metric("spool_entries")), (20, 20.0));
     let server = Server::at(address);
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     assert_eq!(server.released(), names(0..20));
-    until("the count", || {
-        (agent.metric(r#"deliveries_total{outcome="delivered"}"#) == 20.0).then_some(())
-    });
+    wait_for("the count", || agent.metric(r#"deliveries_total{outcome="delivered"}"#) == 20.0);
     assert_eq!(agent.metric("spool_entries"), 0.0);
 }
 
@@ -63,10 +59,10 @@ fn a_killed_agent_neither_loses_nor_duplicates_releases() {
 
     server.script(|_| Reply::Done);
     let _next = node.run(&[&server.endpoint()]);
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     let expected: Vec<String> = names(0..5).into_iter().chain(names(4..10)).collect();
     assert_eq!(server.released(), expected);
-    let distinct: BTreeSet<_> = server.calls().into_iter().collect();
+    let distinct: BTreeSet<_> = server.state().ends.iter().cloned().collect();
     assert_eq!(distinct.len(), 10, "the repeated entry has its old stamp");
 }
 
@@ -74,7 +70,7 @@ fn a_killed_agent_neither_loses_nor_duplicates_releases() {
 #[test]
 fn an_unreachable_cluster_does_not_delay_releases_of_another() {
     let (own, other) = (Server::start(), Server::start());
-    other.set_incarnation("another");
+    other.state().incarnation = "another".into();
     let node = Node::new();
     let dir = node.dir().of_cluster("second");
     let endpoints = vec![other.endpoint().parse().unwrap()];
@@ -83,13 +79,11 @@ fn an_unreachable_cluster_does_not_delay_releases_of_another() {
     node.spool_in(&dir, "b");
     own.script(|_| Reply::Silence);
     let _agent = node.run(&[&own.endpoint()]);
-    until("the other cluster's release", || (other.released() == ["b"]).then_some(()));
+    wait_for("the other cluster's release", || other.released() == ["b"]);
     own.script(|_| Reply::Done);
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     assert!(own.released().iter().all(|released| released == "a"), "{:?}", own.released());
-    until("an empty spool of the other cluster", || {
-        spool::pending(&dir).unwrap().is_empty().then_some(())
-    });
+    wait_for("an empty spool of the other cluster", || spool::pending(&dir).unwrap().is_empty());
 }
 
 #[test]
@@ -130,9 +124,9 @@ fn an_entry_of_a_newer_release_is_put_back_and_waits() {
     std::fs::create_dir_all(node.dir().spool()).unwrap();
     std::fs::write(node.dir().spool().join("0-a.release.bad"), "quorate-spool 2\n").unwrap();
     let agent = node.run(&[&server.endpoint()]);
-    until("a warning", || agent.log().contains("a newer release").then_some(()));
+    wait_for("a warning", || agent.log().contains("a newer release"));
     node.spool("c1");
-    until("the later entry", || (server.released() == ["c1"] && node.spooled() == 1).then_some(()));
+    wait_for("the later entry", || server.released() == ["c1"] && node.spooled() == 1);
     assert_eq!(spool::pending(&node.dir()).unwrap(), ["0-a.release"]);
 }
 
@@ -152,11 +146,11 @@ fn a_refused_entry_is_set_aside_and_the_next_ones_are_delivered() {
         _ => Reply::Done,
     });
     let agent = node.run(&[&server.endpoint()]);
-    until("all entries but one to be delivered", || (node.spooled() == 1).then_some(()));
-    until("the count", || (agent.metric("spool_set_aside") == 2.0).then_some(()));
+    wait_for("all entries but one to be delivered", || node.spooled() == 1);
+    wait_for("the count", || agent.metric("spool_set_aside") == 2.0);
     // The results of a round are counted at its end.
     let set_aside = r#"deliveries_total{outcome="set_aside"}"#;
-    until("the round to end", || (agent.metric(set_aside) == 2.0).then_some(()));
+    wait_for("the round to end", || agent.metric(set_aside) == 2.0);
     let aside = spool::aside(&node.dir()).unwrap();
     assert_eq!(aside[0], format!("{first}.bad"));
     let released: BTreeSet<String> = server.released().into_iter().collect();
@@ -164,7 +158,7 @@ fn a_refused_entry_is_set_aside_and_the_next_ones_are_delivered() {
     assert!(agent.log().contains("can never be delivered"), "{}", agent.log());
 
     server.script(|_| Reply::Done);
-    until("the last entry to be delivered", || (node.spooled() == 0).then_some(()));
+    wait_for("the last entry to be delivered", || node.spooled() == 0);
 }
 
 #[test]
@@ -174,11 +168,11 @@ fn a_new_spool_entry_is_delivered_without_waiting_for_the_timer() {
     let mut command = node.run_command(&[&server.endpoint()]);
     command.args(["--deliver-interval", "1h"]);
     let agent = node.start(command);
-    until("the pin", || (node.node_file()["incarnation"] == "birth-1").then_some(()));
+    node.wait_for_pin("birth-1");
     node.spool("c1");
     let spooled = Notice { verb: "DEL".into(), spooled: true, ..Notice::default() };
     until("the socket", || notice::send(&node.dir(), &spooled).ok());
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     assert_eq!(server.released(), ["c1"], "{}", agent.log());
 }
 
@@ -191,12 +185,10 @@ fn the_agent_waits_for_a_plugin_that_is_delivering() {
     let lock = node.dir().spool().join(".lock");
     let held = quorate_shim::lock::take(&lock, Duration::ZERO).unwrap().unwrap();
     let agent = node.run(&[&server.endpoint()]);
-    until("some rounds", || {
-        (agent.metric(r#"deliveries_total{outcome="stopped"}"#) >= 2.0).then_some(())
-    });
+    wait_for("some rounds", || agent.metric(r#"deliveries_total{outcome="stopped"}"#) >= 2.0);
     assert_eq!((server.released().len(), node.spooled()), (0, 1));
     drop(held);
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     assert_eq!(server.released(), ["c1"]);
     let mode = std::fs::metadata(node.dir().spool()).unwrap().permissions().mode();
     assert_eq!(mode & 0o077, 0, "only for root");
@@ -213,17 +205,17 @@ fn the_spool_is_delivered_without_the_lock_if_its_holder_is_frozen() {
     let mut command = node.run_command(&[&server.endpoint()]);
     command.args(["--delivery-patience", "1s"]);
     let agent = node.start(command);
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     assert!(agent.log().contains("has held the spool's lock for a long time"), "{}", agent.log());
     if let Some(process) = quorate_shim::lock::holder(&lock) {
         assert!(agent.log().contains(&format!("process={process}")), "{}", agent.log());
     }
     node.spool("c2");
-    until("an empty spool again", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool again", || node.spooled() == 0);
     assert_eq!(server.released(), ["c1", "c2"]);
     drop(held);
     node.spool("c3");
-    until("the agent to notice the free lock", || {
-        agent.log().contains("the spool's lock is free again").then_some(())
+    wait_for("the agent to notice the free lock", || {
+        agent.log().contains("the spool's lock is free again")
     });
 }

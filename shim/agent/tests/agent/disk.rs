@@ -7,7 +7,7 @@ use std::process::Command;
 use quorate_testbed::agent::under;
 
 use crate::support::node::plugin;
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 #[test]
 fn a_full_disk_is_reported_and_the_plugin_is_updated_once_there_is_space() {
@@ -36,5 +36,5 @@ fn a_full_disk_is_reported_and_the_plugin_is_updated_once_there_is_space() {
     until("the new plugin", || (std::fs::read(&installed).ok()? == big.as_bytes()).then_some(()));
     let left = std::fs::read_dir(&seen).unwrap().count();
     assert_eq!(left, 1, "nothing half-written stays");
-    until("readiness", || (agent.get("/readyz").0 == 200).then_some(()));
+    wait_for("readiness", || agent.get("/readyz").0 == 200);
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use quorate_testbed::agent::under;
 use rustix::process::Signal;
 
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 /// An agent as in a container: `inside` is a mount of the host folder `host`.
 fn in_a_container(node: &Node, server: &Server, host: &Path, inside: &Path) -> Command {
@@ -50,12 +50,12 @@ fn the_agent_exits_if_a_mounted_folder_is_removed_or_moved_on_the_host() {
 fn uninstall_when_empty_waits_until_the_node_holds_no_addresses() {
     let server = Server::start();
     let node = Node::new();
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     node.spool("c2");
     let mut command = node.run_command(&[&server.endpoint()]);
     command.arg("--uninstall-when-empty");
     let mut agent = node.start(command);
-    until("the release to be delivered", || (node.spooled() == 0).then_some(()));
+    wait_for("the release to be delivered", || node.spooled() == 0);
     assert_eq!(server.released(), ["c2"]);
     let (code, text) = agent.get("/readyz");
     assert!(code == 503 && text.contains("emptiness: TROUBLE"), "{text}");
@@ -64,7 +64,7 @@ fn uninstall_when_empty_waits_until_the_node_holds_no_addresses() {
 
     // The container ends.
     std::fs::remove_file(node.dir().ledger().join("c1:eth0:net")).unwrap();
-    until("the plugin to be removed", || (!node.plugin().exists()).then_some(()));
+    wait_for("the plugin to be removed", || !node.plugin().exists());
     agent.http = until("the agent to report it", || {
         let log = agent.log();
         let line = log.lines().find(|line| line.contains("has uninstalled from this node"))?;

@@ -2,22 +2,21 @@
 
 use quorate_proto::v1;
 
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 #[test]
 fn a_new_incarnation_that_knows_all_addresses_is_pinned() {
     let server = Server::start();
     let node = Node::new();
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     let agent = node.run(&[&server.endpoint()]);
-    let pinned = |expected: &str| (node.node_file()["incarnation"] == expected).then_some(());
-    until("the first pin", || pinned("birth-1"));
-    server.set_incarnation("birth-2");
+    node.wait_for_pin("birth-1");
+    server.state().incarnation = "birth-2".into();
     node.spool("c2");
-    until("the second pin", || pinned("birth-2"));
-    until("the spool to be delivered", || (node.spooled() == 0).then_some(()));
-    until("the mismatch to end", || (agent.metric("incarnation_mismatch") == 0.0).then_some(()));
-    assert!(server.reports() > 0);
+    node.wait_for_pin("birth-2");
+    wait_for("the spool to be delivered", || node.spooled() == 0);
+    wait_for("the mismatch to end", || agent.metric("incarnation_mismatch") == 0.0);
+    assert!(!server.state().reports.is_empty());
     assert!(
         agent
             .log()
@@ -32,30 +31,23 @@ fn a_new_incarnation_that_knows_all_addresses_is_pinned() {
 fn an_incarnation_that_lacks_addresses_in_use_is_not_pinned() {
     let server = Server::start();
     let node = Node::new();
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     let agent = node.run(&[&server.endpoint()]);
-    let pinned = |expected: &str| (node.node_file()["incarnation"] == expected).then_some(());
-    until("the first pin", || pinned("birth-1"));
-    let difference = |kept_back| v1::Difference {
-        attachment: Some(node.attachment("c1").to_wire()),
-        address: "10.0.0.5".into(),
-        space: "default".into(),
-        kept_back,
-        ..Default::default()
-    };
-    server.set_differences(vec![difference(false)]);
-    server.set_incarnation("birth-2");
+    node.wait_for_pin("birth-1");
+    let difference = |kept_back| v1::Difference { kept_back, ..node.difference("c1") };
+    server.state().differences = vec![difference(false)];
+    server.state().incarnation = "birth-2".into();
     until("the refusal to pin", || {
         let (code, text) = agent.get("/readyz");
         assert_eq!(code, 200, "the node itself is well");
         text.contains("does not know 1 addresses that are in use").then_some(())
     });
-    assert!(pinned("birth-1").is_some());
+    assert_eq!(node.node_file()["incarnation"], "birth-1");
     assert_eq!(agent.metric("incarnation_mismatch"), 1.0);
     assert!(agent.log().contains("10.0.0.5"), "{}", agent.log());
     // The address is reserved, so the cluster cannot assign it again.
-    server.set_differences(vec![difference(true)]);
-    until("the second pin", || pinned("birth-2"));
+    server.state().differences = vec![difference(true)];
+    node.wait_for_pin("birth-2");
 }
 
 /// The pin is lost with the node file, but containers still run.
@@ -63,14 +55,9 @@ fn an_incarnation_that_lacks_addresses_in_use_is_not_pinned() {
 fn without_a_pinned_incarnation_a_cluster_that_lacks_addresses_is_not_pinned() {
     let server = Server::start();
     let node = Node::new();
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     node.spool("c2");
-    server.set_differences(vec![v1::Difference {
-        attachment: Some(node.attachment("c1").to_wire()),
-        address: "10.0.0.5".into(),
-        space: "default".into(),
-        ..Default::default()
-    }]);
+    server.state().differences = vec![node.difference("c1")];
     let agent = node.run(&[&server.endpoint()]);
     until("the refusal to pin", || {
         let text = agent.get("/readyz").1;
@@ -83,7 +70,7 @@ fn without_a_pinned_incarnation_a_cluster_that_lacks_addresses_is_not_pinned() {
         (0, 1),
         "it may be another cluster's release"
     );
-    server.set_differences(Vec::new());
-    until("the pin", || (node.node_file()["incarnation"] == "birth-1").then_some(()));
-    until("the spool to be delivered", || (node.spooled() == 0).then_some(()));
+    server.state().differences = Vec::new();
+    node.wait_for_pin("birth-1");
+    wait_for("the spool to be delivered", || node.spooled() == 0);
 }

@@ -6,7 +6,7 @@ use quorate_shim::notice::{self, Notice};
 use rustix::process::Signal;
 
 use crate::support::node::{Agent, plugin};
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 #[test]
 fn a_removed_or_changed_plugin_is_installed_again() {
@@ -49,9 +49,9 @@ fn readiness_depends_on_the_node_and_not_on_the_servers() {
         (code == 503 && text.contains("plugin: MISSING") && text.contains("--plugin")).then_some(())
     });
     std::fs::write(node.path("built"), plugin("a new one")).unwrap();
-    until("readiness", || (agent.get("/readyz").0 == 200).then_some(()));
+    wait_for("readiness", || agent.get("/readyz").0 == 200);
     let _server = Server::at(address);
-    until("contact", || agent.get("/readyz").1.contains("last contact").then_some(()));
+    wait_for("contact", || agent.get("/readyz").1.contains("last contact"));
     assert!(agent.metric("last_contact_seconds") < 10.0);
     assert_eq!(agent.metric("ready"), 1.0);
 }
@@ -82,7 +82,7 @@ fn a_plugin_that_cannot_run_here_is_not_installed_and_the_cause_is_named() {
         assert_eq!(agent.metric("plugin_installed"), 0.0);
     }
     std::fs::write(node.path("built"), plugin("a new one")).unwrap();
-    until("readiness", || (agent.get("/readyz").0 == 200).then_some(()));
+    wait_for("readiness", || agent.get("/readyz").0 == 200);
     assert_ne!(std::fs::read(node.plugin()).unwrap(), works);
     let left = std::fs::read_dir(node.path("bin")).unwrap().count();
     assert_eq!(left, 1, "nothing half-written stays");
@@ -93,8 +93,8 @@ fn stopping_the_agent_removes_nothing() {
     let server = Server::start();
     let node = Node::new();
     let mut agent = node.run(&[&server.endpoint()]);
-    until("the pin", || (node.node_file()["incarnation"] == "birth-1").then_some(()));
-    node.hold("c1", "10.0.0.5");
+    node.wait_for_pin("birth-1");
+    node.hold("c1");
     let before = node.node_file();
     agent.signal(Signal::TERM);
     assert_eq!(agent.end().code(), Some(0), "{}", agent.log());
@@ -113,12 +113,12 @@ fn a_lost_state_folder_is_created_again() {
     let node = Node::new();
     let agent = node.run(&[&server.endpoint()]);
     let socket = node.path("state").join(notice::SOCKET);
-    until("the socket", || socket.exists().then_some(()));
+    wait_for("the socket", || socket.exists());
     std::fs::remove_dir_all(node.path("state")).unwrap();
-    until("the socket to come back", || socket.exists().then_some(()));
+    wait_for("the socket to come back", || socket.exists());
     assert_eq!(agent.get("/readyz").0, 200);
     node.spool("c1");
-    until("an empty spool", || (node.spooled() == 0).then_some(()));
+    wait_for("an empty spool", || node.spooled() == 0);
     assert_eq!(server.released(), ["c1"]);
 }
 
@@ -141,7 +141,7 @@ fn valid_and_invalid_notifications_are_counted() {
     let node = Node::new();
     let agent = node.run(&[&server.endpoint()]);
     let socket = node.path("state").join(notice::SOCKET);
-    until("the socket", || socket.exists().then_some(()));
+    wait_for("the socket", || socket.exists());
     let failed = Notice {
         version: notice::VERSION,
         verb: "ADD".into(),
@@ -159,9 +159,7 @@ fn valid_and_invalid_notifications_are_counted() {
     send(&Notice { code: 0, reason: String::new(), ms: 5, ..failed });
     let sender = std::os::unix::net::UnixDatagram::unbound().unwrap();
     sender.send_to(b"garbage", &socket).unwrap();
-    until("the garbage to be counted", || {
-        (agent.metric("notices_ignored_total") == 1.0).then_some(())
-    });
+    wait_for("the garbage to be counted", || agent.metric("notices_ignored_total") == 1.0);
     let of = |code: u32, reason: &str| {
         agent.metric(&format!(r#"calls_total{{verb="ADD",code="{code}",reason="{reason}"}}"#))
     };
@@ -170,5 +168,5 @@ fn valid_and_invalid_notifications_are_counted() {
     assert_eq!(agent.metric(r#"call_duration_seconds_sum{verb="ADD"}"#), 20.005);
     // The socket is created again if it was removed.
     std::fs::remove_file(&socket).unwrap();
-    until("the socket to come back", || socket.exists().then_some(()));
+    wait_for("the socket to come back", || socket.exists());
 }

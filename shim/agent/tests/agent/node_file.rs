@@ -7,7 +7,7 @@ use quorate_shim::node::NodeFile;
 use quorate_testbed::certificates::{Authority, ClientAuth, Leaf};
 use serde_json::json;
 
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 #[test]
 fn the_node_file_has_identity_and_endpoints_and_only_root_can_read_it() {
@@ -60,13 +60,13 @@ fn renewed_certificates_are_written_only_as_a_matching_pair() {
     });
     assert_eq!(node.node_file(), old, "the old file stays");
     std::fs::write(key, other.key).unwrap();
-    until("the new pair", || (in_file("key") == Some(text(key))).then_some(()));
+    wait_for("the new pair", || in_file("key") == Some(text(key)));
     assert_eq!(in_file("certificate"), Some(text(certificate)));
-    until("readiness", || (agent.get("/readyz").0 == 200).then_some(()));
+    wait_for("readiness", || agent.get("/readyz").0 == 200);
 
     files.replace(&issue("quorate://node/worker-8")).unwrap();
-    until("the wrong certificate to be reported", || {
-        agent.get("/readyz").1.contains("this node needs quorate://node/worker-7").then_some(())
+    wait_for("the wrong certificate to be reported", || {
+        agent.get("/readyz").1.contains("this node needs quorate://node/worker-7")
     });
     assert_ne!(in_file("key"), Some(text(key)));
 }
@@ -189,7 +189,7 @@ fn an_empty_or_missing_machine_id_only_causes_one_warning() {
         if is_missing { std::fs::remove_file(file) } else { std::fs::write(file, "") }.unwrap();
         node.spool("c1");
         let agent = node.run(&[&server.endpoint()]);
-        until("some rounds", || (server.reports() > 5 && node.spooled() == 0).then_some(()));
+        wait_for("some rounds", || server.state().reports.len() > 5 && node.spooled() == 0);
         assert_eq!(agent.get("/readyz").0, 200);
         assert_eq!(node.node_file()["incarnation"], "birth-1");
         assert_eq!(agent.log().matches("no machine id").count(), 1, "{}", agent.log());

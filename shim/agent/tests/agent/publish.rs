@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 
 use crate::support::node::Agent;
-use crate::support::{Node, Server, until};
+use crate::support::{Node, Server, until, wait_for};
 
 fn run(node: &Node, server: &Server, interval: &str) -> Agent {
     let mut command = node.run_command(&[&server.endpoint()]);
@@ -15,7 +15,7 @@ fn run(node: &Node, server: &Server, interval: &str) -> Agent {
 fn the_first_status_is_sent_at_the_start() {
     let (server, node) = (Server::start(), Node::new());
     let _agent = run(&node, &server, "1h");
-    let status = until("a status", || server.statuses().pop());
+    let status = until("a status", || server.state().statuses.last().cloned());
     assert!(status.ready && status.plugin_installed && status.replicas_known == 1, "{status:?}");
 }
 
@@ -23,7 +23,7 @@ fn the_first_status_is_sent_at_the_start() {
 fn a_replica_without_the_call_causes_no_warning() {
     let (server, node) = (Server::start(), Node::new());
     let agent = run(&node, &server, "50ms");
-    until("some statuses", || (server.statuses().len() > 3).then_some(()));
+    wait_for("some statuses", || server.state().statuses.len() > 3);
     let log = agent.log();
     let mut lines = log.lines().filter(|line| !line.contains("container runtime"));
     assert!(lines.all(|line| !line.contains("WARN") && !line.contains("ERROR")), "{log}");
@@ -32,21 +32,14 @@ fn a_replica_without_the_call_causes_no_warning() {
 #[test]
 fn a_node_with_another_incarnation_sends_its_troubles() {
     let (server, node) = (Server::start(), Node::new());
-    node.hold("c1", "10.0.0.5");
+    node.hold("c1");
     let _agent = run(&node, &server, "50ms");
-    until("the pin", || (node.node_file()["incarnation"] == "birth-1").then_some(()));
-    let attachment = Some(node.attachment("c1").to_wire());
-    let (address, space) = ("10.0.0.5".into(), "default".into());
-    server.set_differences(vec![v1::Difference {
-        attachment,
-        address,
-        space,
-        ..Default::default()
-    }]);
-    server.set_incarnation("birth-2");
+    node.wait_for_pin("birth-1");
+    server.state().differences = vec![node.difference("c1")];
+    server.state().incarnation = "birth-2".into();
     node.spool("c2");
     until("the troubles", || {
-        let status = server.statuses().pop()?;
+        let status = server.state().statuses.last().cloned()?;
         let troubles =
             (status.incarnation_mismatch, status.ledger_differences, status.spool?.entries);
         (troubles == (true, 1, 1)).then_some(())

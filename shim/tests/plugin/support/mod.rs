@@ -5,5 +5,5 @@ pub(crate) mod node;
 pub(crate) mod server;
 
 pub(crate) use mounts::Mounts;
-pub(crate) use node::{Node, Outcome};
+pub(crate) use node::{Node, Outcome, with_keys};
 pub(crate) use server::{Call, Reply, Server};

@@ -82,6 +82,12 @@ impl Node {
         }));
     }
 
+    /// Sets these keys of the node file.
+    pub(crate) fn change_node_file(&self, change: Value) {
+        let file = serde_json::from_slice(&std::fs::read(self.node_file()).unwrap()).unwrap();
+        self.write_node_file(with_keys(file, change));
+    }
+
     pub(crate) fn write_node_file(&self, content: Value) {
         std::fs::write(self.node_file(), content.to_string()).unwrap();
     }
@@ -131,10 +137,7 @@ impl Node {
 
     /// A configuration with this version, the node file, and more `ipam` keys.
     pub(crate) fn config(&self, version: &str, ipam: Value) -> Value {
-        let mut section = json!({"type": "quorate", "nodeFile": self.node_file()});
-        for (key, value) in ipam.as_object().unwrap() {
-            section[key] = value.clone();
-        }
+        let section = with_keys(json!({"type": "quorate", "nodeFile": self.node_file()}), ipam);
         json!({"cniVersion": version, "name": "net", "type": "macvlan", "ipam": section})
     }
 
@@ -146,24 +149,20 @@ impl Node {
     pub(crate) fn run_as(&self, container: &str, verb: &str, config: &Value) -> Outcome {
         let started = Instant::now();
         let container = Some(("CNI_CONTAINERID", container)).filter(|(_, id)| !id.is_empty());
-        outcome(started, self.output_with(verb, config.to_string().as_bytes(), container))
+        outcome(started, self.output(verb, config.to_string().as_bytes(), container))
     }
 
     pub(crate) fn run_bytes(&self, verb: &str, stdin: &[u8]) -> Outcome {
         let started = Instant::now();
-        outcome(started, self.output(verb, stdin))
+        outcome(started, self.output(verb, stdin, None))
     }
 
     /// Whether a signal ended the run.
     pub(crate) fn is_killed(&self, verb: &str, config: &Value) -> bool {
-        self.output(verb, config.to_string().as_bytes()).status.signal().is_some()
+        self.output(verb, config.to_string().as_bytes(), None).status.signal().is_some()
     }
 
-    fn output(&self, verb: &str, stdin: &[u8]) -> Output {
-        self.output_with(verb, stdin, None)
-    }
-
-    fn output_with(&self, verb: &str, stdin: &[u8], besides: Option<(&str, &str)>) -> Output {
+    fn output(&self, verb: &str, stdin: &[u8], besides: Option<(&str, &str)>) -> Output {
         let plugin = env!("CARGO_BIN_EXE_quorate").to_owned();
         let words: Vec<&String> = self.prefix.iter().chain([&plugin]).collect();
         let mut command = Command::new(words[0]);
@@ -189,6 +188,10 @@ impl Node {
 
     pub(crate) fn del(&self) -> Outcome {
         self.run("DEL", &self.config("1.0.0", json!({"range": "10.0.0.0/24"})))
+    }
+
+    pub(crate) fn status(&self) -> Outcome {
+        self.run("STATUS", &self.config("1.1.0", json!({"range": "10.0.0.0/24"})))
     }
 
     /// Sorted names of visible files in a folder of the state.
@@ -229,6 +232,12 @@ impl Node {
         let names = self.names("spool");
         names.iter().map(|name| self.body(&format!("spool/{name}"))).collect()
     }
+}
+
+/// An object with further or other keys.
+pub(crate) fn with_keys(mut object: Value, mut keys: Value) -> Value {
+    object.as_object_mut().unwrap().append(keys.as_object_mut().unwrap());
+    object
 }
 
 fn outcome(started: Instant, output: Output) -> Outcome {

@@ -64,6 +64,13 @@ impl Server {
         Server::with(|_| Reply::Healthy)
     }
 
+    /// A server that never answers calls of this method, such as `allocate`.
+    pub(crate) fn silent_at(method: &'static str) -> Server {
+        Server::with(
+            move |call| if call.name() == method { Reply::Silence } else { Reply::Healthy },
+        )
+    }
+
     pub(crate) fn with(script: impl FnMut(&Call) -> Reply + Send + 'static) -> Server {
         let script: Script = Box::new(script);
         let cluster = Arc::new(Cluster { script: Mutex::new(script), state: Mutex::default() });

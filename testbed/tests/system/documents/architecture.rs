@@ -243,7 +243,7 @@ fn tests_start_agents_only_in_the_shared_way() {
     let ways: [(&str, &[&str]); 5] = [
         ("unconfined_agent", &["testbed/src/binaries.rs", "testbed/e2e/src/"]),
         ("join(\"quorate-agent\")", &["testbed/src/binaries.rs", "agent/support/node.rs"]),
-        ("CARGO_BIN_EXE_quorate-agent", &["agent/support/node.rs", "reconcile/support/node.rs"]),
+        ("CARGO_BIN_EXE_quorate-agent", &["agent/support/node.rs", "reconcile/support.rs"]),
         ("Sockets::Usual", &["shim/agent/src/"]),
         ("reconcile::CACHE_DIRS", &["shim/agent/src/"]),
     ];

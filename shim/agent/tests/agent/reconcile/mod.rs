@@ -3,7 +3,7 @@
 //! - [`rules`]: a table of cases; [`guard`] and [`visibility`]: state that lasts between passes.
 //! - [`worlds`]: the rules with random input, and random histories of a node.
 //! - [`passes`]: whole passes with a fake runtime and a fake cluster; [`report`]: ledger reports.
-//! - [`support`]: the fakes, and a node's folder.
+//! - [`support`]: a node's folder, with a fake cluster and fake runtimes.
 
 mod guard;
 mod passes;

@@ -50,7 +50,7 @@ async fn the_whole_ledger_is_reported_in_pages() {
     let found = report(&node).await;
     assert_eq!((found.claims, found.differences.len()), (1_001, 0));
     assert!(found.may_pin());
-    let reports = node.cluster.reports();
+    let reports = node.cluster.state().reports.clone();
     let sizes: Vec<usize> = reports.iter().map(|report| report.claims.len()).collect();
     assert_eq!(sizes, [0, 0, 0, 1_000, 1], "each report opens with an empty part");
     let last = &reports[4];
@@ -67,9 +67,9 @@ async fn the_whole_ledger_is_reported_in_pages() {
 async fn a_report_has_the_last_address_that_a_lost_cluster_gave() {
     let node = Node::new();
     let (dir, late) = (node.session().dir, node.record("late", &node.netns.alive("late")));
-    node.cluster.lose_after(move || ledger::write(&dir, &late).unwrap());
+    node.cluster.state().last_act = Some(Box::new(move || ledger::write(&dir, &late).unwrap()));
     assert_eq!(report(&node).await.incarnation, "second");
-    let parts = node.cluster.reports();
+    let parts = node.cluster.state().reports.clone();
     let last_parts = parts.iter().filter(|part| !part.more);
     let sent: Vec<_> =
         last_parts.map(|part| (part.incarnation.as_str(), part.claims.len())).collect();
@@ -84,7 +84,7 @@ async fn a_running_container_that_the_cluster_does_not_know_prevents_pinning() {
         let difference = difference("alive", holder);
         // A DEL that is still running looks the same for a moment.
         let second = if twice { vec![difference.clone()] } else { Vec::new() };
-        node.cluster.differ(&[vec![difference], second]);
+        node.cluster.state().next_differences = vec![vec![difference], second];
         let found = report(&node).await;
         assert_eq!(found.differences.len(), usize::from(twice), "{holder:?}");
         assert_eq!(found.may_pin(), !twice, "{holder:?}");
@@ -105,7 +105,7 @@ async fn a_record_that_its_del_has_left_is_removed_unless_the_container_may_run_
         let netns = if name == "alive" { node.netns.alive(name) } else { v1::Netns::default() };
         node.write(&node.record(name, &netns));
         let answer = vec![v1::Difference { ended_boot_ns, ..difference(name, None) }];
-        node.cluster.differ(&[answer.clone(), answer]);
+        node.cluster.state().next_differences = vec![answer.clone(), answer];
         let may_pin = report(&node).await.may_pin();
         assert_eq!(
             (node.recorded().len() == 1, may_pin),
@@ -122,7 +122,7 @@ async fn a_difference_found_only_by_the_second_comparison_waits_for_the_next_rep
         node.write(&node.record(name, &node.netns.alive(name)));
     }
     let answers = ["first", "second"].map(|name| vec![difference(name, None)]);
-    node.cluster.differ(&answers);
+    node.cluster.state().next_differences = answers.to_vec();
     let found = report(&node).await;
     assert_eq!(found.differences, []);
     assert!(!found.may_pin(), "the two comparisons differ");
@@ -133,7 +133,7 @@ async fn an_address_assigned_to_another_container_between_two_comparisons_is_rep
     let node = Node::new();
     node.write(&node.record("alive", &node.netns.alive("alive")));
     let answers = [None, Some("other")].map(|holder| vec![difference("alive", holder)]);
-    node.cluster.differ(&answers);
+    node.cluster.state().next_differences = answers.to_vec();
     let found = report(&node).await;
     assert_eq!(found.differences[0].holder, Some(attachment("other")));
     assert!(!found.may_pin());
@@ -147,7 +147,7 @@ async fn gone_containers_prevent_pinning_only_if_they_may_still_be_running() {
     before.boot_id = "earlier".into();
     node.write(&before);
     let both = vec![difference("dead", None), difference("before", Some("other"))];
-    node.cluster.differ(&[both.clone(), both.clone(), both]);
+    node.cluster.state().next_differences = vec![both.clone(), both.clone(), both];
     let found = report(&node).await;
     assert_eq!(found.differences.len(), 2);
     assert!(found.may_pin());
@@ -168,7 +168,8 @@ async fn a_running_container_with_another_boot_id_prevents_pinning() {
     let mut alive = node.record("alive", &node.netns.alive("alive"));
     alive.boot_id = "as the containers see it".into();
     node.write(&alive);
-    node.cluster.differ(&[vec![difference("alive", None)], vec![difference("alive", None)]]);
+    node.cluster.state().next_differences =
+        vec![vec![difference("alive", None)], vec![difference("alive", None)]];
     assert!(!report(&node).await.may_pin());
 }
 
@@ -185,12 +186,12 @@ async fn an_address_taken_over_by_a_newer_sandbox_of_the_pod_is_not_reported() {
         let old = if pod.is_empty() { empty_uid(&old) } else { old.clone() };
         node.write(&old);
         node.write(&new);
-        node.cluster.differ(&[answer.clone(), answer.clone()]);
+        node.cluster.state().next_differences = vec![answer.clone(), answer.clone()];
         let found = report(&node).await;
         assert_eq!(found.differences[0].alive, alarm, "{pod}");
         assert_eq!(found.may_pin(), !alarm);
         // Without a difference, the second answer was not used.
-        node.cluster.differ(&[]);
+        node.cluster.state().next_differences = vec![];
     }
 }
 
@@ -212,7 +213,7 @@ async fn containers_under_an_earlier_name_are_not_claimed_and_prevent_pinning_wh
     node.netns.end("foreign");
     let found = report(&node).await;
     assert_eq!((found.claims, found.foreign, found.may_pin()), (1, 0, true));
-    for report in node.cluster.reports().iter().filter(|part| !part.more) {
+    for report in node.cluster.state().reports.iter().filter(|part| !part.more) {
         assert_eq!(
             report.claims.len(),
             1,

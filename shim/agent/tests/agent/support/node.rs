@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
+use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
 use quorate_shim::kernel;
 use quorate_shim::ledger::{self, Held, Record};
@@ -16,7 +17,7 @@ use quorate_testbed::agent;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use super::until;
+use super::{until, wait_for};
 
 pub(crate) struct Node {
     folder: tempfile::TempDir,
@@ -121,38 +122,59 @@ impl Node {
         }
     }
 
-    /// Writes a ledger record for a container, with the network namespace of this process.
-    pub(crate) fn hold(&self, container: &str, address: &str) {
+    /// Writes a ledger record of a container with 10.0.0.5 and the network namespace of this process.
+    pub(crate) fn hold(&self, container: &str) {
         let netns = kernel::netns(&format!("/proc/{}/ns/net", std::process::id()));
-        let record = Record {
-            attachment: self.attachment(container),
-            addresses: vec![Held {
-                cidr: format!("{address}/24"),
-                space: "default".into(),
-                pool: "p".into(),
-            }],
-            stamp: Stamp { epoch: 1, boot_ns: kernel::boot_ns() },
-            netns: netns.path,
-            netns_device: netns.device,
-            netns_inode: netns.inode,
-            boot_id: kernel::boot_id().unwrap(),
-            machine_id: "machine-1".into(),
-            pod_namespace: "ns".into(),
-            pod_name: "pod".into(),
-            pod_uid: "uid".into(),
-            identity: None,
-            incarnation: "one".into(),
-            is_of_ledger: true,
-            imported: false,
-            cluster_version: None,
-            kept: Vec::new(),
-            routers: Default::default(),
-        };
-        ledger::write(&self.dir(), &record).unwrap();
+        let stamp = Stamp { epoch: 1, boot_ns: kernel::boot_ns() };
+        let record = record(self.attachment(container), &netns);
+        ledger::write(&self.dir(), &Record { stamp, machine_id: "machine-1".into(), ..record })
+            .unwrap();
+    }
+
+    /// The cluster does not know the address of that record.
+    pub(crate) fn difference(&self, container: &str) -> v1::Difference {
+        let (address, space) = ("10.0.0.5".into(), "default".into());
+        let attachment = Some(self.attachment(container).to_wire());
+        v1::Difference { attachment, address, space, ..Default::default() }
+    }
+
+    /// Waits until the node file has this incarnation.
+    pub(crate) fn wait_for_pin(&self, incarnation: &str) {
+        wait_for(&format!("the pin of {incarnation}"), || {
+            self.node_file()["incarnation"] == incarnation
+        });
     }
 
     pub(crate) fn spooled(&self) -> usize {
         spool::pending(&self.dir()).unwrap().len()
+    }
+}
+
+/// A ledger record of 10.0.0.5 from the start of this boot.
+pub(crate) fn record(attachment: Attachment, netns: &v1::Netns) -> Record {
+    Record {
+        attachment,
+        addresses: vec![Held {
+            cidr: "10.0.0.5/24".into(),
+            space: "default".into(),
+            pool: "p".into(),
+        }],
+        stamp: Stamp { epoch: 1, boot_ns: 1 },
+        netns: netns.path.clone(),
+        netns_device: netns.device,
+        netns_inode: netns.inode,
+        boot_id: kernel::boot_id().unwrap(),
+        machine_id: "machine".into(),
+        pod_namespace: "ns".into(),
+        pod_name: "pod".into(),
+        pod_uid: "uid".into(),
+        identity: None,
+        incarnation: "one".into(),
+        is_of_ledger: true,
+        imported: false,
+        cluster_version: None,
+        kept: Vec::new(),
+        routers: Default::default(),
     }
 }
 

@@ -76,7 +76,7 @@ async fn report(node: &Node, runtime: &Runtime) -> v1::ReportRequest {
     let mut reconciler = node.reconciler_of(runtime);
     let seen = reconciler.visibility(&mut node.session()).await.unwrap();
     report_twice(&mut node.session(), &mut reconciler, &seen, Duration::ZERO).await.unwrap();
-    node.cluster.reports().pop().unwrap()
+    node.cluster.state().reports.pop().unwrap()
 }
 
 /// The attachments that are left, with their addresses.
@@ -99,7 +99,10 @@ async fn cached_results_win_over_the_import() {
     cache(&node, "d", "net1", "10.0.0.4/24");
 
     let dry = node.reconciler_of(&runtime).pass(&mut node.session(), true).await.unwrap();
-    assert_eq!((node.cluster.confirmations(), node.recorded().len(), dry.released), (0, 0, 0));
+    assert_eq!(
+        (node.cluster.state().confirmations, node.recorded().len(), dry.released),
+        (0, 0, 0)
+    );
     for _repeated in 0..2 {
         let outcome = pass(&node, &runtime).await;
         assert_eq!(
@@ -112,7 +115,7 @@ async fn cached_results_win_over_the_import() {
             ]
         );
         assert_eq!(
-            (outcome.handovers_checked.unwrap().index, node.cluster.confirmations()),
+            (outcome.handovers_checked.unwrap().index, node.cluster.state().confirmations),
             (9, 4)
         );
         assert!(outcome.import_problem.unwrap().contains("ns/c runs with an imported address"));
@@ -243,7 +246,7 @@ async fn a_handover_is_not_checked_while_a_container_may_be_missing() {
         fails_with("lan-web-net1").await;
     }
     cache(&node, "web", "net1", "10.0.0.1/24");
-    node.cluster.refuse();
+    node.cluster.state().refuses = true;
     let mut reconciler = node.reconciler_of(&runtime);
     for lasts in [false, true] {
         let outcome = node.pass(&mut reconciler).await;

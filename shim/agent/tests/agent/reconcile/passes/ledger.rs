@@ -79,7 +79,7 @@ async fn a_dry_run_shows_what_would_be_released_and_changes_nothing() {
     let outcome = reconciler.pass(&mut node.session(), true).await.unwrap();
     assert_eq!((outcome.released, outcome.records_removed), (1, 2));
     assert_eq!(node.recorded(), ["dead", "lost"]);
-    assert!(node.cluster.collected().is_empty());
+    assert!(node.cluster.state().collected.is_empty());
     let json = serde_json::to_value(&outcome).unwrap();
     assert_eq!(json["dryRun"], true);
     let line = &json["attachments"][0];

@@ -57,7 +57,7 @@ async fn only_gone_containers_are_released_at_their_revision() {
     );
     assert_eq!(left(&node), "running stopped podman machine");
     assert_eq!((outcome.released, outcome.running, outcome.seen), (2, 1, 1));
-    let collected = node.cluster.collected();
+    let collected = node.cluster.state().collected.clone();
     let [collect] = &collected[..] else { panic!("{collected:?}") };
     let own = (kernel::boot_id().unwrap(), "machine".to_owned());
     assert_eq!((collect.boot_id.clone(), collect.machine_id.clone()), own);
@@ -101,7 +101,7 @@ async fn the_stamp_is_older_than_the_listings_so_that_a_later_add_keeps_its_addr
     });
     node.hold("dead", node.netns.gone("dead"));
     node.pass(&mut node.reconciler_of(&runtime)).await;
-    let stamp = node.cluster.collected()[0].stamp.unwrap();
+    let stamp = node.cluster.state().collected[0].stamp.unwrap();
     assert!(stamp.boot_ns < *listed_at.lock().unwrap());
 }
 
@@ -112,7 +112,7 @@ async fn attachments_that_changed_meanwhile_are_not_reported_as_released() {
     let runtime = node.runtime(&[ready("witness", &witness.path)]);
     node.hold("dead", node.netns.gone("dead"));
     node.write(&node.record("dead", &node.netns.gone("dead")));
-    node.cluster.refuse();
+    node.cluster.state().refuses = true;
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!((outcome.released, outcome.records_removed), (0, 0));
     assert!(!outcome.attachments[0].done);

@@ -35,7 +35,7 @@ async fn attachments_under_an_earlier_name_are_released_under_that_name() {
     assert_eq!(reasons(&outcome), [("alive", "known"), ("dead", "gone")]);
     assert_eq!(left(&node), "alive other");
     assert_eq!(node.recorded(), ["alive"]);
-    let collected = node.cluster.collected();
+    let collected = node.cluster.state().collected.clone();
     assert_eq!(collected[0].node, Some(old()));
     assert_eq!(outcome.earlier_names, [("c/old".to_owned(), 1)].into());
     assert_eq!(outcome.earlier_problem, None);
@@ -47,7 +47,7 @@ async fn an_earlier_name_that_the_cluster_refuses_is_reported_and_keeps_its_reco
     let witness = node.netns.alive("witness");
     hold(&node, "dead", &node.netns.gone("dead"));
     node.hold("own", node.netns.gone("own"));
-    node.cluster.forbid(&old());
+    node.cluster.state().forbidden = Some(old());
     let runtime = node.runtime(&[ready("witness", &witness.path)]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("own", "gone")], "its own attachments are still released");

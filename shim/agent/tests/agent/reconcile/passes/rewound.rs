@@ -40,7 +40,7 @@ async fn an_address_is_kept_while_an_older_sandbox_uses_it_again() {
     reconciler.attest(["unseen".to_owned()]);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("lost", "in-use"), ("newer", "in-use"), ("unseen", "in-use")]);
-    assert!(node.cluster.collected().is_empty());
+    assert!(node.cluster.state().collected.is_empty());
     assert_eq!(node.recorded(), ["older"]);
 
     // The older container ends. Its DEL releases nothing.
@@ -72,7 +72,7 @@ async fn containers_from_after_the_snapshot_are_released_in_a_new_epoch() {
     assert_eq!(reasons(&outcome), [("young", "young"), ("lost", "gone"), ("known", "known")]);
     assert_eq!(left(&node), "young known");
     // Without anything left to release, a pass starts no new epoch.
-    let calls = node.cluster.collected().len();
+    let calls = node.cluster.state().collected.len();
     node.pass(&mut reconciler).await;
-    assert_eq!(node.cluster.collected().len(), calls);
+    assert_eq!(node.cluster.state().collected.len(), calls);
 }

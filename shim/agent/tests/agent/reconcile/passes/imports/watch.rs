@@ -27,7 +27,10 @@ async fn only_addresses_of_whereabouts_that_the_cluster_serves_are_recorded() {
     cache_with(&node, "local", "net1", &ipam, &json!({"ips": [{"address": "10.0.0.3/24"}]}));
     for _repeated in 0..2 {
         assert_eq!(held(&pass(&node, &runtime).await), ["web:net1:lan 10.0.0.1/24"]);
-        assert_eq!((node.cluster.confirmations(), node.recorded()), (1, vec!["web".to_owned()]));
+        assert_eq!(
+            (node.cluster.state().confirmations, node.recorded()),
+            (1, vec!["web".to_owned()])
+        );
     }
 }
 
@@ -41,7 +44,8 @@ async fn an_agent_that_releases_nothing_still_records_them() {
 #[tokio::test]
 async fn a_record_names_the_cluster_version_that_confirmed_it() {
     let (node, runtime) = watched(&["web"]);
-    let upgrade = node.cluster.upgrader();
+    let cluster = node.cluster.shared.clone();
+    let upgrade = move |version| cluster.lock().unwrap().version = version;
     upgrade(2);
     // A pass asks the runtime after the cluster.
     let web = ready("web", &node.netns.path("web"));
@@ -62,7 +66,7 @@ async fn a_range_that_was_given_back_is_forgotten() {
     for _repeated in 0..2 {
         assert_eq!(pass(&node, &runtime).await.import_problem, None);
         assert_eq!(
-            (node.cluster.left().len(), node.recorded().len(), node.cluster.confirmations()),
+            (node.cluster.left().len(), node.recorded().len(), node.cluster.state().confirmations),
             (0, 0, 2)
         );
     }
@@ -97,7 +101,7 @@ async fn a_recovery_gets_them_with_the_report_or_learns_that_some_may_be_missing
     cache(&node, "dead", "net1", "10.0.0.9/24");
     assert!(report(&node, &runtime).await.foreign.is_empty());
 
-    node.cluster.recover();
+    node.cluster.state().recovering = true;
     let sent = report(&node, &runtime).await;
     let [claim] = &sent.foreign[..] else { panic!("{sent:?}") };
     assert_eq!(
@@ -120,7 +124,9 @@ async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_a_whole_clus
     };
     let (guest, spare, next) = (kept(7, false), kept(8, true), kept(9, true));
     let reported_after = async |listed: &[&v1::KeptAddress]| {
-        node.cluster.change_all(|held| held.kept = listed.iter().copied().cloned().collect());
+        for held in &mut node.cluster.state().allocations {
+            held.kept = listed.iter().copied().cloned().collect();
+        }
         for _repeated in 0..2 {
             pass(&node, &runtime).await;
         }
@@ -128,9 +134,9 @@ async fn a_record_forgets_a_kept_address_only_if_it_is_a_spare_that_a_whole_clus
         claim.kept.into_iter().map(|one| one.cidr).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(reported_after(&[&guest, &spare]).await, "10.0.0.7/24 10.0.0.8/24");
-    node.cluster.recover();
+    node.cluster.state().recovering = true;
     assert_eq!(reported_after(&[&next]).await, "10.0.0.7/24 10.0.0.9/24 10.0.0.8/24");
-    node.cluster.finish_recovery();
+    node.cluster.state().recovering = false;
     assert_eq!(reported_after(&[&next]).await, "10.0.0.7/24 10.0.0.9/24");
 
     let many: Vec<_> = (100..164).map(|last| kept(last, true)).collect();
@@ -144,7 +150,8 @@ async fn the_record_of_a_gone_launcher_pod_stays_until_a_recovery_ends() {
     let (node, runtime) = watched(&["virt-launcher-erp-aaaaa", "web", "witness"]);
     let mut reconciler = node.reconciler_of(&runtime);
     node.pass(&mut reconciler).await;
-    node.cluster.lose_all();
+    node.cluster.state().allocations.clear();
+    node.cluster.state().recovering = true;
     for id in ["virt-launcher-erp-aaaaa", "web"] {
         fs::remove_file(node.cache().join(format!("lan-{id}-net1"))).unwrap();
         node.netns.end(id);
@@ -160,7 +167,7 @@ async fn the_record_of_a_gone_launcher_pod_stays_until_a_recovery_ends() {
     assert_eq!(reconciler.deletions().release(&mut node.session()).await.unwrap(), 1);
     node.pass(&mut reconciler).await;
     assert_eq!(node.recorded(), ["virt-launcher-erp-aaaaa", "witness"]);
-    node.cluster.finish_recovery();
+    node.cluster.state().recovering = false;
     node.pass(&mut reconciler).await;
     assert_eq!(node.recorded(), ["witness"]);
 }

@@ -15,10 +15,12 @@ use quorate_shim::ledger::{self, Held, Record};
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Session};
 use quorate_testbed::agent;
+pub(crate) use quorate_testbed::cri::{Runtime, Sandbox, ready, stopped};
 use serde_json::json;
 
-use super::{Cluster, Runtime, Sandbox};
 use crate::reconcile::rules::attachment;
+use crate::support::Server;
+use crate::support::node::record;
 
 /// The folder in place of `/run/netns`.
 pub(crate) struct NetnsFolder(pub(crate) PathBuf);
@@ -49,7 +51,7 @@ impl NetnsFolder {
 /// A node in a fake cluster.
 pub(crate) struct Node {
     pub(crate) folder: tempfile::TempDir,
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: Server,
     pub(crate) netns: NetnsFolder,
 }
 
@@ -58,7 +60,9 @@ impl Node {
         let folder = tempfile::tempdir().unwrap();
         let netns = NetnsFolder(folder.path().join("netns"));
         fs::create_dir(&netns.0).unwrap();
-        Node { cluster: Cluster::start(), netns, folder }
+        let cluster = Server::start();
+        cluster.state().incarnation = "second".into();
+        Node { cluster, netns, folder }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -144,30 +148,8 @@ impl Node {
 
     /// A ledger record from the start of this boot.
     pub(crate) fn record(&self, container: &str, netns: &v1::Netns) -> Record {
-        Record {
-            attachment: attachment(container),
-            addresses: vec![Held {
-                cidr: "10.0.0.5/24".into(),
-                space: "default".into(),
-                pool: "p".into(),
-            }],
-            stamp: Stamp { epoch: 1, boot_ns: 1 },
-            netns: netns.path.clone(),
-            netns_device: netns.device,
-            netns_inode: netns.inode,
-            boot_id: kernel::boot_id().unwrap(),
-            machine_id: "machine".into(),
-            pod_namespace: "ns".into(),
-            pod_name: container.into(),
-            pod_uid: format!("uid of {container}"),
-            identity: None,
-            incarnation: "one".into(),
-            is_of_ledger: true,
-            imported: false,
-            cluster_version: None,
-            kept: Vec::new(),
-            routers: Default::default(),
-        }
+        let (pod_name, pod_uid) = (container.into(), format!("uid of {container}"));
+        Record { pod_name, pod_uid, ..record(attachment(container), netns) }
     }
 
     pub(crate) fn write(&self, record: &Record) {
