@@ -8,49 +8,17 @@ use quorate_testbed::wait::until;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Scenario, scripts};
+use super::scripts;
 use crate::runtime::agent::{self, Visible};
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const SWALLOWED_DEL: Scenario = Scenario {
-    name: "swallowed-del",
-    about: "a main plugin swallows every DEL: the agent releases all addresses",
-    quick: true,
-    tls: false,
-    run: |stage| Box::pin(swallowed_del(stage)),
-};
-
-pub(super) const BLIND_AGENT: Scenario = Scenario {
-    name: "blind-agent",
-    about: "an agent that cannot see the network namespaces releases nothing",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(blind_agent(stage)),
-};
-
-pub(super) const DRAINED_NODE: Scenario = Scenario {
-    name: "drained-node",
-    about: "before the agent releases most of a node's addresses at once, it observes them for a while",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(drained_node(stage)),
-};
-
-pub(super) const AGENT_KILLED: Scenario = Scenario {
-    name: "agent-killed",
-    about: "the agent is killed while it delivers the spool: no release is lost",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(agent_killed(stage)),
-};
-
 const SOON: Duration = Duration::from_secs(30);
 /// So many passes show a wrong release: the second may release what the first has only noted.
 const PASSES: u64 = 3;
 
-async fn swallowed_del(stage: &mut Stage) -> Result<()> {
+pub(super) async fn swallowed_del(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.71.0.0/24"]).through("swallow");
     let at = stage.node("node-1", &[network]).await?;
     scripts::swallow(&stage.at(at).machine)?;
@@ -70,7 +38,7 @@ async fn swallowed_del(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn blind_agent(stage: &mut Stage) -> Result<()> {
+pub(super) async fn blind_agent(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.72.0.0/24"]).through("swallow");
     let at = stage.node("node-1", &[network]).await?;
     scripts::swallow(&stage.at(at).machine)?;
@@ -119,7 +87,7 @@ async fn keeps(stage: &Stage, at: usize, held: usize) -> Result<()> {
     Ok(())
 }
 
-async fn drained_node(stage: &mut Stage) -> Result<()> {
+pub(super) async fn drained_node(stage: &mut Stage) -> Result<()> {
     const PODS: usize = 12;
     let network = Network::bridge("pods", &["10.76.0.0/24"]).through("swallow");
     let at = stage.node("node-1", &[network]).await?;
@@ -148,7 +116,7 @@ async fn drained_node(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn agent_killed(stage: &mut Stage) -> Result<()> {
+pub(super) async fn agent_killed(stage: &mut Stage) -> Result<()> {
     const PODS: usize = 12;
     let network = Network::bridge("pods", &["10.73.0.0/24"]).ipam_key("delTimeoutMs", json!(1_000));
     let at = stage.node("node-1", &[network]).await?;

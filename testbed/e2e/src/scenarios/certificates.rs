@@ -2,21 +2,12 @@
 
 use anyhow::{Context, Result};
 
-use super::Scenario;
 use crate::runtime::agent::Visible;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const CERTIFICATES: Scenario = Scenario {
-    name: "certificates",
-    about: "each node has a certificate; with that of another node it gets no address",
-    quick: false,
-    tls: true,
-    run: |stage| Box::pin(certificates(stage)),
-};
-
-async fn certificates(stage: &mut Stage) -> Result<()> {
+pub(super) async fn certificates(stage: &mut Stage) -> Result<()> {
     let network = [Network::bridge("pods", &["10.75.0.0/24"])];
     let files = stage.cluster.files("quorate://node/node-1")?;
     let first = stage.node("node-1", &network).await?;

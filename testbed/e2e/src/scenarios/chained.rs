@@ -3,22 +3,14 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::{Scenario, scripts};
+use super::scripts;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const CHAINED_FAILURE: Scenario = Scenario {
-    name: "chained-failure",
-    about: "a chained plugin fails 50 times: the pod interface has one address, and not 50",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(chained_failure(stage)),
-};
-
 const TRIES: usize = 50;
 
-async fn chained_failure(stage: &mut Stage) -> Result<()> {
+pub(super) async fn chained_failure(stage: &mut Stage) -> Result<()> {
     // It fails ADD and DEL. In a DEL it comes first, so `quorate` is never called to release the address. The runtime
     // keeps the failed sandboxes with their namespaces.
     let network = Network::bridge("pods", &["10.67.0.0/24"]).with(json!({"type": "broken"}));

@@ -6,25 +6,16 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::wait::until;
 use tonic::Code;
 
-use super::Scenario;
 use crate::runtime::calls;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const SHORT_DEADLINE: Scenario = Scenario {
-    name: "short-deadline",
-    about: "the CRI deadline ends before the plugin's: the DEL races with the ADD",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(short_deadline(stage)),
-};
-
 /// The deadline of the runtime, which is shorter than the plugin's budget of 10 s.
 const DEADLINE: Duration = Duration::from_secs(2);
 const SOON: Duration = Duration::from_secs(20);
 
-async fn short_deadline(stage: &mut Stage) -> Result<()> {
+pub(super) async fn short_deadline(stage: &mut Stage) -> Result<()> {
     let at = stage.node("node-1", &[Network::bridge("pods", &["10.66.0.0/24"])]).await?;
     let leader = stage.cluster.leader().await?;
     let followers: Vec<usize> = (0..stage.cluster.size()).filter(|i| *i != leader).collect();

@@ -9,7 +9,7 @@ use quorate_proto::v1;
 use quorate_testbed::wait::until;
 use serde_json::json;
 
-use super::{Scenario, scripts};
+use super::scripts;
 use crate::runtime::agent;
 use crate::runtime::daemonset::DaemonSet;
 use crate::runtime::machine::NODE_FILE;
@@ -17,25 +17,9 @@ use crate::runtime::network::Network;
 use crate::runtime::pod::{DEADLINE, Pod};
 use crate::stage::Stage;
 
-pub(super) const DEPLOYED_AGENT: Scenario = Scenario {
-    name: "deployed-agent",
-    about: "the agent in a pod of the DaemonSet's manifest, and its replacement while pods run",
-    quick: false,
-    tls: true,
-    run: |stage| Box::pin(deployed_agent(stage)),
-};
-
-pub(super) const CACHED_RESULTS: Scenario = Scenario {
-    name: "cached-results",
-    about: "the agent's pod finds host-local's addresses in containerd's cache, and releases them",
-    quick: false,
-    tls: true,
-    run: |stage| Box::pin(cached_results(stage)),
-};
-
 const SOON: Duration = Duration::from_secs(30);
 
-async fn deployed_agent(stage: &mut Stage) -> Result<()> {
+pub(super) async fn deployed_agent(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.78.0.0/24"]).through("swallow");
     let at = stage.node("node-1", &[network]).await?;
     // The agent has to install the plugin.
@@ -73,7 +57,7 @@ async fn deployed_agent(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn cached_results(stage: &mut Stage) -> Result<()> {
+pub(super) async fn cached_results(stage: &mut Stage) -> Result<()> {
     let cidr = "10.79.0.0/24";
     let network = Network::bridge("pods", &[]).ipam_key("type", json!("host-local"));
     let at = stage.node("node-1", &[network.ipam_key("subnet", json!(cidr))]).await?;

@@ -4,18 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::Scenario;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
-
-pub(super) const POOL_FULL: Scenario = Scenario {
-    name: "pool-full",
-    about: "a pool has no address for one more pod: the event names the pool and the remedy",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(pool_full(stage)),
-};
 
 /// The number of usable addresses in 10.68.0.0/29.
 const USABLE: usize = 6;
@@ -24,7 +15,7 @@ const BACK_OFF: Duration = Duration::from_secs(1);
 /// More than the time after which a released address can be assigned again, which is at least 5 s.
 const REST: Duration = Duration::from_secs(40);
 
-async fn pool_full(stage: &mut Stage) -> Result<()> {
+pub(super) async fn pool_full(stage: &mut Stage) -> Result<()> {
     // If the second network has no address for a pod, the one from the first has to be released again.
     let networks =
         [Network::bridge("wide", &["10.68.1.0/24"]), Network::bridge("narrow", &["10.68.0.0/29"])];

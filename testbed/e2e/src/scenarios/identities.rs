@@ -8,36 +8,11 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::cluster::Cluster;
 use serde_json::json;
 
-use super::Scenario;
 use crate::runtime::forward::in_namespace;
 use crate::runtime::interfaces::Real;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
-
-pub(super) const STATEFUL_SET: Scenario = Scenario {
-    name: "stateful-set",
-    about: "db-0 is made again ten times on two nodes, and has its address each time",
-    quick: true,
-    tls: false,
-    run: |stage| Box::pin(stateful_set(stage)),
-};
-
-pub(super) const MIGRATION: Scenario = Scenario {
-    name: "migration",
-    about: "no other pod gets the address of a virtual machine that migrates",
-    quick: true,
-    tls: false,
-    run: |stage| Box::pin(migration(stage)),
-};
-
-pub(super) const OPEN_CONNECTION: Scenario = Scenario {
-    name: "open-connection",
-    about: "what the target pod of a migration does to a TCP connection of the source",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(open_connection(stage)),
-};
 
 const RANGE: &str = "10.79.0.0/24";
 
@@ -80,7 +55,7 @@ fn network(live_migration: bool) -> Network {
     Network::macvlan("lan", &[RANGE]).ipam_key("liveMigration", json!(live_migration))
 }
 
-async fn stateful_set(stage: &mut Stage) -> Result<()> {
+pub(super) async fn stateful_set(stage: &mut Stage) -> Result<()> {
     two_nodes(stage, [network(false), network(false)], "1ms").await?;
     let mut db = Sandbox::start(stage, 0, "db-0").await?;
     let address = db.interface.address;
@@ -100,7 +75,7 @@ async fn stateful_set(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn migration(stage: &mut Stage) -> Result<()> {
+pub(super) async fn migration(stage: &mut Stage) -> Result<()> {
     // Nothing rests here, so only the launcher pods themselves keep the address from others.
     two_nodes(stage, [network(true), network(true)], "0s").await?;
     let mut source = Sandbox::start(stage, 0, "virt-launcher-web-aaaaa").await?;
@@ -128,7 +103,7 @@ async fn migration(stage: &mut Stage) -> Result<()> {
 }
 
 /// Shows why a network has to ask for `liveMigration`. The pods of a node stand for those of one link.
-async fn open_connection(stage: &mut Stage) -> Result<()> {
+pub(super) async fn open_connection(stage: &mut Stage) -> Result<()> {
     two_nodes(stage, [network(false), network(true)], "30s").await?;
     start_target_beside_a_connection(stage, 0).await?.context("without liveMigration")?;
     let with = start_target_beside_a_connection(stage, 1).await?;

@@ -36,34 +36,75 @@ pub(crate) struct Scenario {
     pub(crate) run: for<'a> fn(&'a mut Stage) -> LocalBoxFuture<'a, Result<()>>,
 }
 
-/// All scenarios, those without faults first.
-pub(crate) fn all() -> Vec<Scenario> {
-    vec![
-        pods::UP_AND_DOWN,
-        pods::DUAL_STACK,
-        pods::THREE_INTERFACES,
-        identities::STATEFUL_SET,
-        identities::MIGRATION,
-        identities::OPEN_CONNECTION,
-        certificates::CERTIFICATES,
-        servers::LEADER_KILLED,
-        servers::DOWN_AT_ADD,
-        servers::DOWN_AT_DEL,
-        deadline::SHORT_DEADLINE,
-        runtime::RUNTIME_KILLED,
-        chained::CHAINED_FAILURE,
-        full::POOL_FULL,
-        same_ids::SAME_IDS,
-        podman::PODMAN,
-        agent::SWALLOWED_DEL,
-        agent::BLIND_AGENT,
-        agent::DRAINED_NODE,
-        agent::AGENT_KILLED,
-        deployed::DEPLOYED_AGENT,
-        deployed::CACHED_RESULTS,
-        reboot::REBOOT,
-        reboot::REBOOT_LOST,
-    ]
+/// Defines [`all`]. Each row has a name, the function with its further arguments, the flags that are set, and what
+/// it tests.
+macro_rules! scenarios {
+    ($($name:literal => $module:ident::$run:ident($($more:expr)?) $(, $flag:ident)*: $about:literal;)*) => {
+        /// All scenarios, those without faults first.
+        pub(crate) fn all() -> Vec<Scenario> {
+            vec![$(Scenario {
+                $($flag: true,)*
+                ..Scenario {
+                    name: $name,
+                    about: $about,
+                    quick: false,
+                    tls: false,
+                    run: |stage| Box::pin($module::$run(stage $(, $more)?)),
+                }
+            }),*]
+        }
+    };
+}
+
+scenarios! {
+    "up-and-down" => pods::up_and_down(), quick:
+        "20 pods on two nodes are created and removed";
+    "dual-stack" => pods::dual_stack():
+        "pods with an IPv4 and an IPv6 address reach each other";
+    "three-interfaces" => pods::three_interfaces():
+        "pods on two bridges and a macvlan network at once";
+    "stateful-set" => identities::stateful_set(), quick:
+        "db-0 is made again ten times on two nodes, and has its address each time";
+    "migration" => identities::migration(), quick:
+        "no other pod gets the address of a virtual machine that migrates";
+    "open-connection" => identities::open_connection():
+        "what the target pod of a migration does to a TCP connection of the source";
+    "certificates" => certificates::certificates(), tls:
+        "each node has a certificate; with that of another node it gets no address";
+    "leader-killed" => servers::leader_killed():
+        "the leader is killed while it has unanswered ADDs";
+    "down-at-add" => servers::down_at_add():
+        "all replicas are down during an ADD: a clear error, and later success";
+    "down-at-del" => servers::down_at_del(), quick:
+        "all replicas are down during a DEL: sandboxes are removed, addresses are released later";
+    "short-deadline" => deadline::short_deadline():
+        "the CRI deadline ends before the plugin's: the DEL races with the ADD";
+    "runtime-killed" => runtime::runtime_killed():
+        "containerd is killed while it creates sandboxes: kubelet's next attempts succeed";
+    "chained-failure" => chained::chained_failure():
+        "a chained plugin fails 50 times: the pod interface has one address, and not 50";
+    "pool-full" => full::pool_full():
+        "a pool has no address for one more pod: the event names the pool and the remedy";
+    "same-ids" => same_ids::same_ids():
+        "containers with the same ids on two nodes have different addresses";
+    "podman" => podman::podman():
+        "a container restarts, and another one keeps its address, though neither has a pod uid";
+    "swallowed-del" => agent::swallowed_del(), quick:
+        "a main plugin swallows every DEL: the agent releases all addresses";
+    "blind-agent" => agent::blind_agent():
+        "an agent that cannot see the network namespaces releases nothing";
+    "drained-node" => agent::drained_node():
+        "before the agent releases most of a node's addresses at once, it observes them for a while";
+    "agent-killed" => agent::agent_killed():
+        "the agent is killed while it delivers the spool: no release is lost";
+    "deployed-agent" => deployed::deployed_agent(), tls:
+        "the agent in a pod of the DaemonSet's manifest, and its replacement while pods run";
+    "cached-results" => deployed::cached_results(), tls:
+        "the agent's pod finds host-local's addresses in containerd's cache, and releases them";
+    "reboot" => reboot::reboot(false):
+        "the node reboots without the state of its runtime: its old addresses are released";
+    "reboot-lost" => reboot::reboot(true):
+        "the same, and the state folder of the plugin is lost too";
 }
 
 /// Checks that the beginning of the plugin's error in an event contains all these words.

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 
 use anyhow::{Result, ensure};
 
-use super::Scenario;
 use crate::runtime::agent::{self, Visible};
 use crate::runtime::interfaces::Real;
 use crate::runtime::network::Network;
@@ -13,18 +12,10 @@ use crate::runtime::pod::Pod;
 use crate::runtime::podman::Podman;
 use crate::stage::Stage;
 
-pub(super) const PODMAN: Scenario = Scenario {
-    name: "podman",
-    about: "a container restarts, and another one keeps its address, though neither has a pod uid",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(podman(stage)),
-};
-
 const NETWORK: &str = "pods";
 const RESTARTS: usize = 3;
 
-async fn podman(stage: &mut Stage) -> Result<()> {
+pub(super) async fn podman(stage: &mut Stage) -> Result<()> {
     // containerd also runs on the node, and does not list podman's containers.
     let at = stage.node("node-1", &[Network::bridge(NETWORK, &["10.70.0.0/24"])]).await?;
     stage.start_agent(at, Visible::All).await?;

@@ -4,37 +4,12 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 
-use super::Scenario;
 use crate::runtime::interfaces::Real;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const UP_AND_DOWN: Scenario = Scenario {
-    name: "up-and-down",
-    about: "20 pods on two nodes are created and removed",
-    quick: true,
-    tls: false,
-    run: |stage| Box::pin(up_and_down(stage)),
-};
-
-pub(super) const DUAL_STACK: Scenario = Scenario {
-    name: "dual-stack",
-    about: "pods with an IPv4 and an IPv6 address reach each other",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(dual_stack(stage)),
-};
-
-pub(super) const THREE_INTERFACES: Scenario = Scenario {
-    name: "three-interfaces",
-    about: "pods on two bridges and a macvlan network at once",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(three_interfaces(stage)),
-};
-
-async fn up_and_down(stage: &mut Stage) -> Result<()> {
+pub(super) async fn up_and_down(stage: &mut Stage) -> Result<()> {
     let network = [Network::bridge("pods", &["10.60.0.0/24"])];
     let mut ids = Vec::new();
     for name in ["node-1", "node-2"] {
@@ -50,7 +25,7 @@ async fn up_and_down(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn dual_stack(stage: &mut Stage) -> Result<()> {
+pub(super) async fn dual_stack(stage: &mut Stage) -> Result<()> {
     let network = [Network::bridge("dual", &["10.61.0.0/24", "fd00:61::/64"])];
     let at = stage.node("node-1", &network).await?;
     let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
@@ -82,7 +57,7 @@ fn pairs(all: &[Real]) -> Vec<(&Real, &Real)> {
     near.into_iter().flat_map(|from| to(from).into_iter().map(move |to| (from, to))).collect()
 }
 
-async fn three_interfaces(stage: &mut Stage) -> Result<()> {
+pub(super) async fn three_interfaces(stage: &mut Stage) -> Result<()> {
     let networks = [
         Network::bridge("first", &["10.62.0.0/24"]),
         Network::macvlan("second", &["10.62.1.0/24"]),

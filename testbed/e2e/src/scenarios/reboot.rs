@@ -4,32 +4,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::Scenario;
 use crate::runtime::agent::Visible;
 use crate::runtime::machine::STATE;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const REBOOT: Scenario = Scenario {
-    name: "reboot",
-    about: "the node reboots without the state of its runtime: its old addresses are released",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(reboot(stage, false)),
-};
-
-pub(super) const REBOOT_LOST: Scenario = Scenario {
-    name: "reboot-lost",
-    about: "the same, and the state folder of the plugin is lost too",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(reboot(stage, true)),
-};
-
 const SOON: Duration = Duration::from_secs(30);
 
-async fn reboot(stage: &mut Stage, lost: bool) -> Result<()> {
+pub(super) async fn reboot(stage: &mut Stage, lost: bool) -> Result<()> {
     let at = stage.node("node-1", &[Network::bridge("pods", &["10.74.0.0/24"])]).await?;
     stage.start_agent(at, Visible::All).await?;
     let pods: Vec<Pod> = (0..5).map(|i| Pod::new(&format!("pod-{i}"))).collect();

@@ -6,24 +6,15 @@ use anyhow::{Result, ensure};
 use quorate_testbed::cluster::Cluster;
 use quorate_testbed::wait::until;
 
-use super::Scenario;
 use crate::runtime::agent::{self, Visible};
 use crate::runtime::calls;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const RUNTIME_KILLED: Scenario = Scenario {
-    name: "runtime-killed",
-    about: "containerd is killed while it creates sandboxes: kubelet's next attempts succeed",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(runtime_killed(stage)),
-};
-
 const SOON: Duration = Duration::from_secs(30);
 
-async fn runtime_killed(stage: &mut Stage) -> Result<()> {
+pub(super) async fn runtime_killed(stage: &mut Stage) -> Result<()> {
     let at = stage.node("node-1", &[Network::bridge("pods", &["10.77.0.0/24"])]).await?;
     stage.start_agent(at, Visible::All).await?;
     let running_pod = stage.run(at, &[Pod::new("running")]).await?;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quorate_testbed::wait::until;
 
-use super::Scenario;
 use crate::runtime::cgroups;
 use crate::runtime::images::PAUSE;
 use crate::runtime::inside::Inside;
@@ -13,18 +12,10 @@ use crate::runtime::machine::Machine;
 use crate::runtime::network::Network;
 use crate::stage::Stage;
 
-pub(super) const SAME_IDS: Scenario = Scenario {
-    name: "same-ids",
-    about: "containers with the same ids on two nodes have different addresses",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(same_ids(stage)),
-};
-
 const SOON: Duration = Duration::from_secs(20);
 const IDS: [&str; 3] = ["same-0", "same-1", "same-2"];
 
-async fn same_ids(stage: &mut Stage) -> Result<()> {
+pub(super) async fn same_ids(stage: &mut Stage) -> Result<()> {
     let network = [Network::bridge("pods", &["10.69.0.0/24"])];
     let first = stage.node("node-1", &network).await?;
     let second = stage.node("node-2", &network).await?;

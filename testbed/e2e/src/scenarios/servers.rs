@@ -7,40 +7,15 @@ use quorate_testbed::cluster::Cluster;
 use quorate_testbed::wait::until;
 use serde_json::json;
 
-use super::Scenario;
 use crate::runtime::calls;
 use crate::runtime::network::Network;
 use crate::runtime::pod::Pod;
 use crate::stage::Stage;
 
-pub(super) const LEADER_KILLED: Scenario = Scenario {
-    name: "leader-killed",
-    about: "the leader is killed while it has unanswered ADDs",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(leader_killed(stage)),
-};
-
-pub(super) const DOWN_AT_ADD: Scenario = Scenario {
-    name: "down-at-add",
-    about: "all replicas are down during an ADD: a clear error, and later success",
-    quick: false,
-    tls: false,
-    run: |stage| Box::pin(down_at_add(stage)),
-};
-
-pub(super) const DOWN_AT_DEL: Scenario = Scenario {
-    name: "down-at-del",
-    about: "all replicas are down during a DEL: sandboxes are removed, addresses are released later",
-    quick: true,
-    tls: false,
-    run: |stage| Box::pin(down_at_del(stage)),
-};
-
 /// For calls of the plugin to start, or pods to be created.
 const SOON: Duration = Duration::from_secs(20);
 
-async fn leader_killed(stage: &mut Stage) -> Result<()> {
+pub(super) async fn leader_killed(stage: &mut Stage) -> Result<()> {
     let at = stage.node("node-1", &[Network::bridge("pods", &["10.63.0.0/24"])]).await?;
     let leader = stage.cluster.leader().await?;
     // It is paused first, so that it has accepted requests that it will never answer.
@@ -64,7 +39,7 @@ async fn leader_killed(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn down_at_add(stage: &mut Stage) -> Result<()> {
+pub(super) async fn down_at_add(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.64.0.0/24"]).ipam_key("addTimeoutMs", json!(2_000));
     let at = stage.node("node-1", &[network]).await?;
     stage.cluster.for_all(Cluster::kill)?;
@@ -86,7 +61,7 @@ async fn down_at_add(stage: &mut Stage) -> Result<()> {
     Ok(())
 }
 
-async fn down_at_del(stage: &mut Stage) -> Result<()> {
+pub(super) async fn down_at_del(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.65.0.0/24"]).ipam_key("delTimeoutMs", json!(2_000));
     let at = stage.node("node-1", &[network]).await?;
     let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
