@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fake::{OK, Replica, black_hole};
+use crate::fake::{OK, Replica, black_hole, listen};
 use quorate_client::options::CONNECT_TIMEOUT;
 use quorate_client::{Client, Effect, Endpoint, Options, OptionsError};
 use quorate_proto::v1;
 use quorate_testbed::certificates::Authority;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
 use tonic::Code;
 
 /// Long enough for any successful call on a busy machine, and longer than a hopeless one may take.
@@ -19,21 +19,17 @@ const AMPLE: Duration = Duration::from_secs(30);
 async fn door(authority: &Authority, name: &str, shown: &str, replica: &Replica) -> Endpoint {
     let files = authority.issue_named(&format!("quorate://peer/{shown}")).unwrap();
     let server = quorate_tls::Server::new(files.source()).unwrap();
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
     let behind = replica.endpoint.address.clone();
-    tokio::spawn(async move {
-        while let Ok((tcp, _)) = listener.accept().await {
-            let (server, behind) = (server.clone(), behind.clone());
-            tokio::spawn(async move {
-                let Ok(mut accepted) = server.accept(tcp).await else { return };
-                let mut behind = TcpStream::connect(behind).await.unwrap();
-                // It ends when either side does; errors do not matter here.
-                drop(tokio::io::copy_bidirectional(&mut accepted.stream, &mut behind).await);
-            });
+    let serve = move |tcp| {
+        let (server, behind) = (server.clone(), behind.clone());
+        async move {
+            let Ok(mut accepted) = server.accept(tcp).await else { return };
+            let mut behind = TcpStream::connect(behind).await.unwrap();
+            // It ends when either side does; errors do not matter here.
+            drop(tokio::io::copy_bidirectional(&mut accepted.stream, &mut behind).await);
         }
-    });
-    Endpoint { name: if name.is_empty() { address.clone() } else { name.into() }, address }
+    };
+    listen(name, serve).await
 }
 
 /// Adds a delay in both directions, as for a replica that is far away.
@@ -49,18 +45,16 @@ async fn far(to: &Endpoint, delay: Duration) -> Endpoint {
             }
         }
     }
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
     let near = to.address.clone();
-    tokio::spawn(async move {
-        while let Ok((caller, _)) = listener.accept().await {
-            let (from_caller, to_caller) = caller.into_split();
-            let (from_near, to_near) = TcpStream::connect(&near).await.unwrap().into_split();
-            tokio::spawn(carry(from_caller, to_near, delay));
-            tokio::spawn(carry(from_near, to_caller, delay));
+    let serve = move |caller: TcpStream| {
+        let (near, (from_caller, to_caller)) =
+            (TcpStream::connect(near.clone()), caller.into_split());
+        async move {
+            let (from_near, to_near) = near.await.unwrap().into_split();
+            tokio::join!(carry(from_caller, to_near, delay), carry(from_near, to_caller, delay))
         }
-    });
-    Endpoint { name: to.name.clone(), address }
+    };
+    listen(&to.name, serve).await
 }
 
 fn options(authority: &Authority, endpoints: &[&Endpoint]) -> Options {
@@ -188,15 +182,11 @@ async fn one_side_without_tls_is_named() {
 
 #[tokio::test]
 async fn a_port_of_http_is_named() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = format!("q1={}", listener.local_addr().unwrap()).parse().unwrap();
-    tokio::spawn(async move {
-        while let Ok((mut tcp, _)) = listener.accept().await {
-            let mut some = [0; 1024];
-            assert_ne!(tcp.read(&mut some).await.unwrap(), 0);
-            tcp.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
-        }
-    });
+    let answer = |mut tcp: TcpStream| async move {
+        assert_ne!(tcp.read(&mut [0; 1024]).await.unwrap(), 0);
+        tcp.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
+    };
+    let endpoint = listen("q1", answer).await;
     let authority = Authority::new();
     let client = client(&authority, &[&endpoint]);
     let error = client.ping(v1::PingRequest::default(), AMPLE).await.unwrap_err();

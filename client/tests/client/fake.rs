@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use quorate_client::{Endpoint, Reason};
 use quorate_proto::v1;
 use quorate_scripted::{Arrived, Server, header, refusal};
+use quorate_testbed::ports;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tonic::{Code, Status};
@@ -71,24 +72,36 @@ impl Replica {
     }
 }
 
-/// A closed port on loopback.
-pub(crate) async fn closed_port(name: &str) -> Endpoint {
-    // Port 1 is privileged and unused here. A port that was bound and released could be taken by
-    // another process.
-    format!("{name}=127.0.0.1:1").parse().unwrap()
+/// A closed port on loopback, which no other test takes.
+pub(crate) fn closed_port(name: &str) -> Endpoint {
+    Endpoint { name: name.into(), address: ports::reserve().unwrap().to_string() }
+}
+
+/// Listens on loopback, and serves each connection in a task of its own.
+pub(crate) async fn listen<F>(
+    name: &str,
+    serve: impl Fn(TcpStream) -> F + Send + 'static,
+) -> Endpoint
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            tokio::spawn(serve(stream));
+        }
+    });
+    Endpoint { name: if name.is_empty() { address.clone() } else { name.into() }, address }
 }
 
 /// A server that accepts connections and never answers.
 pub(crate) async fn black_hole(name: &str) -> Endpoint {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = format!("{name}={}", listener.local_addr().unwrap()).parse().unwrap();
-    tokio::spawn(async move {
-        let mut kept = Vec::new();
-        while let Ok((stream, _)) = listener.accept().await {
-            kept.push(stream);
-        }
-    });
-    endpoint
+    listen(name, swallow).await
+}
+
+async fn swallow(_kept_open: TcpStream) {
+    std::future::pending().await
 }
 
 /// What a relay does with its first connection. It forwards later ones.
@@ -108,33 +121,23 @@ pub(crate) struct Relay {
 
 impl Relay {
     pub(crate) async fn start(to: &Endpoint, first: First) -> Relay {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let relay = Relay {
-            accepted: Arc::default(),
-            cut: Arc::default(),
-            endpoint: Endpoint { name: to.name.clone(), address },
-        };
-        let (to, accepted, cut) = (to.address.clone(), relay.accepted.clone(), relay.cut.clone());
-        tokio::spawn(async move {
-            let mut kept = Vec::new();
-            while let Ok((mut near, _)) = listener.accept().await {
+        let (accepted, cut) = (Arc::<AtomicUsize>::default(), Arc::<Notify>::default());
+        let shared = (to.address.clone(), accepted.clone(), cut.clone());
+        let endpoint = listen(&to.name, move |mut near| {
+            let (to, accepted, cut) = shared.clone();
+            async move {
                 if accepted.fetch_add(1, Ordering::SeqCst) == 0 && first == First::Swallow {
-                    kept.push(near);
-                    continue;
+                    return swallow(near).await;
                 }
                 let mut far = TcpStream::connect(&to).await.unwrap();
-                let cut = cut.clone();
-                tokio::spawn(async move {
-                    tokio::select! {
-                        biased;
-                        () = cut.notified() => {}
-                        _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
-                    }
-                });
+                tokio::select! {
+                    biased;
+                    () = cut.notified() => {}
+                    _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
+                }
             }
         });
-        relay
+        Relay { endpoint: endpoint.await, accepted, cut }
     }
 
     /// Closes every connection that is open now.

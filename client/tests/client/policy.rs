@@ -148,7 +148,7 @@ async fn a_read_without_an_answer_has_changed_nothing() {
 
 #[tokio::test]
 async fn a_closed_port_proves_that_nothing_was_sent() {
-    let client = client(&closed_port("q1").await, &[], |_| {});
+    let client = client(&closed_port("q1"), &[], |_| {});
     let started = Instant::now();
     let error = client.update_pool(v1::UpdatePoolRequest::default(), SHORT).await.unwrap_err();
     assert!(started.elapsed() < SHORT + SLACK);
@@ -161,7 +161,7 @@ async fn a_closed_port_proves_that_nothing_was_sent() {
 #[tokio::test]
 async fn after_a_closed_port_the_next_replica_is_asked_at_once() {
     let replica = Replica::start("q2", &[OK]);
-    let client = client(&closed_port("q1").await, &[&replica.endpoint], |_| {});
+    let client = client(&closed_port("q1"), &[&replica.endpoint], |_| {});
     client.update_pool(v1::UpdatePoolRequest::default(), AMPLE).await.unwrap();
     assert_eq!(replica.calls(), 1);
 }
@@ -265,7 +265,7 @@ async fn attempts_can_be_capped_in_number_and_time() {
     let error = allocate(&capped, AMPLE).await.unwrap_err();
     assert_eq!((error.attempts, error.effect), (3, Effect::Unknown));
 
-    let closed = client(&closed_port("q1").await, &[], |options| options.max_attempts = Some(1));
+    let closed = client(&closed_port("q1"), &[], |options| options.max_attempts = Some(1));
     let error = allocate(&closed, AMPLE).await.unwrap_err();
     assert_eq!((error.attempts, error.effect), (1, Effect::NotProposed));
     assert_eq!(error.code, Code::Unavailable);
