@@ -7,7 +7,7 @@ use quorate_shim::ledger;
 use serde_json::Value;
 
 use crate::support::node::stderr;
-use crate::support::{Node, Server, until, wait_for};
+use crate::support::{Node, Server, wait_for};
 
 #[test]
 fn uninstall_is_refused_while_the_node_holds_addresses() {

@@ -1,7 +1,6 @@
 //! The node file is updated when settings, services or certificates change.
 
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Command;
 
 use quorate_shim::node::NodeFile;
 use quorate_testbed::certificates::{Authority, ClientAuth, Leaf};

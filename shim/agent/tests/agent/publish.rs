@@ -1,7 +1,5 @@
 //! The status that the agent sends to the leader.
 
-use quorate_proto::v1;
-
 use crate::support::node::Agent;
 use crate::support::{Node, Server, until, wait_for};
 

@@ -9,9 +9,8 @@ use std::time::Duration;
 
 use quorate_agent::reconcile::{Line, Outcome, PassSettings, Reconciler, Sockets, Verdict};
 use quorate_proto::v1;
-use quorate_shim::attachment::Stamp;
 use quorate_shim::kernel;
-use quorate_shim::ledger::{self, Held, Record};
+use quorate_shim::ledger::{self, Record};
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Session};
 use quorate_testbed::agent;

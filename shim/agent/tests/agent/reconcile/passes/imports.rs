@@ -178,7 +178,7 @@ async fn ended_pods_are_released_and_reported_as_gone() {
     assert_eq!(reasons(&pass(&node, &runtime).await), [("dead", "blind"), ("ends", "blind")]);
 
     let witness = ready("witness", &node.netns.path("witness"));
-    runtime.list(&[witness.clone()]);
+    runtime.list(&[witness]);
     let claims = report(&node, &runtime).await.claims;
     assert!(matches!(&claims[..], [claim] if claim.imported && claim.gone), "{claims:?}");
     assert_eq!(reasons(&pass(&node, &runtime).await), [("dead", "gone"), ("ends", "gone")]);

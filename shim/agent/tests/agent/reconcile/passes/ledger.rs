@@ -5,7 +5,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use quorate_proto::v1;
 
-use crate::reconcile::support::{Node, Runtime, ready};
+use crate::reconcile::support::{Node, ready};
+use crate::support::Server;
 
 #[tokio::test]
 async fn ledger_records_of_gone_containers_are_removed() {
@@ -99,9 +100,7 @@ async fn a_cluster_that_does_not_answer_is_an_error_and_changes_nothing() {
     let witness = node.netns.alive("witness");
     let runtime = node.runtime(&[ready("witness", &witness.path)]);
     node.write(&node.record("lost", &node.netns.gone("lost")));
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    node.cluster.address = listener.local_addr().unwrap().to_string();
-    drop(listener);
+    node.cluster.address = Server::address_of_none();
     let mut session = node.session();
     session.deadline = Instant::now() + Duration::from_millis(300);
     assert!(node.reconciler_of(&runtime).pass(&mut session, false).await.is_err());

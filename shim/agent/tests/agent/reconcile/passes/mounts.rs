@@ -8,7 +8,7 @@ use quorate_testbed::agent::under;
 use serde_json::Value;
 
 use super::{hold_earlier, left};
-use crate::reconcile::support::{Node, Runtime, ready, reasons};
+use crate::reconcile::support::{Node, ready, reasons};
 
 #[tokio::test]
 async fn an_agent_without_the_hosts_mounts_releases_nothing_from_this_boot() {

@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 
 use super::left;
-use crate::reconcile::support::{Node, Runtime, ready, reasons};
+use crate::reconcile::support::{Node, ready, reasons};
 
 fn old() -> v1::Node {
     v1::Node { cluster: "c".into(), name: "old".into() }

@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use quorate_shim::ledger::Record;
 
 use super::left;
-use crate::reconcile::support::{Node, Runtime, ready, reasons, stopped};
+use crate::reconcile::support::{Node, ready, reasons, stopped};
 
 /// An attachment whose stamp is in the future for the restored clock.
 fn created_after_snapshot(node: &Node, container: &str) -> v1::Allocation {

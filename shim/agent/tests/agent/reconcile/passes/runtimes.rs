@@ -5,7 +5,7 @@ use quorate_proto::v1;
 use tonic::Status;
 
 use super::{hold_earlier, left};
-use crate::reconcile::support::{Node, Runtime, Sandbox, ready, reasons};
+use crate::reconcile::support::{Node, Sandbox, ready, reasons};
 
 #[tokio::test]
 async fn without_a_complete_listing_only_earlier_boots_are_released() {

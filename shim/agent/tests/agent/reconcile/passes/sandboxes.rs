@@ -5,7 +5,7 @@ use quorate_proto::v1;
 use quorate_shim::kernel;
 
 use super::left;
-use crate::reconcile::support::{Node, Runtime, ready, reasons};
+use crate::reconcile::support::{Node, ready, reasons};
 
 /// As for Kata Containers in containerd: the sandbox runs, and the runtime does not report its
 /// namespace.
@@ -97,9 +97,9 @@ async fn reconcile_gone_fails_if_no_runtime_answers() {
     node.session();
     let absent = node.path().join("absent.sock");
     for (socket, more, code, holders) in [
-        (&absent, &["--gone", "claim"][..], 1, "claim"),
-        (&absent, &["--gone", "claim", "--dry-run"], 1, "claim"),
-        (&absent, &[], 0, "claim"),
+        (absent.as_path(), &["--gone", "claim"][..], 1, "claim"),
+        (absent.as_path(), &["--gone", "claim", "--dry-run"], 1, "claim"),
+        (absent.as_path(), &[], 0, "claim"),
         (runtime.socket(), &["--gone", "claim"], 0, ""),
     ] {
         let mut command = node.reconcile_command(socket);
