@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::support::{Call, Mounts, Node, Reply, Server};
+use crate::support::{Mounts, Node, Server};
 
 const BOUND: Duration = Duration::from_secs(5);
 

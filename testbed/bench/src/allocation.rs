@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use futures::future::try_join_all;
 use quorate_client::Client;
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::requests;

@@ -2,7 +2,6 @@
 //! drained node. The same run measures host-local in the same way.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
@@ -10,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
-use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
+use quorate_testbed::plugin::{Call, Outcome, Plugin};
 use serde::Serialize;
 
 use crate::Count;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use quorate_proto::v1::{AllocateRequest, CreatePoolRequest, Netns, Pod, PoolSpec};
+use quorate_proto::v1::{AllocateRequest, Netns, Pod};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::requests;

@@ -2,18 +2,14 @@
 //! addresses are allocated, memory and processor time. It also checks that the plugin works in a control group as small
 //! as that in which thick Multus runs it.
 
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
-use quorate_testbed::requests;
 use serde::Serialize;
 use serde_json::json;
 

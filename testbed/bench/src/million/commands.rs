@@ -1,7 +1,7 @@
 //! How fast the real `quoratectl` answers, and the memory that it needs to export all addresses.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_testbed::process::{Process, output_of, tail};
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 
 use super::machine::Machine;
 

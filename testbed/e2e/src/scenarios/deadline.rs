@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use quorate_testbed::wait::until;
 use tonic::Code;
 
 use crate::runtime::calls;

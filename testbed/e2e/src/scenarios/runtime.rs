@@ -3,8 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_testbed::cluster::Cluster;
-use quorate_testbed::wait::until;
 
 use crate::runtime::agent::{self, Visible};
 use crate::runtime::calls;

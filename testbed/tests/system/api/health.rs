@@ -3,7 +3,7 @@
 use anyhow::{Result, bail, ensure};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;

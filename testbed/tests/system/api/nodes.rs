@@ -9,8 +9,7 @@ use quorate_proto::reason::Reason;
 use quorate_proto::v1::{
     self, AllocateRequest, Claim, InlineRange, Node, PoolChoice, Slot, Stamp, pool_choice::Choice,
 };
-use quorate_testbed::cluster::{Cluster, Config};
-use quorate_testbed::plugin::CLUSTER;
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::requests::{self, attachment, release};
 
 const BUDGET: Duration = Duration::from_secs(5);

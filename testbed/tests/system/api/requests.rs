@@ -1,7 +1,5 @@
 //! How the service answers wrong requests, and what every answer contains.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -11,10 +9,10 @@ use quorate_proto::v1::{
     self, AllocateRequest, CreatePoolRequest, InlineRange, PoolChoice, PoolSpec, Slot,
     pool_choice::Choice,
 };
-use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::http;
 use quorate_testbed::requests::{allocate, attachment, release};
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 use tonic::Code;
 
 const BUDGET: Duration = Duration::from_secs(5);

@@ -5,12 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_proto::raft::v1::{IdentifyRequest, JoinRequest};
-use quorate_proto::v1::{
-    AddMemberRequest, CreatePoolRequest, InitClusterRequest, InitMember, PoolSpec,
-};
+use quorate_proto::v1::{AddMemberRequest, InitClusterRequest, InitMember};
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests;
 
 const POOL: &str = "blue";
 

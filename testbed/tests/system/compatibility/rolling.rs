@@ -13,7 +13,7 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Node, Plugin};
 use quorate_testbed::process::tail;
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 use quorate_testbed::{allocated, requests};
 use serde_json::{Value, json};
 use tokio::sync::RwLock;

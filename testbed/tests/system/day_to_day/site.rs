@@ -3,12 +3,11 @@
 use std::fs;
 use std::process::Command;
 
-use quorate_proto::v1;
 use quorate_testbed::checker::Checker;
-use quorate_testbed::cluster::{Cluster, Config};
+use quorate_testbed::cluster::Cluster;
 use quorate_testbed::kubernetes::api::{Kind, Shared};
 use quorate_testbed::kubernetes::kubectl::Kubectl;
-use quorate_testbed::plugin::{CLUSTER, Call, Node};
+use quorate_testbed::plugin::{Call, Node};
 use quorate_testbed::requests;
 use serde_json::{Value, json};
 

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
-use quorate_client::{Client, Options};
 use quorate_proto::v1;
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::requests::{self, allocate, attachment, release};
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 use quorate_testbed::worker::Worker;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -1,11 +1,9 @@
 //! What operators and their monitoring see of a cluster.
 
-use std::process::Command;
-
 use anyhow::{Context, Result, ensure};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
-use quorate_testbed::plugin::{Call, Node};
+use quorate_testbed::plugin::Call;
 use quorate_testbed::wait::until;
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{CLUSTER, Call, Node, Plugin};
 use quorate_testbed::requests;
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 

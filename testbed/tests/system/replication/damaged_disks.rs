@@ -5,12 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
+use anyhow::{Context, Result};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::plugin::files_in;
-use quorate_testbed::process::tail;
-use quorate_testbed::requests;
 
 async fn with_an_address(config: Config) -> Result<Cluster> {
     let cluster = Cluster::start(config).await?;

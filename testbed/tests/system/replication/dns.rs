@@ -7,7 +7,6 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use quorate_client::{Client, Options};
 use quorate_proto::v1::{InitClusterRequest, InitMember, PingRequest};
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};

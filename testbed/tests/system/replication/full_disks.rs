@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_client::{CallError, Reason};
-use quorate_proto::v1::{CreatePoolRequest, ListAddressesRequest, PoolSpec};
+use quorate_proto::v1::ListAddressesRequest;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_true};
 
 const POOL: &str = "blue";

@@ -7,9 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::raft::v1 as raft;
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::process::tail;
 use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_true};
 

@@ -13,7 +13,6 @@ use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
-use quorate_testbed::process::tail;
 use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_contains};
 use quorate_testbed::worker::{Namespace, Worker};

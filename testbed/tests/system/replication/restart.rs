@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::{try_join, try_join_all};
 use quorate_client::{CallError, Client};
-use quorate_proto::v1::{Attachment, CreatePoolRequest, PoolSpec};
+use quorate_proto::v1::Attachment;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::requests;
 use rand::rngs::StdRng;

@@ -1,7 +1,7 @@
 //! `--stop-wait-s`: a replica delays its stop while the majority needs it.
 
 use anyhow::{Result, ensure};
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::wait::{until, until_true};
 

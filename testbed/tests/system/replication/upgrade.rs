@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_client::Reason;
-use quorate_proto::v1::{CreatePoolRequest, PoolSpec, UpgradeClusterRequest};
+use quorate_proto::v1::UpgradeClusterRequest;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::process::tail;
 use quorate_testbed::requests;

@@ -1,6 +1,5 @@
 //! Everything that a rehearsal runs, and what its operator does and sees.
 
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use quorate_proto::limits::{MAX_IMPORTS, MAX_PROGRESS_BYTES};
 use quorate_proto::v1::{self, ImportOutcome};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
-use quorate_testbed::requests::{self, allocate, attachment, stamp};
+use quorate_testbed::requests::{self, allocate, attachment};
 
 const RANGE: &str = "10.0.0.0/15";
 

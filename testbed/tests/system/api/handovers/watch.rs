@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_client::Reason;
 use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1;
 use quorate_testbed::allocated;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{CLUSTER, Call};

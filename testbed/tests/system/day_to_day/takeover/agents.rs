@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader};
 
 use quorate_proto::v1;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::CLUSTER;
 use serde_json::json;

@@ -4,7 +4,6 @@ use anyhow::Context as _;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::kubernetes::api::{Api, Kind};
-use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use serde_json::{Value, json};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use quorate_proto::v1::{CreatePoolRequest, Node, PoolSpec};
+use anyhow::{Context, Result, bail};
+use quorate_proto::v1::Node;
 use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::kubernetes::api::{Kind, Shared};

@@ -1,7 +1,6 @@
 //! A healthy installation to break: replicas with TLS, and a node with its agent and one running pod.
 
 use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
 use quorate_client::Endpoint;

@@ -2,12 +2,12 @@
 
 mod browser;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::demo::Demo;
-use quorate_testbed::wait::{until, until_true};
+use quorate_testbed::wait::until_true;
 use quorate_testbed::{http, requests};
 
 use browser::{Browser, DOWN, ENTER, HOME, RIGHT};

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_client::{Client, Options, Reason};
+use quorate_client::Reason;
 use quorate_proto::v1::{
-    AddMemberRequest, CreatePoolRequest, InitClusterRequest, InitMember, ListAddressesRequest,
-    PoolSpec, RemoveMemberRequest, ReplaceMemberRequest, TransferLeaderRequest,
+    AddMemberRequest, InitClusterRequest, InitMember, RemoveMemberRequest, ReplaceMemberRequest,
+    TransferLeaderRequest,
 };
 use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
@@ -67,7 +67,7 @@ impl Held {
 /// A snapshot is sent even if the log is complete, since applying the whole log again would take far longer.
 #[tokio::test]
 async fn a_replica_that_lost_its_disk_gets_a_snapshot() -> Result<()> {
-    let (mut cluster, mut held) = Held::start(Config::default(), 30).await?;
+    let (mut cluster, held) = Held::start(Config::default(), 30).await?;
     let follower = (cluster.leader().await? + 1) % cluster.size();
     cluster.rejoin(follower).await?;
     cluster.ready().await?;

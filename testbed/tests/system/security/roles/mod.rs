@@ -13,7 +13,7 @@ use kit::{BUDGET, Connection, denied, rpcs};
 use quorate_client::{Client, Effect, Options};
 use quorate_proto::v1;
 use quorate_testbed::allocated;
-use quorate_testbed::certificates::{Authority, Files, replace};
+use quorate_testbed::certificates::{Authority, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
