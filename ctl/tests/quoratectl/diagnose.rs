@@ -337,7 +337,7 @@ async fn a_check_that_fails_does_not_pass_for_health() {
 
 #[test]
 fn the_sections_that_doctor_names_exist() {
-    let files = std::fs::read_dir("src/command/doctor").unwrap();
+    let files = std::fs::read_dir("core/src/doctor").unwrap();
     let code: String =
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     let links = code.split('"').filter(|text| text.starts_with("docs/"));

@@ -295,7 +295,7 @@ mod tests {
             let [json, yaml] =
                 [Format::Json, Format::Yaml].map(|format| written(format, true, pages));
             assert_eq!(serde_json::from_str::<Value>(&json).unwrap(), expected);
-            assert_eq!(quorate_text::yaml::values(&yaml).unwrap(), [expected], "{yaml}");
+            assert_eq!(yaml::values(&yaml).unwrap(), [expected], "{yaml}");
             assert!(!(json + &yaml).contains('\u{202e}'));
         }
     }

@@ -19,10 +19,10 @@ const NAMED: usize = 10;
 
 /// Some of the addresses in use in the network of a pool.
 pub(super) enum Selection {
-    /// Those that it has given, and these, whichever pool gave them: after a recovery without a backup, the addresses
+    /// Those that it has assigned, and all others except for `omitted`: after a recovery without a backup, the addresses
     /// of a pool's pods belong to a pool that is named after the network.
-    Covered(AddressSet),
-    /// Those that it has given and would no longer give. The cluster selects them.
+    Covered { omitted: AddressSet },
+    /// Those that it has assigned and would no longer assign. The cluster selects them.
     Outside,
 }
 
@@ -36,14 +36,15 @@ impl Selection {
         let excluded = spec.exclude.iter().filter_map(|text| {
             text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from))
         });
-        Selection::Covered(bounds.without(&AddressSet::of(excluded)))
+        let covered = bounds.without(&AddressSet::of(excluded));
+        Selection::Covered { omitted: AddressSet::of([all]).without(&covered) }
     }
 
     fn has(&self, pool: &PoolName, line: &v1::AddressInfo) -> bool {
-        let Selection::Covered(covered) = self else { return true };
+        let Selection::Covered { omitted } = self else { return true };
         let Ok(address) = parse::host(&line.address) else { return true };
         let mut all = line.allocation.iter().flat_map(|allocation| &allocation.addresses);
-        covered.contains(address)
+        !omitted.contains(address)
             || all.any(|one| one.pool == pool.name && parse::host(&one.cidr) == Ok(address))
     }
 }

@@ -92,7 +92,7 @@ async fn at_version_2_the_command_remembers_a_silent_node() {
     site.expect(
         &format!("{TAKEOVER} --back --patch --whereabouts-namespace shop"),
         0,
-        "Quorate still gives",
+        "Quorate still assigns",
     );
     let stored = handovers(&site).await;
     assert_eq!((stored.handovers, stored.returned), (vec![], vec![]));

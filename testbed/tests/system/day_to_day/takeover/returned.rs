@@ -45,7 +45,7 @@ async fn a_way_back_that_is_found_done_is_marked_and_can_be_abandoned() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_replaces_the_returned_ranges_in_its_own() {
     let site = Site::with(&[definition("blue", json!({"range": "10.5.0.0/25"}))]).await;
-    site.expect(&format!("{TAKEOVER} --back"), 0, "no longer gives");
+    site.expect(&format!("{TAKEOVER} --back"), 0, "no longer assigns");
     site.put(blue("quorate"));
     assert_eq!(site.expect(&format!("{TAKEOVER} --dry-run -o json"), 0, "")["done"], false);
     site.expect("import shop/blue --yes", 0, "");
