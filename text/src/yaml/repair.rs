@@ -122,31 +122,31 @@ fn changed<'a>(text: &str, changes: impl Iterator<Item = Change<'a>>) -> String 
     result + &text[copied..]
 }
 
+/// The expected values are those of libyaml, which read the files of release 0.2.0.
 #[cfg(test)]
 mod tests {
-    use serde::Deserialize as _;
-    use serde_json::Value;
+    use serde_json::json;
 
     use super::super::values;
 
-    /// What libyaml reads.
-    fn expected(text: &str) -> Option<Vec<Value>> {
-        let documents = serde_norway::Deserializer::from_str(text);
-        documents.map(|document| Value::deserialize(document).ok()).collect()
-    }
-
     #[test]
     fn what_libyaml_takes_has_the_same_values() {
-        for text in [
-            "a:\n  b: [\n\t1,\n\t\t{c: d,\n \te: f},\n\t]\n",
-            "a: \"b\"#c\nd: [e,#f\n  'g'#h\n  ]#i\nj: |-#k\n  l\n",
-            "a: \"b\"\u{2028}c: [d]\u{85}e: 'f'\u{2029}",
-            "a: b\u{2028}\nc: d # e\u{2028}f: g\n",
-            "a:\r  b: [\r\tc]\r",
-            "a: b\n\u{feff}# c\n---\nd: e\n",
-            "!!int \"1\": [!!bool 'true', !!float \"1.5\"]\n",
+        for (text, expected) in [
+            (
+                "a:\n  b: [\n\t1,\n\t\t{c: d,\n \te: f},\n\t]\n",
+                json!([{"a":{"b":[1,{"c":"d","e":"f"}]}}]),
+            ),
+            (
+                "a: \"b\"#c\nd: [e,#f\n  'g'#h\n  ]#i\nj: |-#k\n  l\n",
+                json!([{"a":"b","d":["e","g"],"j":"l"}]),
+            ),
+            ("a: \"b\"\u{2028}c: [d]\u{85}e: 'f'\u{2029}", json!([{"a":"b","c":["d"],"e":"f"}])),
+            ("a: b\u{2028}\nc: d # e\u{2028}f: g\n", json!([{"a":"b","c":"d","f":"g"}])),
+            ("a:\r  b: [\r\tc]\r", json!([{"a":{"b":["c"]}}])),
+            ("a: b\n\u{feff}# c\n---\nd: e\n", json!([{"a":"b"},{"d":"e"}])),
+            ("!!int \"1\": [!!bool 'true', !!float \"1.5\"]\n", json!([{"1":[true,1.5]}])),
         ] {
-            assert_eq!(values(text).unwrap(), expected(text).unwrap(), "{text:?}");
+            assert_eq!(json!(values(text).unwrap()), expected, "{text:?}");
         }
     }
 
@@ -154,25 +154,38 @@ mod tests {
     fn a_repair_changes_no_value() {
         let text = "é: [\n\tü]#\nplain: a,#b\nsingle: 'a,#b \"#c !!int \"1\"'\ndouble: \"[#]\"#\n\
                     block: |\n  {\n  \t\"a\"#b !!int 1\n  }\nlast: a !!int \"1\"\n";
-        assert_eq!(values(text).unwrap(), expected(text).unwrap());
+        let expected = json!({
+            "é": ["ü"], "plain": "a,#b", "single": "a,#b \"#c !!int \"1\"", "double": "[#]",
+            "block": "{\n\t\"a\"#b !!int 1\n}\n", "last": "a !!int \"1\"",
+        });
+        assert_eq!(values(text).unwrap(), [expected]);
     }
 
-    /// Tries a tab and a comment at each place.
+    /// Puts a tab or a comment after each character at whose place there is a `+`.
     #[test]
     fn tabs_and_comments_are_taken_wherever_libyaml_takes_them() {
         let text = "a:\n- b: \"c\"\n  d: [e, 'f',\n    {g: h i}]\n  j: |\n    k\n    l\n  m: \"n\n    o\"\n";
-        let mut taken = 0;
-        for (before, after) in (1..=text.len()).map(|at| text.split_at(at)) {
-            for added in ["\t", "\n\t", "\r\n \t", "#", "#x\n"] {
-                let text = [before, added, after].concat();
-                let Some(expected) = expected(&text).filter(|_| text.ends_with('\n')) else {
-                    continue;
-                };
-                assert_eq!(values(&text).ok(), Some(expected), "{text:?}");
-                taken += 1;
+        let mut read = Vec::new();
+        for (added, places) in [
+            ("\t", "++---++++++---+++++++++++++++++++++++++---++++-----+----++---++++++++++++-"),
+            ("\n\t", "--------++-------+-++++++++++++-++---+--------------------------++++++++--"),
+            (
+                "\r\n \t",
+                "--------++-------+-++++++++++++-++---+--------------------------++++++++--",
+            ),
+            ("#", "+-+-++-++++---+--++++++-+------++-+-+-+---+-++---+++++++++---+-++++++++++-"),
+            ("#x\n", "--+-----++++-----++++++++++++++-+++-++++-----+-----+-----++-+---++++++++++"),
+        ] {
+            for (at, _) in places.match_indices('+') {
+                let text = [&text[..=at], added, &text[at + 1..]].concat();
+                read.push(
+                    json!(values(&text).unwrap_or_else(|error| panic!("{text:?}: {error}")))
+                        .to_string(),
+                );
             }
         }
-        assert!(taken > 100, "{taken}");
+        read.dedup();
+        insta::assert_snapshot!(read.join("\n"));
     }
 
     #[test]

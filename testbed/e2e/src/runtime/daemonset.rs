@@ -35,7 +35,7 @@ impl DaemonSet {
     /// # Errors
     /// It does not describe a pod with one container.
     pub(crate) fn read() -> Result<DaemonSet> {
-        let manifest: Value = serde_norway::from_str(MANIFEST)?;
+        let manifest: Value = serde_saphyr::from_str(MANIFEST)?;
         let pod = manifest["spec"]["template"]["spec"].clone();
         ensure!(
             pod["containers"].as_array().is_some_and(|all| all.len() == 1),

@@ -36,7 +36,7 @@ impl Site {
                 {"name": "other", "context": {"cluster": "c", "namespace": ""}},
             ],
         });
-        fs::write(site.kubeconfig(), serde_norway::to_string(&config)?)?;
+        fs::write(site.kubeconfig(), serde_saphyr::to_string(&config)?)?;
         Ok(site)
     }
 

@@ -14,7 +14,7 @@ pub(crate) fn check(call: &[&str], here: &Path) -> Result<()> {
     let chart = call.iter().filter(|word| !word.starts_with('-')).nth(2).context("no chart")?;
     let values = std::fs::read_to_string(here.join(chart).join("values.yaml"));
     let values: Value =
-        serde_norway::from_str(&values.with_context(|| format!("no chart in {chart}"))?)?;
+        serde_saphyr::from_str(&values.with_context(|| format!("no chart in {chart}"))?)?;
     for pair in call.windows(2).filter(|pair| pair[0] == "--set") {
         for key in pair[1].split(',').filter_map(|setting| setting.split('=').next()) {
             let mut value = &values;

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde::Deserialize as _;
 use serde_json::Value;
 
 /// Kinds as a command names them. Others are of the reader's cluster, and their names are not checked.
@@ -199,9 +198,7 @@ fn kind_of(word: &str) -> Option<&'static str> {
 }
 
 fn documents(yaml: &str) -> Result<Vec<Value>> {
-    let documents = serde_norway::Deserializer::from_str(yaml);
-    let documents: Result<Vec<Value>, _> = documents.map(Value::deserialize).collect();
-    let documents = documents?;
+    let documents: Vec<Value> = serde_saphyr::from_multiple(yaml)?;
     ensure!(!documents.is_empty(), "an empty file");
     Ok(documents.into_iter().filter(|document| !document.is_null()).collect())
 }

@@ -12,7 +12,7 @@ pub(crate) const FILE: &str = "../deploy/chart/files/alerts.yaml";
 
 /// Reads a file of YAML.
 pub(crate) fn read(file: impl AsRef<Path>) -> Result<Value> {
-    Ok(serde_norway::from_str(&std::fs::read_to_string(file)?)?)
+    Ok(serde_saphyr::from_str(&std::fs::read_to_string(file)?)?)
 }
 
 /// The items of a list; none if it is missing.

@@ -165,7 +165,7 @@ impl Table {
     pub(crate) fn read(path: &Path) -> Result<Table> {
         let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
         let table: Table =
-            serde_norway::from_str(&text).with_context(|| path.display().to_string())?;
+            serde_saphyr::from_str(&text).with_context(|| path.display().to_string())?;
         let wrong: Vec<String> =
             table.rows.iter().filter_map(|row| row.check().err()).map(|e| e.to_string()).collect();
         ensure!(wrong.is_empty(), "{}:\n{}", path.display(), wrong.join("\n"));
