@@ -5,13 +5,16 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup run console test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy
+.PHONY: help setup run console test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy check-all
 .PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
 # The binaries that end-to-end tests and benchmarks start.
 BINARIES := -p quorate-server -p quorate-shim -p quorate-agent -p quorate-ctl
+# The same without optimisation. `--workspace` gives dependencies the features that they have in `make test`, so that they
+# are not compiled again.
+DEBUG := cargo build --locked --workspace --bin quorate-server --bin quorate --bin quorate-agent --bin quoratectl
 # The folder with the binaries. Recipes start them from there, because `cargo run` would build them again with other
 # features.
 BUILT := $${CARGO_TARGET_DIR:-target}
@@ -28,11 +31,11 @@ run: setup ## Demonstrate a local cluster: pods, a killed leader, clean-up (KEEP
 
 console: ## Show the console of a local cluster with 5,000 pods (ARGS="--no-browser --port 7680")
 	@scripts/setup.sh console
-	@$(ENV) cargo build --workspace --locked --test system --bin quorate-demo --bin quorate-server --bin quorate --bin quoratectl
+	@$(ENV) $(DEBUG) --bin quorate-demo
 	@$(BUILT)/debug/quorate-demo $(ARGS)
 
 build: setup ## Build the binaries into target/debug
-	@$(ENV) cargo build --locked $(BINARIES)
+	@$(ENV) $(DEBUG)
 
 # Static, so that it runs on every Linux node, and small. It does not resolve host names.
 plugin: setup ## Build the CNI plugin as a static binary
@@ -51,6 +54,9 @@ test: ## Run all tests, including those with real binaries
 verify: ## Check format, lints, licences and documents without changing anything
 	@scripts/setup.sh verify
 	@scripts/verify.sh
+
+check-all: ## Run every check that .ci/run leaves out; needs root and hours (ARGS="sim e2e")
+	@scripts/check-all.sh $(ARGS)
 
 fix: ## Fix the format, and lints that can be fixed automatically
 	@scripts/setup.sh lint
@@ -94,7 +100,7 @@ validate-deploy: setup ## Check chart and manifests with schemas and the real bi
 # Debug binaries, because speed does not matter here.
 e2e: ## Test with real containerd, podman and Kubernetes under faults; needs root (ARGS="--list", "--scenario podman --keep")
 	@scripts/setup.sh e2e
-	@$(ENV) cargo build --locked $(BINARIES) -p quorate-e2e
+	@$(ENV) $(DEBUG) --bin quorate-e2e
 	@$(ENV) $(BUILT)/debug/quorate-e2e $(ARGS)
 	@$(if $(ARGS),,QUORATE_BIN_DIR=$(BUILT)/debug testbed/e2e/kubernetes/test.sh)
 
@@ -109,7 +115,7 @@ SEEDED = $(if $(SEED),--seed $(SEED))
 
 jepsen: ## Check guarantees under real faults; needs root: the suite, or one run (WORKLOAD= NEMESIS= TIME= SEED= RATE=)
 	@scripts/setup.sh jepsen
-	@$(ENV) cargo build --locked $(BINARIES) -p quorate-jepsen
+	@$(ENV) $(DEBUG) --bin quorate-jepsen
 	@$(ENV) $(BUILT)/debug/quorate-jepsen $(if $(RUN),test $(if $(WORKLOAD),--workload $(WORKLOAD)) \
 	  $(if $(NEMESIS),--nemesis $(NEMESIS)) $(if $(TIME),--time $(TIME)) $(if $(RATE),--rate $(RATE)),suite) $(SEEDED) $(ARGS)
 
@@ -117,7 +123,7 @@ jepsen: ## Check guarantees under real faults; needs root: the suite, or one run
 # same features as in the other targets and are not compiled again.
 jepsen-planted: ## Test the checkers of `make jepsen` with binaries that contain bugs; needs root (ARGS="--bug NAME")
 	@scripts/setup.sh jepsen
-	@$(ENV) cargo build --locked $(BINARIES) -p quorate-jepsen
+	@$(ENV) $(DEBUG) --bin quorate-jepsen
 	@$(ENV) cargo build --locked --workspace --features quorate-server/planted-bugs,quorate-shim/planted-bugs \
 	  --bin quorate-server-planted --bin quorate-planted
 	@$(ENV) $(BUILT)/debug/quorate-jepsen planted $(SEEDED) $(ARGS)
@@ -127,10 +133,8 @@ deployment: ## Measure how 500 and 1000 pods are created and deleted, next to pu
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-jepsen
 	@$(ENV) $(BUILT)/release/quorate-jepsen deployment $(SEEDED) $(ARGS)
 
-# `--workspace` gives dependencies the features that they have in `make test`, so that they are not compiled again.
 takeover: setup ## Rehearse the move of 10,000 addresses from whereabouts and back, while pods come and go (SEED=)
-	@$(ENV) cargo build --workspace --locked --test system \
-	  --bin quorate-server --bin quorate --bin quorate-agent --bin quoratectl
+	@$(ENV) $(DEBUG)
 	@$(ENV) cargo test --quiet --workspace --locked --test system -- --ignored --nocapture ten_thousand_addresses_move
 
 # The profile `sim` is optimised for thousands of runs, but keeps assertions.
@@ -166,12 +170,8 @@ test-arm64: ## Build plugin and agent for arm64, and use them under qemu-user; n
 	@scripts/setup.sh arm64
 	@deploy/package/test-arm64.sh
 
-# The test binaries with ignored tests that need released binaries. Those of `takeover::real` need ../shared/cases instead.
-UPGRADE_TESTS := $(addprefix --test ,compatibility released day_to_day handovers identities metrics stopping)
-
 test-upgrade: ## Test this build beside the released binaries, which it builds from git if they are missing
 	@scripts/setup.sh test
 	@scripts/released.sh --build >/dev/null
-	@$(ENV) cargo build --workspace --locked --bins $(UPGRADE_TESTS)
-	@$(ENV) QUORATE_RELEASED="$$(scripts/released.sh)" \
-	  cargo test --workspace --locked $(UPGRADE_TESTS) -- --ignored --skip takeover::real:: $(ARGS)
+	@$(ENV) $(DEBUG)
+	@$(ENV) scripts/test.sh --test system $(ARGS) -- --ignored

@@ -2,17 +2,18 @@
 # Installs the packages that Quorate needs for building and testing, on Debian 12 or later.
 #
 #   scripts/setup.sh           for `make run`, `make bench` and `make burst`
-#   scripts/setup.sh test      also Prometheus, Chromium and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh test      also Prometheus, Chromium, cargo-nextest and the tools of `jepsen`, for `make test`
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
+#   scripts/setup.sh kubernetes  the same without podman and MinIO, for the short test of the chart
 #   scripts/setup.sh package   also the tools for `make package` and its test
 #   scripts/setup.sh release   also the tools for `make release`, `make publish` and their test
 #   scripts/setup.sh arm64     also compilers for arm64 and qemu-user, for `make test-arm64`
-#   scripts/setup.sh workflows also actionlint, which checks the workflows for GitHub
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
 #   scripts/setup.sh bench     also GNU time, for `make bench-shim`
-#   scripts/setup.sh lint      also rustfmt and clippy
+#   scripts/setup.sh lint      also rustfmt, clippy, shellcheck and actionlint
+#   scripts/setup.sh python    also ruff and mypy
 #   scripts/setup.sh verify    also cargo-deny, for `make verify`
 #
 # It can be repeated, and prints nothing if nothing is missing. Installing needs root; for other users it prints the command
@@ -81,7 +82,6 @@ missing_packages() {
 missing_runtimes() {
   have containerd && have ctr || echo containerd
   have runc || echo runc
-  have podman || echo podman
   # An installed `busybox` may be linked dynamically, and then does not run in an empty image.
   installed busybox-static || echo busybox-static
   have nsenter && have unshare || echo util-linux
@@ -187,7 +187,9 @@ packages="$(
   missing_packages
   case "$level" in
     test) missing_faults; missing_monitors ;;
-    e2e) missing_runtimes; missing_packers ;;
+    e2e) missing_runtimes; missing_packers; have podman || echo podman ;;
+    kubernetes) missing_runtimes; missing_packers ;;
+    lint | verify) have shellcheck || echo shellcheck ;;
     package) missing_packers ;;
     release) missing_packers; missing_publishers ;;
     arm64) missing_cross_tools ;;
@@ -218,13 +220,17 @@ if [ -n "$packages" ]; then
 fi
 [ -z "$rust_is_missing" ] || install_rust
 case "$level" in
-  helm | package | release | e2e) have helm || conda_install helm kubernetes-helm=4 ;;&
+  helm | package | release | e2e | kubernetes) have helm || conda_install helm kubernetes-helm=4 ;;&
   release) { have crane && have syft; } || conda_install release crane syft ;;
-  workflows) have actionlint || conda_install actionlint actionlint ;;
+  lint | verify) have actionlint || conda_install actionlint actionlint ;;&
+  verify) have cargo-deny || ! have micromamba || conda_install cargo-deny cargo-deny ;;
+  python) { have ruff && have mypy; } || conda_install python ruff mypy ;;
+  # The tests also run without it, one crate after the other.
+  test) have cargo-nextest || ! have micromamba || conda_install nextest cargo-nextest ;;
   arm64) [ -d "$(rustc --print target-libdir --target aarch64-unknown-linux-gnu)" ] || [ -d "$QUORATE_TOOLS/rust-arm64/bin" ] ||
     conda_install rust-arm64 rust=1.94 rust-std-aarch64-unknown-linux-gnu=1.94 ;;
   e2e) have minio || conda_install minio minio-server ;;&
-  e2e) have kube-apiserver && have kubelet && have etcd ||
+  e2e | kubernetes) have kube-apiserver && have kubelet && have etcd ||
     conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;
 esac
 

@@ -1,17 +1,40 @@
 #!/usr/bin/env bash
-# `make test`: runs `cargo test` with these arguments. Tests that need the files of ../shared are marked as ignored. They
-# run too if the files are there, and otherwise the last lines say that they did not.
+# `make test`: runs the tests, with these arguments for cargo. It uses cargo-nextest if that is installed, which runs the
+# tests of all crates side by side.
+#
+# A test that needs more than this checkout says so with `#[ignore = "needs …"]`. It runs if that is there, and is reported
+# as skipped otherwise.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-[[ " $* " == *" -- "* ]] || set -- "$@" --
+skipped=() notes=()
+# Skips the tests that are ignored for this reason: skip REASON [REMEDY]
+skip() {
+  local names name
+  mapfile -t names < <(grep -rhFA1 --include='*.rs' --exclude-dir=target "#[ignore = \"$1\"]" . | sed -nE 's/.*fn (\w+).*/\1/p')
+  for name in "${names[@]}"; do skipped+=(--skip "$name"); done
+  [ $# -eq 1 ] || notes+=("SKIPPED: ${#names[@]} tests, each of which $1. $2")
+}
+
+skip "takes minutes: \`make takeover\`"
+[ "$(id -u)" -eq 0 ] || skip "needs root" "Run them as root."
+[ -f ../shared/cases/real-cluster.tar.xz ] ||
+  skip "needs the files of a real cluster" "They are in ../shared/cases, which is not part of this repository."
 if released="$(scripts/released.sh 2>&1)"; then
-  # The skipped test is that of `make takeover`.
-  QUORATE_RELEASED="$released" cargo test --workspace --locked "$@" --include-ignored --skip ten_thousand_addresses_move
+  export QUORATE_RELEASED="$released"
 elif [ -n "${QUORATE_RELEASED:-}" ]; then
   echo "QUORATE_RELEASED is set, but: $released" >&2
   exit 1
 else
-  cargo test --workspace --locked "$@"
-  printf 'NOT RUN: the tests that need ../shared, such as those of released binaries. They are listed as ignored.\n%s\n' "$released"
+  skip "needs the released binaries" "$released"
 fi
+trap '[ ${#notes[@]} -eq 0 ] || printf "%s\n" "${notes[@]}"' EXIT
+
+runner=(test)
+! command -v cargo-nextest >/dev/null || runner=(nextest run)
+[[ " $* " == *" -- "* ]] || set -- "$@" --
+ignored=(--include-ignored)
+[[ " $* " != *" --ignored "* ]] || ignored=()
+cargo "${runner[@]}" --workspace --locked --no-fail-fast "$@" "${ignored[@]}" "${skipped[@]}"
+# nextest leaves out the examples in documentation.
+[ "${runner[0]} $*" != "nextest --" ] || cargo test --quiet --workspace --locked --doc

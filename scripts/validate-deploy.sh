@@ -53,7 +53,7 @@ fi
 if [ -n "${QUORATE_BIN_DIR:-}" ]; then
   bin="$QUORATE_BIN_DIR"
 else
-  cargo build --locked -p quorate-server -p quorate-shim -p quorate-ctl -p quorate-agent
+  cargo build --locked --workspace --bin quorate-server --bin quorate --bin quorate-agent --bin quoratectl
   bin="${CARGO_TARGET_DIR:-target}/debug"
 fi
 for binary in quorate-server quorate-agent quoratectl quorate; do

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # `make verify`: checks format, lints, documentation and dependencies, without changing anything.
 #
-# `scripts/verify.sh quick` skips the dependencies, which need cargo-deny.
+#   scripts/verify.sh files   only what needs no compiler
+#   scripts/verify.sh quick   without the dependencies, which need cargo-deny
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=scripts/env.sh
@@ -12,8 +13,28 @@ step() { printf '== %s\n' "$*"; }
 step "format"
 cargo fmt --all -- --check
 
+# Prints the files with these names, unless they are older than their checks.
+checked() { git ls-files --cached --others --exclude-standard -- "$@" | { grep -vxFf scripts/unchecked.txt || true; }; }
+
+step "shell scripts"
+checked '*.sh' '.ci/*' | xargs shellcheck --external-sources
+
+step "Python"
+mapfile -t python < <(checked '*.py')
+if [ ${#python[@]} -gt 0 ]; then
+  scripts/setup.sh python
+  ruff check --no-cache "${python[@]}"
+  printf '%s\n' "${python[@]}" | { grep -vE '(^|/)(tests?/|test_)' || true; } | xargs -r mypy --strict --cache-dir=/dev/null
+fi
+
+step "workflows"
+actionlint
+
+[ "${1:-}" != files ] || exit 0
+
 step "lints"
 cargo clippy --workspace --all-targets --locked -- -D warnings
+cargo clippy --workspace --all-targets --locked --all-features -- -D warnings
 
 step "documents"
 RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet

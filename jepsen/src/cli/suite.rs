@@ -18,7 +18,7 @@ use crate::suite::{FULL, Item, QUICK};
 
 #[derive(Args, Debug)]
 pub(super) struct Suite {
-    /// Make only a few short runs: 3 minutes instead of 15.
+    /// Make only a few short runs: 3 minutes instead of 25.
     #[arg(long)]
     quick: bool,
     #[command(flatten)]

@@ -42,7 +42,7 @@ fn truth(state: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs ../shared/cases/real-cluster.tar.xz"]
+#[ignore = "needs the files of a real cluster"]
 async fn the_audit_finds_what_was_wrong_in_a_real_cluster() {
     let site = Site::with(&[]).await;
     let states = unpack(&site);
@@ -81,7 +81,7 @@ async fn the_audit_finds_what_was_wrong_in_a_real_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs ../shared/cases/real-cluster.tar.xz"]
+#[ignore = "needs the files of a real cluster"]
 async fn an_import_of_a_real_cluster_has_the_addresses_on_its_interfaces() {
     // Besides the ghost: an address from Quorate, and a static one.
     for (state, not_of_whereabouts, conflicts) in [
@@ -122,7 +122,7 @@ async fn an_import_of_a_real_cluster_has_the_addresses_on_its_interfaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs ../shared/cases/real-cluster.tar.xz"]
+#[ignore = "needs the files of a real cluster"]
 async fn the_duplicate_of_a_real_takeover_is_named() {
     let site = Site::with(&[]).await;
     load(&site, &unpack(&site).join("5-takeover-step5"));

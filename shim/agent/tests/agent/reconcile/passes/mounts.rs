@@ -135,10 +135,8 @@ impl Drop for Mounted {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_real_namespace_is_gone_once_it_is_unmounted_and_its_file_removed() {
-    if !rustix::process::geteuid().is_root() {
-        return eprintln!("skipped: only root mounts namespaces");
-    }
     let node = Node::new();
     let mut pod = Mounted::new(node.netns.path("pod"));
     let witness = Mounted::new(node.netns.path("witness"));
