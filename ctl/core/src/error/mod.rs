@@ -99,7 +99,7 @@ pub enum Error {
         what: String,
         /// The client's error.
         source: CallError,
-        /// What to do about it, if this command knows better than [`remedy::of`].
+        /// What to do about it, if this command knows better than `remedy::of`.
         remedy: Option<&'static str>,
     },
     /// An answer lacks a field that it must have.

@@ -138,7 +138,7 @@ fn defused(text: &str) -> String {
     text.split_inclusive(';').map(mark).collect()
 }
 
-/// The text of a field before it was [`defused`].
+/// The text of a field before it was `defused`.
 pub fn restored(field: &str) -> String {
     let unmark = |part| str::strip_prefix(part, '\'').filter(|it| is_formula(it)).unwrap_or(part);
     field.split_inclusive(';').map(unmark).collect()

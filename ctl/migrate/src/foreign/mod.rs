@@ -2,7 +2,7 @@
 //!
 //! - `inventory`: what Kubernetes knows of whereabouts: each `definition`, `pool` and `pod`.
 //! - `objects`: parses what `kubectl` prints, which `stream` decodes piece by piece; `lenient` skips what other kinds have.
-//! - [`hostlocal`]: the files of host-local on one node; [`cache`]: the CNI results beside them.
+//! - `hostlocal`: the files of host-local on one node; `cache`: the CNI results beside them.
 
 pub(crate) mod cache;
 mod definition;

@@ -24,7 +24,7 @@ pub(super) fn name_of(backup: &Backup) -> String {
     format!("quorate-{}-{id}.backup", time.strftime(TIME))
 }
 
-/// `None` for a file that [`rotate`] has not written.
+/// `None` for a file that `rotate` has not written.
 fn parse((name, bytes): (String, u64)) -> Option<StoredBackup> {
     let (time, id) = name.strip_prefix("quorate-")?.strip_suffix(".backup")?.split_once('-')?;
     let time = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
