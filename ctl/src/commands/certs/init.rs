@@ -28,7 +28,7 @@ A URI in the certificate says who its holder is:
   quorate://admin/NAME   may run every command
   quorate://viewer/NAME  may only read
 
-Clients expect the certificate of a replica at the endpoint of its name. Host names are not checked. Whoever has \
+Clients expect the certificate of a replica at the endpoint of its name. Host names are not checked. A holder of \
 the shared node certificate can act for every node; quoratectl certs issue makes one for a single node.
 
 Keep ca.key off the cluster: it signs certificates for any role, and only certs issue needs it. The folder gets \
@@ -66,8 +66,8 @@ pub(crate) struct Init {
     /// Write secrets.yaml too, as certs secrets does
     #[arg(long)]
     kubernetes: bool,
-    /// Include a Secret with the admin certificate. Whoever can read Secrets in the namespace is then an
-    /// admin
+    /// Include a Secret with the admin certificate. Read access to the Secrets of the namespace
+    /// then gives admin rights
     #[arg(long, requires = "kubernetes")]
     with_admin: bool,
     /// Namespace of the Secrets

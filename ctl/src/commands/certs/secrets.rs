@@ -46,8 +46,8 @@ pub(crate) struct Secrets {
     /// Namespace of the Secrets [default: that in the existing secrets.yaml]
     #[arg(long, value_name = "NAMESPACE")]
     namespace: Option<String>,
-    /// Include a Secret with the admin certificate. Whoever can read Secrets in the namespace is then an
-    /// admin
+    /// Include a Secret with the admin certificate. Read access to the Secrets of the namespace
+    /// then gives admin rights
     #[arg(long)]
     with_admin: bool,
 }
