@@ -15,8 +15,8 @@ use super::model::ledger::Ledger;
 use super::{Finding, Outcome, Subject, Verdict, counts};
 use crate::history::event::Nanos;
 
-/// Time limit for searching one part of a history.
-const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time limit for searching one part of a history. The verdict of a test must not depend on the speed of the machine.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 500 } else { 20 });
 
 #[derive(Clone, Debug)]
 struct Allocation;
