@@ -4,7 +4,6 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::fields::Unknown;
 use crate::cni::{Code, Failure, Verb, Version, result};
 
 /// Why a configuration is refused.
@@ -80,6 +79,17 @@ pub enum Error {
     /// An unknown key in strict mode.
     #[error("unsupported field {}={}: {}", .0.field, .0.value, remedy_of(.0))]
     Unknown(Unknown),
+}
+
+/// An unknown key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unknown {
+    /// Full name.
+    pub field: String,
+    /// Its value, shortened for messages.
+    pub value: String,
+    /// The known key that was probably meant.
+    pub meant: Option<String>,
 }
 
 impl Error {

@@ -4,7 +4,7 @@ use std::mem;
 
 use serde_json::{Map, Value};
 
-use super::error::{Error, cut};
+use super::error::{Error, Unknown, cut};
 use super::spelling;
 
 /// Most unknown keys that are reported for one object.
@@ -18,17 +18,6 @@ pub struct Fields {
     map: Map<String, Value>,
     /// Keys that were read so far, whether they exist or not.
     known: Vec<String>,
-}
-
-/// An unknown key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unknown {
-    /// Full name.
-    pub field: String,
-    /// Its value, shortened for messages.
-    pub value: String,
-    /// The known key that was probably meant.
-    pub meant: Option<String>,
 }
 
 impl Fields {

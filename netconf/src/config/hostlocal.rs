@@ -9,8 +9,8 @@ use ipnet::IpNet;
 use quorate_proto::limits::MAX_SLOTS;
 use serde_json::Value;
 
-use super::error::Error;
-use super::fields::{Fields, Unknown, objects};
+use super::error::{Error, Unknown};
+use super::fields::{Fields, objects};
 use super::range::{
     MAX_EXCLUDES, Range, Rules, bound, bounds, check_size, is_link_local, same_family,
 };

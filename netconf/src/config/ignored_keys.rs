@@ -1,6 +1,7 @@
 //! Keys without effect: those of other plugins that are not needed here, each with the reason, and unknown ones.
 
-use super::fields::{Fields, Unknown};
+use super::error::Unknown;
+use super::fields::Fields;
 use super::remark::Remark;
 
 const STORE: &str = "is not needed: the cluster in the node file stores the addresses";

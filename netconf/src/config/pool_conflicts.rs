@@ -5,7 +5,6 @@
 //! its container got one.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::space::DEFAULT_SPACE;
@@ -13,21 +12,9 @@ use quorate_proto::v1;
 
 use super::Addressing;
 use super::address::{parse_cidr, parse_ip};
-use super::range::{first_host, is_link_local, same_family};
+use super::range::{first_host, is_link_local, meet, same_family};
 use super::remark::Remark;
-use super::reserved::meet;
-
-/// See the module.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PoolConflicts {
-    /// Addresses of routers and static addresses, with their keys.
-    pub addresses: Vec<(String, IpAddr)>,
-    /// `exclude` of the `ipam` section.
-    pub exclude: Vec<IpNet>,
-    /// `isGateway` or `isDefaultGateway`, if set. The bridge plugin then assigns the first address of a network
-    /// without gateway to the bridge.
-    pub bridge: Option<&'static str>,
-}
+use super::reserved::PoolConflicts;
 
 impl Addressing {
     /// Warnings about all addresses that the configured pools might assign against this configuration.

@@ -11,22 +11,11 @@ use super::address;
 use super::error::Error;
 use super::fields::Fields;
 use super::usable;
+pub use super::usable::Rules;
 use crate::addresses::{Span, step};
 
 /// Most exclusions of a range.
 pub(super) const MAX_EXCLUDES: usize = limits::MAX_LIST;
-
-/// Which ranges are accepted. Applies to a whole configuration.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rules {
-    /// Ignore bounds that are outside the range or in the wrong order, as whereabouts does.
-    pub lenient: bool,
-    /// Also assign the all-zeros and all-ones addresses.
-    pub whole_prefix: bool,
-    /// Accept gateways outside of the subnet in host-local's notation. In that of whereabouts they are always
-    /// accepted.
-    pub off_subnet_gateway: bool,
-}
 
 /// A range of the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,6 +123,11 @@ pub(super) fn bounds(
     let first = first.map(|(_, ip)| ip).filter(|ip| edge.is_none_or(|(network, _)| *ip != network));
     let last = last.map(|(_, ip)| ip).filter(|ip| edge.is_none_or(|(_, all_ones)| *ip != all_ones));
     Ok((first, last))
+}
+
+/// Whether two networks have an address in common.
+pub(super) fn meet(one: IpNet, other: IpNet) -> bool {
+    one.contains(&other) || other.contains(&one)
 }
 
 /// Whether both are IPv4, or both are IPv6.

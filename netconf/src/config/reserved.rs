@@ -12,8 +12,7 @@ use serde_json::Value;
 use super::address::parse_ip;
 use super::error::{Error, cut};
 use super::fields::Fields;
-use super::pool_conflicts::PoolConflicts;
-use super::range::{MAX_EXCLUDES, Range, Rules, first_host, is_link_local, same_family};
+use super::range::{MAX_EXCLUDES, Range, Rules, first_host, is_link_local, meet, same_family};
 use super::remark::Remark;
 use super::result_fields::MAX_ROUTES;
 use super::slots::{Origin, Slot, Slots};
@@ -27,6 +26,18 @@ struct ReservedAddress {
     field: String,
     /// Whether it is a router's. A pod cannot even request it.
     router: bool,
+}
+
+/// Addresses that a request cannot exclude from stored pools.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PoolConflicts {
+    /// Addresses of routers and static addresses, with their keys.
+    pub addresses: Vec<(String, IpAddr)>,
+    /// `exclude` of the `ipam` section.
+    pub exclude: Vec<IpNet>,
+    /// `isGateway` or `isDefaultGateway`, if set. The bridge plugin then assigns the first address of a network
+    /// without gateway to the bridge.
+    pub bridge: Option<&'static str>,
 }
 
 /// Collects reserved addresses while the configuration is read.
@@ -277,9 +288,4 @@ fn two_spellings(slots: &[Slot], remarks: &mut Vec<Remark>) {
             remarks.push(Remark::warning(&slot.field, text));
         }
     }
-}
-
-/// Whether two networks have an address in common.
-pub(super) fn meet(one: IpNet, other: IpNet) -> bool {
-    one.contains(&other) || other.contains(&one)
 }

@@ -10,8 +10,8 @@ use quorate_proto::v1;
 use serde_json::Value;
 
 use super::address::parse_cidr;
-use super::error::Error;
-use super::fields::{Fields, Unknown, objects};
+use super::error::{Error, Unknown};
+use super::fields::{Fields, objects};
 use super::range::{Range, Rules};
 use super::remark::Remark;
 use super::{hostlocal, whereabouts};

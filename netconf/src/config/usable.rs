@@ -5,8 +5,19 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::range::Rules;
 use crate::addresses::{AddressSet, Span, hosts};
+
+/// Which ranges are accepted. Applies to a whole configuration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Rules {
+    /// Ignore bounds that are outside the range or in the wrong order, as whereabouts does.
+    pub lenient: bool,
+    /// Also assign the all-zeros and all-ones addresses.
+    pub whole_prefix: bool,
+    /// Accept gateways outside of the subnet in host-local's notation. In that of whereabouts they are always
+    /// accepted.
+    pub off_subnet_gateway: bool,
+}
 
 /// The usable addresses of a network between two bounds. As in the cluster, the all-zeros and all-ones addresses are
 /// left out, and invalid bounds are ignored. `None` if no address is left.

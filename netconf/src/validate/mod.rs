@@ -9,6 +9,7 @@
 //! free addresses, which only the cluster knows (`quoratectl explain`). It also cannot know whether a pool keeps
 //! out what the network excludes, so it warns of that.
 
+mod link;
 mod objects;
 pub mod plan;
 pub mod pod;

@@ -3,9 +3,9 @@
 use quorate_proto::v1;
 use serde_json::{Map, Value, json};
 
+use super::link::Link;
 use super::plan::{Choice, Plan};
 use super::pod::{PodIdentity, PodName};
-use super::shared::Link;
 use super::source::{FoundNetwork, text};
 use crate::addresses::Span;
 use crate::cni::{Verb, Version};
