@@ -2,7 +2,8 @@
 
 use super::result::DeploymentResult;
 
-/// Published figures of other IPAM plugins and networks. None was measured on this machine.
+/// Published figures of other IPAM plugins and networks. None was measured on this machine. Those of 500 pods are from
+/// issue 110 of k8snetworkplumbingwg/whereabouts (2021), the others from "IPAM Performance Testing" in Spiderpool's manual.
 const PUBLISHED: [&str; 9] = [
     "whereabouts, 500 pods, 70 nodes, patch          5 min 25 s up, thousands of failed sandboxes, about 450 addresses stale",
     "whereabouts, 500 pods, 70 nodes, update         5 min 30 s up, thousands of failed sandboxes, about 450 addresses stale",
