@@ -145,8 +145,7 @@ async fn initialize(
     };
     let request = v1::InitClusterRequest { members: members.iter().map(member).collect(), fresh };
     print_note("initializing the cluster");
-    let left = deadline.saturating_duration_since(Instant::now());
-    match session.client.init_cluster(request, left).await {
+    match session.client.init_cluster(request, until(deadline)).await {
         Ok(_) => Ok(InitOutcome::Initialized),
         Err(error) if error.reason == Some(Reason::AlreadyInitialized) => Ok(InitOutcome::Already),
         Err(error) if error.effect == Effect::Unknown => Ok(InitOutcome::Unknown(error)),

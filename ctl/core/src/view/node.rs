@@ -95,11 +95,6 @@ impl Node {
         full_name(&self.cluster, &self.name)
     }
 
-    /// Number of its attachments.
-    pub fn attachments(&self) -> u64 {
-        self.attachments
-    }
-
     /// Time of its last call, if it is known.
     pub fn last_contact(&self) -> Option<&str> {
         self.last_contact.as_deref()

@@ -1,9 +1,8 @@
 //! Lists of addresses: those in use, those that rest, and free ones.
 
-use quorate_ctl_core::output::{Cell, Column, List, Row};
+use quorate_ctl_core::output::{Cell, Column, Row};
 use quorate_ctl_core::view::parts::{Allocation, Rest, some};
 use quorate_proto::v1;
-use quorate_text::view::{Style, View};
 use serde::Serialize;
 
 /// An address that is in use.
@@ -77,24 +76,6 @@ impl Row for AddressEntry {
 
     fn name(&self) -> String {
         self.address.clone()
-    }
-}
-
-/// The addresses of one node.
-#[derive(Debug, Serialize)]
-pub(crate) struct AddressList {
-    pub(crate) addresses: Vec<AddressEntry>,
-    /// Whether the table has a column for the space.
-    #[serde(skip)]
-    pub(crate) spaces: bool,
-}
-
-impl View for AddressList {
-    fn table(&self, style: Style) -> String {
-        List::inside(style)
-            .column_if("SPACE", self.spaces)
-            .column_if("NODE", false)
-            .into_table(&self.addresses)
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 
 use crate::commands::pool::view::Settings;
-use crate::commands::reservation::view::Reservation;
+use crate::commands::reservation::view::{Reservation, range_text};
 
 /// Most reservations in a table, unless it is wide or of a dry run.
 const LISTED: usize = 50;
@@ -95,8 +95,7 @@ fn of_reservation(
 ) -> ObjectDiff<Reservation> {
     let v1::Reservation { space, first, last, identity, note, .. } =
         after.as_ref().or(before.as_ref()).cloned().unwrap_or_default();
-    let range = if first == last { first } else { format!("{first}-{last}") };
-    let mut name = title("reservation", &range, &space);
+    let mut name = title("reservation", &range_text(&first, &last), &space);
     let mut lines = Vec::new();
     if let (Some(before), Some(after)) = (&before, &after) {
         let rows = |one: &v1::Reservation| {

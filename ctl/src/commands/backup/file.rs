@@ -77,10 +77,9 @@ impl Partial {
     }
 
     pub(super) fn rename(self, file: &Path) -> Result<()> {
-        let failed = |source| Error::File { path: file.to_owned(), source };
-        File::open(&self.0).and_then(|file| file.sync_all()).map_err(failed)?;
-        std::fs::rename(&self.0, file).map_err(failed)?;
-        File::open(folder_of(file)).and_then(|folder| folder.sync_all()).map_err(failed)
+        File::open(&self.0).and_then(|file| file.sync_all()).map_err(failed(file))?;
+        std::fs::rename(&self.0, file).map_err(failed(file))?;
+        File::open(folder_of(file)).and_then(|folder| folder.sync_all()).map_err(failed(file))
     }
 }
 
@@ -89,9 +88,8 @@ fn folder_of(file: &Path) -> &Path {
 }
 
 async fn receive(mut parts: Streaming<quorate_proto::v1::BackupPart>, path: &Path) -> Result<()> {
-    let failed = |source| Error::File { path: path.to_owned(), source };
-    let mut file = BufWriter::new(File::create(path).map_err(failed)?);
-    file.write_all(&backup::opening()).map_err(failed)?;
+    let mut file = BufWriter::new(File::create(path).map_err(failed(path))?);
+    file.write_all(&backup::opening()).map_err(failed(path))?;
     let (mut bytes, mut expected, mut printed) = (0, 0, Instant::now());
     let watched = io::stderr().is_terminal();
     while let Some(part) = parts.message().await.map_err(BackupFileError::CutOff)? {
@@ -100,21 +98,20 @@ async fn receive(mut parts: Streaming<quorate_proto::v1::BackupPart>, path: &Pat
         }
         let frame = backup::frame(&part);
         bytes += frame.len() as u64;
-        file.write_all(&frame).map_err(failed)?;
+        file.write_all(&frame).map_err(failed(path))?;
         if watched && printed.elapsed() >= PROGRESS_INTERVAL {
             printed = Instant::now();
             print_note(&format!("{} of about {} MB", bytes >> 20, expected >> 20));
         }
     }
-    file.flush().map_err(failed)
+    file.flush().map_err(failed(path))
 }
 
 /// Reads a backup from beginning to end. Messages call it `name`.
 pub(super) fn verified(path: &Path, name: &Path) -> Result<Backup> {
     let bad = |source| BackupFileError::Backup { path: name.to_owned(), source };
-    let failed = |source| Error::File { path: name.to_owned(), source };
-    let file = File::open(path).map_err(failed)?;
-    let bytes = file.metadata().map_err(failed)?.len();
+    let file = File::open(path).map_err(failed(name))?;
+    let bytes = file.metadata().map_err(failed(name))?.len();
     let mut reader = Reader::open(BufReader::new(file)).map_err(bad)?;
     while reader.next_records().map_err(bad)?.is_some() {}
     let end = reader.end().copied().unwrap_or_default();

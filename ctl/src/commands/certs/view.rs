@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_ctl_core::certs::{self, CertificateInfo, Folder, certificate_file, key_file};
+use quorate_ctl_core::certs::{self, Folder, certificate_file, key_file};
 use quorate_text::view::{Style, Value, View, grid};
 use quorate_text::words::escape;
 use quorate_tls::Moment;
@@ -26,7 +26,18 @@ pub(super) fn shown(
 ) -> certs::Result<impl Iterator<Item = Certificate>> {
     let (now, name) = (Moment::now(), file.display().to_string());
     let info = certs::read(file)?.into_iter();
-    Ok(info.map(move |info| Certificate::new(name.clone(), key.clone(), info, now)))
+    Ok(info.map(move |info| Certificate {
+        file: name.clone(),
+        key_file: key.clone(),
+        days_left: info.days_left(now),
+        valid_now: info.in_time(now),
+        identity: info.identity.map(|identity| identity.to_string()),
+        common_name: info.common_name,
+        authority: info.authority,
+        dns: info.dns,
+        not_before: info.not_before.to_string(),
+        not_after: info.not_after.to_string(),
+    }))
 }
 
 /// A certificate in a file.
@@ -52,26 +63,6 @@ pub(crate) struct Certificate {
 }
 
 impl Certificate {
-    pub(crate) fn new(
-        file: String,
-        key_file: Option<String>,
-        info: CertificateInfo,
-        now: Moment,
-    ) -> Certificate {
-        Certificate {
-            file,
-            key_file,
-            days_left: info.days_left(now),
-            valid_now: info.in_time(now),
-            identity: info.identity.map(|identity| identity.to_string()),
-            common_name: info.common_name,
-            authority: info.authority,
-            dns: info.dns,
-            not_before: info.not_before.to_string(),
-            not_after: info.not_after.to_string(),
-        }
-    }
-
     fn holder(&self) -> String {
         match &self.identity {
             Some(identity) => escape(identity),

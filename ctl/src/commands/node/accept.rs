@@ -77,7 +77,18 @@ async fn accept(
     };
     let answer = session.client.accept_node(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;
-    output::write(session.output, &NodeAccepted::new(cluster, name, machine_id, known, answer))
+    let accepted = NodeAccepted {
+        cluster,
+        name,
+        accepted: answer.accepted,
+        machines_before: known.machines().to_vec(),
+        new_machine: known.is_new(),
+        note: known.note(&machine_id),
+        other_nodes: known.other_nodes,
+        machine_id,
+        revision: answer.header.and_then(|header| header.revision).map(Into::into),
+    };
+    output::write(session.output, &accepted)
 }
 
 /// What the cluster knew of a node and a machine before the node was accepted as that machine.
@@ -153,28 +164,6 @@ pub(crate) struct NodeAccepted {
     #[serde(skip)]
     note: Option<String>,
     revision: Option<Revision>,
-}
-
-impl NodeAccepted {
-    pub(crate) fn new(
-        cluster: String,
-        name: String,
-        machine_id: String,
-        known: KnownMachine,
-        answer: v1::AcceptNodeResponse,
-    ) -> NodeAccepted {
-        NodeAccepted {
-            cluster,
-            name,
-            accepted: answer.accepted,
-            machines_before: known.machines().to_vec(),
-            new_machine: known.is_new(),
-            note: known.note(&machine_id),
-            other_nodes: known.other_nodes,
-            machine_id,
-            revision: answer.header.and_then(|header| header.revision).map(Into::into),
-        }
-    }
 }
 
 impl View for NodeAccepted {

@@ -117,7 +117,9 @@ async fn retire(
     };
     let answer = session.client.retire_node(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;
-    output::write(session.output, &NodeRetired::new(cluster, name, machine_id, answer))
+    let revision = answer.header.and_then(|header| header.revision).map(Into::into);
+    let released = answer.released.into_iter().map(Attachment::from).collect();
+    output::write(session.output, &NodeRetired { cluster, name, machine_id, released, revision })
 }
 
 /// A node that was retired.
@@ -132,24 +134,11 @@ pub(crate) struct NodeRetired {
     revision: Option<Revision>,
 }
 
-impl NodeRetired {
-    pub(crate) fn new(
-        cluster: String,
-        name: String,
-        machine_id: Option<String>,
-        answer: v1::RetireNodeResponse,
-    ) -> NodeRetired {
-        let revision = answer.header.and_then(|header| header.revision).map(Into::into);
-        let released = answer.released.into_iter().map(Attachment::from).collect();
-        NodeRetired { cluster, name, machine_id, released, revision }
-    }
-}
-
 impl View for NodeRetired {
     fn table(&self, style: Style) -> String {
-        let count = u64::try_from(self.released.len()).unwrap_or(u64::MAX);
+        let count = counted(self.released.len(), "attachment");
         let node = full_name(&self.cluster, &self.name);
-        let summary = format!("node {node} retired, {} released", counted(count, "attachment"));
+        let summary = format!("node {node} retired, {count} released");
         if self.released.is_empty() {
             return summary;
         }

@@ -3,17 +3,17 @@
 use clap::Args;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output::{self, List};
 use quorate_ctl_core::query::finder::Finder;
-use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::node::Node;
-use quorate_ctl_core::{output, parse, query};
+use quorate_ctl_core::{parse, query};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 use quorate_text::view::{Style, View, fields};
 use quorate_text::words::or_dash;
 use serde::Serialize;
 
-use crate::commands::address::entries::{AddressEntry, AddressList};
+use crate::commands::address::entries::AddressEntry;
 use crate::verb::Verb;
 
 /// Show a node and all addresses that it holds
@@ -49,20 +49,18 @@ impl Verb for Show {
         let Some(node) = nodes.into_iter().find(|node| node.is(&cluster, &name)) else {
             return Err(Error::UnknownNode(format!("{cluster}/{name}")));
         };
-        let addresses = of_node(session, v1::Node { cluster, name }).await?;
-        output::write(session.output, &NodeDetail { node, addresses })
+        let request = v1::ListAddressesRequest {
+            node: Some(v1::Node { cluster, name }),
+            ..Default::default()
+        };
+        let mut finder = Finder::new(session, request, 0).await?;
+        let mut addresses = Vec::new();
+        while let Some(lines) = finder.next().await? {
+            addresses.extend(lines.into_iter().map(AddressEntry::from));
+        }
+        let spaces = finder.has_several_spaces();
+        output::write(session.output, &NodeDetail { node, addresses, spaces })
     }
-}
-
-/// The addresses that a node holds.
-async fn of_node(session: &Session, node: v1::Node) -> Result<AddressList> {
-    let request = v1::ListAddressesRequest { node: Some(node), ..Default::default() };
-    let mut finder = Finder::new(session, request, 0).await?;
-    let mut addresses = Vec::new();
-    while let Some(lines) = finder.next().await? {
-        addresses.extend(lines.into_iter().map(AddressEntry::from));
-    }
-    Ok(AddressList { addresses, spaces: finder.has_several_spaces() })
 }
 
 /// A node, with all addresses that it holds.
@@ -70,9 +68,11 @@ async fn of_node(session: &Session, node: v1::Node) -> Result<AddressList> {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct NodeDetail {
     #[serde(flatten)]
-    pub(crate) node: Node,
-    #[serde(flatten)]
-    pub(crate) addresses: AddressList,
+    node: Node,
+    addresses: Vec<AddressEntry>,
+    /// Whether the table has a column for the space.
+    #[serde(skip)]
+    spaces: bool,
 }
 
 impl View for NodeDetail {
@@ -85,6 +85,7 @@ impl View for NodeDetail {
             ("Last contact", or_dash(self.node.last_contact().unwrap_or_default()).into()),
             ("Machines", self.node.machines()),
         ];
-        format!("{}\n\n{}", fields(style, rows), self.addresses.table(style))
+        let list = List::inside(style).column_if("SPACE", self.spaces).column_if("NODE", false);
+        format!("{}\n\n{}", fields(style, rows), list.into_table(&self.addresses))
     }
 }

@@ -86,7 +86,7 @@ async fn follow(session: &Session, pool: &PoolName, at_first: usize) -> Result<(
 }
 
 pub(super) async fn count(session: &Session, pool: &PoolName) -> Result<usize> {
-    let now = get(session, &pool.space, &pool.name).await?;
+    let now = get(session, pool).await?;
     let spec = definition(&now)?;
     if !spec.disabled() {
         return Err(PoolError::Enabled(pool.to_string()).into());

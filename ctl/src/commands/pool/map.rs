@@ -11,6 +11,7 @@ use quorate_text::view::{Style, View};
 use quorate_text::words::escape;
 use serde::Serialize;
 
+use super::stored::PoolName;
 use crate::verb::Verb;
 
 /// Draw which parts of a pool are in use
@@ -20,11 +21,8 @@ use crate::verb::Verb;
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl pool map prod --cidr 10.20.4.0/24")]
 pub(crate) struct Map {
-    /// Name of the pool
-    name: String,
-    /// Address space of the pool
-    #[arg(long, default_value = "default")]
-    space: String,
+    #[command(flatten)]
+    pool: PoolName,
     /// Draw only this part of the pool's network
     #[arg(long, value_parser = parse::cidr)]
     cidr: Option<IpNet>,
@@ -38,7 +36,7 @@ impl Verb for Map {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let Map { name, space, cidr, blocks } = self;
+        let Map { pool: PoolName { name, space }, cidr, blocks } = self;
         let request = v1::MapPoolRequest {
             space: space.clone(),
             name: name.clone(),

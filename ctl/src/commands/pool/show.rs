@@ -25,7 +25,7 @@ impl Verb for Show {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let pool = get(session, &self.pool.space, &self.pool.name).await?;
+        let pool = get(session, &self.pool).await?;
         output::write(session.output, &PoolFile::from(pool))
     }
 }

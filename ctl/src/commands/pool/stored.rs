@@ -49,14 +49,14 @@ pub(super) enum PoolError {
 
 impl PartError for PoolError {}
 
-pub(super) async fn get(session: &Session, space: &str, name: &str) -> Result<v1::PoolStatus> {
+pub(super) async fn get(session: &Session, pool: &PoolName) -> Result<v1::PoolStatus> {
     let request = v1::GetPoolRequest {
-        space: space.to_owned(),
-        name: name.to_owned(),
+        space: pool.space.clone(),
+        name: pool.name.clone(),
         consistency: session.consistency,
     };
     let answer = session.client.get_pool(request, session.budget()).await;
-    let answer = answer.map_err(Error::call(format!("pool {space}:{name} was not read")))?;
+    let answer = answer.map_err(Error::call(format!("pool {pool} was not read")))?;
     answer.pool.ok_or(Error::Incomplete("pool"))
 }
 
@@ -65,7 +65,7 @@ pub(super) async fn set_disabled(
     pool: &PoolName,
     disabled: bool,
 ) -> Result<v1::PoolStatus> {
-    let before = get(session, &pool.space, &pool.name).await?;
+    let before = get(session, pool).await?;
     let old = definition(&before)?;
     if old.disabled() == disabled {
         return Ok(before);

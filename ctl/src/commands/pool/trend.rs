@@ -15,6 +15,7 @@ use quorate_text::duration::roughly;
 use quorate_text::words::escape;
 use serde::Serialize;
 
+use super::stored::PoolName;
 use crate::verb::Verb;
 
 /// Show how a pool has filled, and when it will be full
@@ -24,11 +25,8 @@ use crate::verb::Verb;
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl pool trend prod --since 30d")]
 pub(crate) struct Trend {
-    /// Name of the pool
-    name: String,
-    /// Address space of the pool
-    #[arg(long, default_value = "default")]
-    space: String,
+    #[command(flatten)]
+    pool: PoolName,
     /// Not before this time, such as '2026-12-21 14:03' (local time) or 2h (ago)
     #[arg(long, value_name = "TIME", value_parser = parse::time, default_value = "2d")]
     since: u64,
@@ -40,7 +38,7 @@ impl Verb for Trend {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let Trend { name, space, since } = self;
+        let Trend { pool: PoolName { name, space }, since } = self;
         let failed = Error::call(format!("the trend of pool {name} was not read"));
         // All hours, so that the forecast does not depend on those that are shown.
         let request = v1::GetPoolTrendRequest {

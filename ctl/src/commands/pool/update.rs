@@ -45,7 +45,7 @@ impl Verb for Update {
                 "nothing to change: give at least one setting, see `quoratectl pool update --help`",
             ));
         }
-        let before = get(session, &pool.space, &pool.name).await?;
+        let before = get(session, &pool).await?;
         let old = definition(&before)?;
         let mut spec = old.clone();
         fields.apply(&mut spec);

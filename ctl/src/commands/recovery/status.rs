@@ -75,7 +75,7 @@ impl View for Recovery {
             [
                 node.full_name().into(),
                 node.report(),
-                node.attachments().into(),
+                node.attachments.into(),
                 or_dash(node.last_contact().unwrap_or_default()).into(),
             ]
         };

@@ -36,11 +36,7 @@ impl From<v1::Reservation> for Reservation {
 
 impl Reservation {
     fn range(&self) -> String {
-        if self.first == self.last {
-            escape(&self.first)
-        } else {
-            escape(&format!("{}-{}", self.first, self.last))
-        }
+        escape(&range_text(&self.first, &self.last))
     }
 
     /// Rows for the table of an address.
@@ -78,6 +74,6 @@ impl Row for Reservation {
     }
 }
 
-pub(super) fn range_text(first: &str, last: &str) -> String {
+pub(crate) fn range_text(first: &str, last: &str) -> String {
     if first == last { first.to_owned() } else { format!("{first}-{last}") }
 }
