@@ -21,9 +21,7 @@ async fn certs(arguments: &[&str]) -> Ended {
 }
 
 async fn init(dir: &str, more: &[&str]) -> Ended {
-    let ended = certs(&[&["init", "--dir", dir], more].concat()).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
-    ended
+    certs(&[&["init", "--dir", dir], more].concat()).await.assert_success()
 }
 
 fn source(dir: &str, stem: &str) -> Source {
@@ -45,6 +43,16 @@ async fn connect(dir: &str, client: &str, server: &str) -> Identity {
     let (here, there) = tokio::join!(client.connect(here, expected), accepting.accept(there));
     here.unwrap();
     there.unwrap().identity
+}
+
+/// Writes a certificate that has expired. Returns its key.
+fn write_expired(file: &str, is_ca: rcgen::IsCa) -> rcgen::KeyPair {
+    let mut params = rcgen::CertificateParams::default();
+    params.is_ca = is_ca;
+    params.not_after = std::time::SystemTime::UNIX_EPOCH.into();
+    let key = rcgen::KeyPair::generate().unwrap();
+    std::fs::write(file, params.self_signed(&key).unwrap().pem()).unwrap();
+    key
 }
 
 /// The folder and its files, with their modes.
@@ -152,18 +160,14 @@ async fn nothing_is_overwritten_without_force() {
     let (_parent, dir) = folder();
     init(&dir, &[]).await;
     let before = std::fs::read(format!("{dir}/ca.crt")).unwrap();
-    let ended = certs(&["init", "--dir", &dir]).await;
-    assert_eq!((ended.code, ended.stdout.as_str()), (1, ""));
-    for part in ["exists", "--force", "certs issue", "of the old one must then be replaced"] {
-        assert!(ended.stderr.contains(part), "{}", ended.stderr);
-    }
+    let parts = ["exists", "--force", "certs issue", "of the old one must then be replaced"];
+    certs(&["init", "--dir", &dir]).await.assert_refusal(1, &parts);
     assert_eq!(std::fs::read(format!("{dir}/ca.crt")).unwrap(), before);
     // Nor is another file that init would write.
     let (_parent, other) = folder();
     std::fs::create_dir(&other).unwrap();
     std::fs::write(format!("{other}/viewer.key"), "precious").unwrap();
-    let ended = certs(&["init", "--dir", &other]).await;
-    assert_eq!(ended.code, 1);
+    certs(&["init", "--dir", &other]).await.assert_exit(1, &[]);
     assert_eq!(std::fs::read_dir(&other).unwrap().count(), 1);
 
     init(&dir, &["--force"]).await;
@@ -182,12 +186,10 @@ async fn more_are_issued_by_the_same_authority() {
         ("peer", "q-1", "q-1"),
     ] {
         let arguments = ["issue", "--dir", &dir, "--role", role, "--name", name];
-        let ended = certs(&arguments).await;
-        assert_eq!(ended.code, 0, "{}", ended.stderr);
+        certs(&arguments).await.assert_success();
         let identity = connect(&dir, stem, "q-0").await;
         assert_eq!(identity.to_string(), format!("quorate://{role}/{name}"));
-        let ended = certs(&arguments).await;
-        assert!(ended.code == 1 && ended.stderr.contains("exists"), "{}", ended.stderr);
+        certs(&arguments).await.assert_exit(1, &["exists"]);
     }
     let before = std::fs::read(format!("{dir}/node.crt")).unwrap();
     let renew = ["issue", "--dir", &dir, "--role", "node", "--name", "*", "--force"];
@@ -200,27 +202,18 @@ async fn more_are_issued_by_the_same_authority() {
 async fn an_authority_that_cannot_sign_says_so() {
     let (_parent, dir) = folder();
     let issue = ["issue", "--dir", &dir, "--role", "admin", "--name", "a"];
-    let ended = certs(&issue).await;
-    assert!(
-        ended.code == 1 && ended.stderr.contains("there is no authority in"),
-        "{}",
-        ended.stderr
-    );
+    certs(&issue).await.assert_exit(1, &["there is no authority in"]);
     init(&dir, &[]).await;
     // The key is kept elsewhere, as it should be.
     std::fs::remove_file(format!("{dir}/ca.key")).unwrap();
-    let ended = certs(&issue).await;
     let remedy = format!("{dir}/ca.key is missing: put the key back for this command");
-    assert!(ended.code == 1 && ended.stderr.contains(&remedy), "{}", ended.stderr);
+    let ended = certs(&issue).await.assert_exit(1, &[&remedy]);
     assert!(!ended.stderr.contains("certs init"), "{}", ended.stderr);
-    let ended = certs(&["init", "--dir", &dir]).await;
-    assert!(ended.code == 1 && ended.stderr.contains("must then be replaced"), "{}", ended.stderr);
+    certs(&["init", "--dir", &dir]).await.assert_exit(1, &["must then be replaced"]);
     std::fs::copy(format!("{dir}/node.key"), format!("{dir}/ca.key")).unwrap();
-    let ended = certs(&issue).await;
-    assert!(ended.code == 1 && ended.stderr.contains("do not belong together"), "{}", ended.stderr);
+    certs(&issue).await.assert_exit(1, &["do not belong together"]);
     std::fs::write(format!("{dir}/ca.key"), "nonsense").unwrap();
-    let ended = certs(&issue).await;
-    assert!(ended.code == 1 && ended.stderr.contains("cannot be used"), "{}", ended.stderr);
+    certs(&issue).await.assert_exit(1, &["cannot be used"]);
     assert!(!PathBuf::from(format!("{dir}/admin-a.key")).exists());
 }
 
@@ -240,9 +233,7 @@ async fn wrong_names_exit_with_2_and_make_nothing() {
         (&["issue", "--dir", &dir, "--role", "peer", "--name", "*"], "is not a valid name"),
     ];
     for (arguments, part) in cases {
-        let ended = certs(arguments).await;
-        assert_eq!((ended.code, ended.stdout.as_str()), (2, ""), "{arguments:?}: {}", ended.stderr);
-        assert!(ended.stderr.contains(part), "{arguments:?}: {}", ended.stderr);
+        certs(arguments).await.assert_refusal(2, &[part]);
     }
     assert!(!Path::new(&dir).exists());
 }
@@ -251,19 +242,13 @@ async fn wrong_names_exit_with_2_and_make_nothing() {
 async fn an_expired_certificate_fails_the_show() {
     let (_parent, dir) = folder();
     std::fs::create_dir(&dir).unwrap();
-    let mut params = rcgen::CertificateParams::default();
-    let key = rcgen::KeyPair::generate().unwrap();
-    params.not_after = std::time::SystemTime::UNIX_EPOCH.into();
     let file = format!("{dir}/old.crt");
-    std::fs::write(&file, params.self_signed(&key).unwrap().pem()).unwrap();
-    let ended = certs(&["show", &file]).await;
-    assert_eq!(ended.code, 1);
+    let key = write_expired(&file, rcgen::IsCa::NoCa);
+    let ended = certs(&["show", &file]).await.assert_exit(1, &["1 of these certificates"]);
     assert!(ended.stdout.contains("expired"), "{}", ended.stdout);
-    assert!(ended.stderr.contains("1 of these certificates"), "{}", ended.stderr);
     for other in [key.serialize_pem(), "nonsense".to_owned()] {
         std::fs::write(&file, other).unwrap();
-        let ended = certs(&["show", &file]).await;
-        assert!(ended.code == 1 && ended.stderr.contains("has no certificate"));
+        certs(&["show", &file]).await.assert_exit(1, &["has no certificate"]);
     }
 }
 
@@ -295,9 +280,7 @@ async fn secrets_hold_all_that_pods_need_and_not_the_authoritys_key() {
     assert!(modes(&dir).contains(&("secrets.yaml".to_owned(), 0o600)));
     // A renewed certificate gets into the Secrets when they are written again.
     certs(&["issue", "--dir", &dir, "--role", "node", "--name", "*", "--force"]).await;
-    let ended = certs(&["secrets", "--dir", &dir]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
-    assert!(ended.stderr.contains("note: quorate-admin-tls"), "{}", ended.stderr);
+    certs(&["secrets", "--dir", &dir]).await.assert_exit(0, &["note: quorate-admin-tls"]);
     let text = std::fs::read_to_string(format!("{dir}/secrets.yaml")).unwrap();
     assert!(text.contains(file("node.key").lines().nth(1).unwrap()));
 }
@@ -317,8 +300,7 @@ async fn secrets_make_nobody_an_admin_and_stay_in_their_namespace() {
         (&["--namespace", "other"], "other", false),
         (&[], "other", false),
     ] {
-        let ended = certs(&[&secrets[..], more].concat()).await;
-        assert_eq!(ended.code, 0, "{}", ended.stderr);
+        certs(&[&secrets[..], more].concat()).await.assert_success();
         let text = std::fs::read_to_string(&file).unwrap();
         let count = text.matches(&format!("  namespace: {namespace}\n")).count();
         assert_eq!(count, if admin { 3 } else { 2 }, "{more:?}");
@@ -329,8 +311,7 @@ async fn secrets_make_nobody_an_admin_and_stay_in_their_namespace() {
         );
     }
     std::fs::remove_file(&file).unwrap();
-    let ended = certs(&secrets).await;
-    assert!(ended.code == 2 && ended.stderr.contains("--namespace is missing"), "{}", ended.stderr);
+    certs(&secrets).await.assert_exit(2, &["--namespace is missing"]);
     assert!(!Path::new(&file).exists());
 }
 
@@ -360,21 +341,14 @@ async fn the_program_speaks_tls_and_names_what_is_wrong() {
     let file = |name: &str| format!("{dir}/{name}");
     let (ca, crt, key) = (file("ca.crt"), file("admin.crt"), file("admin.key"));
     let flags = ["--tls-ca", &ca, "--tls-cert", &crt, "--tls-key", &key];
-    let list = |name: &str| format!("{name}{address}");
-    for (name, code) in [("quorate-0=", 0), ("", 0), ("quorate-1=", 1)] {
-        let endpoint = list(name);
+    let other = ["quorate://peer/quorate-0, and not", "remedy: `quoratectl certs show FILE`"];
+    for (name, code, parts) in [("quorate-0=", 0, &[][..]), ("", 0, &[]), ("quorate-1=", 1, &other)]
+    {
+        let endpoint = format!("{name}{address}");
         let command = ["--endpoints", &endpoint, "pool", "list"];
-        let ended = quoratectl(&[&flags[..], &command].concat()).await;
-        assert_eq!(ended.code, code, "{name}: {}", ended.stderr);
-        if code != 0 {
-            for part in
-                ["quorate://peer/quorate-0, and not", "remedy: `quoratectl certs show FILE`"]
-            {
-                assert!(ended.stderr.contains(part), "{}", ended.stderr);
-            }
-        }
+        quoratectl(&[&flags[..], &command].concat()).await.assert_exit(code, parts);
     }
-    let endpoint = list("quorate-0=");
+    let endpoint = format!("quorate-0={address}");
     let command = ["--endpoints", &endpoint, "pool", "list"];
     #[rustfmt::skip]
     let cases: [(&[&str], &str); 5] = [
@@ -385,9 +359,7 @@ async fn the_program_speaks_tls_and_names_what_is_wrong() {
         (&["--tls-ca", &ca, "--tls-cert", &ca, "--tls-key", &key], "does not match"),
     ];
     for (flags, part) in cases {
-        let ended = quoratectl(&[flags, &command].concat()).await;
-        assert_eq!(ended.code, 2, "{flags:?}: {}", ended.stderr);
-        assert!(ended.stderr.contains(part), "{flags:?}: {}", ended.stderr);
+        quoratectl(&[flags, &command].concat()).await.assert_exit(2, &[part]);
     }
     // A certificate of another authority is refused at once, not tried again until the time is up.
     let (_parent, other) = folder();
@@ -399,9 +371,7 @@ async fn the_program_speaks_tls_and_names_what_is_wrong() {
     let (crt, key) = (format!("{other}/admin.crt"), format!("{other}/admin.key"));
     let flags = ["--tls-ca", &both, "--tls-cert", &crt, "--tls-key", &key, "--timeout", "30s"];
     let started = std::time::Instant::now();
-    let ended = quoratectl(&[&flags[..], &command].concat()).await;
-    assert_eq!(ended.code, 1, "{}", ended.stderr);
-    assert!(ended.stderr.contains("does not trust the CA"), "{}", ended.stderr);
+    quoratectl(&[&flags[..], &command].concat()).await.assert_exit(1, &["does not trust the CA"]);
     assert!(started.elapsed() < std::time::Duration::from_secs(15));
 }
 
@@ -418,20 +388,14 @@ async fn an_authority_without_its_key_or_time_can_be_used_again() {
     assert_eq!(certs(&issue).await.code, 0);
 
     let crt = format!("{dir}/admin.crt");
-    let expired = |file: &str, is_ca| {
-        let mut params = rcgen::CertificateParams::default();
-        params.is_ca = is_ca;
-        params.not_after = std::time::SystemTime::UNIX_EPOCH.into();
-        let key = rcgen::KeyPair::generate().unwrap();
-        std::fs::write(file, params.self_signed(&key).unwrap().pem()).unwrap();
-    };
-    expired(&crt, rcgen::IsCa::NoCa);
+    write_expired(&crt, rcgen::IsCa::NoCa);
     let ended = certs(&["show", &crt]).await;
     assert!(ended.stderr.contains("`quoratectl certs issue --force`"), "{}", ended.stderr);
     assert_eq!(certs(&issue).await.code, 0);
     assert_eq!(certs(&["show", &crt]).await.code, 0);
 
-    expired(&format!("{dir}/ca.crt"), rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained));
+    let is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    write_expired(&format!("{dir}/ca.crt"), is_ca);
     let ended = certs(&issue).await;
     assert!(ended.stderr.contains("`quoratectl certs init --force`"), "{}", ended.stderr);
     init(&dir, &["--force"]).await;
@@ -447,6 +411,5 @@ async fn the_variables_that_init_prints_work() {
     let address = serve_tls(&dir, "quorate-0", &Replica::default()).await;
     let endpoint = format!("quorate-0={address}");
     variables.push(("QUORATE_ENDPOINTS", &endpoint));
-    let ended = quoratectl_with(&variables, &["pool", "list"]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    quoratectl_with(&variables, &["pool", "list"]).await.assert_success();
 }

@@ -4,12 +4,8 @@ use quorate_proto::v1::{self, EventKind};
 use quorate_scripted::{Call, Server, answer};
 use tonic::Status;
 
-use crate::fake::{Ended, quoratectl, snapshot};
-use crate::{attachment, pod};
-
-fn revision(index: u64) -> Option<v1::Revision> {
-    Some(v1::Revision { index, position: 0 })
-}
+use crate::fake::{Ended, quoratectl_at, snapshot};
+use crate::{attachment, pod, revision};
 
 fn event(kind: EventKind, index: u64, ordinal: u32) -> v1::Event {
     v1::Event {
@@ -73,8 +69,7 @@ fn log() -> Server {
 }
 
 async fn run(server: &Server, command: &str) -> Ended {
-    let line = format!("--insecure --endpoints {} {command}", server.address());
-    quoratectl(&line.split(' ').collect::<Vec<_>>()).await
+    quoratectl_at(&server.address().to_string(), command).await
 }
 
 #[tokio::test]
@@ -82,10 +77,8 @@ async fn history_and_audit_in_each_format() {
     let server = log();
     for verb in ["history", "audit"] {
         for format in ["table", "json", "csv"] {
-            snapshot(
-                &format!("{verb}.{format}"),
-                &run(&server, &format!("{verb} -o {format}")).await.stdout,
-            );
+            let ended = run(&server, &format!("{verb} -o {format}")).await;
+            snapshot(&format!("{verb}.{format}"), &ended.stdout);
         }
     }
 }

@@ -2,20 +2,16 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
+use quorate_ctl_core::time::now_ms;
 use quorate_proto::v1;
 use quorate_scripted::{Answer, Call, Server, answer};
 use tonic::Status;
 
-use crate::fake::{Ended, quoratectl, snapshot};
+use crate::fake::{Ended, quoratectl_at, snapshot};
 use crate::{allocation, attachment, members, pod, pools, status};
 
 const HOUR_MS: u64 = 3_600_000;
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis().try_into().unwrap()
-}
 
 fn in_days(days: u64) -> u64 {
     now_ms() / 1_000 + days * 86_400 + 3_600
@@ -195,12 +191,10 @@ async fn run(
     line: &str,
 ) -> (Ended, Vec<Call>) {
     let server = Server::start(move |call| std::future::ready(script(call)));
-    let line = format!("--insecure --endpoints q1={} {line}", server.address());
-    let ended = quoratectl(&line.split(' ').collect::<Vec<_>>()).await;
-    (
-        ended,
-        server.calls().into_iter().filter(|call| matches!(call, Call::ReleaseAddress(_))).collect(),
-    )
+    let ended = quoratectl_at(&format!("q1={}", server.address()), line).await;
+    let releases =
+        server.calls().into_iter().filter(|call| matches!(call, Call::ReleaseAddress(_)));
+    (ended, releases.collect())
 }
 
 #[tokio::test]
@@ -229,7 +223,7 @@ async fn a_release_needs_the_holders_name_and_no_sign_of_life() {
         ("10.20.0.12 --owner shop/running --force", 0, "keeps it (known"),
     ] {
         let (ended, sent) = run(sick, &format!("address release {arguments}")).await;
-        assert!(ended.code == code && ended.stderr.contains(text), "{arguments}: {ended:?}");
+        ended.assert_exit(code, &[text]);
         assert_eq!(sent.len(), usize::from(code == 0), "{arguments}");
     }
 }
@@ -287,14 +281,12 @@ async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
         }
         _ => sick(call),
     };
-    let ended = release_after_election(3, true, stays_silent, running).await;
-    assert!(ended.code == 0 && ended.stderr.contains("is silent"), "{ended:?}");
+    release_after_election(3, true, stays_silent, running).await.assert_exit(0, &["is silent"]);
     let is_released = |call| match call {
         Call::GetAddress(_) => answer(v1::GetAddressResponse::default()),
         _ => sick(call),
     };
-    let ended = release_after_election(3, true, is_released, gone).await;
-    assert!(ended.code == 1 && ended.stderr.contains("during the wait"), "{ended:?}");
+    release_after_election(3, true, is_released, gone).await.assert_exit(1, &["during the wait"]);
 }
 
 #[tokio::test]

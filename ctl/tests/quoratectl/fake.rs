@@ -194,9 +194,41 @@ fn revision() -> Option<v1::Header> {
 /// How a run of the program ended.
 #[derive(Debug)]
 pub(crate) struct Ended {
+    /// Its arguments, for the message of a failed check.
+    pub(crate) line: String,
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
+}
+
+impl Ended {
+    /// Checks the exit code, and that stderr has each of these parts.
+    #[track_caller]
+    pub(crate) fn assert_exit(self, code: i32, parts: &[&str]) -> Ended {
+        assert_eq!(self.code, code, "{}: {}", self.line, self.stderr);
+        for part in parts {
+            assert!(self.stderr.contains(part), "{}: no {part:?} in {}", self.line, self.stderr);
+        }
+        self
+    }
+
+    /// The same, and that stdout is empty.
+    #[track_caller]
+    pub(crate) fn assert_refusal(self, code: i32, parts: &[&str]) -> Ended {
+        assert_eq!(self.stdout, "", "{}", self.line);
+        self.assert_exit(code, parts)
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_success(self) -> Ended {
+        self.assert_exit(0, &[])
+    }
+}
+
+/// Runs the words of a line against these endpoints, without TLS.
+pub(crate) async fn quoratectl_at(endpoints: &str, line: &str) -> Ended {
+    let line = format!("--insecure --endpoints {endpoints} {line}");
+    quoratectl(&line.split(' ').collect::<Vec<_>>()).await
 }
 
 /// Runs the real program with these arguments, and an environment that has only the width of the terminal.
@@ -217,7 +249,8 @@ pub(crate) async fn quoratectl_with(environment: &[(&str, &str)], arguments: &[&
         .output();
     let Output { status, stdout, stderr } = output.await.unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
-    Ended { code: status.code().unwrap(), stdout: text(stdout), stderr: text(stderr) }
+    let line = arguments.join(" ");
+    Ended { line, code: status.code().unwrap(), stdout: text(stdout), stderr: text(stderr) }
 }
 
 /// Compares with the snapshot of this name in `tests/snapshots`.

@@ -4,7 +4,7 @@ use quorate_proto::v1;
 use quorate_scripted::{Answer, Call, Server, answer};
 use tonic::Status;
 
-use super::fake::{Ended, quoratectl, snapshot};
+use super::fake::{Ended, quoratectl_at, snapshot};
 use super::{addresses, attachment, pod, pools, replica};
 
 const THEN_MS: u64 = 1_772_323_200_000;
@@ -82,8 +82,7 @@ fn scripted(call: Call) -> Result<Answer, Status> {
 
 async fn run(line: &str) -> Ended {
     let server = Server::start(|call| async { scripted(call) });
-    let line = format!("--insecure --endpoints {} {line}", server.address());
-    quoratectl(&line.split(' ').collect::<Vec<_>>()).await
+    quoratectl_at(&server.address().to_string(), line).await
 }
 
 #[tokio::test]
@@ -122,9 +121,7 @@ async fn what_cannot_be_answered_is_refused_before_any_output() {
         ("address list --namespace=", 2, "a value is required"),
         ("address show 10.20.0.11 --at 2999-01-01", 2, "future"),
     ] {
-        let ended = run(line).await;
-        assert_eq!((ended.code, ended.stdout.as_str()), (code, ""), "{line}");
-        assert!(ended.stderr.contains(part), "{line}: {}", ended.stderr);
+        run(line).await.assert_refusal(code, &[part]);
     }
 }
 

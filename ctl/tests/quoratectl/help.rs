@@ -11,8 +11,7 @@ async fn help_of_all() -> BTreeMap<String, String> {
     let mut left = vec![String::new()];
     while let Some(command) = left.pop() {
         let words = command.split_whitespace().chain(["--help"]).collect::<Vec<_>>();
-        let ended = quoratectl(&words).await;
-        assert_eq!(ended.code, 0, "{command}: {}", ended.stderr);
+        let ended = quoratectl(&words).await.assert_success();
         let listed = ended.stdout.split("\nCommands:\n").nth(1).unwrap_or_default();
         let listed = listed.lines().take_while(|line| !line.is_empty());
         // A line that goes on with a description is indented further.

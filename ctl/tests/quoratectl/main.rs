@@ -14,15 +14,24 @@ mod inspect;
 mod pools;
 mod tables;
 
-use fake::{Ended, Replica, quoratectl, snapshot, snapshot_formats};
+use fake::{Ended, Replica, quoratectl, quoratectl_at, snapshot, snapshot_formats};
 use quorate_client::Reason;
 use quorate_proto::v1;
 use tonic::Code;
 
 const POOL_NAMES: [&str; 3] = ["prod", "storage", "10.30.0.0/31"];
 
+fn revision(index: u64) -> Option<v1::Revision> {
+    Some(v1::Revision { index, position: 0 })
+}
+
+fn temporary_file(content: impl AsRef<[u8]>) -> tempfile::NamedTempFile {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, content).unwrap();
+    file
+}
+
 fn pools() -> Vec<v1::PoolStatus> {
-    let revision = |index| Some(v1::Revision { index, position: 0 });
     let prod = v1::PoolSpec {
         space: "default".into(),
         name: POOL_NAMES[0].into(),
@@ -162,7 +171,7 @@ fn addresses() -> Vec<v1::AddressInfo> {
 
 fn address() -> v1::GetAddressResponse {
     let event = |kind: v1::EventKind, index, wall_ms, name: &str| v1::Event {
-        revision: Some(v1::Revision { index, position: 0 }),
+        revision: revision(index),
         kind: kind.into(),
         space: "default".into(),
         address: "10.20.0.11".into(),
@@ -186,13 +195,17 @@ fn address() -> v1::GetAddressResponse {
     }
 }
 
+fn free_address() -> v1::GetAddressResponse {
+    v1::GetAddressResponse { state: v1::AddressState::Free.into(), ..Default::default() }
+}
+
 fn reservations() -> Vec<v1::Reservation> {
     vec![
         v1::Reservation {
             space: "default".into(),
             first: "10.20.0.11".into(),
             identity: "shop/db-0".into(),
-            revision: Some(v1::Revision { index: 9, position: 0 }),
+            revision: revision(9),
             ..Default::default()
         },
         v1::Reservation {
@@ -338,8 +351,7 @@ async fn every_space_is_listed_unless_one_is_named() {
     let mut replica = replica("leader", "q1");
     replica.addresses[2].space = "blue".into();
     replica.reservations[1].space = "blue".into();
-    let ended = against(&replica, &["address", "list"]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended = against(&replica, &["address", "list"]).await.assert_success();
     let line = |from: usize| {
         let line = ended.stdout.lines().nth(from).unwrap();
         line.split_whitespace().take(2).collect::<Vec<_>>().join(" ")
@@ -380,9 +392,7 @@ async fn a_space_or_pool_that_does_not_exist_is_an_error() {
     ];
     for (arguments, part) in cases {
         let ended = against(&replica, arguments).await;
-        assert_eq!((ended.code, ended.stdout.as_str()), (1, ""), "{arguments:?}");
-        assert!(ended.stderr.contains(part), "{}", ended.stderr);
-        assert!(ended.stderr.contains("`quoratectl pool list` shows"), "{}", ended.stderr);
+        ended.assert_refusal(1, &[part, "`quoratectl pool list` shows"]);
     }
     // The reservation is older than the first pool of its space.
     let ended = against(&replica, &["reservation", "list", "--space", "early"]).await;
@@ -392,12 +402,8 @@ async fn a_space_or_pool_that_does_not_exist_is_an_error() {
 #[tokio::test]
 async fn an_address_of_another_space_is_looked_for_there() {
     let mut replica = replica("leader", "q1");
-    replica.address = v1::GetAddressResponse {
-        state: v1::AddressState::Free.into(),
-        ..v1::GetAddressResponse::default()
-    };
-    let ended = against(&replica, &["address", "show", "fd00:20::7"]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    replica.address = free_address();
+    let ended = against(&replica, &["address", "show", "fd00:20::7"]).await.assert_success();
     assert!(ended.stdout.contains("free"), "{}", ended.stdout);
     let note = "note: no pool of space default has fd00:20::7, but pools of other spaces do: blue. \
                 Choose one with --space\n";
@@ -432,12 +438,8 @@ async fn an_address_is_shown_with_its_history() {
 
 #[tokio::test]
 async fn an_address_outside_all_pools_is_not_just_free() {
-    let free = v1::GetAddressResponse {
-        state: v1::AddressState::Free.into(),
-        ..v1::GetAddressResponse::default()
-    };
     snapshot_formats("address-show-outside", async |format| {
-        let replica = Replica { address: free.clone(), ..Replica::default() };
+        let replica = Replica { address: free_address(), ..Replica::default() };
         let show = ["-o", format, "address", "show", "192.0.2.1", "--space", "blue"];
         let ended = against(&replica, &show).await;
         assert_eq!((ended.code, ended.stderr.as_str()), (0, ""), "{show:?}");
@@ -475,8 +477,7 @@ async fn reservations_are_listed() {
 async fn reservations_are_created_and_deleted() {
     let replica = replica("leader", "q1");
     let arguments = ["reservation", "create", "10.20.0.8-10.20.0.15", "--identity", "shop/db-0"];
-    let ended = against(&replica, &arguments).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended = against(&replica, &arguments).await.assert_success();
     snapshot("reservation-create.table", &ended.stdout);
     let ended = against(&replica, &["reservation", "delete", "10.20.0.9"]).await;
     assert_eq!(ended.stdout, "reservation 10.20.0.9 of space default deleted\n");
@@ -532,8 +533,7 @@ async fn a_pool_is_created_with_all_its_settings() {
         "--dns-nameserver", "10.40.0.53", "--dns-domain", "lab.example", "--dns-search", "a.example",
         "--dns-option", "ndots:2", "--order", "sequential", "--cool-down", "2m", "--space", "blue",
     ];
-    let ended = against(&replica, &arguments).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended = against(&replica, &arguments).await.assert_success();
     snapshot("pool-create.table", &ended.stdout);
     snapshot("pool-create.request", &format!("{}\n", replica.asked()[0]));
 }
@@ -541,12 +541,9 @@ async fn a_pool_is_created_with_all_its_settings() {
 #[tokio::test]
 async fn a_pool_may_be_named_by_its_network() {
     let replica = replica("leader", "q1");
-    let ended = against(&replica, &["pool", "create", "10.50.0.0/24"]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    against(&replica, &["pool", "create", "10.50.0.0/24"]).await.assert_success();
     assert!(replica.asked()[0].contains(r#"name: "10.50.0.0/24", cidr: "10.50.0.0/24""#));
-    let ended = against(&replica, &["pool", "create", "lab"]).await;
-    assert_eq!(ended.code, 2);
-    assert!(ended.stderr.contains("--cidr is missing"), "{}", ended.stderr);
+    against(&replica, &["pool", "create", "lab"]).await.assert_exit(2, &["--cidr is missing"]);
 }
 
 #[tokio::test]
@@ -554,18 +551,14 @@ async fn an_update_changes_only_what_is_given_at_the_revision_that_was_read() {
     let replica = replica("leader", "q1");
     let arguments =
         ["pool", "update", "prod", "--exclude", "", "--gateway=", "--allocate-gateway=false"];
-    let ended = against(&replica, &arguments).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    against(&replica, &arguments).await.assert_success();
     let mut spec = pools().remove(0).spec.unwrap();
     spec.exclude.clear();
     spec.gateway.clear();
-    let if_revision = Some(v1::Revision { index: 8, position: 0 });
-    let expected = v1::UpdatePoolRequest { spec: Some(spec), if_revision };
+    let expected = v1::UpdatePoolRequest { spec: Some(spec), if_revision: revision(8) };
     assert_eq!(replica.asked(), [format!("{expected:?}")]);
 
-    let ended = against(&replica, &["pool", "update", "prod"]).await;
-    assert_eq!(ended.code, 2);
-    assert!(ended.stderr.contains("nothing to change"), "{}", ended.stderr);
+    against(&replica, &["pool", "update", "prod"]).await.assert_exit(2, &["nothing to change"]);
 }
 
 #[tokio::test]
@@ -581,23 +574,19 @@ async fn a_refusal_is_explained_and_exits_with_1() {
         Reason::PoolInUse,
         "pool default:prod cannot be deleted while it has 3 addresses in use",
     ));
-    let ended = against(&refusing, &["pool", "delete", "prod"]).await;
-    assert_eq!((ended.code, ended.stdout.as_str()), (1, ""));
+    let ended = against(&refusing, &["pool", "delete", "prod"]).await.assert_refusal(1, &[]);
     let endpoint = ended.stderr.split(" from ").nth(1).unwrap().split(')').next().unwrap();
     snapshot("refusal.stderr", &ended.stderr.replace(endpoint, "ENDPOINT"));
 
     let ended = against(&replica("leader", "q1"), &["pool", "show", "nope"]).await;
-    assert_eq!(ended.code, 1);
-    assert!(ended.stderr.contains("remedy: `quoratectl pool list`"), "{}", ended.stderr);
+    ended.assert_exit(1, &["remedy: `quoratectl pool list`"]);
 }
 
 #[tokio::test]
 async fn a_cluster_that_cannot_be_reached_exits_with_3() {
-    let nobody = ["--insecure", "--endpoints", "q1=127.0.0.1:1", "--timeout", "200ms"];
-    for command in [&["pool", "list"][..], &["cluster", "status"], &["cluster", "init"]] {
-        let ended = quoratectl(&[&nobody[..], command].concat()).await;
-        assert_eq!(ended.code, 3, "{command:?}: {}", ended.stderr);
-        assert!(ended.stderr.contains("error: "), "{}", ended.stderr);
+    for command in ["pool list", "cluster status", "cluster init"] {
+        let line = format!("--timeout 200ms {command}");
+        quoratectl_at("q1=127.0.0.1:1", &line).await.assert_exit(3, &["error: "]);
     }
     let mut unwilling = replica("follower", "q1");
     unwilling.refusal = Some((Code::Unavailable, Reason::NoLeader, "no leader is known"));
@@ -610,9 +599,7 @@ async fn a_cluster_that_cannot_be_reached_exits_with_3() {
         }
         ended = against(&unwilling, &arguments).await;
     }
-    assert_eq!(ended.code, 3);
-    assert!(ended.stderr.contains("nothing was changed"), "{}", ended.stderr);
-    assert!(ended.stderr.contains("remedy: `quoratectl cluster status`"), "{}", ended.stderr);
+    ended.assert_exit(3, &["nothing was changed", "remedy: `quoratectl cluster status`"]);
 }
 
 #[tokio::test]
@@ -632,10 +619,7 @@ async fn a_wrong_command_line_exits_with_2() {
         (&["--insecure", "--endpoints", "q=127.0.0.1:1", "cluster", "init", "--member", "h:1"], "has no name"),
     ];
     for (arguments, part) in cases {
-        let ended = quoratectl(arguments).await;
-        assert_eq!(ended.code, 2, "{arguments:?}: {}", ended.stderr);
-        assert!(ended.stderr.contains(part), "{arguments:?}: {}", ended.stderr);
-        assert_eq!(ended.stdout, "");
+        quoratectl(arguments).await.assert_refusal(2, &[part]);
     }
 }
 
@@ -650,20 +634,16 @@ async fn status_shows_every_replica_and_fails_without_a_leader() {
         text.lines().map(|line| format!("{}\n", line.trim_end())).collect::<String>()
     };
     snapshot_formats("cluster-status", async |format| {
-        let arguments =
-            ["--insecure", "--endpoints", &endpoints, "-o", format, "cluster", "status"];
-        let ended = quoratectl(&arguments).await;
+        let ended = quoratectl_at(&endpoints, &format!("-o {format} cluster status")).await;
         assert_eq!(ended.code, 0, "{}", ended.stderr);
         assert!(ended.stderr.starts_with("q3: no connection"), "{}", ended.stderr);
         named(&ended.stdout)
     })
     .await;
     let leaderless = format!("q2={follower},q3=127.0.0.1:1");
-    let ended = quoratectl(&["--insecure", "--endpoints", &leaderless, "cluster", "status"]).await;
-    assert_eq!(ended.code, 1);
+    let parts = ["no leader: 1 of 2 replicas answer", "q1: not asked"];
+    let ended = quoratectl_at(&leaderless, "cluster status").await.assert_exit(1, &parts);
     assert!(ended.stdout.contains("follower") && ended.stdout.contains("unreachable"));
-    assert!(ended.stderr.contains("no leader: 1 of 2 replicas answer"), "{}", ended.stderr);
-    assert!(ended.stderr.contains("q1: not asked"), "{}", ended.stderr);
 }
 
 #[tokio::test]
@@ -674,17 +654,13 @@ async fn a_leader_that_was_not_asked_is_one_if_a_follower_names_it() {
         header.leader_address = "q1.example:7400".into();
     }
     let address = follower.serve();
-    let status = async |endpoints: &str, format: &str| {
-        let command = ["--endpoints", endpoints, "-o", format, "cluster", "status"];
-        quoratectl(&[&["--insecure"], &command[..]].concat()).await
-    };
     let alone = format!("q2={address}");
-    let ended = status(&alone, "table").await;
+    let ended = quoratectl_at(&alone, "-o table cluster status").await;
     assert_eq!((ended.code, ended.stderr.as_str()), (0, ""));
     let last = ended.stdout.lines().last().unwrap();
     let last = last.split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!(last, "q1 4711 leader, not asked - - - - - q1.example:7400");
-    let ended = status(&alone, "json").await;
+    let ended = quoratectl_at(&alone, "-o json cluster status").await;
     let shown: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
     assert_eq!(shown["leader"], "q1");
     assert_eq!(shown["replicas"].as_array().unwrap().len(), 1);
@@ -692,11 +668,10 @@ async fn a_leader_that_was_not_asked_is_one_if_a_follower_names_it() {
     // A replica that was asked and does not answer, or reports that it follows, is not the leader.
     let other = replica("follower", "q1").serve();
     for q1 in ["127.0.0.1:1", &other] {
-        let ended = status(&format!("{alone},q1={q1}"), "json").await;
-        assert_eq!(ended.code, 1, "{}", ended.stdout);
+        let ended = quoratectl_at(&format!("{alone},q1={q1}"), "-o json cluster status").await;
+        let ended = ended.assert_exit(1, &["no leader"]);
         let shown: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap();
         assert_eq!(shown["leader"], serde_json::Value::Null);
-        assert!(ended.stderr.contains("no leader"), "{}", ended.stderr);
     }
 }
 
@@ -708,25 +683,22 @@ async fn init_waits_for_a_leader_and_can_be_repeated() {
     let members = [
         "cluster", "init", "--member", "q1=q1.example:7400", "--member", "q2=q2.example:7400",
     ];
-    let ended = against(&unborn, &members).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended =
+        against(&unborn, &members).await.assert_exit(0, &["the cluster is initialized; waiting"]);
     snapshot("cluster-init.table", &ended.stdout);
-    assert!(ended.stderr.contains("the cluster is initialized; waiting"), "{}", ended.stderr);
     assert!(unborn.asked()[0].contains(r#"name: "q2", address: "q2.example:7400""#));
 
     // Again, now that there is a cluster.
     let json = [&["-o", "json"], &members[..]].concat();
-    let ended = against(&unborn, &json).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended =
+        against(&unborn, &json).await.assert_exit(0, &["the cluster is initialized already"]);
     snapshot("cluster-init-again.json", &ended.stdout);
-    assert!(ended.stderr.contains("the cluster is initialized already"), "{}", ended.stderr);
 
     // Without members there is nothing to compare.
     assert_eq!(against(&unborn, &["cluster", "init"]).await.code, 0);
 
     let ended = against(&unborn, &["cluster", "init", "--member", "q9=q9.example:1"]).await;
-    assert_eq!((ended.code, ended.stdout.as_str()), (1, ""));
-    assert!(ended.stderr.contains("q1=q1.example:7400, q2=q2.example:7400"), "{}", ended.stderr);
+    ended.assert_refusal(1, &["q1=q1.example:7400, q2=q2.example:7400"]);
 }
 
 #[tokio::test]
@@ -734,9 +706,7 @@ async fn a_cluster_that_someone_else_initializes_at_the_same_time_is_no_error() 
     // The replica reports that it is empty, then that the cluster is initialized: the other operator was faster. It never
     // leads, so the time runs out.
     let ended = against(&replica("unborn", "q1"), &["--timeout", "2s", "cluster", "init"]).await;
-    assert_eq!(ended.code, 3);
-    assert!(ended.stderr.contains("initialized already"), "{}", ended.stderr);
-    assert!(ended.stderr.contains("has no leader after 2"), "{}", ended.stderr);
+    ended.assert_exit(3, &["initialized already", "has no leader after 2"]);
 }
 
 #[tokio::test]
@@ -769,18 +739,15 @@ async fn nodes_are_listed_retired_and_accepted() {
     shown("node-show", &["node", "show", "east/worker-3"]).await;
     shown("node-retire", &["node", "retire", "east/worker-3", "--yes"]).await;
     let machine = "9a41c6b2d7e84a31b0c5e6f7a8b9c007";
-    shown("node-accept", &["node", "accept", "east/worker-3", "--machine-id", machine, "--yes"])
-        .await;
     // A machine that is new, and one of another node.
-    let new = "00c0ffee00c0ffee00c0ffee00c0ffee";
-    shown("node-accept-new", &["node", "accept", "east/worker-3", "--machine-id", new, "--yes"])
-        .await;
-    let others = "3f0c7e8a9b4d4d0f8f6f2c1a5b7e9d01";
-    shown(
-        "node-accept-other",
-        &["node", "accept", "east/worker-2", "--machine-id", others, "--yes"],
-    )
-    .await;
+    let (new, others) = ("00c0ffee00c0ffee00c0ffee00c0ffee", "3f0c7e8a9b4d4d0f8f6f2c1a5b7e9d01");
+    for (name, node, id) in [
+        ("node-accept", "east/worker-3", machine),
+        ("node-accept-new", "east/worker-3", new),
+        ("node-accept-other", "east/worker-2", others),
+    ] {
+        shown(name, &["node", "accept", node, "--machine-id", id, "--yes"]).await;
+    }
     let replica = replica("leader", "q1");
     let retire = ["node", "retire", "east/worker-3", "--machine-id", others];
     against(&replica, &[&retire[..], &["--yes"]].concat()).await;
@@ -795,13 +762,11 @@ async fn nodes_are_listed_retired_and_accepted() {
     // Without a terminal there is no confirmation, and no request.
     let accept = ["node", "accept", "east/worker-3", "--machine-id", new];
     for command in [&retire[..], &accept] {
-        let ended = against(&replica, command).await;
-        assert_eq!((ended.code, ended.stdout.as_str()), (2, ""));
-        assert!(ended.stderr.contains("add --yes"), "{}", ended.stderr);
+        against(&replica, command).await.assert_refusal(2, &["add --yes"]);
     }
     assert_eq!(replica.asked().len(), 3);
     let ended = against(&replica, &["node", "retire", "worker-3", "--yes"]).await;
-    assert!(ended.code == 2 && ended.stderr.contains("CLUSTER/NODE"), "{}", ended.stderr);
+    ended.assert_exit(2, &["CLUSTER/NODE"]);
 
     // An unset variable must not mean all machines, and a machine id must be one.
     let zero = "0".repeat(32);
@@ -809,8 +774,7 @@ async fn nodes_are_listed_retired_and_accepted() {
         [("retire", ""), ("accept", ""), ("accept", "9a41c6b2d7e84a31b0c5"), ("accept", &zero)]
     {
         let unset = ["node", verb, "east/worker-3", "--machine-id", id, "--yes"];
-        let ended = against(&replica, &unset).await;
-        assert!(ended.code == 2 && ended.stderr.contains("--machine-id"), "{}", ended.stderr);
+        against(&replica, &unset).await.assert_exit(2, &["--machine-id"]);
     }
     assert_eq!(replica.asked().len(), 3);
 }
@@ -828,19 +792,13 @@ async fn a_machine_that_no_allocation_names_is_only_retired_with_force() {
     ];
     for (i, (node, part)) in cases.into_iter().enumerate() {
         let command = [&["node", "retire", "--yes"], node].concat();
-        let ended = against(&replica, &command).await;
-        assert_eq!((ended.code, ended.stdout.as_str()), (1, ""), "{node:?}");
-        for part in [part, "--force"] {
-            assert!(ended.stderr.contains(part), "{}", ended.stderr);
-        }
+        against(&replica, &command).await.assert_refusal(1, &[part, "--force"]);
         assert_eq!(retired(), i);
-        let ended = against(&replica, &[&command[..], &["--force"]].concat()).await;
-        assert_eq!(ended.code, 0, "{}", ended.stderr);
+        against(&replica, &[&command[..], &["--force"]].concat()).await.assert_success();
         assert_eq!(retired(), i + 1);
     }
     let unknown = ["node", "retire", "--yes", "--force", "east/worker-9"];
-    let ended = against(&replica, &unknown).await;
-    assert!(ended.code == 1 && ended.stderr.contains("unknown node"), "{}", ended.stderr);
+    against(&replica, &unknown).await.assert_exit(1, &["unknown node"]);
     assert_eq!(retired(), 2);
 }
 
@@ -906,7 +864,7 @@ fn backup(parts: usize) -> Vec<Result<v1::BackupPart, tonic::Status>> {
         incarnation: "i1".into(),
         version: 1,
         format: 1,
-        revision: Some(v1::Revision { index: 99, position: 0 }),
+        revision: revision(99),
         made_wall_ms: 1_772_323_200_123,
         bytes: 1 << 20,
     };
@@ -932,25 +890,21 @@ async fn a_backup_gets_its_name_when_it_is_complete() {
     }
     for no_file in ["-", "/dev/null"] {
         let ended = against(&of(backup(3)), &["backup", "--force", no_file]).await;
-        assert!(ended.code == 1 && ended.stderr.contains("is not a regular file"), "{ended:?}");
+        ended.assert_exit(1, &["is not a regular file"]);
     }
-    let ended = against(&of(backup(3)), &["backup", name]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended = against(&of(backup(3)), &["backup", name]).await.assert_success();
     snapshot("backup.table", &ended.stdout.replace(name, "FILE"));
 
-    let again = against(&of(backup(3)), &["backup", name]).await;
-    assert!(again.code == 1 && again.stderr.contains("--force"), "{}", again.stderr);
+    against(&of(backup(3)), &["backup", name]).await.assert_exit(1, &["--force"]);
     assert_eq!(against(&of(backup(3)), &["backup", name, "--force"]).await.code, 0);
 
     // Needs no cluster.
-    let ended = quoratectl(&["-o", "json", "backup", "verify", name]).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    let ended = quoratectl(&["-o", "json", "backup", "verify", name]).await.assert_success();
     snapshot("backup-verify.json", &ended.stdout.replace(name, "FILE"));
     let mut bytes = std::fs::read(&file).unwrap();
     bytes[60] ^= 1;
     std::fs::write(&file, &bytes).unwrap();
-    let ended = quoratectl(&["backup", "verify", name]).await;
-    assert!(ended.code == 1 && ended.stderr.contains("is damaged"), "{}", ended.stderr);
+    quoratectl(&["backup", "verify", name]).await.assert_exit(1, &["is damaged"]);
 }
 
 #[tokio::test]
@@ -972,17 +926,14 @@ async fn a_recovery_is_shown_and_ended() {
     std::fs::write(&file, "\u{feff}east/a\r\n\r\n# all\r\neast/b # old\r\n").unwrap();
     let name = file.to_str().unwrap();
     let finish = ["recovery", "finish", "--nodes", name];
-    let ended = against(&recovering, &finish).await;
-    assert!(ended.code == 2 && ended.stderr.contains("--yes"), "{}", ended.stderr);
-    let ended = against(&recovering, &[&finish[..], &["--yes"]].concat()).await;
-    assert_eq!(ended.code, 0, "{}", ended.stderr);
+    against(&recovering, &finish).await.assert_exit(2, &["--yes"]);
+    against(&recovering, &[&finish[..], &["--yes"]].concat()).await.assert_success();
     let asked = recovering.asked().pop().unwrap();
     for name in [r#"name: "a""#, r#"name: "b""#] {
         assert!(asked.contains(name) && asked.matches("Node {").count() == 2, "{asked}");
     }
     std::fs::write(&file, "east/a\nnonsense\n").unwrap();
-    let ended = against(&recovering, &[&finish[..], &["--yes"]].concat()).await;
-    assert!(ended.code == 2 && ended.stderr.contains("line 2"), "{}", ended.stderr);
+    against(&recovering, &[&finish[..], &["--yes"]].concat()).await.assert_exit(2, &["line 2"]);
 
     // The second name is that of earlier versions.
     for verb in ["skip-node", "accept-node"] {
@@ -1007,8 +958,7 @@ async fn version_and_completion_need_no_cluster() {
     let ended = quoratectl(&["version"]).await;
     assert_eq!(ended.stdout, concat!("quoratectl ", env!("CARGO_PKG_VERSION"), "\n"));
     for shell in ["bash", "zsh", "fish"] {
-        let ended = quoratectl(&["completion", shell]).await;
-        assert_eq!(ended.code, 0);
+        let ended = quoratectl(&["completion", shell]).await.assert_success();
         for word in ["reservation", "certs", "retire", "tls-ca"] {
             assert!(ended.stdout.contains(word), "{shell} {word}");
         }
@@ -1040,12 +990,8 @@ async fn lost_disks_of_a_majority_lead_to_the_recovery() {
         (format!("q1={q1},q2={q2},q3=127.0.0.1:1"), "no leader: 2 of 3 replicas answer"),
         (format!("q1={q1},q2=127.0.0.1:1,q3=127.0.0.1:1"), "no leader: 1 of 3 replicas answer"),
     ] {
-        let status = ["--insecure", "--endpoints", &endpoints, "cluster", "status"];
-        let ended = quoratectl(&status).await;
-        assert_eq!(ended.code, 1, "{}", ended.stderr);
-        for part in way_out.iter().chain(&[part]) {
-            assert!(ended.stderr.contains(part), "{part}: {}", ended.stderr);
-        }
+        let parts = [&way_out[..], &[part]].concat();
+        quoratectl_at(&endpoints, "cluster status").await.assert_exit(1, &parts);
     }
     let mut leaderless = replica("isolated", "q1");
     leaderless.refusal = Some((Code::Unavailable, Reason::NoLeader, "no leader is known"));
@@ -1061,19 +1007,15 @@ async fn a_replica_that_refuses_the_certificate_is_not_unreachable() {
     let message = "quorate://node/* may not call GetStatus";
     strict.status_refusal = Some((Code::PermissionDenied, Reason::PermissionDenied, message));
     for command in ["status", "version"] {
-        let ended = against(&strict, &["cluster", command]).await;
-        assert_eq!(ended.code, 3, "{}", ended.stderr);
+        let parts = [message, "1 of 1 replicas refuse your certificate", "an admin or a viewer"];
+        let ended = against(&strict, &["cluster", command]).await.assert_exit(3, &parts);
         assert!(!ended.stdout.contains("unreachable"), "{}", ended.stdout);
         assert_eq!(ended.stdout.contains("refused"), command == "status", "{}", ended.stdout);
-        for part in [message, "1 of 1 replicas refuse your certificate", "an admin or a viewer"] {
-            assert!(ended.stderr.contains(part), "{}", ended.stderr);
-        }
     }
     // The refusal of the request itself says more than that of the status.
     strict.refusal = Some((Code::PermissionDenied, Reason::PermissionDenied, "may not call Init"));
     let started = std::time::Instant::now();
-    let ended = against(&strict, &["cluster", "init"]).await;
-    assert!(ended.code == 1 && ended.stderr.contains("may not call Init"), "{}", ended.stderr);
+    against(&strict, &["cluster", "init"]).await.assert_exit(1, &["may not call Init"]);
     assert!(started.elapsed() < std::time::Duration::from_secs(10), "waited for nothing");
 }
 
@@ -1088,12 +1030,8 @@ async fn status_waits_for_slow_replicas_and_not_for_dead_ones() {
     let dead = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let dead = dead.local_addr().unwrap();
     let endpoints = format!("q1={leader},q2={},q3={dead}", delayed(600).await);
-    let status = async |endpoints: &str, more: &[&str]| {
-        let command = ["--insecure", "--endpoints", endpoints, "cluster", "status"];
-        quoratectl(&[&command[..], more].concat()).await
-    };
     let started = std::time::Instant::now();
-    let ended = status(&endpoints, &[]).await;
+    let ended = quoratectl_at(&endpoints, "cluster status").await;
     assert!(started.elapsed() < std::time::Duration::from_secs(4), "{:?}", started.elapsed());
     assert_eq!(ended.code, 0, "{}", ended.stderr);
     assert!(ended.stdout.contains("follower"), "{}", ended.stdout);
@@ -1101,9 +1039,9 @@ async fn status_waits_for_slow_replicas_and_not_for_dead_ones() {
     assert!(ended.stderr.contains("q3: no"), "{}", ended.stderr);
     // What the note about such a replica advises.
     let endpoints = format!("q1={leader},q2={}", delayed(2_500).await);
-    let ended = status(&endpoints, &[]).await;
+    let ended = quoratectl_at(&endpoints, "cluster status").await;
     assert!(ended.stderr.contains("Give a --timeout to wait longer"), "{}", ended.stderr);
-    let ended = status(&endpoints, &["--timeout", "30s"]).await;
+    let ended = quoratectl_at(&endpoints, "cluster status --timeout 30s").await;
     assert!(ended.stdout.contains("follower") && ended.stderr.is_empty(), "{}", ended.stderr);
 }
 
@@ -1113,10 +1051,7 @@ async fn an_upgrade_with_a_dead_member_names_both_ways_out() {
     let message = "q2 does not answer: start it first";
     refusing.refusal = Some((Code::FailedPrecondition, Reason::WouldLoseMajority, message));
     let ended = against(&refusing, &["cluster", "upgrade", "--yes"]).await;
-    assert_eq!(ended.code, 1);
-    for part in ["start it first", "gone for good", "`quoratectl member remove NAME`"] {
-        assert!(ended.stderr.contains(part), "{}", ended.stderr);
-    }
+    ended.assert_exit(1, &["start it first", "gone for good", "`quoratectl member remove NAME`"]);
 }
 
 #[tokio::test]
@@ -1129,9 +1064,7 @@ async fn the_only_voter_gets_advice_that_is_possible() {
         (&["transfer-leader"], "so no other replica can lead"),
         (&["promote", "quorate-3"], "run `quoratectl member add quorate-3` first"),
     ] {
-        let ended = against(&alone, &[&["member"], command].concat()).await;
-        assert_eq!((ended.code, ended.stdout.as_str()), (1, ""), "{command:?}");
-        assert!(ended.stderr.contains(part), "{}", ended.stderr);
+        against(&alone, &[&["member"], command].concat()).await.assert_refusal(1, &[part]);
     }
     // Only the list was read.
     assert!(alone.asked().iter().all(|asked| asked == "ListMembersRequest"));

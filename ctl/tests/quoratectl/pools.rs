@@ -6,7 +6,7 @@ use quorate_scripted::{Call, Server, answer};
 use tonic::{Code, Status};
 
 use crate::fake::{Ended, Replica, quoratectl, snapshot};
-use crate::{addresses, against, pools, replica};
+use crate::{addresses, against, pools, replica, temporary_file};
 
 /// The pools, counted by a replica of this release. The first one is disabled.
 fn counted() -> Vec<v1::PoolStatus> {
@@ -66,8 +66,7 @@ pub(crate) async fn run(command: &str, file: &[u8]) -> Ended {
             _ => Err(Status::unimplemented("not expected")),
         }
     });
-    let saved = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&saved, file).unwrap();
+    let saved = temporary_file(file);
     let path = saved.path().to_str().unwrap();
     let line = format!("--insecure --endpoints q1={} {command}", server.address());
     let words: Vec<&str> =
@@ -105,8 +104,7 @@ async fn numbers_diffs_and_pods_to_restart_are_shown() {
         "apply -f FILE --prune --dry-run",
         "apply -f FILE --prune -o yaml",
     ] {
-        let Ended { code, stdout, stderr } = run(command, FILE.as_bytes()).await;
-        assert_eq!(code, 0, "{command}: {stderr}");
+        let Ended { stdout, stderr, .. } = run(command, FILE.as_bytes()).await.assert_success();
         // In a pipe, a list is as wide as it needs to be.
         let may_be_wide = command.contains("-o") || command == "pool list";
         assert!(may_be_wide || stdout.lines().all(|line| line.chars().count() <= 80), "{stdout}");
@@ -132,8 +130,7 @@ async fn a_saved_list_ends_no_drain() {
     for (keys, is_meant) in [("", true), (", updated: {index: 7}", false)] {
         let file = format!("{{version: 1, cidr: 10.0.0.0/24, disabled: false{keys}}}");
         let replica = replica("leader", "q1");
-        let saved = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&saved, file).unwrap();
+        let saved = temporary_file(file);
         against(&replica, &["apply", "--dry-run", "-f", saved.path().to_str().unwrap()]).await;
         let is_sent = replica.asked().concat().contains("disabled: Some(false)");
         assert_eq!(is_sent, is_meant, "{:?}", replica.asked());
@@ -144,8 +141,7 @@ async fn a_saved_list_ends_no_drain() {
 async fn a_change_without_an_answer_is_not_called_undone() {
     let refusal = Some((Code::Unavailable, Reason::NoMajority, "no majority answered"));
     let replica = Replica { refusal, ..replica("leader", "q1") };
-    let saved = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&saved, FILE).unwrap();
+    let saved = temporary_file(FILE);
     let apply = ["apply", "-f", saved.path().to_str().unwrap()];
     for (arguments, start) in [
         (
@@ -213,9 +209,6 @@ async fn a_pool_that_is_named_after_its_network_is_not_widened() {
     let replica = replica("leader", "q1");
     let ended =
         against(&replica, &["pool", "update", "10.30.0.0/31", "--cidr", "10.30.0.0/24"]).await;
-    assert!(
-        ended.code == 1 && ended.stderr.contains("pool create NAME --cidr 10.30.0.0/24"),
-        "{ended:?}"
-    );
+    ended.assert_exit(1, &["pool create NAME --cidr 10.30.0.0/24"]);
     assert_eq!(replica.asked(), [""; 0]);
 }

@@ -71,7 +71,7 @@ async fn an_address_on_a_line_of_its_own_does_not_make_yaml_a_table() {
         assert_eq!(sent(file).await, [""; 0], "{file}");
     }
     let broken = run("apply -f FILE", b"\"version\": [1\n\"cidr\":\n  10.0.0.0/24\n").await;
-    assert!(broken.code == 1 && broken.stderr.contains(": line "), "{}", broken.stderr);
+    broken.assert_exit(1, &[": line "]);
     let table = "\"name: printers\",\naddress,note\n10.0.0.5,version: 2\n";
     assert_eq!(sent(table).await, ["|10.0.0.5|10.0.0.5||version: 2"]);
 }
@@ -102,8 +102,7 @@ async fn a_mistake_in_a_table_is_named_briefly() {
         (&long, "line 2: invalid value"),
         (&"some text\n".repeat(1_000), "shows an example"),
     ] {
-        let ended = run("apply -f FILE", file.as_bytes()).await;
-        assert!(ended.code == 1 && ended.stderr.contains(cause), "{cause}: {ended:?}");
+        let ended = run("apply -f FILE", file.as_bytes()).await.assert_exit(1, &[cause]);
         assert!(ended.stderr.len() < 300, "{ended:?}");
     }
     let ended = run("apply -f FILE --dry-run", b"address,idenity\n10.0.0.5,shop/db-0\n").await;

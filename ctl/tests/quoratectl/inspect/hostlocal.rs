@@ -48,6 +48,11 @@ fn node() -> tempfile::TempDir {
     node
 }
 
+/// The findings in a folder, with a file that lists the running sandboxes.
+async fn of_folder(folder: &str, ids: &str) -> Vec<String> {
+    findings(&quoratectl(&["audit-host-local", folder, "--containers", ids, "-ojson"]).await)
+}
+
 #[tokio::test]
 async fn files_are_compared_with_sandboxes_and_results() {
     let node = node();
@@ -68,13 +73,11 @@ async fn files_are_compared_with_sandboxes_and_results() {
         "unchecked 10.0.0.6 starting",
     ];
     assert_eq!(findings(&ended), expected);
-    let ended = quoratectl(&["audit-host-local", &red, "--containers", &ids, "-ojson"]).await;
-    assert_eq!(findings(&ended), ["unrecorded 10.0.0.5 a"]);
+    assert_eq!(of_folder(&red, &ids).await, ["unrecorded 10.0.0.5 a"]);
     let ended = quoratectl(&["audit-host-local", &all, "--containers", &ids]).await;
     snapshot("audit-host-local.table", &ended.stdout.replace(&root, "/var/lib/cni"));
     fs::write(format!("{root}/multus/results/red-a-eth0"), "{").unwrap();
-    let ended = quoratectl(&["audit-host-local", &red, "--containers", &ids, "-ojson"]).await;
-    assert_eq!(findings(&ended), ["unchecked"; 2]);
+    assert_eq!(of_folder(&red, &ids).await, ["unchecked"; 2]);
 }
 
 #[tokio::test]
@@ -89,7 +92,7 @@ async fn a_wrong_folder_or_list_is_refused() {
         fs::write(path("ids"), ids).unwrap();
         let ended =
             quoratectl(&["audit-host-local", &path(folder), "--containers", &path("ids")]).await;
-        assert!(ended.code == 1 && ended.stderr.contains(cause), "{}", ended.stderr);
+        ended.assert_exit(1, &[cause]);
     }
 }
 
@@ -97,8 +100,7 @@ async fn a_wrong_folder_or_list_is_refused() {
 async fn of_addresses(node: &Path, ids: &str) -> Vec<String> {
     let path = |name| node.join(name).display().to_string();
     fs::write(path("ids"), ids).unwrap();
-    let arguments = ["audit-host-local", &path("networks"), "--containers", &path("ids"), "-ojson"];
-    let mut all = findings(&quoratectl(&arguments).await);
+    let mut all = of_folder(&path("networks"), &path("ids")).await;
     all.retain(|finding| finding.contains("10.0.0."));
     all
 }
@@ -115,13 +117,10 @@ async fn a_folder_that_was_emptied_or_removed_is_compared_too() {
     assert_eq!(of_addresses(node.path(), "a\nb").await, expected);
 
     let (folder, ids) = (blue.display().to_string(), node.path().join("ids").display().to_string());
-    let alone = async || {
-        findings(&quoratectl(&["audit-host-local", &folder, "--containers", &ids, "-ojson"]).await)
-    };
-    assert_eq!(alone().await, expected[..1]);
+    assert_eq!(of_folder(&folder, &ids).await, expected[..1]);
     fs::remove_dir_all(node.path().join("results")).unwrap();
     fs::write(blue.join("lock"), "").unwrap();
-    assert_eq!(alone().await, ["unchecked"]);
+    assert_eq!(of_folder(&folder, &ids).await, ["unchecked"]);
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{audit, findings, list, pod, troubled};
+use super::{audit, findings, found, list, pod, troubled};
 use crate::fake::{Ended, quoratectl_with};
 
 /// Runs quoratectl with a shell script as the only program in its `PATH`. The script runs in `folder`.
@@ -50,7 +50,7 @@ async fn encodings_and_repeated_objects_give_the_same_result() {
 #[tokio::test]
 async fn all_kinds_of_dumps_give_the_same_result() {
     let items = troubled();
-    let expected = findings(&audit(list(&items), "json").await);
+    let expected = found(&items).await;
     let yaml = |value: &Value| quorate_text::yaml::write(value).unwrap();
     // The API server names the kind only once, and may do so last.
     let (pods, others): (Vec<_>, Vec<_>) =
@@ -94,8 +94,7 @@ async fn incomplete_input_is_refused_with_its_cause() {
         (r#"{"kind": "IPPool"}"#, "not a CIDR"),
         (&r#"{"items": ["#.repeat(9_999), "recursion limit"),
     ] {
-        let Ended { code, stdout, stderr } = audit(file, "table").await;
-        assert!(code == 1 && stdout.is_empty() && stderr.contains(cause), "{cause}: {stderr}");
+        audit(file, "table").await.assert_refusal(1, &[cause]);
     }
 }
 
@@ -109,7 +108,7 @@ async fn a_living_cluster_is_read_twice() {
     let script = r#"echo "$@" >>calls; cat now; cp later now"#;
     let arguments = ["audit-whereabouts", "--kubeconfig", "a b", "--context", "east", "-o", "json"];
     let ended = with_program(folder.path(), "kubectl", script, &arguments).await;
-    assert_eq!(findings(&ended), findings(&audit(list(&troubled()), "json").await));
+    assert_eq!(findings(&ended), found(&troubled()).await);
     assert!(ended.stdout.contains("kubectl --kubeconfig 'a b' --context east describe pod"));
     let call = "--kubeconfig a b --context east get network-attachment-definitions.k8s.cni.cncf.io,\
         ippools.whereabouts.cni.cncf.io,overlappingrangeipreservations.whereabouts.cni.cncf.io,pods -A -o json\n";
@@ -129,6 +128,6 @@ async fn a_failure_of_kubectl_is_not_a_clean_result() {
     ] {
         let folder = tempfile::tempdir().unwrap();
         let ended = with_program(folder.path(), program, script, &["audit-whereabouts"]).await;
-        assert!(ended.code == 1 && ended.stderr.contains(message), "{}", ended.stderr);
+        ended.assert_exit(1, &[message]);
     }
 }

@@ -7,6 +7,7 @@ mod real;
 use serde_json::{Value, json};
 
 use crate::fake::{Ended, quoratectl, snapshot};
+use crate::temporary_file;
 
 fn definition(name: &str, mut ipam: Value) -> Value {
     ipam.as_object_mut().unwrap().entry("type").or_insert("whereabouts".into());
@@ -58,8 +59,7 @@ fn list(items: &[Value]) -> String {
 }
 
 async fn audit(file: impl AsRef<[u8]>, format: &str) -> Ended {
-    let path = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&path, file).unwrap();
+    let path = temporary_file(file);
     quoratectl(&["audit-whereabouts", "-f", path.path().to_str().unwrap(), "-o", format]).await
 }
 
@@ -74,6 +74,10 @@ fn findings(ended: &Ended) -> Vec<String> {
         words.filter_map(Value::as_str).collect::<Vec<_>>().join(" ").replace("shop/", "")
     };
     report["findings"].as_array().unwrap().iter().map(line).collect()
+}
+
+async fn found(items: &[Value]) -> Vec<String> {
+    findings(&audit(list(items), "json").await)
 }
 
 fn troubled() -> Vec<Value> {
@@ -172,7 +176,7 @@ async fn everyday_life_raises_no_alarm() {
         pod("ours", "Running", "moved", &["10.9.0.1"]),
         json!({"apiVersion": "crd.projectcalico.org/v1", "kind": "IPPool", "spec": {"cidr": "10.244.0.0/16"}}),
     ];
-    assert_eq!(findings(&audit(list(&items), "json").await), [""; 0]);
+    assert_eq!(found(&items).await, [""; 0]);
     snapshot("audit-whereabouts-healthy.table", &audit(list(&items), "table").await.stdout);
 }
 
@@ -199,7 +203,7 @@ async fn the_pool_that_records_the_pods_counts_whatever_its_name() {
     ] {
         let blue = definition("blue", json!({"range": "10.9.0.0/24", "network_name": name}));
         let items = [blue, pool, pod("a", "Running", "blue", &["10.9.0.1"])];
-        assert_eq!(findings(&audit(list(&items), "json").await), expected, "{name:?}");
+        assert_eq!(found(&items).await, expected, "{name:?}");
     }
 }
 
@@ -220,7 +224,7 @@ async fn overlaps_are_judged_by_what_keeps_the_addresses_apart() {
             pod("p", "Running", "a", &["10.0.0.1"]),
             pod("q", "Running", "b", &["10.0.0.1"]),
         ];
-        assert_eq!(findings(&audit(list(&items), "json").await), expected, "{in_a} {in_b}");
+        assert_eq!(found(&items).await, expected, "{in_a} {in_b}");
     }
 }
 
@@ -250,7 +254,7 @@ async fn definitions_are_judged_one_by_one() {
         "unchecked broken",
         "unchecked flat",
     ];
-    assert_eq!(findings(&audit(list(&items), "json").await), expected);
+    assert_eq!(found(&items).await, expected);
 }
 
 #[tokio::test]

@@ -2,11 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{audit, definition, findings, list, pod, pool, reservation};
-
-async fn found(items: &[Value]) -> Vec<String> {
-    findings(&audit(list(items), "json").await)
-}
+use super::{audit, definition, findings, found, list, pod, pool, reservation};
 
 fn annotated(mut pod: Value, wanted: &str, status: Value) -> Value {
     pod["metadata"]["annotations"] = json!({
