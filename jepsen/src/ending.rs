@@ -7,7 +7,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::checker::{Finding, Outcome, Verdict};
+use crate::checker::{Finding, Verdict};
 use crate::history::event::Nanos;
 
 /// A replica with more log entries than this must have made a snapshot, since it makes one every few hundred entries.
@@ -118,8 +118,7 @@ impl Ending {
         let mut verdict = Verdict::of("replicas", findings, counts);
         let long = self.replicas.iter().any(|replica| replica.applied_index >= LONG);
         if long && compacted == Some(0) {
-            verdict.outcome = verdict.outcome.max(Outcome::Unknown);
-            verdict.note = "no replica made a snapshot, though every run forces some".to_owned();
+            verdict.mark_unproven("no replica made a snapshot, though every run forces some");
         }
         Some(verdict)
     }
@@ -139,6 +138,7 @@ impl Incident {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checker::Outcome;
 
     fn ending(digests: [(u64, &str); 3]) -> Ending {
         let replicas = digests.into_iter().zip(["quorate-0", "quorate-1", "quorate-2"]);

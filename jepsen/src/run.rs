@@ -62,7 +62,7 @@ pub async fn run(plan: &Plan, store: &Store, interrupt: &Interrupt) -> Result<Re
     let kinds = workload.faults(&plan.nemesis)?;
     let stop = Arc::new(AtomicBool::new(false));
     progress::note("starting hosts and replicas");
-    let faked_clock = kinds.iter().any(|kind| kind.faked_clock);
+    let faked_clock = kinds.iter().any(|kind| kind.needs_faked_clock());
     let incidents = Incidents::default();
     let world = World::create(plan, store.path("logs"), faked_clock, incidents.clone());
     let world = tokio::select! {

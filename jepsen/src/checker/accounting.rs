@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::model::facts::final_listings;
-use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
+use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::operation::{Operation, Outcome as Ended};
 
@@ -64,8 +64,9 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         .filter(|pool| !listed.pools.contains(pool))
         .collect();
     if listed.pools.is_empty() || !unlisted.is_empty() {
-        verdict.outcome = verdict.outcome.max(Outcome::Unknown);
-        verdict.note = format!("these pools were not listed after the last write: {unlisted:?}");
+        verdict.mark_unproven(format!(
+            "these pools were not listed after the last write: {unlisted:?}"
+        ));
     }
     verdict
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::model::pools::{self, Assignable};
-use super::{FENCES_MERGE_AFTER, FINDINGS, Finding, Outcome, Subject, Verdict, counts};
+use super::{FENCES_MERGE_AFTER, FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome as Ended};
@@ -52,9 +52,9 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let counts = counts([("ADDs", assigned), ("refusals", refused), ("listings", listed)]);
     let mut verdict = Verdict::of("answers", findings, counts);
     if !unchecked.is_empty() {
-        verdict.outcome = verdict.outcome.max(Outcome::Unknown);
-        verdict.note =
-            format!("ADDs were refused for reasons that no checker knows: {unchecked:?}");
+        verdict.mark_unproven(format!(
+            "ADDs were refused for reasons that no checker knows: {unchecked:?}"
+        ));
     }
     verdict
 }

@@ -64,8 +64,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     if verdict.outcome == Outcome::Valid
         && let Some(why) = unproven(&subject, lifetimes.len(), comparisons)
     {
-        verdict.outcome = Outcome::Unknown;
-        verdict.note = why.to_owned();
+        verdict.mark_unproven(why);
     }
     verdict
 }

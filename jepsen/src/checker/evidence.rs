@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Outcome, Subject, Verdict, counts};
+use super::{Subject, Verdict, counts};
 use crate::history::operation::{Operation, Outcome as Ended};
 
 /// Minimum percentage of calls that must have been answered.
@@ -49,8 +49,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     ]);
     let mut verdict = Verdict::of("evidence", Vec::new(), counts);
     if !gaps.is_empty() {
-        verdict.outcome = Outcome::Unknown;
-        verdict.note = gaps.join("; ");
+        verdict.mark_unproven(gaps.join("; "));
     }
     verdict
 }

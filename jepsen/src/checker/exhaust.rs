@@ -49,8 +49,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     ]);
     let mut verdict = Verdict::of("exhaust", findings, counts);
     if assigned == 0 {
-        verdict.outcome = verdict.outcome.max(super::Outcome::Unknown);
-        "no address of a pool with a known range was assigned".clone_into(&mut verdict.note);
+        verdict.mark_unproven("no address of a pool with a known range was assigned");
     }
     verdict
 }
@@ -342,10 +341,7 @@ mod tests {
 
     /// All six addresses are assigned, and the first two are released at 100 and 200 ms.
     fn full() -> History {
-        let mut history = History::with_cool_down(30_000);
-        for (name, host) in ["a", "b", "c", "d", "e", "f"].into_iter().zip(1..) {
-            history = history.add((host, host + 1), name, 1, &format!("10.0.0.{host}"));
-        }
+        let history = History::with_cool_down(30_000).fill(&["a", "b", "c", "d", "e", "f"]);
         history.del((100, 101), "a", 2, &["10.0.0.1"]).del((200, 201), "b", 2, &["10.0.0.2"])
     }
 

@@ -69,10 +69,9 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         verdict.outcome = Outcome::Unknown;
         "there was nothing to check".clone_into(&mut verdict.note);
     } else if gave_up > 0 {
-        verdict.outcome = verdict.outcome.max(Outcome::Unknown);
-        verdict.note = format!(
+        verdict.mark_unproven(format!(
             "the search of {gave_up} of {count} parts did not finish within {SEARCH_TIMEOUT:?}"
-        );
+        ));
     }
     verdict
 }

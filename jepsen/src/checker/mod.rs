@@ -131,4 +131,10 @@ impl Verdict {
         };
         Verdict { checker: checker.to_owned(), outcome, findings, note, counts }
     }
+
+    /// Notes why the history proves too little. An invalid verdict stays invalid.
+    pub(crate) fn mark_unproven(&mut self, why: impl Into<String>) {
+        self.outcome = self.outcome.max(Outcome::Unknown);
+        self.note = why.into();
+    }
 }

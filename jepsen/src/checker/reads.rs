@@ -53,8 +53,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let more = findings.split_off(findings.len().min(FINDINGS)).len();
     let mut verdict = Verdict::of(NAME, findings, counts);
     if let Some(pool) = pools.undefined {
-        verdict.outcome = verdict.outcome.max(Outcome::Unknown);
-        verdict.note = format!("the history does not show the definition of pool {pool}");
+        verdict.mark_unproven(format!("the history does not show the definition of pool {pool}"));
     } else if verdict.outcome != Outcome::Unknown {
         let open = holdings.unresolved();
         verdict.note = format!(
@@ -81,7 +80,7 @@ fn out_of_order(operations: &[Operation], known: &[Acknowledged]) -> Vec<Finding
                 revision,
                 before.call.name(),
             );
-            finding(what, &[before, operation])
+            Finding::of("G8", what, &[before, operation])
         })
     };
     operations.iter().zip(known).filter_map(late).collect()
@@ -105,7 +104,7 @@ fn wrong_counters(
         };
         let mut wrong = |what: String| {
             let what = format!("pool {pool} at {revision}: {what}");
-            findings.push(finding(what, &[operation]));
+            findings.push(Finding::of("G8", what, &[operation]));
         };
         if let Some((least, most)) = holdings.owned(*network, *revision)
             && !(least..=most).contains(allocated)
@@ -181,9 +180,4 @@ impl<'a> Pools<'a> {
         let capacities = self.capacities.get(pool)?;
         capacities.first().filter(|_| capacities.len() == 1).copied()
     }
-}
-
-/// A finding that G8 is broken.
-fn finding(what: String, operations: &[&Operation]) -> Finding {
-    Finding::of("G8", what, operations)
 }

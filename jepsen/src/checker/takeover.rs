@@ -12,7 +12,7 @@ mod tests;
 use std::time::Duration;
 
 use self::facts::{Facts, Sandbox, end_of};
-use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
+use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::Answer;
 use crate::history::operation::Operation;
 use crate::history::site::{Ipam, Job};
@@ -85,8 +85,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     };
     let mut verdict = Verdict::of("takeover", findings, counts);
     if let Some(gap) = gap {
-        verdict.outcome = verdict.outcome.max(Outcome::Unknown);
-        verdict.note = gap.to_owned();
+        verdict.mark_unproven(gap);
     }
     verdict
 }

@@ -111,10 +111,7 @@ fn replay(facts: &Facts, placed: &[Placed<'_>]) -> Vec<Finding> {
             let shown: Vec<&DecidedCall> = others.chain([*call]).collect();
             findings.push(finding(guarantee, what, &shown));
         }
-        if let Decision::Allocate { owner, .. }
-        | Decision::Release { owner, .. }
-        | Decision::Abort { owner, .. } = &call.decision
-        {
+        if let Decision::Allocate { owner, .. } | Decision::End { owner, .. } = &call.decision {
             latest.insert(*owner, call);
         }
     }

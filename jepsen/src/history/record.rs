@@ -34,13 +34,11 @@ impl Recorder {
         u64::try_from(since.as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Adds an event, and returns its index. The time is read under the lock, so that the orders by index and by time
-    /// are the same.
-    pub fn record(&self, process: Process, what: What) -> u64 {
+    /// Adds an event. The time is read under the lock, so that the orders by index and by time are the same.
+    pub fn record(&self, process: Process, what: What) {
         let mut events = self.0.events.lock();
         let index = events.len() as u64;
         events.push(Event { index, time: self.now(), process, what });
-        index
     }
 
     /// The events after the first `count`.

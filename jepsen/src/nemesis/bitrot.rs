@@ -28,14 +28,8 @@ const SNAPSHOTS: &str = "snapshots";
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, new| Kind {
-        name,
-        groups: &["bitrot"],
-        about,
-        lasts_ms: (500, 3_000),
-        faked_clock: false,
-        new,
-    };
+    let kind =
+        |name, about, new| Kind { name, groups: &["bitrot"], about, lasts_ms: (500, 3_000), new };
     vec![
         kind(
             "bitrot-wal",

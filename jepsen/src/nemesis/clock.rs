@@ -19,6 +19,8 @@ use crate::lab::host::Host;
 use crate::lab::tool;
 use crate::lab::world::World;
 
+/// The group of these faults.
+pub const GROUP: &str = "clock";
 /// The largest jump, forwards or backwards, in seconds.
 const FARTHEST_S: f64 = 6.0 * 3_600.0;
 /// The highest rate of a clock. The lowest is its reciprocal.
@@ -35,14 +37,8 @@ const LIBRARY: &str = "libfaketime";
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, new| Kind {
-        name,
-        groups: &["clock"],
-        about,
-        lasts_ms: (1_000, 8_000),
-        faked_clock: true,
-        new,
-    };
+    let kind =
+        |name, about, new| Kind { name, groups: &[GROUP], about, lasts_ms: (1_000, 8_000), new };
     vec![
         kind("clock-jump", "The wall clocks of some hosts jump by up to six hours.", || {
             Box::new(Clocks::of(Manner::Jump))

@@ -12,14 +12,7 @@ const LASTS_MS: (u64, u64) = (50, 4_000);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, new| Kind {
-        name,
-        groups: &["kill"],
-        about,
-        lasts_ms: LASTS_MS,
-        faked_clock: false,
-        new,
-    };
+    let kind = |name, about, new| Kind { name, groups: &["kill"], about, lasts_ms: LASTS_MS, new };
     vec![
         kind("kill-leader", "The leader is killed (SIGKILL) and restarted.", || {
             Box::new(Kill::of("kill-leader", Victims::Leader))

@@ -18,7 +18,6 @@ pub fn kinds() -> Vec<Kind> {
             groups: &["leader"],
             about: "The leader is terminated (SIGTERM), hands over, and is restarted.",
             lasts_ms: (50, 2_000),
-            faked_clock: false,
             new: || Box::new(Transfer::default()),
         },
         Kind {
@@ -27,7 +26,6 @@ pub fn kinds() -> Vec<Kind> {
             about: "The replicas are terminated (SIGTERM) and restarted one after the other.",
             // The fault lasts as long as the restarts take.
             lasts_ms: (0, 0),
-            faked_clock: false,
             new: || Box::new(Rolling::default()),
         },
     ]

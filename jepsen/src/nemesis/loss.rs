@@ -26,14 +26,8 @@ const CALM: Duration = Duration::from_secs(8);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, new| Kind {
-        name,
-        groups: &[GROUP],
-        about,
-        lasts_ms: (100, 1_000),
-        faked_clock: false,
-        new,
-    };
+    let kind =
+        |name, about, new| Kind { name, groups: &[GROUP], about, lasts_ms: (100, 1_000), new };
     vec![
         kind(
             RESTORE,

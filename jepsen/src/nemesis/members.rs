@@ -29,7 +29,6 @@ pub fn kinds() -> Vec<Kind> {
             groups: &["wipe"],
             about: "A replica loses its disk, and is restarted with an empty one.",
             lasts_ms: (100, 3_000),
-            faked_clock: false,
             new: || Box::new(Wipe::of("wipe-one", Victims::One)),
         },
         Kind {
@@ -37,7 +36,6 @@ pub fn kinds() -> Vec<Kind> {
             groups: &["wipe"],
             about: "The leader loses its disk, and is restarted with an empty one.",
             lasts_ms: (100, 3_000),
-            faked_clock: false,
             new: || Box::new(Wipe::of("wipe-leader", Victims::Leader)),
         },
         Kind {
@@ -46,7 +44,6 @@ pub fn kinds() -> Vec<Kind> {
             about: "Of the replicas with the newest entries, one loses its disk and one is down. The first must not form a majority with a replica that lags behind.",
             // Long enough for the two that are left to elect a leader, if they wrongly can.
             lasts_ms: (2_000, 3_000),
-            faked_clock: false,
             new: || Box::new(WipeAlone::default()),
         },
         Kind {
@@ -55,7 +52,6 @@ pub fn kinds() -> Vec<Kind> {
             about: "A replica is removed from the cluster, sets its data aside, and is added again.",
             // The fault lasts as long as the changes take.
             lasts_ms: (0, 0),
-            faked_clock: false,
             new: || Box::new(Change::default()),
         },
     ]

@@ -70,13 +70,16 @@ pub struct Kind {
     pub about: &'static str,
     /// The shortest and the longest duration, in milliseconds.
     pub lasts_ms: (u64, u64),
-    /// Whether it needs hosts with their own wall clocks.
-    pub faked_clock: bool,
     /// Creates a fault of this kind.
     pub new: fn() -> Box<dyn Fault>,
 }
 
 impl Kind {
+    /// Whether it needs hosts with their own wall clocks.
+    pub fn needs_faked_clock(&self) -> bool {
+        self.groups.contains(&clock::GROUP)
+    }
+
     /// Whether the cluster loses acknowledged changes. No other fault is in force at the same time.
     pub fn is_loss(&self) -> bool {
         self.groups.contains(&loss::GROUP)

@@ -28,7 +28,6 @@ pub fn kinds() -> Vec<Kind> {
         groups: &["rollback"],
         about: "A replica gets an older copy of its disk while the leader, which knows that entries are missing, is paused.",
         lasts_ms: (2_500, 4_000),
-        faked_clock: false,
         new: || Box::new(OldDisk::default()),
     }]
 }

@@ -17,14 +17,7 @@ const STOPS: Duration = Duration::from_secs(5);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, new| Kind {
-        name,
-        groups: &["pause"],
-        about,
-        lasts_ms: LASTS_MS,
-        faked_clock: false,
-        new,
-    };
+    let kind = |name, about, new| Kind { name, groups: &["pause"], about, lasts_ms: LASTS_MS, new };
     vec![
         kind("pause-leader", "The leader is paused (SIGSTOP) and resumed.", || {
             Box::new(Pause::of("pause-leader", Victims::Leader))

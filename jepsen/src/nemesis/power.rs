@@ -11,14 +11,7 @@ const LASTS_MS: (u64, u64) = (100, 3_000);
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, new| Kind {
-        name,
-        groups: &["power"],
-        about,
-        lasts_ms: LASTS_MS,
-        faked_clock: false,
-        new,
-    };
+    let kind = |name, about, new| Kind { name, groups: &["power"], about, lasts_ms: LASTS_MS, new };
     vec![
         kind("power-one", "A replica loses power, and its unsynced data.", || {
             Box::new(Cut::of("power-one", Victims::One))

@@ -44,10 +44,7 @@ impl Victims {
         let count = match self {
             Victims::Leader => {
                 let leader = Hosts::of(world).await.leader;
-                return match leader.filter(|leader| world.reserve_these(fault, &[*leader])) {
-                    Some(leader) => vec![leader],
-                    None => Vec::new(),
-                };
+                return Vec::from_iter(leader.filter(|one| world.reserve_these(fault, &[*one])));
             }
             Victims::One => 1,
             Victims::Minority => (world.cluster.size() - 1) / 2,

@@ -75,11 +75,6 @@ impl Schedule {
         Schedule { entries, quiet_from_ms }
     }
 
-    /// Its faults, in the order in which they begin.
-    pub fn entries(&self) -> &[Entry] {
-        &self.entries
-    }
-
     /// Runs the schedule until its end, or until `stop` is set, and records the beginning and the end of each fault.
     /// When this returns, all faults have ended, even after an error. `seed` determines the random choices of faults.
     ///
@@ -349,7 +344,7 @@ mod tests {
     }
 
     fn summary(schedule: &Schedule) -> Vec<(u32, &'static str, u64, u64)> {
-        let entries = schedule.entries().iter();
+        let entries = schedule.entries.iter();
         entries.map(|entry| (entry.number, entry.kind.name, entry.at_ms, entry.lasts_ms)).collect()
     }
 
@@ -377,7 +372,7 @@ mod tests {
         for seed in 0..50 {
             for overlap in 1..=3 {
                 let schedule = Schedule::new(&plan(seed, 90, overlap), &all());
-                let entries = schedule.entries();
+                let entries = &schedule.entries;
                 assert!(entries.len() > 5, "seed {seed}");
                 for entry in entries {
                     let at = entry.at_ms;
@@ -394,14 +389,14 @@ mod tests {
     #[test]
     fn there_is_time_to_recover_between_rounds() {
         let schedule = Schedule::new(&plan(3, 300, 1), &all());
-        for pair in schedule.entries().windows(2) {
+        for pair in schedule.entries.windows(2) {
             assert!(pair[1].at_ms >= pair[0].ends_ms() + *GAP_MS.start() + UPKEEP_MS);
         }
     }
 
     #[test]
     fn without_kinds_or_time_the_schedule_is_empty() {
-        assert!(Schedule::new(&plan(1, 60, 2), &[]).entries().is_empty());
-        assert!(Schedule::new(&plan(1, 4, 2), &all()).entries().is_empty());
+        assert!(Schedule::new(&plan(1, 60, 2), &[]).entries.is_empty());
+        assert!(Schedule::new(&plan(1, 4, 2), &all()).entries.is_empty());
     }
 }

@@ -116,9 +116,7 @@ impl Generator for Node {
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
         for (_, attachment) in &mut self.attachments {
-            if call.owner() == Some(attachment.owner()) {
-                attachment.learn(call, outcome);
-            }
+            attachment.learn(call, outcome);
         }
     }
 }

@@ -122,8 +122,11 @@ impl Attachment {
         Some(Call::Abort { owner: self.owner.clone(), stamp: self.latest()? })
     }
 
-    /// Updates the state with the outcome of a call.
+    /// Updates the state with the outcome of a call. Ignores calls for other attachments.
     pub fn learn(&mut self, call: &Call, outcome: &Outcome) {
+        if call.owner() != Some(&self.owner) {
+            return;
+        }
         match call {
             Call::Allocate { stamp, .. } => self.learn_add(call, *stamp, outcome),
             Call::Release { stamp, .. } => self.learn_release(call, *stamp, outcome),

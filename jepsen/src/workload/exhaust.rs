@@ -118,9 +118,7 @@ impl Generator for Requester {
     }
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
-        if call.owner() == Some(self.attachment.owner()) {
-            self.attachment.learn(call, outcome);
-        }
+        self.attachment.learn(call, outcome);
     }
 }
 

@@ -99,9 +99,7 @@ impl Generator for Writer {
 
     fn learn(&mut self, call: &Call, outcome: &Outcome) {
         for attachment in &mut self.attachments {
-            if call.owner() == Some(attachment.owner()) {
-                attachment.learn(call, outcome);
-            }
+            attachment.learn(call, outcome);
         }
     }
 }

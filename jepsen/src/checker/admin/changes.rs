@@ -88,33 +88,25 @@ impl<'a> Changes<'a> {
                 Some(revision) => Position::At(revision),
                 None => Position::After(known.revision),
             };
-            let (name, kind) = match &by.call {
-                Call::CreatePool { pool } => (&pool.name, ChangeKind::Create(pool)),
-                Call::UpdatePool { pool } => (&pool.name, ChangeKind::Update(pool)),
-                Call::DeletePool { pool } => (pool, ChangeKind::Delete),
-                Call::Reserve { first, last, identity } => {
-                    all.add_reservation_change(
-                        (first, last),
-                        ReservationChange { position, by, identity: Some(identity) },
-                    );
-                    continue;
-                }
-                Call::Unreserve { first, last } => {
-                    all.add_reservation_change(
-                        (first, last),
-                        ReservationChange { position, by, identity: None },
-                    );
-                    continue;
-                }
-                _ => continue,
+            let mut of_pool = |name: &'a str, kind: ChangeKind<'a>| {
+                all.pools.entry(name).or_default().push(PoolChange { position, by, kind });
             };
-            all.pools.entry(name).or_default().push(PoolChange { position, by, kind });
+            let mut of_range = |first: &'a str, last: &'a str, identity: Option<&'a str>| {
+                let change = ReservationChange { position, by, identity };
+                all.reservations.entry((first, last)).or_default().push(change);
+            };
+            match &by.call {
+                Call::CreatePool { pool } => of_pool(&pool.name, ChangeKind::Create(pool)),
+                Call::UpdatePool { pool } => of_pool(&pool.name, ChangeKind::Update(pool)),
+                Call::DeletePool { pool } => of_pool(pool, ChangeKind::Delete),
+                Call::Reserve { first, last, identity } => {
+                    of_range(first, last, Some(identity.as_str()))
+                }
+                Call::Unreserve { first, last } => of_range(first, last, None),
+                _ => {}
+            }
         }
         all
-    }
-
-    fn add_reservation_change(&mut self, bounds: Bounds<'a>, change: ReservationChange<'a>) {
-        self.reservations.entry(bounds).or_default().push(change);
     }
 
     /// Definitions of a pool that may have been in force just before a log position; none if the pool did not exist.

@@ -4,15 +4,6 @@ use crate::history::call::{Pool, Read};
 
 const NETWORK: &str = "10.0.0.0/28";
 
-/// Pool `p` of 14 addresses, created at revision 1; `a` has .1 since revision 5.
-fn start() -> History {
-    History::default().create((0, 10), 1, pool("p", NETWORK)).ok(
-        (20, 30),
-        add("a", "p", 1),
-        assigned(5, "10.0.0.1"),
-    )
-}
-
 /// Limits the pool to addresses from .5 on, without .9.
 fn narrowed() -> Call {
     let pool = pool("p", NETWORK);

@@ -114,11 +114,7 @@ fn a_listed_owner_that_never_asked_breaks_g2() {
 
 /// Five of the six addresses have owners; the cool-down is one day.
 fn almost_full() -> History {
-    let mut history = History::with_cool_down(86_400_000);
-    for (name, host) in ["a", "b", "c", "d", "e"].into_iter().zip(1..) {
-        history = history.add((host, host + 1), name, 1, &format!("10.0.0.{host}"));
-    }
-    history
+    History::with_cool_down(86_400_000).fill(&["a", "b", "c", "d", "e"])
 }
 
 #[test]

@@ -52,8 +52,7 @@ pub(crate) struct PossibleEnd {
 #[derive(Clone, Debug)]
 pub(crate) enum Decision {
     Allocate { owner: Id, stamp: Stamp, addresses: Vec<Id>, fresh: bool, pod: Option<Id> },
-    Release { owner: Id, stamp: Stamp, addresses: Vec<Id> },
-    Abort { owner: Id, stamp: Stamp, addresses: Vec<Id> },
+    End { kind: EndKind, owner: Id, stamp: Stamp, addresses: Vec<Id> },
     List { pool: Id, owners: BTreeMap<Id, Id>, last: bool },
     Fenced { owner: Id, stamp: Stamp },
     Exhausted { owner: Id, stamp: Stamp, pool: Id },
@@ -223,12 +222,12 @@ impl Facts {
             (Call::Release { owner, stamp }, Answer::Release { addresses, .. }) => {
                 let owner = self.owner(owner);
                 let addresses = self.addresses(owner, addresses);
-                Decision::Release { owner, stamp: *stamp, addresses }
+                Decision::End { kind: EndKind::Release, owner, stamp: *stamp, addresses }
             }
             (Call::Abort { owner, stamp }, Answer::Abort { addresses, .. }) => {
                 let owner = self.owner(owner);
                 let addresses = self.addresses(owner, addresses);
-                Decision::Abort { owner, stamp: *stamp, addresses }
+                Decision::End { kind: EndKind::Abort, owner, stamp: *stamp, addresses }
             }
             // Pages of a longer listing are read at different moments, unless nothing changes meanwhile.
             (Call::List { .. }, Answer::List { owners, .. }) if owners.len() > PAGE && !last => {
@@ -281,35 +280,27 @@ impl Facts {
     }
 
     fn unknown(&mut self, operation: &Operation) {
+        let began = operation.began;
         match &operation.call {
-            Call::Allocate { owner, stamp, pod, .. } => {
-                self.possible_add(operation);
-                if let Some(pod) = self.pod(owner, pod) {
-                    let owner = self.owner(owner);
-                    self.sandbox(pod, owner, *stamp, operation.began);
+            Call::Allocate { owner, slots, stamp, pod, .. } => {
+                let pod = self.pod(owner, pod);
+                let owner = self.owner(owner);
+                let slots = self.slots(owner, slots);
+                self.adds[owner].push(PossibleAdd { stamp: *stamp, began, slots });
+                if let Some(pod) = pod {
+                    self.sandbox(pod, owner, *stamp, began);
                 }
             }
-            Call::Release { .. } | Call::Abort { .. } => self.possible_end(operation),
+            Call::Release { owner, stamp } => self.may_end(EndKind::Release, owner, *stamp, began),
+            Call::Abort { owner, stamp } => self.may_end(EndKind::Abort, owner, *stamp, began),
             _other => return,
         }
         self.unknown += 1;
     }
 
-    fn possible_add(&mut self, operation: &Operation) {
-        let Call::Allocate { owner, slots, stamp, .. } = &operation.call else { return };
+    fn may_end(&mut self, kind: EndKind, owner: &Owner, stamp: Stamp, began: Nanos) {
         let owner = self.owner(owner);
-        let slots = self.slots(owner, slots);
-        self.adds[owner].push(PossibleAdd { stamp: *stamp, began: operation.began, slots });
-    }
-
-    fn possible_end(&mut self, operation: &Operation) {
-        let (kind, owner, stamp) = match &operation.call {
-            Call::Release { owner, stamp } => (EndKind::Release, owner, *stamp),
-            Call::Abort { owner, stamp } => (EndKind::Abort, owner, *stamp),
-            _other => return,
-        };
-        let owner = self.owner(owner);
-        self.ends[owner].push(PossibleEnd { kind, stamp, began: operation.began });
+        self.ends[owner].push(PossibleEnd { kind, stamp, began });
     }
 
     fn finish(&mut self, operations: &[Operation]) {
@@ -362,8 +353,7 @@ impl Facts {
         for call in &self.calls {
             let owner = match &call.decision {
                 Decision::Allocate { owner, .. }
-                | Decision::Release { owner, .. }
-                | Decision::Abort { owner, .. }
+                | Decision::End { owner, .. }
                 | Decision::Fenced { owner, .. }
                 | Decision::Exhausted { owner, .. } => Some(*owner),
                 Decision::List { pool, .. } => seen.get(&Node::Pool(*pool)).copied(),

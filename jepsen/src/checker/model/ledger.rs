@@ -80,12 +80,8 @@ impl Ledger {
                 let (owner, stamp, fresh, pod) = (*owner, *stamp, *fresh, *pod);
                 self.add(past, &Add { owner, stamp, addresses, fresh, pod }, &mut breaches);
             }
-            Decision::Release { owner, stamp, addresses } => {
-                let (kind, owner, stamp) = (EndKind::Release, *owner, *stamp);
-                self.end(past, &End { kind, owner, stamp, addresses }, &mut breaches);
-            }
-            Decision::Abort { owner, stamp, addresses } => {
-                let (kind, owner, stamp) = (EndKind::Abort, *owner, *stamp);
+            Decision::End { kind, owner, stamp, addresses } => {
+                let (kind, owner, stamp) = (*kind, *owner, *stamp);
                 self.end(past, &End { kind, owner, stamp, addresses }, &mut breaches);
             }
             Decision::List { pool, owners, last } => {
@@ -123,8 +119,7 @@ impl Ledger {
             );
             breaches.push(Breach { guarantee: "G3", what, owners: vec![owner] });
         }
-        let fence = self.fence(owner);
-        let mut makers = past.adds(owner).filter(|add| fence.is_none_or(|f| add.stamp > f));
+        let mut makers = past.unfenced_adds(owner, self.fence(owner));
         if !fresh && own.is_none() && makers.next().is_none() {
             let addresses = past.addresses(addresses);
             let what = format!(
@@ -272,11 +267,10 @@ impl Ledger {
             }
             Some(_) => {}
             None => {
-                let fence = self.fence(owner);
                 let known = own.is_some_and(|own| own.agrees(addresses) && kind.ends(stamp, own));
-                let made = past.adds(owner).any(|add| {
-                    fence.is_none_or(|fence| add.stamp > fence) && kind.reaches(stamp, add.stamp)
-                });
+                let made = past
+                    .unfenced_adds(owner, self.fence(owner))
+                    .any(|add| kind.reaches(stamp, add.stamp));
                 if !known && !made {
                     breach(
                         "G2",
@@ -361,9 +355,7 @@ impl Ledger {
             self.hold(owner, Held { sure: true, ..own.clone() });
             return;
         }
-        let fence = self.fence(owner);
-        let made = past.adds(owner).filter(|add| fence.is_none_or(|fence| add.stamp > fence));
-        let made: Vec<&PossibleAdd> = made.collect();
+        let made: Vec<&PossibleAdd> = past.unfenced_adds(owner, self.fence(owner)).collect();
         let Some(latest) = made.iter().map(|add| add.stamp).min() else {
             let guarantee = if last { "G2" } else { "G8" };
             let what = format!(
@@ -429,12 +421,10 @@ impl Ledger {
                 self.held.get(other).is_none_or(|held| !held.addresses.iter().any(inside))
             })
             .map(|other| {
-                let fence = self.fence(other);
-                let live = past.adds(other).filter(|add| fence.is_none_or(|f| add.stamp > f));
                 let of = |add: &PossibleAdd| {
                     add.slots.iter().filter(|slot| slot.contains(&pool)).count()
                 };
-                live.map(of).max().unwrap_or(0)
+                past.unfenced_adds(other, self.fence(other)).map(of).max().unwrap_or(0)
             })
             .sum();
         if ((taken + unseen) as u64) < capacity {
@@ -522,6 +512,15 @@ impl<'a> Past<'a> {
         self.facts.adds[owner].iter().filter(move |add| add.began < self.until)
     }
 
+    /// ADDs of unknown outcome that may have succeeded by now, and are newer than the fence.
+    fn unfenced_adds(
+        self,
+        owner: Id,
+        fence: Option<Stamp>,
+    ) -> impl Iterator<Item = &'a PossibleAdd> {
+        self.adds(owner).filter(move |add| fence.is_none_or(|fence| add.stamp > fence))
+    }
+
     /// Whether a call of unknown outcome may have ended an allocation by now. With `before`, only calls that do
     /// not fence an ADD with that stamp count.
     fn may_have_ended(
@@ -551,8 +550,7 @@ impl<'a> Past<'a> {
 
     /// For an ADD that found an existing allocation: the stamp of the ADD that created it, if only one can have.
     fn only_possible_add(self, owner: Id, fence: Option<Stamp>, stamp: Stamp) -> Option<Stamp> {
-        let mut able = self.adds(owner).filter(|add| fence.is_none_or(|fence| add.stamp > fence));
-        able.all(|add| add.stamp == stamp).then_some(stamp)
+        self.unfenced_adds(owner, fence).all(|add| add.stamp == stamp).then_some(stamp)
     }
 
     fn owner(self, owner: Id) -> &'a str {

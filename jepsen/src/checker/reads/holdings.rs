@@ -162,25 +162,21 @@ impl<'a> Holdings<'a> {
         by: usize,
         networks: &BTreeMap<&str, BTreeSet<Range>>,
     ) {
-        match (&operations[by].call, operations[by].answer()) {
+        let operation = &operations[by];
+        let (owner, revision, change, fence) = match (&operation.call, operation.answer()) {
             (Call::List { pool, .. }, Some(Answer::List { revision, owners })) => {
                 let network = networks.get(pool.as_str()).and_then(BTreeSet::first);
                 if let Some(network) = network {
                     self.add_listing(operations, by, (*network, *revision), owners);
                 }
+                return;
             }
             (
                 Call::Allocate { owner, .. },
                 Some(Answer::Allocate { revision, addresses, fresh }),
             ) => {
                 let before: &[String] = if *fresh { &[] } else { addresses };
-                self.add_write_answer(
-                    operations,
-                    by,
-                    (owner, *revision),
-                    Some((before, addresses)),
-                    None,
-                );
+                (owner, *revision, Some((before, addresses.as_slice())), None)
             }
             (Call::Release { owner, stamp }, Some(Answer::Release { revision, addresses })) => {
                 // If a newer ADD exists, its allocation stays, and the DEL's answer is empty as if there were none.
@@ -191,28 +187,15 @@ impl<'a> Holdings<'a> {
                 let untouched = addresses.is_empty()
                     && self.by_owner.get(owner).is_some_and(|own| own.iter().any(newer));
                 let change: (&[String], &[String]) = (addresses, &[]);
-                let change = (!untouched).then_some(change);
-                self.add_write_answer(
-                    operations,
-                    by,
-                    (owner, *revision),
-                    change,
-                    Some((*stamp, false)),
-                );
+                (owner, *revision, (!untouched).then_some(change), Some((*stamp, false)))
             }
             (Call::Abort { owner, stamp }, Some(Answer::Abort { revision, addresses })) => {
                 let change: (&[String], &[String]) = (addresses, &[]);
-                let change = (!addresses.is_empty()).then_some(change);
-                self.add_write_answer(
-                    operations,
-                    by,
-                    (owner, *revision),
-                    change,
-                    Some((*stamp, true)),
-                );
+                (owner, *revision, (!addresses.is_empty()).then_some(change), Some((*stamp, true)))
             }
-            _ => {}
-        }
+            _ => return,
+        };
+        self.add_write_answer(operations, by, (owner, revision), change, fence);
     }
 
     /// Adds the facts of a write: the addresses before and after it, if the answer shows them, and the fence that a

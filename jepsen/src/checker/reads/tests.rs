@@ -2,15 +2,6 @@ use super::*;
 use crate::checker::tests::history::*;
 use crate::history::call::Read;
 
-/// Pool `p` of 14 addresses, created at revision 1; `a` has .1 since revision 5.
-fn start() -> History {
-    History::default().create((0, 10), 1, pool("p", "10.0.0.0/28")).ok(
-        (20, 30),
-        add("a", "p", 1),
-        assigned(5, "10.0.0.1"),
-    )
-}
-
 #[track_caller]
 fn valid(history: History) {
     assert_eq!(history.findings(check), Vec::<String>::new());

@@ -89,12 +89,10 @@ fn a_newer_sandbox_takes_over() {
 
 #[test]
 fn unknown_adds_may_fill_a_pool() {
-    let mut history = History::new();
-    for (name, host) in ["a", "b", "c", "d", "e"].into_iter().zip(1..) {
-        history = history.add((host, host + 1), name, 1, &format!("10.0.0.{host}"));
-    }
-    history =
-        history.unknown(20, add("f", "p", 1)).fail((30, 31), add("g", "p", 1), "POOL_EXHAUSTED");
+    let history = History::new()
+        .fill(&["a", "b", "c", "d", "e"])
+        .unknown(20, add("f", "p", 1))
+        .fail((30, 31), add("g", "p", 1), "POOL_EXHAUSTED");
     valid(history);
 }
 

@@ -71,6 +71,14 @@ impl History {
         self.write(when, add(container, "p", stamp), |next| assigned(next, address))
     }
 
+    /// Adds an ADD for each container. The nth one begins at n milliseconds, and gets 10.0.0.n.
+    pub(crate) fn fill(mut self, containers: &[&str]) -> History {
+        for (container, host) in containers.iter().zip(1..) {
+            self = self.add((host, host + 1), container, 1, &format!("10.0.0.{host}"));
+        }
+        self
+    }
+
     /// Adds an ADD that found this address already assigned to its owner, at the next revision.
     pub(crate) fn add_again(
         self,
@@ -151,6 +159,12 @@ impl History {
         assert_eq!(verdict.outcome == Outcome::Valid, verdict.findings.is_empty(), "{verdict:?}");
         verdict.findings.iter().map(|f| format!("{} {:?}", f.guarantee, f.operations)).collect()
     }
+}
+
+/// Pool `p` of 14 addresses, created at revision 1; `a` has .1 since revision 5.
+pub(crate) fn start() -> History {
+    let created = History::default().create((0, 10), 1, pool("p", "10.0.0.0/28"));
+    created.ok((20, 30), add("a", "p", 1), assigned(5, "10.0.0.1"))
 }
 
 fn nanos(ms: u64) -> Nanos {

@@ -8,14 +8,7 @@ mod sync;
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
-    let kind = |name, about, lasts_ms, new| Kind {
-        name,
-        groups: &["disk"],
-        about,
-        lasts_ms,
-        faked_clock: false,
-        new,
-    };
+    let kind = |name, about, lasts_ms, new| Kind { name, groups: &["disk"], about, lasts_ms, new };
     vec![
         kind("disk-full", "The disks of a minority are full.", (1_000, 5_000), || {
             Box::new(full::Full::default())

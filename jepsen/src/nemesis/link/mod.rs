@@ -56,7 +56,7 @@ pub fn kinds() -> Vec<Kind> {
 }
 
 fn kind(name: &'static str, about: &'static str, new: fn() -> Box<dyn Fault>) -> Kind {
-    Kind { name, groups: &["link"], about, lasts_ms: LASTS_MS, faked_clock: false, new }
+    Kind { name, groups: &["link"], about, lasts_ms: LASTS_MS, new }
 }
 
 /// What a fault does to packets.

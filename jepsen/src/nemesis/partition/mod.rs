@@ -60,7 +60,7 @@ pub fn kinds() -> Vec<Kind> {
 }
 
 fn kind(name: &'static str, about: &'static str, new: fn() -> Box<dyn Fault>) -> Kind {
-    Kind { name, groups: &["partition"], about, lasts_ms: LASTS_MS, faked_clock: false, new }
+    Kind { name, groups: &["partition"], about, lasts_ms: LASTS_MS, new }
 }
 
 /// A partition that stays the same.

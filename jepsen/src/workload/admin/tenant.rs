@@ -37,14 +37,14 @@ struct Member {
 pub(super) struct Tenant {
     number: u64,
     clock: Clock,
-    views: Vec<View>,
+    views: [View; NETWORKS as usize],
     members: Vec<Member>,
     containers: u32,
 }
 
 impl Tenant {
     pub(super) fn new(number: u64) -> Tenant {
-        let views = (0..NETWORKS).map(|_| View::default()).collect();
+        let views = [View::default(); NETWORKS as usize];
         Tenant { number, clock: Clock::default(), views, members: Vec::new(), containers: 0 }
     }
 
@@ -94,20 +94,12 @@ impl Tenant {
     }
 
     fn view(&self, network: u32) -> View {
-        usize::try_from(network)
-            .ok()
-            .and_then(|network| self.views.get(network))
-            .copied()
-            .unwrap_or_default()
+        self.views[network as usize]
     }
 
     /// Updates what is known about a network from the outcome of an ADD.
     fn update_view(&mut self, network: u32, generation: u32, outcome: &Outcome) {
-        let Some(view) =
-            usize::try_from(network).ok().and_then(|network| self.views.get_mut(network))
-        else {
-            return;
-        };
+        let view = &mut self.views[network as usize];
         if generation < view.generation {
             return;
         }

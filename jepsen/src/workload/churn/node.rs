@@ -158,7 +158,7 @@ impl Generator for Node {
             ended.learn(call, outcome);
             self.remember(ended);
         }
-        for sandbox in self.deleted.iter_mut().filter(|sandbox| sandbox.owner() == owner) {
+        for sandbox in &mut self.deleted {
             sandbox.learn(call, outcome);
         }
     }

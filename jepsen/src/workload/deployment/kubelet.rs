@@ -5,7 +5,7 @@
 //! gets two DELs. A DEL that fails is repeated once.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
 use serde_json::Value;
@@ -143,10 +143,4 @@ async fn del_with_retry<'a>(
         process = site.process();
     }
     Ok(process)
-}
-
-/// Returns a function that tells whether this much time has passed since now.
-pub(super) fn expired_after(limit: Duration) -> impl Fn() -> bool {
-    let start = Instant::now();
-    move || start.elapsed() > limit
 }

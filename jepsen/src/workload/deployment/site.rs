@@ -101,8 +101,8 @@ impl Site {
     async fn wave(&self, wave: u64, stopped: impl Fn() -> bool) -> Result<()> {
         let names: Vec<String> =
             (0..self.scale.pods).map(|pod| format!("w{wave}-p{pod:04}")).collect();
-        let too_long = kubelet::expired_after(CREATE_TIMEOUT);
-        let given_up = || stopped() || too_long();
+        let start = Instant::now();
+        let given_up = || stopped() || start.elapsed() > CREATE_TIMEOUT;
         let created = names.iter().enumerate().map(|(number, name)| {
             let node = &self.nodes[number % self.nodes.len()];
             let (swallows, add_timeout) =
