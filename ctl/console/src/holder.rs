@@ -75,14 +75,7 @@ pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
             0,
             MOST
         ),
-        // Only a leader has the statuses of agents.
-        async {
-            if session.is_stale() {
-                Ok(Vec::new())
-            } else {
-                query::agents(session, Some(&node)).await
-            }
-        },
+        nodes::agents(session, Some(&node)),
     )?;
     let main = html! {
         (nodes::kept(&agents))

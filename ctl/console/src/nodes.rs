@@ -5,7 +5,7 @@ use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::findings::{OUTDATED_MS, because, findings_of};
-use quorate_proto::v1::AgentInfo;
+use quorate_proto::v1::{AgentInfo, Node};
 use quorate_text::duration::roughly;
 
 use crate::link;
@@ -49,6 +49,11 @@ pub(crate) async fn page(session: &Session) -> Result<Page> {
         }
     };
     Ok(Page::new("Nodes", body).every(5))
+}
+
+/// The agents of one node or of all. Only a leader has their statuses, so a stale session gets none.
+pub(crate) async fn agents(session: &Session, node: Option<&Node>) -> Result<Vec<AgentInfo>> {
+    if session.is_stale() { Ok(Vec::new()) } else { query::agents(session, node).await }
 }
 
 pub(crate) fn is_silent(agent: &AgentInfo) -> bool {

@@ -13,7 +13,7 @@ use quorate_proto::v1;
 
 use crate::page::Page;
 use crate::parts::{self, Text, pod_name, table};
-use crate::{address, link, typos};
+use crate::{address, link, nodes, typos};
 
 /// Most results.
 const MOST: usize = 40;
@@ -154,10 +154,7 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
     known.extend(pools.iter().map(|pool| {
         (link::pool(&pool.space, &pool.name), ("pool", format!("{}/{}", pool.space, pool.name)))
     }));
-    let agents = async {
-        if session.is_stale() { Ok(Vec::new()) } else { query::agents(session, None).await }
-    };
-    let (agents, holders) = tokio::join!(agents, holders(session, text));
+    let (agents, holders) = tokio::join!(nodes::agents(session, None), holders(session, text));
     let mut nodes: Vec<_> = agents.into_iter().flatten().filter_map(|agent| agent.node).collect();
     let text = text.to_lowercase();
     for (pod, attachment) in holders? {

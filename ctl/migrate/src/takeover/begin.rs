@@ -121,13 +121,8 @@ impl Takeover<'_> {
         } else if !added.is_empty() {
             added
         } else {
-            let entries =
-                scope.pools(range).flat_map(|pool| &pool.entries).map(|entry| entry.address);
-            part::choose(
-                scope,
-                range,
-                &AddressSet::of(holdings.iter().map(|one| one.address).chain(entries)),
-            )?
+            let held = AddressSet::of(holdings.iter().map(|one| one.address));
+            part::choose(scope, range, &AddressSet::union([held, recorded.clone()]))?
         };
         moving.progress.division = Division::new(part, scope.users(range));
         // Definitions that use Quorate already go on, where whereabouts cannot meet them. In a range that was

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::query;
-use quorate_proto::v1;
 use quorate_text::words::some_of;
 use tokio::time::{Instant, sleep};
 
@@ -75,10 +74,7 @@ impl Takeover<'_> {
 
     async fn sightings(&self, waited: Duration) -> Result<Sightings> {
         let agents = query::agents(self.session, None).await?;
-        let request =
-            v1::ListAgentsRequest { page_size: 1, duplicates: true, ..Default::default() };
-        let answer = self.session.client.list_agents(request, self.session.budget()).await;
-        let duplicates = answer.map_err(Error::call("duplicates were not listed"))?.duplicates;
+        let duplicates = query::duplicates(self.session).await?.listed;
         let waited_ms = waited.as_millis().try_into().unwrap_or(u64::MAX);
         Ok(Sightings { agents, duplicates, waited_ms })
     }
