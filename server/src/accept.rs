@@ -14,8 +14,8 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use quorate_tls::HandshakeError;
 use quorate_tls::server::TlsStream;
+use quorate_tls::{HandshakeError, Server};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -80,9 +80,29 @@ fn reason(error: &HandshakeError) -> &'static str {
 #[derive(Debug)]
 pub struct TlsIncoming<S>(mpsc::Receiver<S>);
 
+impl TlsIncoming<Connection> {
+    /// Starts to accept connections with a client certificate.
+    pub fn grpc(listener: TcpListener, server: Server, handshakes: Handshakes) -> Self {
+        TlsIncoming::accept(listener, handshakes, move |stream| {
+            let server = server.clone();
+            async move { server.accept(stream).await.map(Connection::from) }
+        })
+    }
+}
+
+impl TlsIncoming<TlsStream<TcpStream>> {
+    /// Starts to accept connections without a client certificate.
+    pub fn http(listener: TcpListener, server: Server, handshakes: Handshakes) -> Self {
+        TlsIncoming::accept(listener, handshakes, move |stream| {
+            let server = server.clone();
+            async move { server.accept_anybody(stream).await }
+        })
+    }
+}
+
 impl<S: Send + 'static> TlsIncoming<S> {
     /// Starts to accept from that listener. `shake` does the handshake.
-    pub fn accept<F>(
+    fn accept<F>(
         listener: TcpListener,
         handshakes: Handshakes,
         shake: impl Fn(TcpStream) -> F + Send + Sync + 'static,

@@ -75,7 +75,8 @@ impl ConnectionSlots {
     }
 }
 
-async fn acquire(free: &Arc<Semaphore>) -> OwnedSemaphorePermit {
+/// Waits for a permit.
+pub(crate) async fn acquire(free: &Arc<Semaphore>) -> OwnedSemaphorePermit {
     match free.clone().acquire_owned().await {
         Ok(permit) => permit,
         // The semaphore is never closed.

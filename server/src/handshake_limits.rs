@@ -15,7 +15,7 @@ use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 
-use crate::admission::{ConnectionSlot, ConnectionSlots};
+use crate::admission::{ConnectionSlot, ConnectionSlots, acquire};
 
 /// Most handshakes of one source at the same time. Enough for a node that starts a hundred pods.
 const MAX_PER_SOURCE: usize = 128;
@@ -36,14 +36,9 @@ const _: () = assert!(IDLE.as_millis() > quorate_tls::server::HANDSHAKE_LIMIT.as
 pub(crate) struct Arrival {
     pub(crate) stream: TcpStream,
     pub(crate) from: SocketAddr,
-    pub(crate) permit: ConnectionPermit,
+    /// Counts the connection towards [`MAX_TOTAL`] until it is dropped.
+    pub(crate) permit: OwnedSemaphorePermit,
 }
-
-/// Counts one connection towards [`MAX_TOTAL`] until it is dropped.
-#[derive(Debug)]
-pub(crate) struct ConnectionPermit(
-    #[expect(dead_code, reason = "held until it is dropped")] OwnedSemaphorePermit,
-);
 
 /// What shares a queue: an IPv4 address, or the upper 64 bits of an IPv6 address, since one machine can have all of the
 /// lower ones. `None` stands for all sources beyond [`MAX_QUEUES`].
@@ -68,12 +63,8 @@ impl<F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static> HandshakeLimits<F> 
     }
 
     /// Waits until another connection may be accepted.
-    pub(crate) async fn permit(&self) -> ConnectionPermit {
-        match self.total.clone().acquire_owned().await {
-            Ok(permit) => ConnectionPermit(permit),
-            // The semaphore is never closed.
-            Err(_closed) => std::future::pending().await,
-        }
+    pub(crate) async fn permit(&self) -> OwnedSemaphorePermit {
+        acquire(&self.total).await
     }
 
     /// Queues a connection behind others of its source; false if that queue is full.
@@ -81,7 +72,7 @@ impl<F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static> HandshakeLimits<F> 
         &mut self,
         stream: TcpStream,
         from: SocketAddr,
-        permit: ConnectionPermit,
+        permit: OwnedSemaphorePermit,
     ) -> bool {
         let source = self.source(from.ip());
         let mut arrival = Arrival { stream, from, permit };
@@ -144,6 +135,17 @@ mod tests {
 
     use super::*;
 
+    /// Makes a connection, and offers it as one from that address.
+    async fn admit<F>(limits: &mut HandshakeLimits<F>, from: &str) -> bool
+    where
+        F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static,
+    {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let permit = limits.permit().await;
+        limits.admit(stream, from.parse().unwrap(), permit)
+    }
+
     #[test]
     fn ipv4_addresses_are_separate_and_ipv6_networks_are_one_source() {
         let same = |a: &str, b: &str| group(a.parse().unwrap()) == group(b.parse().unwrap());
@@ -155,18 +157,10 @@ mod tests {
 
     #[tokio::test]
     async fn many_connections_of_one_source_do_not_delay_another() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let to = listener.local_addr().unwrap();
         let (served, mut slots) = mpsc::unbounded_channel();
         let mut limits = HandshakeLimits::new(move |arrival: Arrival, slot: ConnectionSlot| {
             drop(served.send((arrival.from, slot)));
         });
-        let admit = async |limits: &mut HandshakeLimits<_>, from: &str| {
-            drop(TcpStream::connect(to).await.unwrap());
-            let (stream, _) = listener.accept().await.unwrap();
-            let permit = limits.permit().await;
-            limits.admit(stream, from.parse().unwrap(), permit)
-        };
         let (busy, other) = ("10.0.0.1:1", "10.0.0.2:1");
         let mut held = Vec::new();
         for _ in 0..MAX_PER_SOURCE {
@@ -188,21 +182,12 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_queue_refuses_and_an_ended_one_is_replaced() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        let to = listener.local_addr().unwrap();
         let mut limits = HandshakeLimits::new(|_: Arrival, _: ConnectionSlot| {});
         let (queue, arrivals) = mpsc::channel(1);
-        limits.queues.insert(Some(to.ip()), queue);
-        for expected in [true, false] {
-            drop(TcpStream::connect(to).await.unwrap());
-            let (stream, from) = listener.accept().await.unwrap();
-            let permit = limits.permit().await;
-            assert_eq!(limits.admit(stream, from, permit), expected);
-        }
+        limits.queues.insert(Some(Ipv4Addr::LOCALHOST.into()), queue);
+        assert!(admit(&mut limits, "127.0.0.1:1").await);
+        assert!(!admit(&mut limits, "127.0.0.1:2").await);
         drop(arrivals);
-        drop(TcpStream::connect(to).await.unwrap());
-        let (stream, from) = listener.accept().await.unwrap();
-        let permit = limits.permit().await;
-        assert!(limits.admit(stream, from, permit));
+        assert!(admit(&mut limits, "127.0.0.1:3").await);
     }
 }

@@ -18,6 +18,7 @@ use openraft_rt_tokio::TokioRuntime;
 use quorate_proto::backup::{BackupError, Reader};
 
 use crate::codec::raft::Membership;
+use crate::raft::membership::bootstrap::random_id;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
 use crate::storage::disk::InitOptions;
@@ -178,14 +179,13 @@ pub async fn create_cluster<RT: Runtime>(
 ) -> Result<NewCluster, NewClusterError> {
     disk.begin_founding()?;
     let (mut log, machine) = storage::open::<RT>(disk, storage_options(settings))?;
-    let random = || format!("{:032x}", RT::draw_bits());
-    let (cluster_id, id) = (random(), disk.identity().id);
+    let (cluster_id, id) = (random_id::<RT>(), disk.identity().id);
     let member = Member { name: settings.name.clone(), address: settings.address() };
     let membership = Membership::new(vec![[id].into()], BTreeMap::from([(id, member)]))
         .map_err(|error| NewClusterError::Log(io::Error::other(error)))?;
     let target = RestoreTarget {
         cluster_id: cluster_id.clone(),
-        incarnation: random(),
+        incarnation: random_id::<RT>(),
         membership: StoredMembership::new(None, membership),
     };
     let at = machine.restore(backup, target).await;

@@ -11,8 +11,7 @@ use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::backups_server::BackupsServer;
 use quorate_proto::v1::ipam_server::IpamServer;
-use quorate_tls::server::TlsStream;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tonic::transport::Server;
@@ -20,7 +19,7 @@ use tonic::transport::server::TcpIncoming;
 use tonic_health::pb::health_server::HealthServer;
 use tower::util::MapResponseLayer;
 
-use crate::accept::{Connection, Handshakes, TlsIncoming};
+use crate::accept::{Handshakes, TlsIncoming};
 use crate::api::access::Access;
 use crate::api::peer::PeerService;
 use crate::api::{Edge, record_denials, status};
@@ -166,24 +165,6 @@ struct Secured {
     age: Duration,
 }
 
-impl Secured {
-    /// Connections with a client certificate.
-    fn grpc(self, listener: TcpListener) -> TlsIncoming<Connection> {
-        TlsIncoming::accept(listener, self.handshakes, move |stream| {
-            let server = self.server.clone();
-            async move { server.accept(stream).await.map(Connection::from) }
-        })
-    }
-
-    /// Connections without a client certificate.
-    fn http(self, listener: TcpListener) -> TlsIncoming<TlsStream<TcpStream>> {
-        TlsIncoming::accept(listener, self.handshakes, move |stream| {
-            let server = self.server.clone();
-            async move { server.accept_anybody(stream).await }
-        })
-    }
-}
-
 async fn listen(address: std::net::SocketAddr) -> Result<TcpListener, ServeError> {
     TcpListener::bind(address).await.map_err(|source| ServeError::Listen { address, source })
 }
@@ -243,7 +224,10 @@ async fn serve_grpc(
             let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
             router.serve_with_incoming_shutdown(incoming, stop).await
         }
-        Some(secured) => router.serve_with_incoming_shutdown(secured.grpc(listener), stop).await,
+        Some(secured) => {
+            let incoming = TlsIncoming::grpc(listener, secured.server, secured.handshakes);
+            router.serve_with_incoming_shutdown(incoming, stop).await
+        }
     };
     served.map_err(|error| ServeError::Listen {
         address: address.unwrap_or(([0, 0, 0, 0], 0).into()),
@@ -262,8 +246,8 @@ async fn serve_http(
     let served = match secured {
         None => axum::serve(listener, router).with_graceful_shutdown(stop).await,
         Some(secured) => {
-            let listener = Secure::new(secured.http(listener), address);
-            axum::serve(listener, router).with_graceful_shutdown(stop).await
+            let incoming = TlsIncoming::http(listener, secured.server, secured.handshakes);
+            axum::serve(Secure::new(incoming, address), router).with_graceful_shutdown(stop).await
         }
     };
     served.map_err(|source| ServeError::Listen { address, source })

@@ -63,7 +63,7 @@ const COMPARE: &str = "if other replicas still have their disks, run this comman
 /// Create a cluster from a backup.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-server restore", version, after_help = RESTORE_HELP)]
-struct Restore {
+pub(crate) struct Restore {
     /// The backup file. `quoratectl backup fetch` gets one from S3
     #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(local))]
     from: PathBuf,
@@ -81,7 +81,7 @@ fn local(file: PathBuf) -> Result<PathBuf, &'static str> {
 /// Create a cluster from the only replica that still has its disk.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-server recover", version, after_help = RECOVER_HELP)]
-struct Recover {
+pub(crate) struct Recover {
     /// Required: accepts the loss of everything that this replica does not have
     #[arg(long, required = true)]
     from_single_survivor: bool,
@@ -95,17 +95,14 @@ struct Recover {
 /// Stop the replica that uses a data folder, and wait until it has ended.
 #[derive(Debug, Parser)]
 #[command(name = "quorate-server stop", version, after_help = STOP_HELP)]
-struct Stop {
+pub(crate) struct Stop {
     #[command(flatten)]
     settings: Settings,
 }
 
 /// A subcommand with its arguments.
 #[derive(Debug)]
-pub(crate) struct Subcommand(Kind);
-
-#[derive(Debug)]
-enum Kind {
+pub(crate) enum Subcommand {
     Restore(Box<Restore>),
     Recover(Box<Recover>),
     Stop(Box<Stop>),
@@ -133,33 +130,33 @@ impl Subcommand {
         let program = format!("quorate-server {}", name.to_str()?);
         let rest = std::iter::once(program.into()).chain(arguments);
         match name.to_str()? {
-            "restore" => Some(Subcommand(Kind::Restore(Box::new(Restore::parse_from(rest))))),
-            "stop" => Some(Subcommand(Kind::Stop(Box::new(Stop::parse_from(rest))))),
-            "recover" => Some(Subcommand(Kind::Recover(Box::new(Recover::parse_from(rest))))),
+            "restore" => Some(Subcommand::Restore(Box::new(Restore::parse_from(rest)))),
+            "stop" => Some(Subcommand::Stop(Box::new(Stop::parse_from(rest)))),
+            "recover" => Some(Subcommand::Recover(Box::new(Recover::parse_from(rest)))),
             _ => None,
         }
     }
 
     /// The settings among its arguments.
     pub(crate) fn settings(&self) -> &Settings {
-        match &self.0 {
-            Kind::Restore(restore) => &restore.settings,
-            Kind::Recover(recover) => &recover.settings,
-            Kind::Stop(stop) => &stop.settings,
+        match self {
+            Subcommand::Restore(restore) => &restore.settings,
+            Subcommand::Recover(recover) => &recover.settings,
+            Subcommand::Stop(stop) => &stop.settings,
         }
     }
 
     /// Runs it. Returns the new cluster, if it creates one.
     pub(crate) async fn run(&self) -> Result<Option<NewCluster>, SubcommandError> {
-        match &self.0 {
-            Kind::Restore(restore) => {
+        match self {
+            Subcommand::Restore(restore) => {
                 Ok(Some(restore::restore(&restore.settings, &restore.from).await?))
             }
-            Kind::Stop(stop) => {
+            Subcommand::Stop(stop) => {
                 stop::stop(&stop.settings.data_dir, stop.settings.stop_wait()).await?;
                 Ok(None)
             }
-            Kind::Recover(recover) => {
+            Subcommand::Recover(recover) => {
                 tls::open(&recover.settings).map_err(NewClusterError::from)?;
                 let confirm = |survivor| recover.is_confirmed(survivor);
                 Ok(Some(recover::recover(&recover.settings, confirm).await?))

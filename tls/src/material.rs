@@ -45,14 +45,14 @@ pub(crate) struct Material {
     pub(crate) ca_file: String,
     roots: Roots,
     client: ClientConfig,
-    server: Servers,
+    pub(crate) server: Servers,
 }
 
 /// Settings for incoming connections, with and without a client certificate.
 #[derive(Clone, Debug)]
-struct Servers {
-    mutual: Arc<ServerConfig>,
-    anonymous: Arc<ServerConfig>,
+pub(crate) struct Servers {
+    pub(crate) mutual: Arc<ServerConfig>,
+    pub(crate) anonymous: Arc<ServerConfig>,
 }
 
 impl Material {
@@ -97,16 +97,6 @@ impl Material {
         let verifier = FromServer { roots: self.roots.clone(), expected };
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
         Arc::new(config)
-    }
-
-    /// Settings for clients with a certificate.
-    pub(crate) fn mutual(&self) -> Arc<ServerConfig> {
-        self.server.mutual.clone()
-    }
-
-    /// Settings for clients without a certificate.
-    pub(crate) fn anonymous(&self) -> Arc<ServerConfig> {
-        self.server.anonymous.clone()
     }
 }
 

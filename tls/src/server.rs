@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::ServerConfig;
 use rustls::server::StoresServerSessions;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
@@ -89,7 +90,7 @@ impl Server {
         IO: AsyncRead + AsyncWrite + Unpin,
     {
         let material = self.files.current();
-        let stream = shake(TlsAcceptor::from(material.mutual()), io, &material).await?;
+        let stream = shake(&material.server.mutual, io, &material).await?;
         let (_, session) = stream.get_ref();
         let certificate = session.peer_certificates().and_then(<[_]>::first);
         let certificate = certificate.ok_or(HandshakeError::NoCertificate)?;
@@ -111,18 +112,19 @@ impl Server {
         IO: AsyncRead + AsyncWrite + Unpin,
     {
         let material = self.files.current();
-        shake(TlsAcceptor::from(material.anonymous()), io, &material).await
+        shake(&material.server.anonymous, io, &material).await
     }
 }
 
 async fn shake<IO>(
-    acceptor: TlsAcceptor,
+    config: &Arc<ServerConfig>,
     io: IO,
     material: &Material,
 ) -> Result<TlsStream<IO>, HandshakeError>
 where
     IO: AsyncRead + AsyncWrite + Unpin,
 {
+    let acceptor = TlsAcceptor::from(config.clone());
     match tokio::time::timeout(HANDSHAKE_LIMIT, acceptor.accept(io)).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) => Err(HandshakeError::of(error, material)),

@@ -73,16 +73,14 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         },
         Message::ExcuseNode(node) => Command::ExcuseNode(parse::node("node", &Some(node.clone()))?),
         Message::FinishRecovery(request) => {
-            bounded("nodes", &request.nodes, MAX_NODES)?;
             if request.nodes.is_empty() {
                 let problem =
                     "must list all nodes of every cluster; this cluster may not know some of them";
                 return Err(Malformed::new("nodes", "", problem));
             }
-            let node = |(i, node): (usize, &v1::Node)| {
-                parse::node(format_args!("nodes[{i}]"), &Some(node.clone()))
-            };
-            let nodes = request.nodes.iter().enumerate().map(node).collect::<Result<_, _>>()?;
+            let nodes = parse::each("nodes", &request.nodes, MAX_NODES, |field, node| {
+                parse::node(field, &Some(node.clone()))
+            })?;
             Command::FinishRecovery { nodes }
         }
         Message::RaiseVersion(version) => Command::RaiseVersion(*version),
@@ -132,29 +130,25 @@ pub(super) fn routers(field: impl Display, texts: &[String]) -> Result<Vec<IpAdd
 
 /// The slots of a request, which can be empty.
 pub fn slots(slots: &[v1::Slot]) -> Result<Vec<Slot>, Malformed> {
-    bounded("slots", slots, MAX_SLOTS)?;
-    slots.iter().enumerate().map(|(i, slot)| parse_slot(format_args!("slots[{i}]"), slot)).collect()
+    parse::each("slots", slots, MAX_SLOTS, parse_slot)
 }
 
-fn parse_slot(field: impl Display, slot: &v1::Slot) -> Result<Slot, Malformed> {
+fn parse_slot(field: &dyn Display, slot: &v1::Slot) -> Result<Slot, Malformed> {
     let choices_field = format_args!("{field}.choices");
-    bounded(choices_field, &slot.choices, MAX_SLOTS)?;
     if slot.choices.is_empty() {
         return Err(Malformed::new(choices_field, "", "must contain at least one pool or range"));
     }
-    let mut choices = Vec::with_capacity(slot.choices.len());
-    for (i, choice) in slot.choices.iter().enumerate() {
+    let choices = parse::each(choices_field, &slot.choices, MAX_SLOTS, |field, choice| {
         use v1::pool_choice::Choice;
-        let field = format_args!("{choices_field}[{i}]");
-        choices.push(match required(field, &choice.choice)? {
+        Ok(match required(field, &choice.choice)? {
             Choice::Pool(name) => {
                 PoolChoice::Named(parse::name(format_args!("{field}.pool"), name)?)
             }
             Choice::Range(range) => {
                 PoolChoice::Inline(inline_range(format_args!("{field}.range"), range)?)
             }
-        });
-    }
+        })
+    })?;
     let space = match slot.space.as_str() {
         "" => None,
         named => Some(parse::space(format_args!("{field}.space"), named)?),
@@ -175,19 +169,13 @@ fn inline_range(field: impl Display, range: &v1::InlineRange) -> Result<InlineRa
 }
 
 fn exclusions(field: impl Display, list: &[String]) -> Result<Vec<IpNet>, Malformed> {
-    bounded(&field, list, MAX_LIST)?;
-    let parse = |(i, value): (usize, &String)| {
-        parse::network_or_address(format_args!("{field}[{i}]"), value)
-    };
-    list.iter().enumerate().map(parse).collect()
+    parse::each(field, list, MAX_LIST, |field, text| parse::network_or_address(field, text))
 }
 
 fn release(request: &v1::ReleaseRequest) -> Result<Release, Malformed> {
-    bounded("previous", &request.previous, MAX_SLOTS)?;
-    let mut previous = Vec::with_capacity(request.previous.len());
-    for (i, address) in request.previous.iter().enumerate() {
-        previous.push(parse::address(format_args!("previous[{i}]"), address)?);
-    }
+    let previous = parse::each("previous", &request.previous, MAX_SLOTS, |field, text| {
+        parse::address(field, text)
+    })?;
     Ok(Release {
         attachment: parse::attachment("attachment", &request.attachment)?,
         stamp: parse::stamp("stamp", &request.stamp)?,
@@ -297,10 +285,9 @@ pub fn pool_spec(spec: &v1::PoolSpec) -> Result<PoolSpec, Malformed> {
 
 /// Routes of a pool.
 pub fn routes(routes: &[v1::Route]) -> Result<Vec<Route>, Malformed> {
-    bounded("routes", routes, MAX_LIST)?;
-    let parse = |(i, route): (usize, &v1::Route)| {
-        parse::network_or_address(format_args!("routes[{i}].dst"), &route.dst)?;
-        parse::optional_address(format_args!("routes[{i}].gw"), &route.gw)?;
+    parse::each("routes", routes, MAX_LIST, |field, route| {
+        parse::network_or_address(format_args!("{field}.dst"), &route.dst)?;
+        parse::optional_address(format_args!("{field}.gw"), &route.gw)?;
         Ok(Route {
             dst: route.dst.clone(),
             gw: route.gw.clone(),
@@ -310,8 +297,7 @@ pub fn routes(routes: &[v1::Route]) -> Result<Vec<Route>, Malformed> {
             table: route.table,
             scope: route.scope,
         })
-    };
-    routes.iter().enumerate().map(parse).collect()
+    })
 }
 
 /// Resolver settings of a pool.

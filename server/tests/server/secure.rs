@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use prometheus_client::registry::Registry;
-use quorate_server::accept::{Connection, Handshakes, TlsIncoming};
+use quorate_server::accept::{Handshakes, TlsIncoming};
 use quorate_server::http::Secure;
 use quorate_testbed::certificates::{Authority, Leaf};
 use quorate_tls::{Client, Expect, Server};
@@ -37,13 +37,6 @@ async fn listener() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-fn grpc(server: Server, listener: TcpListener, registry: &mut Registry) -> TlsIncoming<Connection> {
-    TlsIncoming::accept(listener, Handshakes::register(registry), move |stream| {
-        let server = server.clone();
-        async move { server.accept(stream).await.map(Connection::from) }
-    })
-}
-
 /// Waits until one failure with that reason is counted, which happens just after the connection ends.
 async fn counted(registry: &Registry, reason: &str) {
     let line = format!("tls_handshake_failures_total{{reason=\"{reason}\"}} 1");
@@ -64,7 +57,7 @@ async fn silent_connections_do_not_delay_others() {
     let (_authority, server, otto) = certificates();
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
-    let mut incoming = grpc(server, listener, &mut registry);
+    let mut incoming = TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry));
     let mut silent = Vec::new();
     for _ in 0..50 {
         silent.push(TcpStream::connect(address).await.unwrap());
@@ -121,10 +114,7 @@ async fn a_probe_needs_no_certificate() {
     let (authority, server, _otto) = certificates();
     let (listener, address) = listener().await;
     let handshakes = Handshakes::register(&mut Registry::default());
-    let incoming = TlsIncoming::accept(listener, handshakes, move |stream| {
-        let server = server.clone();
-        async move { server.accept_anybody(stream).await }
-    });
+    let incoming = TlsIncoming::http(listener, server, handshakes);
     let router = axum::Router::new().route("/readyz", axum::routing::get(async || "ok\n"));
     tokio::spawn(axum::serve(Secure::new(incoming, address), router).into_future());
     let mut stream = anonymous(&authority, "http/1.1", address).await;
@@ -142,7 +132,7 @@ async fn grpc_requires_a_client_certificate() {
     let (authority, server, otto) = certificates();
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
-    let mut incoming = grpc(server, listener, &mut registry);
+    let mut incoming = TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry));
     // In TLS 1.3 the client finishes its handshake before the server has checked the certificate.
     let mut stream = anonymous(&authority, "h2", address).await;
     let ended = stream.read(&mut [0]).await;
