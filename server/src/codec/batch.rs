@@ -183,6 +183,10 @@ pub fn decode(bytes: &[u8], supports: u32) -> Result<Decoded, BatchError> {
 mod tests {
     use super::*;
 
+    fn message(command: storage::command::Command) -> storage::Command {
+        storage::Command { command: Some(command), ..Default::default() }
+    }
+
     #[test]
     fn a_report_has_identities_and_imports_only_after_the_upgrade() {
         use quorate_proto::v1;
@@ -243,10 +247,7 @@ mod tests {
             AgentChecked(Default::default()),
             SetHandover(v1::SetHandoverRequest { handover, ..Default::default() }),
         ] {
-            assert_eq!(
-                version_of(&storage::Command { command: Some(one), ..Default::default() }),
-                THIRD
-            );
+            assert_eq!(version_of(&message(one)), THIRD);
         }
     }
 
@@ -258,10 +259,7 @@ mod tests {
             Import(Default::default()),
             ConfirmImports(Default::default()),
         ] {
-            assert_eq!(
-                version_of(&storage::Command { command: Some(one), ..Default::default() }),
-                SECOND
-            );
+            assert_eq!(version_of(&message(one)), SECOND);
         }
     }
 
@@ -269,11 +267,7 @@ mod tests {
     fn entries_of_a_newer_version_are_refused() {
         for (given, understood) in [(0, false), (1, true), (2, true), (3, false)] {
             let raise = storage::command::Command::RaiseVersion(given);
-            let bytes = encode(
-                ClusterTime(1),
-                0,
-                vec![storage::Command { command: Some(raise), ..Default::default() }],
-            );
+            let bytes = encode(ClusterTime(1), 0, vec![message(raise)]);
             match decode(&bytes, 2) {
                 Ok(_) => assert!(understood, "{given}"),
                 Err(BatchError::TooNew { found, supports: 2 }) => {

@@ -12,22 +12,23 @@ use quorate_tls::problem::Usage;
 use quorate_tls::{
     Accepted, Client, Error, Expect, HandshakeError, Identity, Problem, Role, Server,
 };
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
 use crate::support::Folder;
 
-fn server(authority: &Authority, issued: &Issued) -> (Server, Folder) {
-    let folder = Folder::new(&authority.pem, issued);
-    (Server::new(folder.files.source()).unwrap(), folder)
-}
-
-fn replica(authority: &Authority) -> (Server, Folder) {
-    server(authority, &authority.named("quorate://peer/quorate-1"))
+/// A CA and its replica. The host name is for the clients of other programs, which check it.
+fn replica() -> (Authority, Server) {
+    let authority = Authority::new();
+    let leaf =
+        Leaf { uris: &["quorate://peer/quorate-1"], hosts: &["localhost"], ..Leaf::default() };
+    let files = authority.files("quorate-1");
+    files.replace(&authority.sign(&leaf)).unwrap();
+    let server = Server::new(files.source()).unwrap();
+    (authority, server)
 }
 
 fn client(ca: &str, issued: &Issued) -> Client {
@@ -50,8 +51,7 @@ async fn meet(client: &Client, server: &Server, expected: Expect) -> Both {
 
 #[tokio::test]
 async fn both_sides_know_each_other_and_talk() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     for uri in ["quorate://node/*", "quorate://peer/quorate-2", "quorate://viewer/grafana"] {
         let client = client(&authority.pem, &authority.named(uri));
         let (here, there) = meet(&client, &server, peer("quorate-1")).await;
@@ -72,8 +72,7 @@ async fn both_sides_know_each_other_and_talk() {
 /// not be lost.
 #[tokio::test]
 async fn the_first_bytes_of_a_server_arrive() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     let client = client(&authority.pem, &authority.named("quorate://node/*"));
     let (here, there) = duplex(64 * 1024);
     let greeting = async {
@@ -89,8 +88,7 @@ async fn the_first_bytes_of_a_server_arrive() {
 
 #[tokio::test]
 async fn a_replica_must_be_the_one_that_is_expected() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     let client = client(&authority.pem, &authority.named("quorate://node/*"));
     let (here, there) = meet(&client, &server, peer("quorate-2")).await;
     let error = here.unwrap_err();
@@ -183,8 +181,8 @@ async fn a_replica_with_a_bad_certificate_is_refused_and_the_error_says_why() {
 
 #[tokio::test]
 async fn a_client_of_another_ca_is_refused_before_it_sends_anything() {
-    let (authority, other) = (Authority::new(), Authority::new());
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
+    let other = Authority::new();
     // The client trusts both CAs, so that only the server refuses.
     let client =
         client(&format!("{}{}", authority.pem, other.pem), &other.named("quorate://node/*"));
@@ -209,8 +207,7 @@ async fn a_client_of_another_ca_is_refused_before_it_sends_anything() {
 
 #[tokio::test]
 async fn a_client_that_shows_nothing_usable_is_refused() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     let uris: &[&str] = &["quorate://node/*"];
     let usages = &[ServerAuth][..];
     let valid = |valid| authority.sign(&Leaf { uris, valid, ..Leaf::default() });
@@ -223,12 +220,12 @@ async fn a_client_that_shows_nothing_usable_is_refused() {
     ];
     for (says, issued) in cases {
         let (here, there) = duplex(64 * 1024);
-        let connector = rustls_client(issued.as_ref());
-        let placeholder = ServerName::try_from("nobody").unwrap();
+        let connector = rustls_client(&authority, issued.as_ref());
+        let host = ServerName::try_from("localhost").unwrap();
         let connecting = async {
             // The client finishes its handshake before the server checks the certificate, and gets
             // the error when it reads.
-            let mut stream = connector.connect(placeholder, here).await?;
+            let mut stream = connector.connect(host, here).await?;
             stream.read_u8().await
         };
         let (here, there) = tokio::join!(connecting, server.accept(there));
@@ -238,14 +235,15 @@ async fn a_client_that_shows_nothing_usable_is_refused() {
     }
 }
 
-/// A TLS client of another program, which trusts every server.
-fn rustls_client(issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
+/// A TLS client of another program, which trusts that CA.
+fn rustls_client(authority: &Authority, issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Trusting));
+        .with_root_certificates(roots);
     let config = match issued {
         None => builder.with_no_client_auth(),
         Some(issued) => {
@@ -257,56 +255,16 @@ fn rustls_client(issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
     Arc::new(config).into()
 }
 
-#[derive(Debug)]
-struct Trusting;
-
-impl ServerCertVerifier for Trusting {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-        default_provider().signature_verification_algorithms.supported_schemes()
-    }
-}
-
 /// No session is resumed, even if the client has a ticket and tries to: it must send its
 /// certificate again.
 #[tokio::test]
 async fn no_session_is_resumed() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
-    let connector = rustls_client(Some(&authority.named("quorate://node/*")));
+    let (authority, server) = replica();
+    let connector = rustls_client(&authority, Some(&authority.named("quorate://node/*")));
     for round in 0..3 {
         let (here, there) = duplex(64 * 1024);
-        let placeholder = ServerName::try_from("nobody").unwrap();
-        let (here, there) =
-            tokio::join!(connector.connect(placeholder, here), server.accept(there));
+        let host = ServerName::try_from("localhost").unwrap();
+        let (here, there) = tokio::join!(connector.connect(host, here), server.accept(there));
         let (mut here, mut there) = (here.unwrap(), there.unwrap());
         // The ticket arrives before the data.
         there.stream.write_u8(1).await.unwrap();
@@ -321,13 +279,11 @@ async fn no_session_is_resumed() {
 /// Probes use HTTP, and have no certificate.
 #[tokio::test]
 async fn anybody_may_speak_http() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     let (here, there) = duplex(64 * 1024);
-    let placeholder = ServerName::try_from("nobody").unwrap();
-    let connector = rustls_client(None);
-    let (here, there) =
-        tokio::join!(connector.connect(placeholder, here), server.accept_anybody(there));
+    let host = ServerName::try_from("localhost").unwrap();
+    let connector = rustls_client(&authority, None);
+    let (here, there) = tokio::join!(connector.connect(host, here), server.accept_anybody(there));
     here.unwrap().write_all(b"GET").await.unwrap();
     let mut heard = [0; 3];
     there.unwrap().read_exact(&mut heard).await.unwrap();
@@ -336,8 +292,7 @@ async fn anybody_may_speak_http() {
 
 #[tokio::test]
 async fn plain_text_against_tls_says_so() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     let (mut here, there) = duplex(64 * 1024);
     here.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
     let error = server.accept(there).await.unwrap_err();
@@ -354,8 +309,7 @@ async fn plain_text_against_tls_says_so() {
 
 #[tokio::test]
 async fn a_peer_that_goes_away_is_no_certificate_error() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (authority, server) = replica();
     let client = client(&authority.pem, &authority.named("quorate://node/*"));
     let (here, there) = duplex(64 * 1024);
     drop(there);
@@ -369,8 +323,7 @@ async fn a_peer_that_goes_away_is_no_certificate_error() {
 
 #[tokio::test]
 async fn a_client_that_never_speaks_is_let_go() {
-    let authority = Authority::new();
-    let (server, _folder) = replica(&authority);
+    let (_authority, server) = replica();
     let (_here, there) = duplex(64 * 1024);
     let error = server.accept(there).await.unwrap_err();
     assert!(matches!(error, HandshakeError::TooSlow(_)), "{error:?}");
@@ -475,7 +428,8 @@ async fn a_ca_between_need_not_say_what_it_signs_for_but_is_bound_by_it() {
     let (a, n) = (of("quorate://peer/a"), of("quorate://node/n"));
     let replica = chained(&silent, &Leaf { uris: &a, ..Leaf::default() });
     let node = chained(&silent, &Leaf { uris: &n, usages: &[ClientAuth], ..Leaf::default() });
-    let (server, _folder) = server(&authority, &replica);
+    let folder = Folder::new(&authority.pem, &replica);
+    let server = Server::new(folder.files.source()).unwrap();
     let (met, accepted) = meet(&client(&authority.pem, &node), &server, peer("a")).await;
     met.unwrap();
     assert_eq!(accepted.unwrap().identity.to_string(), "quorate://node/n");

@@ -68,16 +68,14 @@ fn check_filters(store: &Store, end: u64) {
 
 #[tokio::test]
 async fn events_are_found_across_checkpoints_crashes_and_the_upgrade() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     for from in (0..900).step_by(300) {
         for (begin, end) in [(0, 150), (150, 160), (160, 290), (290, 300)] {
             store.state.checkpoint().await.unwrap();
             store.commit(entries(from + begin..from + end, 400)).await;
             check_filters(&store, from + end);
         }
-        drop(store);
-        store = Store::fresh(folder.path());
+        store = store.restart();
         check_filters(&store, from + 290);
         replay(&mut store).await;
         check_filters(&store, from + 300);
@@ -114,8 +112,7 @@ async fn the_oldest_events_leave_the_disk_in_both_formats() {
 
 #[tokio::test]
 async fn a_search_that_finds_nothing_ends_its_page_and_goes_on() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit(entries(0..900, u64::MAX)).await;
     let filter = Filter { space: Some("other".into()), ..Filter::default() };
     assert!(store.state.changes().before(&filter, None, 10).unwrap().next.is_some());
@@ -124,8 +121,7 @@ async fn a_search_that_finds_nothing_ends_its_page_and_goes_on() {
 
 #[tokio::test]
 async fn events_age_by_cluster_time_and_not_by_the_wall_clock() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit(entries(0..2, 0)).await;
     for (day, hour) in [(1, 500), (2, 9_000_000), (90, 400)] {
         at(&mut store, day, hour, Command::Allocate(allocate(day))).await;
@@ -138,8 +134,7 @@ async fn events_age_by_cluster_time_and_not_by_the_wall_clock() {
 
 #[tokio::test]
 async fn hours_are_counted_across_restarts_and_end_with_their_pool() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit(entries(0..1, 0)).await;
     let spec =
         v1::PoolSpec { name: "pool".into(), cidr: "10.0.0.0/30".into(), ..Default::default() };
@@ -169,8 +164,7 @@ async fn hours_are_counted_across_restarts_and_end_with_their_pool() {
         [(5, Command::CreatePool(spec)), (5, add(1)), (5, add(2)), (6, add(3)), (5, del(1))]
     {
         store.state.checkpoint().await.unwrap();
-        drop(store);
-        store = Store::fresh(folder.path());
+        store = store.restart();
         at(&mut store, 0, hour, command).await;
     }
     assert_eq!(hours(&store, 6), [[5, 2, 2, 2, 0, 0], [6, 1, 2, 0, 1, 1]]);
@@ -186,8 +180,7 @@ async fn hours_are_counted_across_restarts_and_end_with_their_pool() {
 
 #[tokio::test]
 async fn hours_have_the_ranges_that_pods_ask_for() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit(vec![commands(1, 0, vec![Command::RaiseVersion(3)])]).await;
     for (number, hour) in [(1, 5), (2, 5), (3, 6), (4, 7)] {
         let range = v1::InlineRange {
@@ -199,8 +192,7 @@ async fn hours_have_the_ranges_that_pods_ask_for() {
         request.slots[0].choices[0].choice = Some(v1::pool_choice::Choice::Range(range));
         at(&mut store, 0, hour, Command::Allocate(request)).await;
         store.state.checkpoint().await.unwrap();
-        drop(store);
-        store = Store::fresh(folder.path());
+        store = store.restart();
     }
     let pool = PoolKey { space: "default".into(), name: "10.0.0.0/24".into() };
     let (_, ranges) = store.state.pool_hours(&pool, 0, 7 * HOUR_MS).unwrap();

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use openraft::EntryPayload;
-use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::RaftLogStorage;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -248,31 +248,15 @@ async fn victim_of_installations() {
     end_of_the_harness_line();
     let mut sources = Vec::new();
     for end in ENDS {
-        let folder = folder();
-        let mut source = Store::fresh(folder.path());
+        let (folder, mut source) = Store::temporary();
         source.commit((0..=end).map(|index| work(1, index)).collect()).await;
-        let snapshot =
-            RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut source.state).await.unwrap();
-        sources.push((end, snapshot, source, folder));
+        sources.push((end, source.snapshot().await, source, folder));
     }
     let mut store = Store::open(Path::new(&target), busy()).unwrap();
     store.vote(store.log.position().0.map_or(1, |vote| vote.leader_id.term + 1)).await;
     loop {
         for (end, snapshot, ..) in &sources {
-            let mut incoming =
-                store.state.receive_snapshot(snapshot.snapshot.manifest().clone()).unwrap();
-            let mut reader = snapshot.snapshot.reader();
-            while let Some(chunk) = reader.next_chunk(1 << 16).unwrap() {
-                incoming.write(&chunk).unwrap();
-            }
-            let received = incoming.finish().unwrap();
-            RaftStateMachine::<TypeConfig>::install_snapshot(
-                &mut store.state,
-                &snapshot.meta,
-                received,
-            )
-            .await
-            .unwrap();
+            store.install(snapshot, 1 << 16).await;
             println!("installed {end}");
         }
     }

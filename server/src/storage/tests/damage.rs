@@ -120,6 +120,10 @@ fn files(root: &Path) -> Vec<PathBuf> {
     found
 }
 
+fn is_wal(file: &Path) -> bool {
+    file.starts_with("log") && file.extension().is_some_and(|extension| extension == "log")
+}
+
 #[tokio::test]
 async fn a_flipped_byte_anywhere_is_refused_or_harmless() {
     let original = closed().await;
@@ -136,9 +140,7 @@ async fn a_flipped_byte_anywhere_is_refused_or_harmless() {
         tables.clone().any(|f| f.starts_with("log"))
             && tables.clone().any(|f| f.starts_with("state"))
     );
-    assert!(
-        kinds.iter().any(|f| f.starts_with("log") && f.extension().is_some_and(|e| e == "log"))
-    );
+    assert!(kinds.iter().any(|f| is_wal(f)));
     for file in &kinds {
         let bytes = fs::read(original.path().join(file)).unwrap();
         let step = (bytes.len() / 24).max(1);
@@ -169,10 +171,7 @@ async fn a_flipped_byte_anywhere_is_refused_or_harmless() {
 #[tokio::test]
 async fn a_log_that_lost_its_end_is_refused() {
     let original = closed().await;
-    let wal = files(original.path())
-        .into_iter()
-        .rfind(|f| f.starts_with("log") && f.extension().is_some_and(|e| e == "log"))
-        .unwrap();
+    let wal = files(original.path()).into_iter().rfind(|f| is_wal(f)).unwrap();
     let length = fs::metadata(original.path().join(&wal)).unwrap().len();
     assert!(length > 200);
     for cut in [0, 1, 7, length / 2, length - 100, length - 1] {
@@ -193,8 +192,7 @@ async fn an_incomplete_last_write_is_dropped() {
     let original = closed().await;
     let good = content(copied(&original).path()).await.unwrap();
     let files = files(original.path());
-    let wal = |f: &&PathBuf| f.starts_with("log") && f.extension().is_some_and(|e| e == "log");
-    let wal = files.iter().rfind(wal).unwrap();
+    let wal = files.iter().rfind(|f| is_wal(f)).unwrap();
     // An unsynced record after a power cut: too short, or of full length with zeros in it. Its parts are checksum, length,
     // type and content.
     let head = [1, 2, 3, 4, 100, 0, 1];
@@ -211,8 +209,7 @@ async fn an_incomplete_last_write_is_dropped() {
 
 #[tokio::test]
 async fn a_log_from_a_restored_volume_is_refused() {
-    let original = folder();
-    let mut store = Store::fresh(original.path());
+    let (original, mut store) = Store::temporary();
     store.vote(1).await;
     store.append((0..10).map(|index| blank(1, index)).collect()).await.unwrap();
     drop(store);
@@ -263,8 +260,7 @@ async fn an_unusable_file_is_not_reported_as_damage() {
 
 #[tokio::test]
 async fn a_member_with_emptied_folders_does_not_start() {
-    let folder = folder();
-    let store = Store::fresh(folder.path());
+    let (folder, store) = Store::temporary();
     store.disk.adopt("cluster", crate::storage::disk::InitOptions::default()).unwrap();
     drop(store);
     drop(Store::fresh(folder.path()));
@@ -282,20 +278,14 @@ async fn another_replicas_log_or_state_is_refused() {
     let disk = Disk::open(Arc::new(LocalDisk), b.path(), "quorate-1", 2).unwrap();
     drop(super::super::open::<TokioRuntime>(&disk, small()).unwrap());
     drop(disk);
-    for part in ["log", "acknowledged"] {
-        if part == "log" {
-            fs::remove_dir_all(b.path().join(part)).unwrap();
-            copy(&a.path().join(part), &b.path().join(part));
-        } else {
-            fs::copy(a.path().join(part), b.path().join(part)).unwrap();
-        }
-    }
+    fs::remove_dir_all(b.path().join("log")).unwrap();
+    copy(&a.path().join("log"), &b.path().join("log"));
+    fs::copy(a.path().join("acknowledged"), b.path().join("acknowledged")).unwrap();
     let error = content(b.path()).await.map(|_| ()).unwrap_err();
     assert!(error.contains("belongs to the replica with id 1"), "{error}");
 
     // An older state with a log that is already purged beyond it.
-    let old = folder();
-    let mut store = Store::fresh(old.path());
+    let (old, mut store) = Store::temporary();
     store.vote(1).await;
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
@@ -315,8 +305,7 @@ async fn another_replicas_log_or_state_is_refused() {
 
 #[tokio::test]
 async fn a_crash_between_lowering_and_truncating_is_not_damage() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (folder, mut store) = Store::temporary();
     store.vote(1).await;
     store.append((0..10).map(|index| blank(1, index)).collect()).await.unwrap();
     drop(store);
@@ -331,8 +320,7 @@ async fn a_crash_between_lowering_and_truncating_is_not_damage() {
 
 #[tokio::test]
 async fn a_truncation_lowers_what_was_acknowledged() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (folder, mut store) = Store::temporary();
     store.vote(1).await;
     store.append((0..10).map(|index| blank(1, index)).collect()).await.unwrap();
     store.truncate_after(Some(id(1, 4))).await.unwrap();
@@ -343,7 +331,6 @@ async fn a_truncation_lowers_what_was_acknowledged() {
     let mut store = Store::fresh(folder.path());
     store.truncate_after(None).await.unwrap();
     store.log.barrier().await.unwrap();
-    drop(store);
-    let store = Store::fresh(folder.path());
+    let store = store.restart();
     assert_eq!(store.log.position().1, None);
 }

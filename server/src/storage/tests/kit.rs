@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use futures::stream;
 use openraft::EntryPayload;
-use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage, RaftStateMachine};
+use openraft::storage::{
+    IOFlushed, RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine,
+};
 use openraft::type_config::TypeConfigExt;
 use openraft_rt_tokio::TokioRuntime;
 use prost::Message;
@@ -16,7 +18,7 @@ use quorate_proto::v1;
 use quorate_state::types::ClusterTime;
 use tempfile::TempDir;
 
-use super::super::{Disk, LogStore, OpenError, Options, StateMachine, open};
+use super::super::{Disk, Incoming, LogStore, OpenError, Options, Snapshot, StateMachine, open};
 use crate::codec::batch;
 use crate::storage::state::changes::Filter;
 use crate::storage::volume::real::LocalDisk;
@@ -49,6 +51,20 @@ impl Store {
         Store::open(folder, options()).unwrap()
     }
 
+    /// An empty store, and the folder that must outlive it.
+    pub(super) fn temporary() -> (TempDir, Store) {
+        let folder = folder();
+        let store = Store::fresh(folder.path());
+        (folder, store)
+    }
+
+    /// Closes the store without a checkpoint, and opens it again with [`options`].
+    pub(super) fn restart(self) -> Store {
+        let folder = self.disk.folder().to_path_buf();
+        drop(self);
+        Store::fresh(&folder)
+    }
+
     /// Appends entries and waits until they are acknowledged.
     pub(super) async fn append(&mut self, entries: Vec<Entry>) -> std::io::Result<()> {
         let (done, flushed) = <TypeConfig>::oneshot();
@@ -71,6 +87,12 @@ impl Store {
         range: impl RangeBounds<u64> + Clone + Debug + Send,
     ) -> Vec<Entry> {
         RaftLogReader::<TypeConfig>::try_get_log_entries(&mut self.log, range).await.unwrap()
+    }
+
+    /// The first entries of a range, as replication reads them.
+    pub(super) async fn part(&mut self, from: u64, end: u64) -> Vec<Entry> {
+        let read = RaftLogReader::<TypeConfig>::limited_get_log_entries(&mut self.log, from, end);
+        read.await.unwrap()
     }
 
     pub(super) async fn purge(&mut self, upto: LogId) -> std::io::Result<()> {
@@ -97,6 +119,24 @@ impl Store {
         RaftLogStorage::<TypeConfig>::save_vote(&mut self.log, &Vote::new(term, 1)).await.unwrap();
     }
 
+    pub(super) async fn snapshot(&mut self) -> Snapshot {
+        let built =
+            RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut self.state).await.unwrap();
+        assert_eq!(&built.meta, built.snapshot.meta());
+        built.snapshot
+    }
+
+    /// Receives a snapshot in chunks of that many bytes, and installs it.
+    pub(super) async fn install(&mut self, snapshot: &Snapshot, chunk: usize) {
+        let mut incoming = self.state.receive_snapshot(snapshot.manifest().clone()).unwrap();
+        send(snapshot, &mut incoming, chunk);
+        let (received, meta) = (incoming.finish().unwrap(), snapshot.meta());
+        assert_eq!(received.meta(), meta);
+        let installed =
+            RaftStateMachine::<TypeConfig>::install_snapshot(&mut self.state, meta, received);
+        installed.await.unwrap();
+    }
+
     /// The events that match, oldest first. Checks that both directions find the same, in small pages.
     pub(super) fn events(&self, filter: &Filter) -> Vec<v1::Event> {
         let (search, mut forward, mut next) =
@@ -120,6 +160,14 @@ impl Store {
 
     pub(super) fn digest(&self) -> u128 {
         self.state.read(quorate_state::State::digest)
+    }
+}
+
+/// Sends a snapshot in chunks of that many bytes, like the network.
+pub(super) fn send(snapshot: &Snapshot, to: &mut Incoming, chunk: usize) {
+    let mut reader = snapshot.reader();
+    while let Some(bytes) = reader.next_chunk(chunk).unwrap() {
+        to.write(&bytes).unwrap();
     }
 }
 

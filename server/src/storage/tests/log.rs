@@ -12,15 +12,13 @@ fn indexes(entries: &[Entry]) -> Vec<u64> {
 
 #[tokio::test]
 async fn acknowledged_entries_survive_a_restart() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     assert!(store.log.is_empty());
     store.vote(3).await;
     store.append((0..10).map(|index| work(1, index)).collect()).await.unwrap();
     RaftLogStorage::<TypeConfig>::save_committed(&mut store.log, Some(id(1, 6))).await.unwrap();
-    drop(store);
 
-    let mut store = Store::fresh(folder.path());
+    let mut store = store.restart();
     assert!(!store.log.is_empty());
     let (vote, last) = store.log.position();
     assert_eq!((vote.unwrap().leader_id.term, last), (3, Some(id(1, 9))));
@@ -35,8 +33,7 @@ async fn acknowledged_entries_survive_a_restart() {
 
 #[tokio::test]
 async fn waiting_appends_share_a_sync_and_are_readable_at_once() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     let mut flushed = Vec::new();
     for index in 0..500 {
         let wait = store.queue(vec![work(1, index)]).await;
@@ -70,9 +67,7 @@ async fn evicted_entries_are_read_from_the_disk() {
     let mut next = 0;
     let mut parts = 0;
     while next < 200 {
-        let part = RaftLogReader::<TypeConfig>::limited_get_log_entries(&mut store.log, next, 200)
-            .await
-            .unwrap();
+        let part = store.part(next, 200).await;
         assert!(!part.is_empty() && part.len() < 50, "{} entries in a part", part.len());
         assert_eq!(part[..], all[usize::try_from(next).unwrap()..][..part.len()]);
         next += part.len() as u64;
@@ -85,8 +80,7 @@ async fn evicted_entries_are_read_from_the_disk() {
 async fn apply_reads_a_long_range_in_parts() {
     use futures::TryStreamExt;
 
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     let large = |index| {
         let mut entry = work(1, index);
         let payload = crate::types::Batch(vec![7; 1 << 20].into());
@@ -113,21 +107,18 @@ async fn a_truncation_takes_effect_at_once_and_stays() {
     let after = store.entries(..).await;
     assert_eq!(indexes(&after), (0..8).collect::<Vec<_>>());
     assert_eq!(after[5].log_id, id(2, 5));
-    drop(store);
 
-    let mut store = Store::fresh(folder.path());
+    let mut store = store.restart();
     assert_eq!(store.entries(..).await, after);
     store.truncate_after(Some(id(1, 2))).await.unwrap();
     store.log.barrier().await.unwrap();
-    drop(store);
-    let store = Store::fresh(folder.path());
+    let store = store.restart();
     assert_eq!(store.log.position().1, Some(id(1, 2)));
 }
 
 #[tokio::test]
 async fn nothing_above_the_checkpoint_is_purged() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
     store.commit((10..20).map(|index| work(1, index)).collect()).await;
@@ -144,8 +135,7 @@ async fn nothing_above_the_checkpoint_is_purged() {
 /// A leader that runs on an old copy of its disk asks its followers for this.
 #[tokio::test]
 async fn truncating_committed_entries_stops_the_replica() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.append((0..10).map(|index| work(1, index)).collect()).await.unwrap();
     RaftLogStorage::<TypeConfig>::save_committed(&mut store.log, Some(id(1, 5))).await.unwrap();
     store.truncate_after(Some(id(1, 7))).await.unwrap();
@@ -160,32 +150,23 @@ async fn truncating_committed_entries_stops_the_replica() {
 /// openraft expects that the result begins with the first requested entry.
 #[tokio::test]
 async fn a_replication_read_of_purged_entries_returns_nothing() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
     store.purge(id(1, 5)).await.unwrap();
-    assert!(
-        RaftLogReader::<TypeConfig>::limited_get_log_entries(&mut store.log, 4, 9)
-            .await
-            .unwrap()
-            .is_empty()
-    );
-    let entries =
-        RaftLogReader::<TypeConfig>::limited_get_log_entries(&mut store.log, 6, 9).await.unwrap();
+    assert!(store.part(4, 9).await.is_empty());
+    let entries = store.part(6, 9).await;
     assert_eq!(indexes(&entries), [6, 7, 8]);
 }
 
 #[tokio::test]
 async fn a_purge_survives_a_restart() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit((0..10).map(|index| work(1, index)).collect()).await;
     store.state.checkpoint().await.unwrap();
     store.purge(id(1, 9)).await.unwrap();
     store.commit((10..12).map(|index| work(1, index)).collect()).await;
-    drop(store);
-    let mut store = Store::fresh(folder.path());
+    let mut store = store.restart();
     let state = RaftLogStorage::<TypeConfig>::get_log_state(&mut store.log).await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(id(1, 9)));
     assert_eq!(state.last_log_id, Some(id(1, 11)));
@@ -194,8 +175,7 @@ async fn a_purge_survives_a_restart() {
 
 #[tokio::test]
 async fn a_gap_in_the_log_is_refused() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.append(vec![blank(1, 0)]).await.unwrap();
     let error = store.append(vec![blank(1, 2)]).await.unwrap_err();
     assert!(error.to_string().contains("leaves a gap"), "{error}");

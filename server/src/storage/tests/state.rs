@@ -2,22 +2,12 @@
 
 use std::sync::Arc;
 
-use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::RaftStateMachine;
 use quorate_proto::raft::v1 as pb;
 
 use super::super::{Options, ReceiveError, Snapshot, StopReason};
-use super::kit::{Store, blank, folder, id, options, replayed, too_new, work};
+use super::kit::{Store, blank, folder, id, options, replayed, send, too_new, work};
 use crate::types::TypeConfig;
-
-/// Sends a snapshot in chunks of that many bytes, like the network.
-fn send(snapshot: &Snapshot, to: &Store, chunk: usize) -> Result<Snapshot, ReceiveError> {
-    let mut incoming = to.state.receive_snapshot(snapshot.manifest().clone())?;
-    let mut reader = snapshot.reader();
-    while let Some(bytes) = reader.next_chunk(chunk).unwrap() {
-        incoming.write(&bytes)?;
-    }
-    incoming.finish()
-}
 
 /// Applies the rest of the log, as openraft does after a start.
 pub(super) async fn replay(store: &mut Store) {
@@ -28,8 +18,7 @@ pub(super) async fn replay(store: &mut Store) {
 
 #[tokio::test]
 async fn a_restart_restores_the_same_state() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.vote(1).await;
     for round in 0..4 {
         store.commit((round * 50..(round + 1) * 50).map(|i| work(1, i)).collect()).await;
@@ -38,8 +27,7 @@ async fn a_restart_restores_the_same_state() {
             store.state.checkpoint().await.unwrap();
             assert_eq!(store.state.checkpoint_index(), round * 50 + 49);
         }
-        drop(store);
-        store = Store::fresh(folder.path());
+        store = store.restart();
         replay(&mut store).await;
         assert_eq!(store.digest(), replayed(round * 50 + 49), "after restart {round}");
     }
@@ -50,15 +38,13 @@ async fn a_restart_restores_the_same_state() {
 async fn blank_and_membership_entries_move_the_checkpoint_too() {
     use openraft::{EntryPayload, Membership};
 
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     let members = Membership::new_with_defaults(vec![[1, 2, 3].into()], []);
     let mut entry = blank(1, 0);
     entry.payload = EntryPayload::Membership(members.clone());
     store.commit(vec![entry, blank(2, 1)]).await;
     store.state.checkpoint().await.unwrap();
-    drop(store);
-    let store = Store::fresh(folder.path());
+    let store = store.restart();
     assert_eq!(store.state.applied(), Some(id(2, 1)));
     assert_eq!(store.state.membership().log_id(), &Some(id(1, 0)));
     assert_eq!(store.state.membership().membership(), &members);
@@ -68,8 +54,7 @@ async fn blank_and_membership_entries_move_the_checkpoint_too() {
 async fn a_checkpoint_never_goes_beyond_the_synced_log() {
     use futures::FutureExt;
 
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit(vec![work(1, 0)]).await;
     // A majority has this entry, so it is applied, but it is not in the log of this replica yet.
     store.apply(vec![work(1, 1), work(1, 2)]).await.unwrap();
@@ -103,30 +88,20 @@ async fn checkpoints_are_written_automatically() {
 
 #[tokio::test]
 async fn a_snapshot_carries_the_state_to_another_disk() {
-    let (from, to) = (folder(), folder());
-    let mut leader = Store::fresh(from.path());
+    let (_from, mut leader) = Store::temporary();
     leader.commit((0..100).map(|index| work(1, index)).collect()).await;
-    let snapshot =
-        RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut leader.state).await.unwrap();
-    assert_eq!(snapshot.meta.last_log_id, Some(id(1, 99)));
+    let snapshot = leader.snapshot().await;
+    assert_eq!(snapshot.meta().last_log_id, Some(id(1, 99)));
     assert_eq!(leader.state.checkpoint_index(), 99, "it forces a checkpoint");
     // Later entries are not in the snapshot.
     leader.commit((100..150).map(|index| work(1, index)).collect()).await;
     leader.state.checkpoint().await.unwrap();
 
-    let mut follower = Store::fresh(to.path());
+    let (to, mut follower) = Store::temporary();
     follower.vote(1).await;
     follower.commit((0..7).map(|index| work(1, index)).collect()).await;
     for chunk in [100, 1 << 20] {
-        let received = send(&snapshot.snapshot, &follower, chunk).unwrap();
-        assert_eq!(received.meta(), &snapshot.meta);
-        RaftStateMachine::<TypeConfig>::install_snapshot(
-            &mut follower.state,
-            &snapshot.meta,
-            received,
-        )
-        .await
-        .unwrap();
+        follower.install(&snapshot, chunk).await;
         assert_eq!(follower.digest(), replayed(99));
     }
     assert_eq!(follower.state.checkpoint_index(), 99);
@@ -134,7 +109,7 @@ async fn a_snapshot_carries_the_state_to_another_disk() {
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(current.meta, snapshot.meta);
+    assert_eq!(&current.meta, snapshot.meta());
     follower.purge(id(1, 99)).await.unwrap();
     follower.commit((100..150).map(|index| work(1, index)).collect()).await;
     assert_eq!(follower.digest(), leader.digest());
@@ -146,27 +121,19 @@ async fn a_snapshot_carries_the_state_to_another_disk() {
     replay(&mut follower).await;
     assert_eq!(follower.digest(), replayed(149));
     // Send it on to a third, empty replica.
-    let third = folder();
-    let mut third = Store::fresh(third.path());
-    let again =
-        RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut follower.state).await.unwrap();
-    let received = send(&again.snapshot, &third, 4096).unwrap();
-    RaftStateMachine::<TypeConfig>::install_snapshot(&mut third.state, &again.meta, received)
-        .await
-        .unwrap();
+    let (_folder, mut third) = Store::temporary();
+    third.install(&follower.snapshot().await, 4096).await;
     assert_eq!(third.digest(), replayed(149));
 }
 
 #[tokio::test]
 async fn folders_are_deleted_with_their_last_user() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (folder, mut store) = Store::temporary();
     store.commit((0..9).map(|index| work(1, index)).collect()).await;
-    let first =
-        RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut store.state).await.unwrap().snapshot;
+    let first = store.snapshot().await;
     let path = first.path().to_owned();
     store.commit(vec![work(1, 9)]).await;
-    RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut store.state).await.unwrap();
+    store.snapshot().await;
     assert!(path.exists(), "a user was left");
     drop(first);
     assert!(!path.exists());
@@ -176,27 +143,23 @@ async fn folders_are_deleted_with_their_last_user() {
         std::fs::create_dir_all(state.join(leftover)).unwrap();
         std::fs::write(state.join(leftover).join("000001.sst"), b"x").unwrap();
     }
-    drop(store);
-    let store = Store::fresh(folder.path());
+    let store = store.restart();
     let left: Vec<_> = std::fs::read_dir(&state).unwrap().map(|e| e.unwrap().file_name()).collect();
     assert_eq!(left.len(), 2, "{left:?}");
     assert_eq!(store.state.applied(), Some(id(1, 9)));
 }
 
 async fn snapshot_of(entries: u64) -> (tempfile::TempDir, Store, Snapshot) {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (folder, mut store) = Store::temporary();
     store.commit((0..entries).map(|index| work(1, index)).collect()).await;
-    let snapshot =
-        RaftSnapshotBuilder::<TypeConfig>::build_snapshot(&mut store.state).await.unwrap().snapshot;
+    let snapshot = store.snapshot().await;
     (folder, store, snapshot)
 }
 
 #[tokio::test]
 async fn a_damaged_snapshot_is_refused_and_deleted() {
     let (_from, _leader, snapshot) = snapshot_of(30).await;
-    let to = folder();
-    let follower = Store::fresh(to.path());
+    let (to, follower) = Store::temporary();
     let length = snapshot.length();
     for (number, at) in (0..length).step_by(usize::try_from(length / 40).unwrap()).enumerate() {
         let mut incoming = follower.state.receive_snapshot(snapshot.manifest().clone()).unwrap();
@@ -226,10 +189,7 @@ async fn a_damaged_snapshot_is_refused_and_deleted() {
     incoming.write(&snapshot.reader().next_chunk(5).unwrap().unwrap()).unwrap();
     assert!(matches!(incoming.finish(), Err(ReceiveError::Length)));
     let mut incoming = follower.state.receive_snapshot(snapshot.manifest().clone()).unwrap();
-    let mut reader = snapshot.reader();
-    while let Some(bytes) = reader.next_chunk(1 << 20).unwrap() {
-        incoming.write(&bytes).unwrap();
-    }
+    send(&snapshot, &mut incoming, 1 << 20);
     assert!(matches!(incoming.write(b"x"), Err(ReceiveError::Length)));
     drop(incoming);
     let left = std::fs::read_dir(to.path().join("state/incoming")).unwrap().count();
@@ -240,8 +200,7 @@ async fn a_damaged_snapshot_is_refused_and_deleted() {
 #[tokio::test]
 async fn a_snapshot_with_a_wrong_manifest_is_refused() {
     let (_from, _leader, snapshot) = snapshot_of(30).await;
-    let to = folder();
-    let follower = Store::fresh(to.path());
+    let (_to, follower) = Store::temporary();
     let with = |change: &dyn Fn(&mut pb::SnapshotManifest)| {
         let mut manifest = snapshot.manifest().clone();
         change(&mut manifest);
@@ -267,10 +226,7 @@ async fn a_snapshot_with_a_wrong_manifest_is_refused() {
         meta.last_log_id.as_mut().unwrap().index += 1;
     });
     let mut incoming = follower.state.receive_snapshot(other).unwrap();
-    let mut reader = snapshot.reader();
-    while let Some(bytes) = reader.next_chunk(1 << 20).unwrap() {
-        incoming.write(&bytes).unwrap();
-    }
+    send(&snapshot, &mut incoming, 1 << 20);
     assert!(matches!(incoming.finish(), Err(ReceiveError::Meta)));
 
     let without_table = with(&|m| m.files.retain(|file| !file.name.ends_with(".sst")));
@@ -284,8 +240,7 @@ async fn a_snapshot_with_a_wrong_manifest_is_refused() {
 #[tokio::test]
 async fn the_number_of_incoming_snapshots_is_limited() {
     let (_from, _leader, snapshot) = snapshot_of(5).await;
-    let to = folder();
-    let follower = Store::fresh(to.path());
+    let (_to, follower) = Store::temporary();
     let begin = || follower.state.receive_snapshot(snapshot.manifest().clone());
     let (first, _second) = (begin().unwrap(), begin().unwrap());
     assert!(matches!(begin(), Err(ReceiveError::Busy)));
@@ -295,8 +250,7 @@ async fn the_number_of_incoming_snapshots_is_limited() {
 
 #[tokio::test]
 async fn an_entry_that_cannot_be_decoded_stops_the_replica() {
-    let folder = folder();
-    let mut store = Store::fresh(folder.path());
+    let (_folder, mut store) = Store::temporary();
     store.commit(vec![work(1, 0), work(1, 1)]).await;
     let bad = too_new(1, 2);
     store.append(vec![bad.clone()]).await.unwrap();
@@ -311,8 +265,7 @@ async fn an_entry_that_cannot_be_decoded_stops_the_replica() {
 async fn an_entry_that_does_not_follow_the_last_one_stops_the_replica() {
     // A gap at the start, a gap later, the same entry again, and an older one.
     for (expected, index) in [(0, 1), (3, 4), (3, 2), (3, 0)] {
-        let folder = folder();
-        let mut store = Store::fresh(folder.path());
+        let (_folder, mut store) = Store::temporary();
         store.apply((0..expected).map(|index| work(1, index)).collect()).await.unwrap();
         let before = (store.state.applied(), store.digest());
         store.apply(vec![work(1, index)]).await.unwrap_err();
