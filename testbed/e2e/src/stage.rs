@@ -65,28 +65,24 @@ impl Stage {
         Ok(Stage { nodes: Vec::new(), cluster, tls, images, tally: Tally::default() })
     }
 
-    /// Adds a machine without a runtime, and returns its position.
+    /// Adds a machine with containerd, which attaches every pod to all these networks. Returns its position.
     ///
     /// # Errors
-    /// See [`Machine::start`].
-    pub(crate) fn machine(&mut self, name: &str) -> Result<usize> {
+    /// See [`Machine::start`] and [`Containerd::start`].
+    pub(crate) async fn node(&mut self, name: &str, networks: &[Network]) -> Result<usize> {
         let plugin = self.cluster.binaries().plugin();
         let (parent, endpoints) = (self.cluster.folder(), self.cluster.endpoints());
         let machine = Machine::start(parent, name, &plugin, endpoints)?;
         if !self.tls {
             machine.write_node_file()?;
         }
-        self.nodes.push(Node { agent: None, containerd: None, machine, networks: Vec::new() });
-        Ok(self.nodes.len() - 1)
-    }
-
-    /// Adds a machine with containerd, which attaches every pod to all these networks.
-    ///
-    /// # Errors
-    /// See [`Containerd::start`].
-    pub(crate) async fn node(&mut self, name: &str, networks: &[Network]) -> Result<usize> {
-        let at = self.machine(name)?;
-        self.nodes[at].networks = networks.to_vec();
+        let at = self.nodes.len();
+        self.nodes.push(Node {
+            agent: None,
+            containerd: None,
+            machine,
+            networks: networks.to_vec(),
+        });
         self.start_runtime(at).await?;
         Ok(at)
     }
@@ -141,7 +137,7 @@ impl Stage {
     /// # Errors
     /// It has none.
     pub(crate) async fn kill_agent(&mut self, at: usize) -> Result<()> {
-        self.nodes[at].agent.take().context("no agent runs")?.kill().await
+        self.nodes[at].agent.take().context("no agent runs")?.end("KILL").await
     }
 
     /// Stops a node's agent with SIGTERM.
@@ -149,7 +145,7 @@ impl Stage {
     /// # Errors
     /// It has none, or it does not exit.
     pub(crate) async fn stop_agent(&mut self, at: usize) -> Result<()> {
-        self.nodes[at].agent.take().context("no agent runs")?.stop().await
+        self.nodes[at].agent.take().context("no agent runs")?.end("TERM").await
     }
 
     /// The archives of container images, for other runtimes.

@@ -35,7 +35,6 @@ pub(crate) enum Visible {
 /// A running agent.
 pub(crate) struct Agent {
     process: Inside,
-    log: std::path::PathBuf,
 }
 
 impl Agent {
@@ -80,30 +79,22 @@ impl Agent {
                 machine.spawn("unshare", &[before, arguments].concat(), log)?
             }
         };
-        let mut agent = Agent { process, log: machine.log(log) };
+        let mut agent = Agent { process };
         until("the agent", SOON, async || {
             agent.process.alive()?;
             metrics(machine).map(drop)
         })
         .await
-        .with_context(|| quorate_testbed::process::tail(&agent.log, 20))?;
+        .with_context(|| agent.process.tail(20))?;
         Ok(agent)
     }
 
-    /// Kills it.
-    ///
-    /// # Errors
-    /// It has exited already.
-    pub(crate) async fn kill(mut self) -> Result<()> {
-        self.process.end("KILL").await
-    }
-
-    /// Stops it with SIGTERM.
+    /// Ends it with a signal, such as `KILL`.
     ///
     /// # Errors
     /// It has exited already, or does not exit.
-    pub(crate) async fn stop(mut self) -> Result<()> {
-        self.process.end("TERM").await
+    pub(crate) async fn end(mut self, signal: &str) -> Result<()> {
+        self.process.end(signal).await
     }
 }
 

@@ -21,7 +21,7 @@ const APPLETS: [&str; 5] = ["sh", "sleep", "ip", "ping", "cat"];
 #[derive(Clone, Debug)]
 pub(crate) struct Images {
     pause: PathBuf,
-    busybox: PathBuf,
+    pub(super) busybox: PathBuf,
 }
 
 impl Images {

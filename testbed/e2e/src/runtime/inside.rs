@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use quorate_testbed::process::{Process, output_of, tail};
+use quorate_testbed::process::{Process, output_of};
 use quorate_testbed::wait::until_true;
 
 use super::machine::Machine;
@@ -21,7 +21,6 @@ pub(crate) struct Inside {
     entered: Process,
     kill: Vec<std::ffi::OsString>,
     pid_file: PathBuf,
-    log: PathBuf,
 }
 
 impl Inside {
@@ -48,7 +47,7 @@ impl Inside {
             .map(ToOwned::to_owned)
             .collect();
         let entered = Process::start(command, log)?;
-        Ok(Inside { entered, kill, pid_file, log: log.to_owned() })
+        Ok(Inside { entered, kill, pid_file })
     }
 
     /// Sends a signal by name, such as `KILL`.
@@ -86,7 +85,7 @@ impl Inside {
 
     /// The last lines of its log.
     pub(crate) fn tail(&self, lines: usize) -> String {
-        tail(&self.log, lines)
+        self.entered.tail(lines)
     }
 }
 

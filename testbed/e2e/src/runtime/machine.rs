@@ -73,7 +73,7 @@ impl Machine {
         plugin: &Path,
         endpoints: Vec<Endpoint>,
     ) -> Result<Machine> {
-        let machine = Machine {
+        let mut machine = Machine {
             name: name.to_owned(),
             folder: parent.join(name),
             plugin: plugin.to_owned(),
@@ -82,7 +82,6 @@ impl Machine {
             on: None,
         };
         machine.lay_out().context("creating the disk of a machine")?;
-        let mut machine = machine;
         machine.boot()?;
         Ok(machine)
     }
@@ -189,11 +188,6 @@ impl Machine {
         self.folder.join("bin")
     }
 
-    /// The log file of a program on it.
-    pub(crate) fn log(&self, program: &str) -> PathBuf {
-        self.folder.join("log").join(program)
-    }
-
     /// Its machine id.
     pub(crate) fn machine_id(&self) -> String {
         format!("machine-of-{}", self.name)
@@ -267,7 +261,7 @@ impl Machine {
     /// # Errors
     /// It could not be started.
     pub(crate) fn spawn(&self, program: &str, arguments: &[String], log: &str) -> Result<Inside> {
-        Inside::start(self, program, arguments, &self.log(log))
+        Inside::start(self, program, arguments, &self.folder.join("log").join(log))
     }
 
     /// Whether a process of this system runs on the machine.

@@ -36,6 +36,11 @@ impl Pod {
         Pod { name: name.to_owned(), uid: format!("uid-of-{name}"), attempt: 0 }
     }
 
+    /// The first sandboxes of the pods `PREFIX-0`, `PREFIX-1` and so on.
+    pub(crate) fn numbered(prefix: &str, count: usize) -> Vec<Pod> {
+        (0..count).map(|i| Pod::new(&format!("{prefix}-{i}"))).collect()
+    }
+
     /// Its next sandbox.
     #[must_use]
     pub(crate) fn again(&self) -> Pod {
@@ -84,18 +89,10 @@ impl Cri {
     /// # Errors
     /// The error of the runtime, which kubelet puts into the pod's event.
     pub(crate) async fn run(&self, pod: &Pod) -> Result<String, Status> {
-        self.run_within(pod, DEADLINE).await
+        self.run_config(pod.config(), DEADLINE).await
     }
 
-    /// The same, with another deadline.
-    ///
-    /// # Errors
-    /// The error of the runtime.
-    pub(crate) async fn run_within(&self, pod: &Pod, deadline: Duration) -> Result<String, Status> {
-        self.run_config(pod.config(), deadline).await
-    }
-
-    /// The same, with another configuration.
+    /// The same, with another configuration and deadline.
     ///
     /// # Errors
     /// The error of the runtime.
@@ -181,17 +178,16 @@ impl Cri {
         Ok(network.and_then(|network| network["path"].as_str()).unwrap_or_default().to_owned())
     }
 
-    /// Removes all sandboxes, and returns how many there were.
+    /// Removes all sandboxes.
     ///
     /// # Errors
     /// One cannot be removed.
-    pub(crate) async fn remove_all(&self) -> Result<usize> {
-        let sandboxes = self.sandboxes().await?;
-        for sandbox in &sandboxes {
+    pub(crate) async fn remove_all(&self) -> Result<()> {
+        for sandbox in self.sandboxes().await? {
             let name = || format!("removing {:?}", sandbox.metadata);
             self.remove(&sandbox.id).await.with_context(name)?;
         }
-        Ok(sandboxes.len())
+        Ok(())
     }
 }
 

@@ -1,8 +1,6 @@
 //! podman on a machine, with its CNI backend. It has no daemon, passes no pod names to CNI plugins, and gives a
 //! container a new network namespace at every start.
 
-use std::path::Path;
-
 use anyhow::{Context, Result};
 
 use super::cgroups;
@@ -58,16 +56,8 @@ impl<'a> Podman<'a> {
             std::fs::write(folder.join(name), text)?;
         }
         let podman = Podman(machine);
-        for (image, archive) in images.all() {
-            if image == BUSYBOX {
-                podman.load(archive)?;
-            }
-        }
+        podman.podman(&["load", "-q", "-i", &images.busybox.display().to_string()])?;
         Ok(podman)
-    }
-
-    fn load(&self, archive: &Path) -> Result<()> {
-        self.podman(&["load", "-q", "-i", &archive.display().to_string()]).map(drop)
     }
 
     /// Starts a container with that name on that network.

@@ -19,12 +19,9 @@ const SOON: Duration = Duration::from_secs(30);
 const PASSES: u64 = 3;
 
 pub(super) async fn swallowed_del(stage: &mut Stage) -> Result<()> {
-    let network = Network::bridge("pods", &["10.71.0.0/24"]).through("swallow");
-    let at = stage.node("node-1", &[network]).await?;
-    scripts::swallow(&stage.at(at).machine)?;
+    let at = scripts::swallowing_node(stage, "10.71.0.0/24").await?;
     stage.start_agent(at, Visible::All).await?;
-    let pods: Vec<Pod> = (0..6).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(at, &pods).await?;
+    let ids = stage.run(at, &Pod::numbered("pod", 6)).await?;
     stage.check_count(6).await?;
     agent::passes(&stage.at(at).machine, 2).await?;
     stage.check_count(6).await?;
@@ -39,15 +36,12 @@ pub(super) async fn swallowed_del(stage: &mut Stage) -> Result<()> {
 }
 
 pub(super) async fn blind_agent(stage: &mut Stage) -> Result<()> {
-    let network = Network::bridge("pods", &["10.72.0.0/24"]).through("swallow");
-    let at = stage.node("node-1", &[network]).await?;
-    scripts::swallow(&stage.at(at).machine)?;
+    let at = scripts::swallowing_node(stage, "10.72.0.0/24").await?;
     let (mut passes, mut released) = (0, 0);
     for (name, namespaces) in [("none", Visible::None), ("old", Visible::Old)] {
         // The agent starts before the pods, as on any node, and so does not see their namespaces.
         stage.start_agent(at, namespaces).await?;
-        let pods: Vec<Pod> = (0..5).map(|i| Pod::new(&format!("{name}-{i}"))).collect();
-        let mut ids = stage.run(at, &pods).await?;
+        let mut ids = stage.run(at, &Pod::numbered(name, 5)).await?;
         stage.check_count(5).await?;
         stage.remove(at, &ids.split_off(2)).await?;
         keeps(stage, at, 5).await?;
@@ -89,11 +83,8 @@ async fn keeps(stage: &Stage, at: usize, held: usize) -> Result<()> {
 
 pub(super) async fn drained_node(stage: &mut Stage) -> Result<()> {
     const PODS: usize = 12;
-    let network = Network::bridge("pods", &["10.76.0.0/24"]).through("swallow");
-    let at = stage.node("node-1", &[network]).await?;
-    scripts::swallow(&stage.at(at).machine)?;
-    let pods: Vec<Pod> = (0..PODS).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(at, &pods).await?;
+    let at = scripts::swallowing_node(stage, "10.76.0.0/24").await?;
+    let ids = stage.run(at, &Pod::numbered("pod", PODS)).await?;
     let daemon = stage.run(at, &[Pod::new("of-a-daemon-set")]).await?;
     stage.check_count(PODS + 1).await?;
     stage.remove(at, &ids).await?;
@@ -121,8 +112,7 @@ pub(super) async fn agent_killed(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.73.0.0/24"]).ipam_key("delTimeoutMs", json!(1_000));
     let at = stage.node("node-1", &[network]).await?;
     stage.start_agent(at, Visible::All).await?;
-    let pods: Vec<Pod> = (0..PODS).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(at, &pods).await?;
+    let ids = stage.run(at, &Pod::numbered("pod", PODS)).await?;
     stage.check_count(PODS).await?;
     stage.cluster.for_all(Cluster::kill)?;
     stage.remove(at, &ids).await?;

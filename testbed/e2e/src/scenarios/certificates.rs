@@ -12,8 +12,7 @@ pub(super) async fn certificates(stage: &mut Stage) -> Result<()> {
     let files = stage.cluster.files("quorate://node/node-1")?;
     let first = stage.node("node-1", &network).await?;
     stage.start_agent_as(first, Visible::All, Some(&files)).await?;
-    let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(first, &pods).await?;
+    let ids = stage.run(first, &Pod::numbered("pod", 4)).await?;
     stage.check_count(4).await?;
 
     let second = stage.node("node-2", &network).await?;

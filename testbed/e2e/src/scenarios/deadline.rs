@@ -24,8 +24,8 @@ pub(super) async fn short_deadline(stage: &mut Stage) -> Result<()> {
     }
     let pod = Pod::new("pod");
     let cri = stage.at(at).cri()?;
-    let (wanted, begin) = (pod.clone(), Instant::now());
-    let tried = tokio::spawn(async move { cri.run_within(&wanted, DEADLINE).await });
+    let (config, begin) = (pod.config(), Instant::now());
+    let tried = tokio::spawn(async move { cri.run_config(config, DEADLINE).await });
     let machine = &stage.at(at).machine;
     calls::until_running(machine, "ADD", 1).await?;
     let event = tried.await?.err().context("it succeeded without a majority")?;
@@ -37,7 +37,6 @@ pub(super) async fn short_deadline(stage: &mut Stage) -> Result<()> {
     for follower in &followers {
         stage.cluster.resume(*follower)?;
     }
-    let machine = &stage.at(at).machine;
     calls::until_ended(machine).await?;
     stage.cluster.ready().await?;
     stage.until_held(0, SOON).await?;

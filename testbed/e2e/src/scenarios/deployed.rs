@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_cri::v1::PodSandboxConfig;
-use quorate_proto::v1;
+use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 use serde_json::json;
 
@@ -20,15 +20,12 @@ use crate::stage::Stage;
 const SOON: Duration = Duration::from_secs(30);
 
 pub(super) async fn deployed_agent(stage: &mut Stage) -> Result<()> {
-    let network = Network::bridge("pods", &["10.78.0.0/24"]).through("swallow");
-    let at = stage.node("node-1", &[network]).await?;
+    let at = scripts::swallowing_node(stage, "10.78.0.0/24").await?;
     // The agent has to install the plugin.
     std::fs::remove_file(stage.at(at).machine.bin().join("quorate"))?;
-    scripts::swallow(&stage.at(at).machine)?;
     let set = Deployed::create(stage, at).await?;
     let first = set.start(stage, 0).await?;
-    let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let mut ids = stage.run(at, &pods).await?;
+    let mut ids = stage.run(at, &Pod::numbered("pod", 4)).await?;
     stage.check_count(4).await?;
     agent::passes(&stage.at(at).machine, 2).await?;
     stage.remove(at, &ids.split_off(2)).await?;
@@ -64,9 +61,7 @@ pub(super) async fn cached_results(stage: &mut Stage) -> Result<()> {
     let mut ids = stage.run(at, &["a", "b", "c"].map(Pod::new)).await?;
     let set = Deployed::create(stage, at).await?;
     let container = set.start(stage, 0).await?;
-    let handover = Some(v1::Handover { cidr: cidr.to_owned(), ..v1::Handover::default() });
-    let request = v1::SetHandoverRequest { handover, end: false, ..Default::default() };
-    stage.cluster.client().set_handover(request, SOON).await?;
+    stage.cluster.client().set_handover(requests::handover(cidr, &[]), SOON).await?;
     while !ids.is_empty() {
         stage.until_held(ids.len(), SOON).await?;
         stage.check_count(ids.len()).await?;

@@ -20,8 +20,7 @@ pub(super) async fn pool_full(stage: &mut Stage) -> Result<()> {
     let networks =
         [Network::bridge("wide", &["10.68.1.0/24"]), Network::bridge("narrow", &["10.68.0.0/29"])];
     let at = stage.node("node-1", &networks).await?;
-    let pods: Vec<Pod> = (0..USABLE).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let mut ids = stage.run(at, &pods).await?;
+    let mut ids = stage.run(at, &Pod::numbered("pod", USABLE)).await?;
     stage.check_count(2 * USABLE).await?;
     let mut late = Pod::new("late");
     let event =

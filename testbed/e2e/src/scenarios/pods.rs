@@ -14,7 +14,7 @@ pub(super) async fn up_and_down(stage: &mut Stage) -> Result<()> {
     let mut ids = Vec::new();
     for name in ["node-1", "node-2"] {
         let at = stage.node(name, &network).await?;
-        let pods: Vec<Pod> = (0..10).map(|i| Pod::new(&format!("{name}-pod-{i}"))).collect();
+        let pods = Pod::numbered(&format!("{name}-pod"), 10);
         ids.push((at, stage.run(at, &pods).await?));
     }
     stage.check_count(20).await?;
@@ -28,8 +28,7 @@ pub(super) async fn up_and_down(stage: &mut Stage) -> Result<()> {
 pub(super) async fn dual_stack(stage: &mut Stage) -> Result<()> {
     let network = [Network::bridge("dual", &["10.61.0.0/24", "fd00:61::/64"])];
     let at = stage.node("node-1", &network).await?;
-    let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(at, &pods).await?;
+    let ids = stage.run(at, &Pod::numbered("pod", 4)).await?;
     let all = stage.check_count(8).await?;
     let namespaces: BTreeSet<u64> = all.iter().map(|real| real.netns).collect();
     ensure!(namespaces.len() == 4, "the addresses are not in four containers: {all:?}");
@@ -65,8 +64,7 @@ pub(super) async fn three_interfaces(stage: &mut Stage) -> Result<()> {
         Network::bridge("third", &["10.62.0.0/24"]),
     ];
     let at = stage.node("node-1", &networks).await?;
-    let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(at, &pods).await?;
+    let ids = stage.run(at, &Pod::numbered("pod", 4)).await?;
     let all = stage.check_count(12).await?;
     for ifname in ["eth0", "eth1", "eth2"] {
         let count = all.iter().filter(|real| real.ifname == ifname).count();

@@ -15,7 +15,7 @@ const SOON: Duration = Duration::from_secs(30);
 pub(super) async fn reboot(stage: &mut Stage, lost: bool) -> Result<()> {
     let at = stage.node("node-1", &[Network::bridge("pods", &["10.74.0.0/24"])]).await?;
     stage.start_agent(at, Visible::All).await?;
-    let pods: Vec<Pod> = (0..5).map(|i| Pod::new(&format!("pod-{i}"))).collect();
+    let pods = Pod::numbered("pod", 5);
     stage.run(at, &pods).await?;
     stage.check_count(5).await?;
     let before = stage.held().await?;

@@ -17,7 +17,7 @@ pub(super) async fn runtime_killed(stage: &mut Stage) -> Result<()> {
     stage.start_agent(at, Visible::All).await?;
     let running_pod = stage.run(at, &[Pod::new("running")]).await?;
     stage.cluster.for_all(|cluster, i| cluster.pause(i))?;
-    let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
+    let pods = Pod::numbered("pod", 4);
     let pending = stage.begin(at, &pods)?;
     let machine = &stage.at(at).machine;
     calls::until_running(machine, "ADD", 4).await?;

@@ -5,6 +5,8 @@ use std::os::unix::fs::PermissionsExt;
 use anyhow::Result;
 
 use crate::runtime::machine::Machine;
+use crate::runtime::network::Network;
+use crate::stage::Stage;
 
 /// Fails while the file `/var/lib/cni/broken` exists. Otherwise it prints the result of the previous plugin.
 const BROKEN: &str = r#"#!/bin/sh
@@ -45,9 +47,12 @@ pub(super) fn repair(machine: &Machine) -> Result<()> {
     Ok(std::fs::remove_file(machine.outside("/var/lib/cni/broken")?)?)
 }
 
-/// Installs the plugin `swallow`.
-pub(super) fn swallow(machine: &Machine) -> Result<()> {
-    install(machine, "swallow", SWALLOW)
+/// Adds a node whose network has the plugin `swallow` in place of the bridge plugin, and returns its position.
+pub(super) async fn swallowing_node(stage: &mut Stage, range: &str) -> Result<usize> {
+    let network = Network::bridge("pods", &[range]).through("swallow");
+    let at = stage.node("node-1", &[network]).await?;
+    install(&stage.at(at).machine, "swallow", SWALLOW)?;
+    Ok(at)
 }
 
 /// The number of DELs that the plugin `swallow` has ignored.

@@ -20,8 +20,7 @@ pub(super) async fn leader_killed(stage: &mut Stage) -> Result<()> {
     let leader = stage.cluster.leader().await?;
     // It is paused first, so that it has accepted requests that it will never answer.
     stage.cluster.pause(leader)?;
-    let pods: Vec<Pod> = (0..6).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let pending = stage.begin(at, &pods)?;
+    let pending = stage.begin(at, &Pod::numbered("pod", 6))?;
     let machine = &stage.at(at).machine;
     calls::until_running(machine, "ADD", 2).await?;
     stage.cluster.kill(leader)?;
@@ -43,7 +42,7 @@ pub(super) async fn down_at_add(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.64.0.0/24"]).ipam_key("addTimeoutMs", json!(2_000));
     let at = stage.node("node-1", &[network]).await?;
     stage.cluster.for_all(Cluster::kill)?;
-    let mut pods: Vec<Pod> = (0..2).map(|i| Pod::new(&format!("pod-{i}"))).collect();
+    let mut pods = Pod::numbered("pod", 2);
     for pod in &pods {
         let event =
             stage.try_run(at, pod).await?.err().context("it got an address without a replica")?;
@@ -64,8 +63,7 @@ pub(super) async fn down_at_add(stage: &mut Stage) -> Result<()> {
 pub(super) async fn down_at_del(stage: &mut Stage) -> Result<()> {
     let network = Network::bridge("pods", &["10.65.0.0/24"]).ipam_key("delTimeoutMs", json!(2_000));
     let at = stage.node("node-1", &[network]).await?;
-    let pods: Vec<Pod> = (0..4).map(|i| Pod::new(&format!("pod-{i}"))).collect();
-    let ids = stage.run(at, &pods).await?;
+    let ids = stage.run(at, &Pod::numbered("pod", 4)).await?;
     stage.check_count(4).await?;
     stage.cluster.for_all(Cluster::kill)?;
     stage.remove(at, &ids).await?;
