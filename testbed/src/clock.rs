@@ -54,12 +54,8 @@ impl Clock {
 
 fn library(libraries: &Path) -> Option<PathBuf> {
     let folders = std::fs::read_dir(libraries).ok()?;
-    let mut found: Vec<PathBuf> = folders
-        .filter_map(|folder| Some(folder.ok()?.path().join(LIBRARY)))
-        .filter(|file| file.is_file())
-        .collect();
-    found.sort();
-    found.into_iter().next()
+    let files = folders.filter_map(|folder| Some(folder.ok()?.path().join(LIBRARY)));
+    files.filter(|file| file.is_file()).min()
 }
 
 #[cfg(test)]

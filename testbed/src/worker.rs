@@ -83,9 +83,17 @@ impl Worker {
     /// # Errors
     /// That takes longer than [`PATIENCE`].
     pub async fn empty_spool(&self) -> Result<()> {
-        until("an empty spool", PATIENCE, async || {
-            let files = self.node.files("spool")?;
-            ensure!(files.is_empty(), "{} spooled releases are left", files.len());
+        self.wait_for_files("spool", 0).await
+    }
+
+    /// Waits until a folder of the plugin's state has that many files.
+    ///
+    /// # Errors
+    /// That takes longer than [`PATIENCE`].
+    pub async fn wait_for_files(&self, folder: &str, count: usize) -> Result<()> {
+        until(&format!("{count} files in {folder}"), PATIENCE, async || {
+            let files = self.node.files(folder)?;
+            ensure!(files.len() == count, "{files:?}");
             anyhow::Ok(())
         })
         .await

@@ -59,6 +59,25 @@ impl Cluster {
         self.replicas[i].restart(&self.binaries)
     }
 
+    /// Restarts a replica, and waits until it answers.
+    ///
+    /// # Errors
+    /// It does not.
+    pub async fn restart_and_wait(&mut self, i: usize) -> Result<()> {
+        self.restart(i)?;
+        self.wait_for_answer(i).await
+    }
+
+    /// Ends a replica by SIGTERM, and starts it again.
+    ///
+    /// # Errors
+    /// It does not exit with success.
+    pub async fn restart_gracefully(&mut self, i: usize) -> Result<()> {
+        let ended = self.terminate(i).await?;
+        ensure!(ended.success(), "{ended}: {}", tail(self.log(i), 5));
+        self.restart(i)
+    }
+
     /// Does something to each replica, as in `for_all(Cluster::kill)`.
     ///
     /// # Errors

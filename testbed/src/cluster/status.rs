@@ -122,27 +122,19 @@ impl Cluster {
     /// # Errors
     /// Their digests differ, which is reported at once; or some lag behind for longer than [`PATIENCE`].
     pub async fn agreement(&self) -> Result<Agreement> {
-        let (agreement, differing) =
-            until("all replicas to apply the same entries", PATIENCE, async || {
-                let mut all = Vec::new();
-                for i in self.running() {
-                    let status = self.status(i).await?;
-                    all.push(Agreement {
-                        applied_index: status.applied_index,
-                        digest: status.digest,
-                    });
-                }
-                let first = all.first().context("no replica runs")?;
-                let same_index = all.iter().all(|other| other.applied_index == first.applied_index);
-                ensure!(same_index, "{all:?}");
-                let differing = all.iter().any(|other| other != first).then(|| all.clone());
-                Ok((first.clone(), differing))
-            })
-            .await?;
-        match differing {
-            Some(all) => bail!("the replicas' states differ: {all:?}"),
-            None => Ok(agreement),
-        }
+        let all = until("all replicas to apply the same entries", PATIENCE, async || {
+            let mut all = Vec::new();
+            for i in self.running() {
+                let status = self.status(i).await?;
+                all.push(Agreement { applied_index: status.applied_index, digest: status.digest });
+            }
+            let first = all.first().context("no replica runs")?;
+            ensure!(all.iter().all(|other| other.applied_index == first.applied_index), "{all:?}");
+            anyhow::Ok(all)
+        })
+        .await?;
+        ensure!(all.iter().all(|other| *other == all[0]), "the replicas' states differ: {all:?}");
+        Ok(all[0].clone())
     }
 
     /// Members and applicants, as the leader lists them.

@@ -235,7 +235,8 @@ impl Api {
     }
 }
 
-fn merge(target: &mut Value, patch: &Value) {
+/// Applies a JSON merge patch (RFC 7396).
+pub fn merge(target: &mut Value, patch: &Value) {
     let Some(fields) = patch.as_object() else { return target.clone_from(patch) };
     if !target.is_object() {
         *target = json!({});

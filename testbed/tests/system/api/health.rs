@@ -13,12 +13,12 @@ use tonic_reflection::pb::v1alpha::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1alpha::server_reflection_response::MessageResponse;
 use tonic_reflection::pb::v1alpha::{ServerReflectionRequest, ServerReflectionResponse};
 
-async fn connect(cluster: &Cluster, i: usize) -> Result<Channel> {
+pub(super) async fn connect(cluster: &Cluster, i: usize) -> Result<Channel> {
     let address = format!("http://{}", cluster.endpoint(i).address);
     Ok(Endpoint::from_shared(address)?.connect().await?)
 }
 
-async fn check(channel: &Channel, service: &str) -> Result<ServingStatus> {
+pub(super) async fn check(channel: &Channel, service: &str) -> Result<ServingStatus> {
     let request = HealthCheckRequest { service: service.to_owned() };
     Ok(HealthClient::new(channel.clone()).check(request).await?.into_inner().status())
 }
@@ -92,8 +92,7 @@ async fn a_probe_can_accept_a_replica_that_only_waits_for_initialization() -> Re
     cluster.pause(2)?;
     assert_eq!(probes(&cluster, 0).await?, (503, 200), "without peers");
     cluster.resume(2)?;
-    cluster.restart(1)?;
-    cluster.wait_for_answer(1).await?;
+    cluster.restart_and_wait(1).await?;
     cluster.ctl(&["cluster", "init", "--fresh"])?;
     cluster.ready().await?;
     assert_eq!(probes(&cluster, 0).await?, (200, 200));
@@ -101,8 +100,7 @@ async fn a_probe_can_accept_a_replica_that_only_waits_for_initialization() -> Re
     // Without a majority, the wiped replica cannot finish rejoining.
     cluster.kill(1)?;
     cluster.wipe(0)?;
-    cluster.restart(0)?;
-    cluster.wait_for_answer(0).await?;
+    cluster.restart_and_wait(0).await?;
     assert_eq!(probes(&cluster, 0).await?, (503, 503), "wiped");
     assert_eq!(probes(&cluster, 2).await?, (503, 503), "without a majority");
     until_true("the replica to ask to join", async || {
@@ -122,8 +120,7 @@ async fn a_replica_that_cannot_trust_its_disk_says_so_in_its_first_answer() -> R
     cluster.kill(0)?;
     cluster.pause(1)?;
     cluster.pause(2)?;
-    cluster.restart(0)?;
-    cluster.wait_for_answer(0).await?;
+    cluster.restart_and_wait(0).await?;
     let status = cluster.status(0).await?;
     assert_eq!((status.role.as_str(), probes(&cluster, 0).await?), ("joining", (503, 503)));
     assert!(status.waits_for.starts_with("answers from"), "{}", status.waits_for);

@@ -84,8 +84,7 @@ async fn each_slot_has_a_space_and_a_ping_lists_full_slots() -> Result<()> {
     ensure!(full[0].pools == ["10.2.0.8/31"], "{full:?}");
     // The state is the same after a restart.
     let before = cluster.status(0).await?.digest;
-    assert!(cluster.terminate(0).await?.success());
-    cluster.restart(0)?;
+    cluster.restart_gracefully(0).await?;
     cluster.ready().await?;
     cluster.client().ping(v1::PingRequest::default(), BUDGET).await?;
     let after = cluster.status(0).await?.digest;

@@ -15,6 +15,8 @@ use quorate_testbed::requests::{allocate, attachment, release};
 use quorate_testbed::wait::until_true;
 use tonic::Code;
 
+use super::health;
+
 const BUDGET: Duration = Duration::from_secs(5);
 
 fn good() -> AllocateRequest {
@@ -257,19 +259,16 @@ async fn without_a_majority_no_replica_reports_that_it_leads() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn standard_tools_find_the_health_service_and_all_others() -> Result<()> {
-    use tonic_health::pb::health_client::HealthClient;
-    use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus};
+    use tonic_health::pb::health_check_response::ServingStatus;
     use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
     use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
     use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
     use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse};
 
     let cluster = Cluster::single().await?;
-    let address = format!("http://{}", cluster.endpoint(0).address);
-    let channel = tonic::transport::Endpoint::from_shared(address)?.connect().await?;
-    let request = HealthCheckRequest { service: "quorate.v1.Ipam".to_owned() };
-    let health = HealthClient::new(channel.clone()).check(request).await?.into_inner();
-    ensure!(health.status() == ServingStatus::Serving, "{health:?}");
+    let channel = health::connect(&cluster, 0).await?;
+    let status = health::check(&channel, "quorate.v1.Ipam").await?;
+    ensure!(status == ServingStatus::Serving, "{status:?}");
 
     let list = ServerReflectionRequest {
         host: String::new(),

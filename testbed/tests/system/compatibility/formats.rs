@@ -54,8 +54,7 @@ struct Sample {
 
 /// The events of the samples must not become too old for the log of changes.
 fn config() -> Config {
-    let arguments = vec!["--history-days=36500".to_owned()];
-    Config { initialize: false, arguments, ..Config::default() }
+    Config { initialize: false, ..Config::with_arguments("--history-days=36500") }
 }
 
 impl Sample {
@@ -219,8 +218,7 @@ async fn upgrade(cluster: &mut Cluster) -> Result<()> {
     cluster.agreement().await?;
     ensure!(cluster.status(0).await?.cluster_version == quorate_state::VERSION, "{raised}");
     for i in 0..cluster.size() {
-        ensure!(cluster.terminate(i).await?.success());
-        cluster.restart(i)?;
+        cluster.restart_gracefully(i).await?;
     }
     cluster.ready().await
 }

@@ -101,8 +101,7 @@ async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
     // The cluster has the version of the released build.
     let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
     for i in [0, 2] {
-        ensure!(cluster.terminate(i).await?.success());
-        cluster.restart(i)?;
+        cluster.restart_gracefully(i).await?;
         cluster.ready().await?;
     }
     cluster.create_pool(POOL, "10.7.0.0/16").await?;

@@ -12,7 +12,6 @@ use quorate_proto::v1;
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::{Call, Node, Plugin};
-use quorate_testbed::process::tail;
 use quorate_testbed::wait::until_true;
 use quorate_testbed::{allocated, requests};
 use serde_json::{Value, json};
@@ -216,9 +215,7 @@ async fn upgrade_from(release: Release) -> Result<()> {
         cluster.use_binaries(build);
         // First a replica that is not replaced yet leads, then one that is.
         for (i, leader) in [(0, 2), (1, 0), (2, 0)] {
-            let ended = cluster.terminate(i).await?;
-            ensure!(ended.success(), "{ended}: {}", tail(cluster.log(i), 5));
-            cluster.restart(i)?;
+            cluster.restart_gracefully(i).await?;
             cluster.ready().await?;
             cluster.make_leader(leader).await?;
             site.round(&cluster, release).await?;
@@ -248,14 +245,10 @@ async fn upgrade_from(release: Release) -> Result<()> {
 async fn holds_exactly(cluster: &Cluster, Site { running, guests, .. }: Site) -> Result<()> {
     let distinct: BTreeSet<&String> = running.values().collect();
     ensure!(distinct.len() == running.len(), "two containers have one address: {running:?}");
-    let row = |info: v1::AddressInfo| {
-        let owner = info.allocation.unwrap_or_default().attachment.unwrap_or_default();
-        (owner.container_id, info.address)
-    };
     let running: BTreeSet<_> = running.into_iter().chain(guests).collect();
     // A DEL that met a change of leader may wait in a spool, but the next calls of its node deliver it.
-    let held: BTreeSet<_> =
-        allocated::addresses(cluster.client()).await?.into_iter().map(row).collect();
+    let owners = allocated::owners(cluster.client()).await?.into_iter();
+    let held: BTreeSet<_> = owners.map(|(address, owner)| (owner.container_id, address)).collect();
     let (lost, leaked) = (&running - &held, &held - &running);
     ensure!(lost.is_empty() && leaked.is_empty(), "lost: {lost:?}, leaked: {leaked:?}");
     Ok(())

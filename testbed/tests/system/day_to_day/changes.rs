@@ -185,8 +185,7 @@ async fn a_revision_counts_as_sent_only_after_its_last_event() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_beyond_the_log_and_its_limits_are_refused() -> Result<()> {
-    let mut cluster =
-        single(Config { arguments: vec!["--history-limit=3".into()], ..Config::default() }).await?;
+    let mut cluster = single(Config::with_arguments("--history-limit=3")).await?;
     let client = Client::new(Options { max_attempts: Some(1), ..cluster.options()? })?;
     add(&client, "a").await?;
     let old = events(&client, of_kind(EventKind::Allocated)).await?.remove(0);
@@ -281,8 +280,7 @@ async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_versio
         let finish = v1::FinishRecoveryRequest { nodes: node.iter().cloned().collect() };
         cluster.client().excuse_node(v1::ExcuseNodeRequest { node }, PATIENCE).await?;
         cluster.client().finish_recovery(finish, PATIENCE).await?;
-        ensure!(cluster.terminate(0).await?.success());
-        cluster.restart(0)?;
+        cluster.restart_gracefully(0).await?;
         let lost = cluster.client().get_address(address_at("10.1.0.1", last + 1), PATIENCE).await;
         assert_eq!(lost.unwrap_err().reason, Some(Reason::LogTrimmed));
         for view in views {
@@ -296,8 +294,7 @@ async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_versio
 
 #[tokio::test(flavor = "multi_thread")]
 async fn allocations_push_no_call_out_of_the_audit() -> Result<()> {
-    let arguments = vec!["--history-limit=4".into()];
-    let mut cluster = single(Config { arguments, ..Config::default() }).await?;
+    let mut cluster = single(Config::with_arguments("--history-limit=4")).await?;
     for round in 1..=5 {
         for pod in 0..3 {
             add(cluster.client(), &format!("p{round}-{pod}")).await?;
@@ -313,8 +310,7 @@ async fn allocations_push_no_call_out_of_the_audit() -> Result<()> {
         );
         assert!(events(cluster.client(), EventFilter::default()).await?.len() <= 4);
         assert!(cluster.ctl(&["audit", "-o", "json"])?.contains(r#""trimmed": false"#));
-        ensure!(cluster.terminate(0).await?.success());
-        cluster.restart(0)?;
+        cluster.restart_gracefully(0).await?;
     }
     Ok(())
 }

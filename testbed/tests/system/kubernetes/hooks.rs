@@ -43,8 +43,7 @@ async fn only_the_first_cluster_is_fresh() -> Result<()> {
     let mut cluster = site.deploy(false).await?;
     cluster.kill(2)?;
     site.hook_fails(INITIALIZE, "the replicas are not ready")?;
-    cluster.restart(2)?;
-    cluster.wait_for_answer(2).await?;
+    cluster.restart_and_wait(2).await?;
     site.api.lock().faults.max_writes = Some(0);
     site.hook_fails(INITIALIZE, "cannot write ConfigMap")?;
     assert_eq!(cluster.status(0).await?.role, "unborn", "the marker must be written first");
@@ -122,8 +121,8 @@ async fn a_node_with_an_address_outweighs_an_empty_marker() -> Result<()> {
     let namespace = Namespace::create()?;
     let add = Call { netns: &namespace.path(), ..Call::new("ADD", "web") };
     worker.plugin.run(add)?.succeeded()?;
-    (0..3).try_for_each(|i| cluster.wipe(i))?;
-    (0..3).try_for_each(|i| cluster.restart(i))?;
+    cluster.for_all(Cluster::wipe)?;
+    cluster.for_all(Cluster::restart)?;
     site.hook_fails(INITIALIZE, "was in use here before")?;
     assert_eq!(history(&site), "in-use");
     assert!(nodes(&cluster).await?.recovering);

@@ -31,14 +31,8 @@ impl Site {
 
     /// The containers that hold an address, with the address.
     async fn taken(&self) -> Result<Vec<(String, String)>> {
-        let all = allocated::addresses(self.cluster.client()).await?;
-        Ok(all
-            .into_iter()
-            .map(|info| {
-                let attachment = info.allocation.unwrap_or_default().attachment.unwrap_or_default();
-                (attachment.container_id, info.address)
-            })
-            .collect())
+        let all = allocated::owners(self.cluster.client()).await?;
+        Ok(all.into_iter().map(|(address, owner)| (owner.container_id, address)).collect())
     }
 }
 
@@ -75,8 +69,7 @@ async fn an_add_succeeds_right_after_the_leader_was_killed() -> Result<()> {
     println!("an ADD right after the leader was killed took {:?}", start.elapsed());
     assert_ne!(before, after);
 
-    site.cluster.restart(leader)?;
-    site.cluster.wait_for_answer(leader).await?;
+    site.cluster.restart_and_wait(leader).await?;
     site.cluster.agreement().await?;
     assert_eq!(site.taken().await?.len(), 2);
     Ok(())
@@ -142,8 +135,7 @@ async fn a_del_without_a_majority_is_delivered_later() -> Result<()> {
     assert!(site.node.files("spool")?.len() > before.len(), "the release is spooled");
 
     for i in [0, 1] {
-        site.cluster.restart(i)?;
-        site.cluster.wait_for_answer(i).await?;
+        site.cluster.restart_and_wait(i).await?;
     }
     spool_is_delivered(&site).await
 }

@@ -116,8 +116,7 @@ async fn a_cluster_that_lost_its_disks_learns_identities_from_its_nodes() -> Res
         workers.push(worker);
     }
     cluster.wipe(0)?;
-    cluster.restart(0)?;
-    cluster.wait_for_answer(0).await?;
+    cluster.restart_and_wait(0).await?;
     cluster.ctl(&["cluster", "init"])?;
     let incarnation = cluster.members().await?.header.unwrap_or_default().incarnation;
     for worker in &mut workers {
@@ -155,8 +154,7 @@ async fn released_replicas_and_these_decide_alike_until_the_upgrade() -> Result<
     let mut cluster = Cluster::of_release(Release::V0_1, Config::default()).await?;
     // First an old replica leads, then a new one beside an old one, then all are new.
     for (replaced, leader) in [(0, 2), (1, 0), (2, 0)] {
-        ensure!(cluster.terminate(replaced).await?.success());
-        cluster.restart(replaced)?;
+        cluster.restart_gracefully(replaced).await?;
         cluster.ready().await?;
         cluster.make_leader(leader).await?;
         let round = format!("round{replaced}");

@@ -66,7 +66,7 @@ async fn inside(folder: &Path) -> Result<()> {
     restart_all(&mut cluster)?;
     all_serve(&cluster).await?;
 
-    (0..3).try_for_each(|i| cluster.kill(i))?;
+    cluster.for_all(Cluster::kill)?;
     std::fs::remove_file(cluster.data(0).join("peers"))?;
     std::fs::write(cluster.data(1).join("peers"), "rubbish")?;
     std::fs::write(cluster.data(2).join("peers"), "")?;
@@ -119,7 +119,7 @@ async fn start(folder: &Path) -> Result<Cluster> {
 
 fn restart_all(cluster: &mut Cluster) -> Result<()> {
     cluster.running().into_iter().try_for_each(|i| cluster.kill(i))?;
-    (0..3).try_for_each(|i| cluster.restart(i))
+    cluster.for_all(Cluster::restart)
 }
 
 /// Waits until each replica answers a call that needs the leader: followers have to pass it on.

@@ -24,6 +24,16 @@ async fn add(cluster: &Cluster, container: &str) -> Result<(), CallError> {
     cluster.allocate("n", POOL, container).await.map(drop)
 }
 
+/// Waits until a write is refused because of full disks, and returns the message.
+async fn until_disk_full(cluster: &Cluster) -> Result<String> {
+    until("a write to be refused", PATIENCE, async || {
+        let refused = add(cluster, "c2").await.err().context("it was written")?;
+        ensure!(refused.reason == Some(Reason::DiskFull), "{refused}");
+        anyhow::Ok(refused.to_string())
+    })
+    .await
+}
+
 #[tokio::test]
 async fn a_replica_without_free_space_does_not_lead() -> Result<()> {
     let mut cluster = with_a_pool().await?;
@@ -47,12 +57,7 @@ async fn without_free_space_on_a_majority_only_reads_work() -> Result<()> {
         cluster.restart_with(i, FLAG, TOO_MUCH)?;
         cluster.ready().await?;
     }
-    let refused = until("a write to be refused", PATIENCE, async || {
-        let refused = add(&cluster, "c2").await.err().context("it was written")?;
-        ensure!(refused.reason == Some(Reason::DiskFull), "{refused}");
-        anyhow::Ok(refused.to_string())
-    })
-    .await?;
+    let refused = until_disk_full(&cluster).await?;
     ensure!(refused.contains("nearly full"), "{refused}");
     let request = ListAddressesRequest { page_size: 10, ..ListAddressesRequest::default() };
     let listed = cluster.client().list_addresses(request, CALL).await?.addresses;
@@ -61,12 +66,7 @@ async fn without_free_space_on_a_majority_only_reads_work() -> Result<()> {
     cluster.restart_with(0, FLAG, "0")?;
     until_true("the replica with free space to lead", async || Ok(cluster.leader().await? == 0))
         .await?;
-    until("a write to be refused again", PATIENCE, async || {
-        let refused = add(&cluster, "c2").await.err().context("it was written")?;
-        ensure!(refused.reason == Some(Reason::DiskFull), "{refused}");
-        anyhow::Ok(())
-    })
-    .await?;
+    until_disk_full(&cluster).await?;
     ensure!(cluster.leader().await? == 0, "a replica without free space refused it");
     cluster.restart_with(1, FLAG, "0")?;
     until("a write to succeed", PATIENCE, async || add(&cluster, "c3").await).await

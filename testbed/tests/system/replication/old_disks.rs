@@ -117,8 +117,7 @@ async fn orderly_restarts_do_not_make_an_old_disk_good() -> Result<()> {
     pods.cluster.restart(1)?;
     for i in [1, 2] {
         pods.cluster.wait_for_answer(i).await?;
-        ensure!(pods.cluster.terminate(i).await?.success());
-        pods.cluster.restart(i)?;
+        pods.cluster.restart_gracefully(i).await?;
     }
     pods.add_for(SILENCE).await?;
     pods.cluster.resume(0)?;
@@ -177,8 +176,7 @@ async fn a_disk_from_before_the_initialization_is_refused() -> Result<()> {
     let mut cluster = Cluster::start(Config { initialize: false, ..Config::default() }).await?;
     cluster.kill(1)?;
     let copy = cluster.copy_disk(1, "copy")?;
-    cluster.restart(1)?;
-    cluster.wait_for_answer(1).await?;
+    cluster.restart_and_wait(1).await?;
     let request = quorate_proto::v1::InitClusterRequest { members: Vec::new(), fresh: true };
     cluster.client().init_cluster(request, PATIENCE).await?;
     cluster.ready().await?;
@@ -214,9 +212,7 @@ async fn replicas_with_sound_disks_start_without_an_operator() -> Result<()> {
 async fn a_majority_starts_without_a_dead_replica() -> Result<()> {
     let mut pods = Pods::start(3).await?;
     let leader = pods.cluster.leader().await?;
-    for i in 0..3 {
-        pods.cluster.kill(i)?;
-    }
+    pods.cluster.for_all(Cluster::kill)?;
     for i in (0..3).filter(|i| *i != leader) {
         pods.cluster.restart(i)?;
     }

@@ -64,8 +64,7 @@ async fn with_two_nodes() -> Result<(Cluster, Worker, Worker)> {
 
 /// Starts replica 0, which has the recovered data, and adds the two others, which are empty.
 async fn grow(cluster: &mut Cluster) -> Result<()> {
-    cluster.restart(0)?;
-    cluster.wait_for_answer(0).await?;
+    cluster.restart_and_wait(0).await?;
     // Both start at the same time: the first replica leads only once one of them answers.
     for i in 1..cluster.size() {
         cluster.restart(i)?;

@@ -161,15 +161,7 @@ async fn killed_replicas_agree_on_all_that_was_acknowledged() -> Result<()> {
     println!("{done} calls, {ROUNDS} rounds of kills, {leaders} of leaders, {agreement:?}");
 
     let held: Vec<(String, Attachment)> = held.lock().await.clone().into_iter().collect();
-    let mut allocated: Vec<(String, Attachment)> =
-        quorate_testbed::allocated::addresses(cluster.client())
-            .await?
-            .into_iter()
-            .map(|info| {
-                let allocation = info.allocation.unwrap_or_default();
-                (info.address, allocation.attachment.unwrap_or_default())
-            })
-            .collect();
+    let mut allocated = quorate_testbed::allocated::owners(cluster.client()).await?;
     allocated.sort_by(|a, b| a.0.cmp(&b.0));
     assert_eq!(allocated, held, "allocated (left) and acknowledged (right), SEED={seed}");
     assert!(leaders > 0 && done > 100, "no leader was killed, or there was hardly any load");
@@ -201,13 +193,11 @@ async fn gets_a_snapshot(flags: &str) -> Result<()> {
         }
         ensure!(round < 5_000, "the log is not purged: it was, up to {purged}");
     }
-    cluster.restart(behind)?;
-    cluster.wait_for_answer(behind).await?;
+    cluster.restart_and_wait(behind).await?;
     cluster.agreement().await?;
     // After another restart it has the same state from its own disk.
     cluster.kill(behind)?;
-    cluster.restart(behind)?;
-    cluster.wait_for_answer(behind).await?;
+    cluster.restart_and_wait(behind).await?;
     cluster.agreement().await?;
     Ok(())
 }

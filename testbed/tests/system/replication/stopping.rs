@@ -63,7 +63,7 @@ async fn all_replicas_stop_together_or_one_after_another() -> Result<()> {
     for i in [1, 2] {
         leaves(&mut cluster, i, "no majority with it either").await?;
     }
-    (0..3).try_for_each(|i| cluster.restart(i))?;
+    cluster.for_all(Cluster::restart)?;
     cluster.ready().await?;
     (0..3).try_for_each(|i| cluster.ask_to_stop(i))?;
     for i in 0..3 {

@@ -88,9 +88,7 @@ async fn no_add_fails_during_a_rolling_restart() -> Result<()> {
                 cluster.run_subcommand(i, &["stop"])?;
                 cluster.run_subcommand(i, &["stop"])?;
             }
-            let ended = cluster.terminate(i).await?;
-            ensure!(ended.success(), "{ended}: {}", tail(cluster.log(i), 5));
-            cluster.restart(i)?;
+            cluster.restart_gracefully(i).await?;
             cluster.ready().await?;
             until("further calls", PATIENCE, async || {
                 ensure!(done.load(Ordering::Relaxed) > before + 20, "round {round}");

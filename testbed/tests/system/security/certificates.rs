@@ -6,7 +6,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use quorate_client::{Client, Options};
 use quorate_proto::v1;
 use quorate_testbed::certificates::{Authority, Files, replace};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
@@ -14,21 +13,16 @@ use quorate_testbed::process::tail;
 use quorate_testbed::requests::{allocate, attachment};
 use quorate_testbed::wait::{until, until_true};
 
+use super::connect;
+
 const BUDGET: Duration = Duration::from_secs(10);
 
 async fn secure(replicas: usize, initialize: bool) -> Result<Cluster> {
     Cluster::start(Config { replicas, initialize, tls: true, ..Config::default() }).await
 }
 
-/// A client with these files and a connection of its own.
-fn client(cluster: &Cluster, files: &Files) -> Result<Client> {
-    let mut options = Options::new(cluster.endpoints());
-    options.tls = Some(files.client()?);
-    Ok(Client::new(options)?)
-}
-
 async fn answered(cluster: &Cluster, files: &Files) -> Result<()> {
-    client(cluster, files)?.get_status(v1::GetStatusRequest {}, BUDGET).await?;
+    connect(cluster.endpoints(), files)?.get_status(v1::GetStatusRequest {}, BUDGET).await?;
     Ok(())
 }
 
@@ -60,9 +54,8 @@ async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()
     replace(&new_admin.ca, &new.pem)?;
     until("the new certificates to be shown", PATIENCE, async || {
         for i in 0..cluster.size() {
-            let mut options = Options::new(vec![cluster.endpoint(i).clone()]);
-            options.tls = Some(new_admin.client()?);
-            Client::new(options)?.get_status(v1::GetStatusRequest {}, BUDGET).await?;
+            let client = connect(vec![cluster.endpoint(i).clone()], &new_admin)?;
+            client.get_status(v1::GetStatusRequest {}, BUDGET).await?;
         }
         anyhow::Ok(())
     })
@@ -76,7 +69,7 @@ async fn certificates_and_their_ca_are_replaced_without_a_restart() -> Result<()
     })
     .await?;
     // Restarted replicas connect to the others with the new certificates.
-    let client = client(&cluster, &new_admin)?;
+    let client = connect(cluster.endpoints(), &new_admin)?;
     for i in 0..cluster.size() {
         cluster.kill(i)?;
         cluster.restart(i)?;
@@ -114,7 +107,7 @@ async fn a_client_that_is_no_longer_trusted_is_disconnected() -> Result<()> {
     replace(&shared, &[own, &new.pem].concat())?;
     files.ca = shared.clone();
     // One client keeps its connections.
-    let client = client(&cluster, &files)?;
+    let client = connect(cluster.endpoints(), &files)?;
     let ping = async || client.ping(v1::PingRequest::default(), BUDGET).await.map(drop);
     until("the new CA to be trusted", PATIENCE, ping).await?;
     // The server closes them again and again, and no call fails because of that.

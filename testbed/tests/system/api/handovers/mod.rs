@@ -59,7 +59,7 @@ async fn a_large_import_is_replicated_and_survives_a_restore() -> Result<()> {
     cluster.agreement().await?;
 
     let file = cluster.backup()?;
-    (0..3).try_for_each(|i| cluster.kill(i))?;
+    cluster.for_all(Cluster::kill)?;
     let mut restored = Cluster::single().await?;
     restored.restore_backup(&file)?;
     let listed = restored.client().list_handovers(Default::default(), PATIENCE).await?.handovers;

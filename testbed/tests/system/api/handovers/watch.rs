@@ -69,21 +69,11 @@ impl Node {
         Ok(address.trim_end_matches("/24").to_owned())
     }
 
-    /// Waits until a folder of the node has that many files.
-    async fn wait_for_files(&self, folder: &str, count: usize) -> Result<()> {
-        until(&format!("{count} files in {folder}"), PATIENCE, async || {
-            let files = self.worker.node.files(folder)?;
-            ensure!(files.len() == count, "{files:?}");
-            anyhow::Ok(())
-        })
-        .await
-    }
-
     /// Waits for a pass that begins after this call: one that records a new pod.
     async fn wait_for_pass(&self, pod: &str, address: &str) -> Result<()> {
         let marks = self.worker.node.files("imported")?.len();
         self.run_foreign(pod, address)?;
-        self.wait_for_files("imported", marks + 1).await
+        self.worker.wait_for_files("imported", marks + 1).await
     }
 }
 
@@ -181,7 +171,7 @@ async fn lose_an_import(mut cluster: Cluster) -> Result<()> {
     upgrade(&cluster).await?;
     serve(&cluster)?;
     node.run_foreign("old", "10.5.0.1")?;
-    node.wait_for_files("ledger", 1).await?;
+    node.worker.wait_for_files("ledger", 1).await?;
 
     cluster.kill(0)?;
     cluster.restore_disk(0, &copy)?;
@@ -233,7 +223,7 @@ async fn an_imported_pod_that_is_made_again_at_once_gets_its_address_back() -> R
     let mut node = Node::start(&cluster, "a", "1h").await?;
     node.run_foreign("db-0", "10.5.0.7")?;
     node.worker.restart(&cluster, &cluster.endpoints()).await?;
-    node.wait_for_files("imported", 1).await?;
+    node.worker.wait_for_files("imported", 1).await?;
     node.runtime.remove("db-0");
     fs::remove_file(node.result("db-0"))?;
     assert_eq!(node.run("db-0", "second")?, "10.5.0.7");
@@ -282,7 +272,7 @@ async fn a_guest_of_whereabouts_keeps_its_address_while_a_recovery_waits_for_ano
     node.wait_for_pass("virt-launcher-erp-bbbbb", "10.5.0.2").await?;
     node.runtime.remove(source);
     fs::remove_file(node.result(source))?;
-    node.wait_for_files("imported", 1).await?;
+    node.worker.wait_for_files("imported", 1).await?;
     node.wait_for_pass("before", "10.5.0.3").await?;
 
     cluster.restore_backup(backup)?;

@@ -1,9 +1,11 @@
 //! Nothing opens while an agent is silent.
 
 use std::io::{BufRead as _, BufReader};
+use std::process::Child;
 
 use quorate_proto::v1;
 use quorate_testbed::binaries::Release;
+use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::plugin::CLUSTER;
 use serde_json::json;
@@ -43,21 +45,22 @@ async fn the_last_step_waits_for_a_node_that_an_earlier_run_did_not_wait_for() {
     assert_eq!(site.start("b"), Some(1));
 }
 
-/// A replica of release 0.2.0, which has this build after its next start.
-async fn at_version_2() -> Site {
+/// A takeover that waits for a silent node, while a replica of release 0.2.0 restarts with this build.
+async fn waiting_at_version_2() -> (Site, Checker, Child) {
     let config = Config { replicas: 1, ..Config::default() };
     let cluster = Cluster::of_release(Release::V0_2, config).await.unwrap();
-    Site::on(cluster, &[blue("whereabouts")]).await
+    let mut site = Site::on(cluster, &[blue("whereabouts")]).await;
+    let silent = checker(&site.cluster, "silent").await;
+    silent.pause().await;
+    let takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "containers: silent");
+    site.while_stopped(|_| ()).await;
+    (site, silent, takeover)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn an_upgrade_does_not_make_the_command_forget_a_silent_node() {
-    let mut site = at_version_2().await;
-    let silent = checker(&site.cluster, "silent").await;
-    silent.pause().await;
-    let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "containers: silent");
-    site.while_stopped(|_| ()).await;
+    let (site, silent, mut takeover) = waiting_at_version_2().await;
     site.expect("cluster upgrade --yes", 0, "");
     site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
     let notes = BufReader::new(takeover.stderr.take().unwrap()).lines().map(Result::unwrap);
@@ -73,11 +76,7 @@ async fn an_upgrade_does_not_make_the_command_forget_a_silent_node() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn at_version_2_the_command_remembers_a_silent_node() {
-    let mut site = at_version_2().await;
-    let silent = checker(&site.cluster, "silent").await;
-    silent.pause().await;
-    let mut takeover = start_until(&site, &format!("{TAKEOVER} --patch"), "containers: silent");
-    site.while_stopped(|_| ()).await;
+    let (site, _silent, mut takeover) = waiting_at_version_2().await;
     // The steps start again, and name the nodes again.
     site.put(definition("copy", json!({"range": RANGE, "exclude": ["10.5.0.128/25"]})));
     let notes = BufReader::new(takeover.stderr.take().unwrap()).lines().map(Result::unwrap);

@@ -196,31 +196,24 @@ impl Desk {
 
     fn set_environment(&self) -> Result<()> {
         let (folder, here) = (self.folder.path(), self.here());
-        let node = self.agent.as_ref().map(|agent| &agent.node);
-        let of_node = |real: Option<PathBuf>, name: &str| real.unwrap_or_else(|| folder.join(name));
-        let http = match &self.agent {
-            Some(agent) => agent.http.clone(),
-            None => ports::reserve()?.to_string(),
-        };
-        let variables = [
+        let mut variables = vec![
             ("PATH", format!("{}:/usr/sbin:/usr/bin:/sbin:/bin", folder.join("bin").display())),
             ("HOME", folder.display().to_string()),
             ("DESK", folder.display().to_string()),
             ("QUORATE_TLS_CA", here.join("quorate-certs/ca.crt").display().to_string()),
             ("QUORATE_TLS_CERT", here.join("quorate-certs/admin.crt").display().to_string()),
             ("QUORATE_TLS_KEY", here.join("quorate-certs/admin.key").display().to_string()),
-            ("QUORATE_AGENT_HTTP_LISTEN", http),
             ("QUORATE_AGENT_CNI_BIN_DIR", folder.join("cni-bin").display().to_string()),
             ("QUORATE_AGENT_MACHINE_ID_FILE", folder.join("machine-id").display().to_string()),
-            (
-                "QUORATE_AGENT_NODE_FILE",
-                of_node(node.map(|node| node.node_file()), "node.json").display().to_string(),
-            ),
-            (
-                "QUORATE_AGENT_STATE_DIR",
-                of_node(node.map(|node| node.state()), "state").display().to_string(),
-            ),
         ];
+        match &self.agent {
+            Some(Worker { http, node, .. }) => variables.extend([
+                ("QUORATE_AGENT_HTTP_LISTEN", http.clone()),
+                ("QUORATE_AGENT_NODE_FILE", node.node_file().display().to_string()),
+                ("QUORATE_AGENT_STATE_DIR", node.state().display().to_string()),
+            ]),
+            None => variables.push(("QUORATE_AGENT_HTTP_LISTEN", ports::reserve()?.to_string())),
+        }
         let confined =
             agent::variables(folder)?.map(|(name, path)| (name, path.display().to_string()));
         let mut text = String::new();

@@ -118,10 +118,7 @@ async fn befall(cluster: &mut Cluster, verb: &str, name: &str) -> Result<()> {
     match verb {
         "stop" => cluster.kill(i),
         "lose" => cluster.wipe(i),
-        "start" => {
-            cluster.restart(i)?;
-            cluster.wait_for_answer(i).await
-        }
+        "start" => cluster.restart_and_wait(i).await,
         "wipe" => cluster.rejoin(i).await.map(drop),
         "asks" => cluster.wait_for_applicant(i).await,
         "restart" => {

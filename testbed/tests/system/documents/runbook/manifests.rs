@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
+use quorate_testbed::kubernetes::api::{items, text};
 use serde_json::Value;
 
 /// Kinds as a command names them. Others are of the reader's cluster, and their names are not checked.
@@ -37,7 +38,7 @@ impl Manifests {
         let namespace = text(&overlay["namespace"]).to_owned();
         let mut manifests = Manifests { namespace, objects: Vec::new(), names: BTreeSet::new() };
         manifests.add(&fs::read_to_string(folder.join("namespace.yaml"))?)?;
-        for file in list(&overlay["resources"]) {
+        for file in items(&overlay["resources"]) {
             manifests.add(&fs::read_to_string(base.join(text(file)))?)?;
         }
         // A hook or the reader makes these, and neither replicas nor agents mount them.
@@ -52,13 +53,13 @@ impl Manifests {
             let (kind, name) = (text(&object["kind"]), text(&object["metadata"]["name"]));
             let mut add = |kind: &str, name: String| self.names.insert((kind.to_owned(), name));
             add(kind, name.to_owned());
-            for volume in list(&object["spec"]["template"]["spec"]["volumes"]) {
+            for volume in items(&object["spec"]["template"]["spec"]["volumes"]) {
                 add("Secret", text(&volume["secret"]["secretName"]).to_owned());
             }
             if kind == "StatefulSet" {
                 for i in 0..object["spec"]["replicas"].as_u64().unwrap_or(1) {
                     add("Pod", format!("{name}-{i}"));
-                    for claim in list(&object["spec"]["volumeClaimTemplates"]) {
+                    for claim in items(&object["spec"]["volumeClaimTemplates"]) {
                         let claim = text(&claim["metadata"]["name"]);
                         add("PersistentVolumeClaim", format!("{claim}-{name}-{i}"));
                     }
@@ -131,7 +132,7 @@ impl Manifests {
     /// A pod of a page mounts what is there.
     fn check_volumes(&self, yaml: &str) -> Result<()> {
         for object in documents(yaml)? {
-            for volume in list(&object["spec"]["volumes"]) {
+            for volume in items(&object["spec"]["volumes"]) {
                 if let Some(claim) = volume["persistentVolumeClaim"]["claimName"].as_str() {
                     self.has("PersistentVolumeClaim", claim)?;
                 }
@@ -154,7 +155,7 @@ impl Manifests {
             } else if let Some((_local, port)) = word.split_once(':') {
                 let port: u64 = port.parse()?;
                 let mut ports =
-                    self.objects.iter().flat_map(|object| list(&object["spec"]["ports"]));
+                    self.objects.iter().flat_map(|object| items(&object["spec"]["ports"]));
                 ensure!(ports.any(|one| one["port"] == port), "no service has port {port}");
             } else if let Some(kind) = kind {
                 self.has(kind, word)?;
@@ -180,11 +181,11 @@ impl Manifests {
     /// An overlay of a page names files and images that exist.
     pub(crate) fn check_overlay(&self, yaml: &str, here: &Path) -> Result<()> {
         let overlay = &documents(yaml)?[0];
-        for path in list(&overlay["resources"]).iter().chain(list(&overlay["components"])) {
+        for path in items(&overlay["resources"]).iter().chain(items(&overlay["components"])) {
             let path = text(path);
             ensure!(here.join(path).join("kustomization.yaml").exists(), "no overlay in {path}");
         }
-        for image in list(&overlay["images"]) {
+        for image in items(&overlay["images"]) {
             let all = serde_json::to_string(&self.objects)?;
             let name = text(&image["name"]);
             ensure!(all.contains(&format!("\"image\":\"{name}:")), "no container of image {name}");
@@ -201,14 +202,6 @@ fn documents(yaml: &str) -> Result<Vec<Value>> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(yaml)?;
     ensure!(!documents.is_empty(), "an empty file");
     Ok(documents.into_iter().filter(|document| !document.is_null()).collect())
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 #[test]

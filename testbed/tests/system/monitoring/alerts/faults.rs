@@ -23,7 +23,7 @@ pub(crate) async fn the_majority_is_lost(quorate: &mut Installation) -> Result<(
 }
 
 pub(crate) async fn all_replicas_are_down(quorate: &mut Installation) -> Result<()> {
-    (0..3).try_for_each(|i| quorate.cluster.kill(i))?;
+    quorate.cluster.for_all(Cluster::kill)?;
     quorate.record(20, |_| true).await
 }
 
@@ -143,7 +143,7 @@ pub(crate) async fn the_agent_dies(quorate: &mut Installation) -> Result<()> {
 pub(crate) async fn a_release_waits(quorate: &mut Installation) -> Result<()> {
     let lock = File::create(quorate.node.state().join("spool/.lock"))?;
     lock.lock()?;
-    (0..3).try_for_each(|i| quorate.cluster.kill(i))?;
+    quorate.cluster.for_all(Cluster::kill)?;
     quorate.call("DEL", 0)?.succeeded()?;
     quorate.cluster.restart_all().await?;
     quorate.record(10, |now| now.sum("node_spool_entries") > 0.0).await?;
@@ -234,7 +234,7 @@ fn issue_for_29_days(quorate: &Installation, role: &str, name: &str) -> Result<(
 }
 
 async fn lose_all_disks(quorate: &mut Installation, initialization: &str) -> Result<()> {
-    (0..3).try_for_each(|i| quorate.cluster.wipe(i))?;
+    quorate.cluster.for_all(Cluster::wipe)?;
     quorate.cluster.restart_all().await?;
     quorate.cluster.ctl_line(initialization).map(drop)
 }

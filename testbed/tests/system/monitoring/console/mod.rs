@@ -205,22 +205,11 @@ async fn map(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_map_of_a_past_time_is_the_map_that_was_shown_then() -> Result<()> {
-    let arguments = vec!["--history-limit=100".to_owned()];
-    let mut cluster =
-        Cluster::start(Config { replicas: 1, arguments, ..Config::default() }).await?;
+    let config = Config { replicas: 1, ..Config::with_arguments("--history-limit=100") };
+    let mut cluster = Cluster::start(config).await?;
     let spaces = [("default", "10.0.0.0/28"), ("twin", "10.0.0.0/28"), ("six", "fd00::/124")];
     for (space, cidr) in spaces {
-        cluster.ctl(&[
-            "pool",
-            "create",
-            "p",
-            "--space",
-            space,
-            "--cidr",
-            cidr,
-            "--cool-down",
-            "0s",
-        ])?;
+        cluster.ctl_line(&format!("pool create p --space {space} --cidr {cidr} --cool-down 0s"))?;
     }
     let now_ms = || anyhow::Ok(u64::try_from(std::time::UNIX_EPOCH.elapsed()?.as_millis())?);
     let (mut running, mut shown) = (std::collections::BTreeSet::new(), Vec::new());

@@ -1,5 +1,6 @@
 //! Placeholders, merge patches and comparison of JSON.
 
+use quorate_testbed::kubernetes::api;
 use serde_json::Value;
 
 /// The values of the placeholders in a row.
@@ -31,23 +32,8 @@ impl Names {
 
 /// Applies a merge patch (RFC 7396), except that a patch that is `null` as a whole changes nothing.
 pub(crate) fn merge(target: &mut Value, patch: &Value) {
-    match patch {
-        Value::Null => {}
-        Value::Object(patch) => {
-            if !target.is_object() {
-                *target = Value::Object(serde_json::Map::new());
-            }
-            if let Value::Object(map) = target {
-                for (key, value) in patch {
-                    if value.is_null() {
-                        map.remove(key);
-                    } else {
-                        merge(map.entry(key.clone()).or_insert(Value::Null), value);
-                    }
-                }
-            }
-        }
-        other => *target = other.clone(),
+    if !patch.is_null() {
+        api::merge(target, patch);
     }
 }
 

@@ -211,8 +211,7 @@ async fn a_disk_from_when_it_was_the_only_member_assigns_no_address() -> Result<
     held.allocate(&cluster, 30).await?;
     cluster.for_all(Cluster::kill)?;
     cluster.restore_disk(0, &kept)?;
-    cluster.restart(0)?;
-    cluster.wait_for_answer(0).await?;
+    cluster.restart_and_wait(0).await?;
     until_contains("quorate-1, quorate-2 to respond", async || {
         Ok(cluster.status(0).await?.waits_for)
     })
@@ -260,16 +259,14 @@ async fn a_snapshot_is_sent_again_after_an_interrupted_transfer() -> Result<()> 
 
     // The sender gives up a stalled transfer after a second, so on a busy machine the kill can come too late.
     until("the receiver to be killed during a transfer", PATIENCE, async || {
-        cluster.restart(lost)?;
-        cluster.wait_for_answer(lost).await?;
+        cluster.restart_and_wait(lost).await?;
         let folder = stalled_transfer().await?;
         cluster.kill(lost)?;
         ensure!(folder.exists(), "the transfer had ended");
         anyhow::Ok(())
     })
     .await?;
-    cluster.restart(lost)?;
-    cluster.wait_for_answer(lost).await?;
+    cluster.restart_and_wait(lost).await?;
 
     let folder = until("the sender to be killed during a transfer", PATIENCE, async || {
         let sender = cluster.leader().await?;

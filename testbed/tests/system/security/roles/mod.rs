@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use kit::{BUDGET, Connection, denied, rpcs};
-use quorate_client::{Client, Effect, Options};
+use quorate_client::Effect;
 use quorate_proto::v1;
 use quorate_testbed::allocated;
 use quorate_testbed::certificates::{Authority, replace};
@@ -20,6 +20,8 @@ use quorate_testbed::plugin::Call;
 use quorate_testbed::requests::{allocate, attachment, release, stamp};
 use quorate_testbed::wait::until;
 use tonic::Code;
+
+use super::connect;
 
 async fn secure(replicas: usize) -> Result<Cluster> {
     let cluster = Cluster::start(Config { replicas, tls: true, ..Config::default() }).await?;
@@ -35,9 +37,7 @@ async fn a_node_gets_addresses_through_any_replica() -> Result<()> {
         let (code, why) = http::get(cluster.http(i), "/readyz").await?;
         ensure!(code == 200, "replica {i} is not ready: {why}");
         for identity in ["quorate://node/worker-7", "quorate://node/*"] {
-            let mut options = Options::new(vec![cluster.endpoint(i).clone()]);
-            options.tls = Some(cluster.files(identity)?.client()?);
-            let node = Client::new(options)?;
+            let node = connect(vec![cluster.endpoint(i).clone()], &cluster.files(identity)?)?;
             let web = attachment("worker-7", "blue", &format!("web-{i}-{}", identity.len()));
             node.allocate(allocate(&web, "blue"), BUDGET).await.context("ADD")?;
             let request = v1::GetAttachmentRequest { attachment: Some(web), caller: None };
@@ -99,13 +99,8 @@ async fn quoratectl_uses_the_certificate_of_its_user() -> Result<()> {
 async fn the_audit_has_the_calls_that_a_follower_did_not_allow() -> Result<()> {
     let cluster = secure(3).await?;
     let follower = (cluster.leader().await? + 1) % 3;
-    let client = |identity| {
-        let tls = Some(cluster.files(identity)?.client()?);
-        anyhow::Ok(Client::new(Options {
-            tls,
-            ..Options::new(vec![cluster.endpoint(follower).clone()])
-        })?)
-    };
+    let client =
+        |identity| connect(vec![cluster.endpoint(follower).clone()], &cluster.files(identity)?);
     let delete = v1::DeletePoolRequest { name: "blue".into(), ..Default::default() };
     ensure!(client("quorate://viewer/anna")?.delete_pool(delete, BUDGET).await.is_err());
     let for_another = allocate(&attachment("worker-8", "blue", "web"), "blue");
@@ -235,8 +230,7 @@ fn about(node: &str) -> Vec<(&'static str, Vec<u8>)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_cannot_act_for_another_node() -> Result<()> {
     let cluster = secure(3).await?;
-    let other = attachment("worker-9", "blue", "web");
-    cluster.client().allocate(allocate(&other, "blue"), BUDGET).await?;
+    cluster.allocate("worker-9", "blue", "web").await?;
     let before = allocated::addresses(cluster.client()).await?;
     let methods: Vec<&str> = about("x").iter().map(|(method, _)| *method).collect();
     for (service, method) in rpcs()? {
@@ -356,9 +350,8 @@ async fn clients_of_another_ca_are_refused_with_the_reason() -> Result<()> {
     let stranger = Authority::new();
     let files = stranger.issue("quorate://admin/otto", "otto")?;
     let ask = async || {
-        let mut options = Options::new(cluster.endpoints());
-        options.tls = Some(files.client()?);
-        let answer = Client::new(options)?.get_status(v1::GetStatusRequest {}, BUDGET).await;
+        let client = connect(cluster.endpoints(), &files)?;
+        let answer = client.get_status(v1::GetStatusRequest {}, BUDGET).await;
         answer.err().context("a stranger was answered")
     };
     // The client does not trust the replica, and ends the handshake first.
