@@ -8,9 +8,9 @@ use quorate_state::State;
 use quorate_state::command::{Command, PoolChoice, Slot};
 use quorate_state::record::{Key, Record};
 
-use super::{CASES, Scene, watch};
+use super::{CASES, Scene, judge_each, pass_time};
 use crate::properties::config;
-use crate::sequence::{judged, sequences};
+use crate::sequence::sequences;
 
 /// All records without the parts that every command changes: clock, revision, and epochs and boots
 /// of nodes.
@@ -34,13 +34,7 @@ fn records(state: &State) -> BTreeMap<Key, Record> {
 /// The state before the command, after time has passed.
 fn only_later(scene: &Scene<'_>) -> State {
     let mut state = scene.before.clone();
-    let nothing = Command::DeleteReservation {
-        space: "nowhere".into(),
-        first: [192, 0, 2, 1].into(),
-        last: [192, 0, 2, 1].into(),
-    };
-    let (outcome, _) = state.apply(&nothing, scene.at);
-    assert!(outcome.is_err(), "there is no such reservation");
+    pass_time(&mut state, scene.at);
     state
 }
 
@@ -58,23 +52,21 @@ proptest! {
 
     #[test]
     fn g4_atomic_all_slots_are_served_or_nothing_changes(steps in sequences(20..60_usize)) {
-        judged(|| {
-            watch(&steps, |scene| {
-                if scene.outcome.is_err() {
-                    assert_eq!(records(scene.after), records(&only_later(&scene)), "{:?}", scene.outcome);
+        judge_each(&steps, |scene| {
+            if scene.outcome.is_err() {
+                assert_eq!(records(scene.after), records(&only_later(scene)), "{:?}", scene.outcome);
+            }
+            let Command::Allocate(ask) = scene.command else { return };
+            let Some((allocation, fresh)) = scene.allocated() else { return };
+            let given: Vec<_> = allocation.own().map(|a| a.address.addr()).collect();
+            assert_eq!(given.iter().collect::<BTreeSet<_>>().len(), given.len(), "{given:?}");
+            if fresh {
+                assert_eq!(given.len(), ask.slots.len());
+                for (slot, address) in ask.slots.iter().zip(&given) {
+                    assert!(slot_holds(slot, ask.space_of(slot), scene.after, *address), "{address}");
                 }
-                let Command::Allocate(ask) = scene.command else { return };
-                let Some((allocation, fresh)) = scene.allocated() else { return };
-                let given: Vec<_> = allocation.own().map(|a| a.address.addr()).collect();
-                assert_eq!(given.iter().collect::<BTreeSet<_>>().len(), given.len(), "{given:?}");
-                if fresh {
-                    assert_eq!(given.len(), ask.slots.len());
-                    for (slot, address) in ask.slots.iter().zip(&given) {
-                        assert!(slot_holds(slot, ask.space_of(slot), scene.after, *address), "{address}");
-                    }
-                    assert!(ask.requested.iter().all(|wanted| given.contains(wanted)));
-                }
-            });
+                assert!(ask.requested.iter().all(|wanted| given.contains(wanted)));
+            }
         })?;
     }
 }

@@ -5,9 +5,9 @@ use quorate_state::command::{Allocate, Command};
 use quorate_state::types::{AttachmentKey, Revision, Stamp};
 use quorate_state::{At, Refusal, State};
 
-use super::{CASES, watch};
+use super::{CASES, judge_each};
 use crate::properties::config;
-use crate::sequence::{judged, sequences};
+use crate::sequence::sequences;
 
 /// An ADD of a pod without a name, on an unknown node, at that time.
 fn next_add(state: &State, ask: &Allocate, at: At) -> Result<(), Refusal> {
@@ -27,22 +27,20 @@ proptest! {
 
     #[test]
     fn room_is_what_the_next_add_finds(steps in sequences(20..60_usize), later_s in 0..40_u64) {
-        judged(|| {
-            watch(&steps, |scene| {
-                let Command::Allocate(ask) = scene.command else { return };
-                let clock = scene.after.clock().plus_ms(later_s * 1_000);
-                let at = At { clock, ..scene.at };
-                let full = scene.after.full(&ask.space, &ask.slots, clock);
-                match next_add(scene.after, ask, at) {
-                    Ok(()) => assert_eq!(full, [], "there was room"),
-                    Err(Refusal::PoolExhausted { slot, allocated, capacity, .. }) => {
-                        let first = full.first().expect("there was none");
-                        let reported = (first.slot, first.allocated, first.capacity);
-                        assert_eq!(reported, (slot, allocated, capacity));
-                    }
-                    Err(refused) => assert!(!full.is_empty(), "{refused}"),
+        judge_each(&steps, |scene| {
+            let Command::Allocate(ask) = scene.command else { return };
+            let clock = scene.after.clock().plus_ms(later_s * 1_000);
+            let at = At { clock, ..scene.at };
+            let full = scene.after.full(&ask.space, &ask.slots, clock);
+            match next_add(scene.after, ask, at) {
+                Ok(()) => assert_eq!(full, [], "there was room"),
+                Err(Refusal::PoolExhausted { slot, allocated, capacity, .. }) => {
+                    let first = full.first().expect("there was none");
+                    let reported = (first.slot, first.allocated, first.capacity);
+                    assert_eq!(reported, (slot, allocated, capacity));
                 }
-            });
+                Err(refused) => assert!(!full.is_empty(), "{refused}"),
+            }
         })?;
     }
 }

@@ -10,10 +10,10 @@ use quorate_state::command::{Allocate, Command, PoolChoice, Slot};
 use quorate_state::record::{Allocation, Assigned};
 use quorate_state::{AddressStatus, State};
 
-use super::{CASES, Scene, allocations, is_router_in_use, watch};
+use super::{CASES, Scene, is_router_in_use, judge_each};
 use crate::properties::config;
 use crate::sequence::names::{UNIVERSE, are_one_vm, fits, returns_as};
-use crate::sequence::{crowded, judged, sequences};
+use crate::sequence::{crowded, sequences};
 
 const NANOS_A_MS: u64 = 1_000_000;
 const NEVER_WITHIN_MS: u64 = 5_000;
@@ -48,8 +48,7 @@ fn wake(resting: &mut Resting, state: &State, now: u64) {
 /// Adds the addresses that this command released.
 fn lay_down(resting: &mut Resting, scene: &Scene<'_>) {
     let version = scene.before.cluster().version;
-    let mut ended: Vec<_> = allocations(scene.before).into_iter().map(|(_, held)| held).collect();
-    ended.retain(|held| scene.after.allocation(&held.attachment).is_none());
+    let ended: Vec<_> = scene.ended().map(|(_, held)| held).collect();
     for allocation in &ended {
         let is_heir = |other: &&Arc<Allocation>| {
             let ours = (&allocation.attachment, &allocation.pod);
@@ -163,9 +162,7 @@ fn kept_for(state: &State, ask: &Allocate, space: &str, address: IpAddr) -> bool
 
 fn judge(resting: &mut Resting, scene: &Scene<'_>) {
     wake(resting, scene.before, scene.after.clock().0);
-    let taken_over = allocations(scene.before)
-        .into_iter()
-        .any(|(key, _)| scene.after.allocation(&key).is_none());
+    let taken_over = scene.ended().next().is_some();
     let add = match (scene.command, scene.allocated()) {
         (Command::Allocate(ask), Some((allocation, true))) => Some((ask, allocation)),
         _ => None,
@@ -209,19 +206,15 @@ proptest! {
 
     #[test]
     fn cool_down_a_released_address_rests_before_another_has_it(steps in sequences(20..60_usize)) {
-        judged(|| {
-            let mut resting = Resting::new();
-            watch(&steps, |scene| judge(&mut resting, &scene));
-        })?;
+        let mut resting = Resting::new();
+        judge_each(&steps, |scene| judge(&mut resting, scene))?;
     }
 
     #[test]
     fn cool_down_forced_reuse_waits_five_seconds_and_for_want_of_another(
         steps in crowded(30..80_usize),
     ) {
-        judged(|| {
-            let mut resting = Resting::new();
-            watch(&steps, |scene| judge(&mut resting, &scene));
-        })?;
+        let mut resting = Resting::new();
+        judge_each(&steps, |scene| judge(&mut resting, scene))?;
     }
 }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use quorate_state::{Key, Record, State};
 
-use super::{CASES, watch};
+use super::{CASES, judge_each, watch};
 use crate::properties::config;
 use crate::sequence::{judged, sequences};
 
@@ -35,11 +35,9 @@ proptest! {
 
     #[test]
     fn determinism_a_change_of_the_records_changes_the_digest(steps in sequences(5..20_usize)) {
-        judged(|| {
-            watch(&steps, |scene| {
-                let same = scene.before.records().eq(scene.after.records());
-                assert_eq!(same, scene.before.digest() == scene.after.digest());
-            });
+        judge_each(&steps, |scene| {
+            let same = scene.before.records().eq(scene.after.records());
+            assert_eq!(same, scene.before.digest() == scene.after.digest());
         })?;
     }
 }

@@ -4,12 +4,13 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Slot};
+use quorate_state::command::Command;
 use quorate_state::types::{AttachmentKey, ClusterTime, Revision, Stamp};
 use quorate_state::{At, Done, State};
 
-use super::{CASES, Scene, allocations, watch};
+use super::{CASES, Scene, add_elsewhere, watch};
 use crate::properties::config;
+use crate::sequence::world::boot;
 use crate::sequence::{in_order, judged, sequences};
 
 /// The highest stamp that ended each attachment.
@@ -33,19 +34,11 @@ fn judge(ends: &mut Ends, scene: &Scene<'_>) {
                 );
             }
             // The older sandbox was ended by the newer one.
-            for (key, _) in allocations(scene.before) {
-                if scene.after.allocation(&key).is_none() {
-                    remember(ends, &key, ask.stamp);
-                }
-            }
+            scene.ended().for_each(|(key, _)| remember(ends, &key, ask.stamp));
         }
         (Command::Release(ask), Ok(_)) => {
             remember(ends, &ask.attachment, ask.stamp);
-            for (key, _) in allocations(scene.before) {
-                if scene.after.allocation(&key).is_none() {
-                    remember(ends, &key, ask.stamp);
-                }
-            }
+            scene.ended().for_each(|(key, _)| remember(ends, &key, ask.stamp));
         }
         (Command::Abort(ask), Ok(_)) => remember(ends, &ask.attachment, ask.stamp),
         (Command::Collect(ask), Ok(Done::Collected(gone))) => {
@@ -53,19 +46,6 @@ fn judge(ends: &mut Ends, scene: &Scene<'_>) {
         }
         _ => {}
     }
-}
-
-/// A late ADD that only the fence can refuse.
-fn late_add(attachment: &AttachmentKey, stamp: Stamp) -> Command {
-    let range = InlineRange::of("172.16.0.0/16".parse().expect("a constant"));
-    Command::Allocate(Box::new(Allocate {
-        attachment: attachment.clone(),
-        stamp,
-        boot_id: crate::sequence::world::boot(stamp),
-        space: "elsewhere".into(),
-        slots: vec![Slot { choices: vec![PoolChoice::Inline(range)], ..Slot::default() }],
-        ..Allocate::default()
-    }))
 }
 
 /// Sends a late ADD for each ended attachment, after `later_ns` nanoseconds.
@@ -77,7 +57,8 @@ fn probe(state: &State, ends: &Ends, later_ns: u64) {
             clock: ClusterTime(state.clock().0 + later_ns),
             wall_ms: 0,
         };
-        let (outcome, _) = state.apply(&late_add(key, *end), at);
+        // Only the fence can refuse it.
+        let (outcome, _) = state.apply(&add_elsewhere(key.clone(), *end, boot(*end)), at);
         assert!(outcome.is_err(), "an ADD of {end} after that end of {key}: {outcome:?}");
     }
 }
@@ -91,7 +72,7 @@ proptest! {
     fn g5_fenced_no_add_takes_effect_that_is_not_newer_than_an_end(steps in sequences(20..60_usize)) {
         judged(|| {
             let mut ends = Ends::new();
-            let state = watch(&steps, |scene| judge(&mut ends, &scene));
+            let state = watch(&steps, |scene| judge(&mut ends, scene));
             // While the fence exists, when it is merged into the floor, and long after that.
             for later_ns in [0, 10 * MINUTE_NS - 1, 10 * MINUTE_NS, 600 * MINUTE_NS] {
                 probe(&state, &ends, later_ns);

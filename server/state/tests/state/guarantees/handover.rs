@@ -17,6 +17,7 @@ use quorate_state::{At, Done, State, VERSION};
 use super::{CASES, Scene, allocations, has_only_inherited, owned};
 use crate::model::search::names_and_orders;
 use crate::properties::config;
+use crate::scenario::state_of;
 
 const SPACE: &str = "default";
 const LAUNCHER: &str = "virt-launcher-web-aaaaa";
@@ -143,8 +144,7 @@ proptest! {
     fn addresses_of_another_plugin_are_safe(
         steps in prop::collection::vec((0..80_u8, any::<[u8; 4]>(), any::<[u8; 4]>()), 1..100),
     ) {
-        let mut state = State::new();
-        drop(state.apply(&Command::RaiseVersion(VERSION), At::default()));
+        let mut state = state_of(VERSION);
         for (index, step) in (1..).zip(steps) {
             let command = &command(&state, Stamp { epoch: 1, boot_ns: index }, step);
             let revision = Revision { index, position: 0 };

@@ -6,9 +6,9 @@ use quorate_state::record::{Allocation, Assigned};
 use quorate_state::types::Revision;
 use quorate_state::{At, Done, State};
 
-use super::{CASES, Scene, allocations, own, watch};
+use super::{CASES, Scene, allocations, has_same_interface, judge_each, own};
 use crate::properties::config;
-use crate::sequence::{judged, sequences};
+use crate::sequence::sequences;
 
 fn again(
     state: &State,
@@ -32,10 +32,7 @@ fn expect_same(state: &State, ask: &Allocate, at: At, addresses: &[Assigned]) {
     // A newer repetition may name another pod. Then that pod's older sandbox ends
     // (docs/develop/semantics.md#one-pod-interface-one-address), and no other.
     for (key, held) in allocations(state) {
-        let older_sandbox = !ask.pod.uid.is_empty()
-            && held.pod.uid == ask.pod.uid
-            && (&key.node, &key.network, &key.ifname)
-                == (&ask.attachment.node, &ask.attachment.network, &ask.attachment.ifname);
+        let older_sandbox = has_same_interface(ask, &held);
         assert!(older_sandbox || after.allocation(&key).is_some(), "a repeated ADD ended {key}");
     }
     assert!(after.allocation_count() <= state.allocation_count());
@@ -74,28 +71,24 @@ proptest! {
 
     #[test]
     fn g3_idempotent_a_repeated_add_gets_the_same_addresses(steps in sequences(20..60_usize)) {
-        judged(|| {
-            watch(&steps, |scene| {
-                if let (Command::Allocate(ask), Some((allocation, _))) =
-                    (scene.command, scene.allocated())
-                {
-                    add_again(&scene, ask, allocation);
-                }
-            });
+        judge_each(&steps, |scene| {
+            if let (Command::Allocate(ask), Some((allocation, _))) =
+                (scene.command, scene.allocated())
+            {
+                add_again(scene, ask, allocation);
+            }
         })?;
     }
 
     #[test]
     fn g3_idempotent_a_repeated_del_succeeds(steps in sequences(20..60_usize)) {
-        judged(|| {
-            watch(&steps, |scene| {
-                let (Command::Release(ask) | Command::Abort(ask)) = scene.command else { return };
-                if scene.outcome.is_ok() {
-                    let (outcome, after) = again(scene.after, scene.command, scene.at);
-                    assert!(matches!(outcome, Ok(Done::Released(_))), "{outcome:?}");
-                    expect_others_untouched(&scene, ask, &after);
-                }
-            });
+        judge_each(&steps, |scene| {
+            let (Command::Release(ask) | Command::Abort(ask)) = scene.command else { return };
+            if scene.outcome.is_ok() {
+                let (outcome, after) = again(scene.after, scene.command, scene.at);
+                assert!(matches!(outcome, Ok(Done::Released(_))), "{outcome:?}");
+                expect_others_untouched(scene, ask, &after);
+            }
         })?;
     }
 }

@@ -25,15 +25,17 @@ mod watchful;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use quorate_state::command::Command;
+use proptest::test_runner::TestCaseResult;
+use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Slot};
 use quorate_state::record::{Allocation, Assigned, Key, Record};
-use quorate_state::types::AttachmentKey;
+use quorate_state::types::{AttachmentKey, Stamp};
 use quorate_state::{At, Changes, Done, Outcome, State};
 
 pub(crate) use recovering::claim;
 
-use crate::sequence::{Step, World};
+use crate::sequence::{Step, World, judged};
 
 /// Number of sequences for each guarantee.
 const CASES: u32 = 400;
@@ -56,17 +58,22 @@ impl Scene<'_> {
             _ => None,
         }
     }
+
+    /// The allocations that the command ended.
+    fn ended(&self) -> impl Iterator<Item = (AttachmentKey, Arc<Allocation>)> {
+        allocations(self.before).into_iter().filter(|(key, _)| self.after.allocation(key).is_none())
+    }
 }
 
 /// Applies the steps, and passes each command to `judge`.
-fn watch(steps: &[Step], mut judge: impl FnMut(Scene<'_>)) -> State {
+fn watch(steps: &[Step], mut judge: impl FnMut(&Scene<'_>)) -> State {
     let mut state = State::new();
     let mut world = World::new();
     for step in steps {
         let Some((command, at)) = world.next(step, &state) else { continue };
         let before = state.clone();
         let (outcome, changes) = state.apply(&command, at);
-        judge(Scene {
+        judge(&Scene {
             before: &before,
             command: &command,
             at,
@@ -78,8 +85,43 @@ fn watch(steps: &[Step], mut judge: impl FnMut(Scene<'_>)) -> State {
     state
 }
 
+/// Calls [`watch`], and fails the test case if `judge` panics.
+fn judge_each(steps: &[Step], judge: impl FnMut(&Scene<'_>)) -> TestCaseResult {
+    judged(|| drop(watch(steps, judge)))
+}
+
+/// Advances the clock of a state with a command that is refused.
+fn pass_time(state: &mut State, at: At) {
+    let address = IpAddr::from([192, 0, 2, 1]);
+    let nothing =
+        Command::DeleteReservation { space: "nowhere".into(), first: address, last: address };
+    let (outcome, _) = state.apply(&nothing, at);
+    assert!(outcome.is_err(), "there is no such reservation");
+}
+
+/// An ADD for a range that no other request uses.
+fn add_elsewhere(attachment: AttachmentKey, stamp: Stamp, boot_id: String) -> Command {
+    let range = InlineRange::of("172.16.0.0/16".parse().expect("a constant"));
+    Command::Allocate(Box::new(Allocate {
+        attachment,
+        stamp,
+        boot_id,
+        space: "elsewhere".into(),
+        slots: vec![Slot { choices: vec![PoolChoice::Inline(range)], ..Slot::default() }],
+        ..Allocate::default()
+    }))
+}
+
+/// Whether the allocation belongs to the requesting pod interface.
+fn has_same_interface(ask: &Allocate, held: &Allocation) -> bool {
+    let (new, old) = (&ask.attachment, &held.attachment);
+    !ask.pod.uid.is_empty()
+        && held.pod.uid == ask.pod.uid
+        && (&new.node, &new.network, &new.ifname) == (&old.node, &old.network, &old.ifname)
+}
+
 /// All allocations.
-fn allocations(state: &State) -> Vec<(AttachmentKey, std::sync::Arc<Allocation>)> {
+fn allocations(state: &State) -> Vec<(AttachmentKey, Arc<Allocation>)> {
     state
         .records()
         .filter_map(|record| match record {

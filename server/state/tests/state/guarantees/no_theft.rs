@@ -7,7 +7,7 @@ use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, ClusterTime, Revision};
 use quorate_state::{At, State};
 
-use super::{CASES, allocations, own, watch};
+use super::{CASES, allocations, has_same_interface, judge_each, own, pass_time, watch};
 use crate::properties::config;
 use crate::sequence::{in_order, judged, sequences};
 
@@ -36,11 +36,8 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version
                 && in_order(allocation.latest) <= in_order(ask.stamp)
         }
         Command::Allocate(ask) => {
-            !ask.pod.uid.is_empty()
-                && ask.pod.uid == allocation.pod.uid
+            has_same_interface(ask, allocation)
                 && ask.attachment.container_id != key.container_id
-                && (&ask.attachment.node, &ask.attachment.network, &ask.attachment.ifname)
-                    == (&key.node, &key.network, &key.ifname)
                 && in_order(ask.stamp) > in_order(allocation.latest)
         }
         Command::ReleaseAddress { attachment, if_revision, .. } => {
@@ -56,19 +53,13 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version
 
 fn far_future(state: &State) -> State {
     let mut state = state.clone();
-    let nothing = Command::DeleteReservation {
-        space: "nowhere".into(),
-        first: [192, 0, 2, 1].into(),
-        last: [192, 0, 2, 1].into(),
-    };
     for years in 1..=3_u64 {
         let at = At {
             revision: Revision { index: 1_000_000 + years, position: 0 },
             clock: ClusterTime(years * 31_536_000_000_000_000),
             wall_ms: 0,
         };
-        let (outcome, _) = state.apply(&nothing, at);
-        assert!(outcome.is_err(), "there is no such reservation");
+        pass_time(&mut state, at);
     }
     state
 }
@@ -86,19 +77,17 @@ proptest! {
 
     #[test]
     fn g7_no_theft_an_owner_ends_by_the_word_of_its_node(steps in sequences(20..60_usize)) {
-        judged(|| {
-            watch(&steps, |scene| {
-                let version = scene.before.cluster().version;
-                for (key, held) in allocations(scene.before) {
-                    match scene.after.allocation(&key) {
-                        Some(still) => {
-                            assert!(still.addresses.starts_with(&held.addresses), "{key}");
-                            assert_eq!(own(&still), own(&held), "{key}");
-                        }
-                        None => assert!(ends(scene.command, &key, &held, version), "{key} was ended"),
+        judge_each(&steps, |scene| {
+            let version = scene.before.cluster().version;
+            for (key, held) in allocations(scene.before) {
+                match scene.after.allocation(&key) {
+                    Some(still) => {
+                        assert!(still.addresses.starts_with(&held.addresses), "{key}");
+                        assert_eq!(own(&still), own(&held), "{key}");
                     }
+                    None => assert!(ends(scene.command, &key, &held, version), "{key} was ended"),
                 }
-            });
+            }
         })?;
     }
 }

@@ -9,9 +9,9 @@ use quorate_state::command::Command;
 use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, NodeKey};
 
-use super::{CASES, Scene, allocations, watch};
+use super::{CASES, Scene, allocations, judge_each};
 use crate::properties::config;
-use crate::sequence::{in_order, judged, sequences};
+use crate::sequence::{in_order, sequences};
 
 /// Node, uid, network, interface.
 type Interface = (NodeKey, String, String, String);
@@ -74,32 +74,29 @@ fn judge(scene: &Scene<'_>) {
 }
 
 /// If the new sandbox has the same slots as the old one, it gets the same addresses.
-fn keeps_the_addresses(steps: &[crate::sequence::Step]) {
-    let mut asked: BTreeMap<AttachmentKey, Command> = BTreeMap::new();
-    watch(steps, |scene| {
-        let Command::Allocate(ask) = scene.command else { return };
-        let Some((allocation, fresh)) = scene.allocated() else { return };
-        let old = interface(&ask.attachment, &ask.pod.uid)
-            .and_then(|interface| live(scene.before).remove(&interface))
-            .filter(|old| *old != ask.attachment);
-        if fresh
-            && let Some(old) = old
-            && let Some(Command::Allocate(before)) = asked.get(&old)
-            && (&before.space, &before.slots) == (&ask.space, &ask.slots)
-            && ask.requested.is_empty()
-            // Only a launcher pod of the same VM may keep a shared address.
-            && scene.before.allocation(&old).is_some_and(|old| old.pod == ask.pod)
-            && unchanged_pools(&scene)
-        {
-            let had = scene.before.allocation(&old).expect("it lives");
-            let addresses =
-                |held: &Allocation| held.own().map(|a| a.address.addr()).collect::<Vec<_>>();
-            assert_eq!(addresses(allocation), addresses(&had));
-        }
-        if fresh {
-            asked.insert(ask.attachment.clone(), scene.command.clone());
-        }
-    });
+fn keeps_the_addresses(asked: &mut BTreeMap<AttachmentKey, Command>, scene: &Scene<'_>) {
+    let Command::Allocate(ask) = scene.command else { return };
+    let Some((allocation, fresh)) = scene.allocated() else { return };
+    let old = interface(&ask.attachment, &ask.pod.uid)
+        .and_then(|interface| live(scene.before).remove(&interface))
+        .filter(|old| *old != ask.attachment);
+    if fresh
+        && let Some(old) = old
+        && let Some(Command::Allocate(before)) = asked.get(&old)
+        && (&before.space, &before.slots) == (&ask.space, &ask.slots)
+        && ask.requested.is_empty()
+        // Only a launcher pod of the same VM may keep a shared address.
+        && scene.before.allocation(&old).is_some_and(|old| old.pod == ask.pod)
+        && unchanged_pools(scene)
+    {
+        let had = scene.before.allocation(&old).expect("it lives");
+        let addresses =
+            |held: &Allocation| held.own().map(|a| a.address.addr()).collect::<Vec<_>>();
+        assert_eq!(addresses(allocation), addresses(&had));
+    }
+    if fresh {
+        asked.insert(ask.attachment.clone(), scene.command.clone());
+    }
 }
 
 /// Whether the pools are unchanged, so that their ranges contain the addresses that they gave.
@@ -112,15 +109,12 @@ proptest! {
 
     #[test]
     fn takeover_a_pod_interface_has_one_live_sandbox(steps in sequences(20..60_usize)) {
-        judged(|| {
-            watch(&steps, |scene| judge(&scene));
-        })?;
+        judge_each(&steps, judge)?;
     }
 
     #[test]
     fn takeover_the_newer_sandbox_has_the_same_addresses(steps in sequences(20..60_usize)) {
-        judged(|| {
-            keeps_the_addresses(&steps);
-        })?;
+        let mut asked = BTreeMap::new();
+        judge_each(&steps, |scene| keeps_the_addresses(&mut asked, scene))?;
     }
 }

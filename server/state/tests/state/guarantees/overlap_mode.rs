@@ -13,10 +13,10 @@ use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, PoolKey};
 use quorate_state::{Refusal, State};
 
-use super::{CASES, Scene, allocations, watch};
+use super::{CASES, Scene, allocations, has_same_interface, judge_each};
 use crate::properties::config;
 use crate::sequence::names::are_one_vm;
-use crate::sequence::{Step, judged, sequences};
+use crate::sequence::sequences;
 
 /// The names that the plugin uses for a range's own space.
 fn own_names(base: &str, cidr: IpNet) -> BTreeSet<String> {
@@ -72,20 +72,12 @@ fn new_addresses_need_the_same_setting(scene: &Scene<'_>) {
     }
 }
 
-/// Whether the allocation belongs to the requesting pod interface: the request would end it.
-fn would_end(ask: &Allocate, held: &Allocation) -> bool {
-    let (new, old) = (&ask.attachment, &held.attachment);
-    !ask.pod.uid.is_empty()
-        && held.pod.uid == ask.pod.uid
-        && (&new.node, &new.network, &new.ifname) == (&old.node, &old.network, &old.ifname)
-}
-
 /// A request is refused for this reason only if another attachment has addresses under the other
 /// setting.
 fn refusal_has_a_reason(scene: &Scene<'_>, ask: &Allocate) {
     let Err(Refusal::RangeInUse { cidr, pool, allocated }) = scene.outcome else { return };
     let holders = allocations(scene.before).into_iter().map(|(_, held)| held);
-    let (older, others): (Vec<_>, Vec<_>) = holders.partition(|held| would_end(ask, held));
+    let (older, others): (Vec<_>, Vec<_>) = holders.partition(|held| has_same_interface(ask, held));
     let count = |all: &[Arc<Allocation>]| {
         let given = all.iter().flat_map(|held| &held.addresses);
         given.filter(|given| given.pool == *pool).map(|_| 1_u64).sum::<u64>()
@@ -109,12 +101,10 @@ fn refusal_has_a_reason(scene: &Scene<'_>, ask: &Allocate) {
     assert!(ask.slots.iter().any(asked), "{pool} does not conflict with {ask:?}");
 }
 
-fn judge(steps: &[Step]) {
-    watch(steps, |scene| {
-        let Command::Allocate(ask) = scene.command else { return };
-        new_addresses_need_the_same_setting(&scene);
-        refusal_has_a_reason(&scene, ask);
-    });
+fn judge(scene: &Scene<'_>) {
+    let Command::Allocate(ask) = scene.command else { return };
+    new_addresses_need_the_same_setting(scene);
+    refusal_has_a_reason(scene, ask);
 }
 
 proptest! {
@@ -122,6 +112,6 @@ proptest! {
 
     #[test]
     fn g1_a_range_is_used_under_one_overlap_setting_at_a_time(steps in sequences(20..60_usize)) {
-        judged(|| judge(&steps))?;
+        judge_each(&steps, judge)?;
     }
 }

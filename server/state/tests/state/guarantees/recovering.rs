@@ -14,7 +14,7 @@ use quorate_state::record::{Allocation, Assigned};
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
 use quorate_state::{AddressStatus, At, Done, Outcome, Refusal, State};
 
-use super::{CASES, allocations, watch};
+use super::{CASES, allocations, judge_each, watch};
 use crate::properties::config;
 use crate::sequence::names::{self, NETWORKS, SPACES};
 use crate::sequence::{Step, judged, sequences};
@@ -185,16 +185,14 @@ proptest! {
     /// A node's ledger may be older than the cluster's state.
     #[test]
     fn what_ended_was_not_forgotten(steps in sequences(20..120_usize)) {
-        judged(|| {
-            let mut records: BTreeMap<AttachmentKey, Claim> = BTreeMap::new();
-            watch(&steps, |scene| {
-                for (_, held) in allocations(scene.after) {
-                    records.insert(held.attachment.clone(), claim(&held));
-                }
-                for record in records.values() {
-                    assert!(!scene.after.has_forgotten(record), "{record:?}");
-                }
-            });
+        let mut records: BTreeMap<AttachmentKey, Claim> = BTreeMap::new();
+        judge_each(&steps, |scene| {
+            for (_, held) in allocations(scene.after) {
+                records.insert(held.attachment.clone(), claim(&held));
+            }
+            for record in records.values() {
+                assert!(!scene.after.has_forgotten(record), "{record:?}");
+            }
         })?;
     }
 }

@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Slot};
+use quorate_state::command::Command;
 use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
 use quorate_state::{At, Done, State};
 
-use super::{CASES, Scene, allocations, has_only_inherited, watch};
+use super::{CASES, Scene, add_elsewhere, allocations, has_only_inherited, judge_each};
 use crate::properties::config;
-use crate::sequence::{judged, sequences};
+use crate::sequence::sequences;
 
 /// The highest epoch that each node has sent.
 type Sent = BTreeMap<NodeKey, u64>;
@@ -28,17 +28,9 @@ fn sender(command: &Command) -> Option<(&NodeKey, Stamp)> {
 
 /// An ADD of a node with that epoch, boot and time, for a range that no other request uses.
 fn add(node: &NodeKey, epoch: u64, boot_id: &str, boot_ns: u64) -> Command {
-    let range = InlineRange::of("172.16.0.0/16".parse().expect("a constant"));
     let attachment =
         AttachmentKey { node: node.clone(), container_id: "new".into(), ..Default::default() };
-    Command::Allocate(Box::new(Allocate {
-        attachment,
-        stamp: Stamp { epoch, boot_ns },
-        boot_id: boot_id.to_owned(),
-        space: "elsewhere".into(),
-        slots: vec![Slot { choices: vec![PoolChoice::Inline(range)], ..Slot::default() }],
-        ..Allocate::default()
-    }))
+    add_elsewhere(attachment, Stamp { epoch, boot_ns }, boot_id.to_owned())
 }
 
 fn after(state: &State, command: &Command) -> Result<Done, quorate_state::Refusal> {
@@ -92,29 +84,27 @@ proptest! {
 
     #[test]
     fn g5_retired_what_a_dead_node_sent_takes_no_effect(steps in sequences(20..60_usize)) {
-        judged(|| {
-            let mut sent = Sent::new();
-            let mut over = Sent::new();
-            watch(&steps, |scene| {
-                if let (Command::Allocate(ask), Ok(_)) = (scene.command, scene.outcome) {
-                    let over = over.get(&ask.attachment.node).copied().unwrap_or(0);
-                    assert!(ask.stamp.epoch > over || over == 0, "{} came late", ask.stamp);
+        let mut sent = Sent::new();
+        let mut over = Sent::new();
+        judge_each(&steps, |scene| {
+            if let (Command::Allocate(ask), Ok(_)) = (scene.command, scene.outcome) {
+                let over = over.get(&ask.attachment.node).copied().unwrap_or(0);
+                assert!(ask.stamp.epoch > over || over == 0, "{} came late", ask.stamp);
+            }
+            if let Some((node, stamp)) = sender(scene.command) {
+                let highest = sent.entry(node.clone()).or_default();
+                *highest = stamp.epoch.max(*highest);
+            }
+            match (scene.command, scene.outcome) {
+                (Command::RetireNode { node, machine_id }, Ok(_)) => {
+                    judge_retirement(scene, node, machine_id.as_deref(), &sent);
+                    over.insert(node.clone(), sent.get(node).copied().unwrap_or(0));
                 }
-                if let Some((node, stamp)) = sender(scene.command) {
-                    let highest = sent.entry(node.clone()).or_default();
-                    *highest = stamp.epoch.max(*highest);
+                (Command::AcceptNode { node, machine_id }, Ok(_)) => {
+                    judge_acceptance(scene, node, machine_id);
                 }
-                match (scene.command, scene.outcome) {
-                    (Command::RetireNode { node, machine_id }, Ok(_)) => {
-                        judge_retirement(&scene, node, machine_id.as_deref(), &sent);
-                        over.insert(node.clone(), sent.get(node).copied().unwrap_or(0));
-                    }
-                    (Command::AcceptNode { node, machine_id }, Ok(_)) => {
-                        judge_acceptance(&scene, node, machine_id);
-                    }
-                    _ => {}
-                }
-            });
+                _ => {}
+            }
         })?;
     }
 }

@@ -8,10 +8,10 @@ use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release
 use quorate_state::types::{Pod, Stamp};
 use quorate_state::{AddressStatus, At, Done, MAX_RESTING, State, VERSION, WAIT_MS};
 
-use super::{CASES, Scene, is_router_in_use, watch};
+use super::{CASES, Scene, is_router_in_use, judge_each};
 use crate::properties::config;
 use crate::sequence::names::{are_one_vm, returns_as};
-use crate::sequence::{judged, sequences};
+use crate::sequence::sequences;
 
 /// Applies a command so many milliseconds after the last one. Returns the addresses of an ADD.
 fn after(ms: u64, state: &mut State, command: &Command) -> Vec<IpAddr> {
@@ -77,7 +77,7 @@ proptest! {
 
     #[test]
     fn g12_steady_an_identity_gets_its_address_again(steps in sequences(20..60_usize)) {
-        judged(|| drop(watch(&steps, |scene| judge(&scene))))?;
+        judge_each(&steps, judge)?;
     }
 }
 

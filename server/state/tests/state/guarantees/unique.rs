@@ -6,10 +6,10 @@ use quorate_state::command::{Allocate, Command, Release};
 use quorate_state::types::AttachmentKey;
 use quorate_state::{Done, State};
 
-use super::{CASES, Owned, allocations, owned, watch};
+use super::{CASES, Owned, Scene, allocations, has_same_interface, judge_each, owned};
 use crate::properties::config;
 use crate::sequence::names::are_one_vm;
-use crate::sequence::{Step, in_order, judged, sequences};
+use crate::sequence::{in_order, sequences};
 
 fn assert_one_owner_each(state: &State) {
     let all = allocations(state);
@@ -35,11 +35,8 @@ fn takes_over(before: &State, ask: &Allocate, owner: &AttachmentKey) -> bool {
         before.allocation(wanted).is_none_or(|own| in_order(own.latest) < in_order(ask.stamp));
     is_news
         && owner != wanted
-        && !ask.pod.uid.is_empty()
-        && (&owner.node, &owner.network, &owner.ifname)
-            == (&wanted.node, &wanted.network, &wanted.ifname)
         && before.allocation(owner).is_some_and(|old| {
-            old.pod.uid == ask.pod.uid && in_order(old.latest) < in_order(ask.stamp)
+            has_same_interface(ask, &old) && in_order(old.latest) < in_order(ask.stamp)
         })
 }
 
@@ -55,40 +52,37 @@ fn speaks_of(before: &State, ask: &Release, owner: &AttachmentKey) -> bool {
 }
 
 /// Tracks the owners by the responses to the callers, and compares them with the state.
-fn judge(steps: &[Step]) {
-    let mut by_responses = Owned::new();
-    watch(steps, |scene| {
-        assert_one_owner_each(scene.after);
-        // No response tells a launcher pod that it has come to keep an address.
-        let mut stored = owned(scene.after);
-        stored.retain(|(space, address, key)| {
-            let held = scene.after.allocation(key).expect("it is an owner");
-            held.own().any(|one| one.is(space, *address))
-        });
-        match (scene.command, scene.outcome) {
-            (Command::Allocate(ask), Ok(Done::Allocated { allocation, .. })) => {
-                by_responses.retain(|(_, _, owner)| !takes_over(scene.before, ask, owner));
-                for assigned in allocation.own() {
-                    let (space, address) = (assigned.pool.space.clone(), assigned.address.addr());
-                    by_responses.insert((space, address, ask.attachment.clone()));
-                }
-            }
-            (Command::Release(ask) | Command::Abort(ask), Ok(Done::Released(freed))) => {
-                by_responses.retain(|(_, address, owner)| {
-                    !freed.contains(address) || !speaks_of(scene.before, ask, owner)
-                });
-            }
-            (Command::ReleaseAddress { attachment, .. }, Ok(Done::Released(freed))) => {
-                by_responses
-                    .retain(|(_, address, owner)| owner != attachment || !freed.contains(address));
-            }
-            (_, Ok(Done::Collected(gone) | Done::Retired(gone))) => {
-                by_responses.retain(|(_, _, owner)| !gone.contains(owner))
-            }
-            _ => {}
-        }
-        assert_eq!(by_responses, stored, "owners by the responses differ from the stored ones");
+fn judge(by_responses: &mut Owned, scene: &Scene<'_>) {
+    assert_one_owner_each(scene.after);
+    // No response tells a launcher pod that it has come to keep an address.
+    let mut stored = owned(scene.after);
+    stored.retain(|(space, address, key)| {
+        let held = scene.after.allocation(key).expect("it is an owner");
+        held.own().any(|one| one.is(space, *address))
     });
+    match (scene.command, scene.outcome) {
+        (Command::Allocate(ask), Ok(Done::Allocated { allocation, .. })) => {
+            by_responses.retain(|(_, _, owner)| !takes_over(scene.before, ask, owner));
+            for assigned in allocation.own() {
+                let (space, address) = (assigned.pool.space.clone(), assigned.address.addr());
+                by_responses.insert((space, address, ask.attachment.clone()));
+            }
+        }
+        (Command::Release(ask) | Command::Abort(ask), Ok(Done::Released(freed))) => {
+            by_responses.retain(|(_, address, owner)| {
+                !freed.contains(address) || !speaks_of(scene.before, ask, owner)
+            });
+        }
+        (Command::ReleaseAddress { attachment, .. }, Ok(Done::Released(freed))) => {
+            by_responses
+                .retain(|(_, address, owner)| owner != attachment || !freed.contains(address));
+        }
+        (_, Ok(Done::Collected(gone) | Done::Retired(gone))) => {
+            by_responses.retain(|(_, _, owner)| !gone.contains(owner))
+        }
+        _ => {}
+    }
+    assert_eq!(*by_responses, stored, "owners by the responses differ from the stored ones");
 }
 
 proptest! {
@@ -96,8 +90,7 @@ proptest! {
 
     #[test]
     fn g1_unique_an_address_has_one_owner_in_a_space(steps in sequences(20..60_usize)) {
-        judged(|| {
-            judge(&steps);
-        })?;
+        let mut by_responses = Owned::new();
+        judge_each(&steps, |scene| judge(&mut by_responses, scene))?;
     }
 }

@@ -79,8 +79,7 @@ fn holdings(state: &State, model: &Model) {
         assert_eq!((allocation.made, allocation.latest), (holding.made, holding.latest), "{key}");
         assert_eq!(allocation.revision, holding.revision, "{key}");
     }
-    let nodes: Vec<&NodeKey> = model.nodes.keys().collect();
-    for node in nodes {
+    for node in model.nodes.keys() {
         let listed: Vec<_> =
             state.allocations_of_node(node, None).map(|a| a.attachment.clone()).collect();
         let held: Vec<_> = model.holdings.keys().filter(|key| key.node == *node).cloned().collect();

@@ -18,7 +18,7 @@ impl Model {
         later.clock = later.clock.max(at.clock.0);
         later.let_time_pass();
         let ask = Allocate { space: space.to_owned(), ..Allocate::default() };
-        let choices: Vec<Vec<Option<Choice>>> = slots
+        let mut choices: Vec<Vec<Option<Choice>>> = slots
             .iter()
             .map(|slot| {
                 let space = space_of(&ask, slot);
@@ -31,7 +31,6 @@ impl Model {
         let asked: Vec<Choice> =
             choices.iter().filter(good).flat_map(|slot| slot.iter().flatten().cloned()).collect();
         let refused = |choice: &Choice| later.other_way(space, choice, &asked).is_some();
-        let mut choices = choices;
         for slot in choices.iter_mut().filter(|slot| slot.iter().all(Option::is_some)) {
             for choice in slot {
                 choice.take_if(|choice| refused(choice));

@@ -57,6 +57,12 @@ impl From<&Outcome> for Expected {
     }
 }
 
+fn sorted<T: Clone + Ord>(all: &[T]) -> Vec<T> {
+    let mut all = all.to_vec();
+    all.sort_unstable();
+    all
+}
+
 impl From<&Done> for Expected {
     fn from(done: &Done) -> Expected {
         match done {
@@ -64,21 +70,9 @@ impl From<&Done> for Expected {
                 addresses: allocation.own().map(|a| a.address.addr()).collect(),
                 fresh: *fresh,
             },
-            Done::Released(addresses) => {
-                let mut addresses = addresses.clone();
-                addresses.sort_unstable();
-                Expected::Released(addresses)
-            }
-            Done::Collected(attachments) => {
-                let mut attachments = attachments.clone();
-                attachments.sort_unstable();
-                Expected::Collected(attachments)
-            }
-            Done::Retired(attachments) => {
-                let mut attachments = attachments.clone();
-                attachments.sort_unstable();
-                Expected::Retired(attachments)
-            }
+            Done::Released(addresses) => Expected::Released(sorted(addresses)),
+            Done::Collected(attachments) => Expected::Collected(sorted(attachments)),
+            Done::Retired(attachments) => Expected::Retired(sorted(attachments)),
             Done::Accepted(count) => Expected::Accepted(*count),
             Done::Pool(pool) => Expected::Pool(pool.spec.key.clone()),
             Done::PoolDeleted => Expected::PoolDeleted,

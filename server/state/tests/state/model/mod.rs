@@ -297,9 +297,7 @@ impl Model {
     pub(crate) fn owners(&self, space: &str, address: IpAddr) -> Vec<&AttachmentKey> {
         self.holdings
             .iter()
-            .filter(|(_, holding)| {
-                holding.given.iter().any(|g| g.pool.space == space && g.address == address)
-            })
+            .filter(|(_, holding)| holding.given.iter().any(|given| given.is(space, address)))
             .map(|(attachment, _)| attachment)
             .collect()
     }

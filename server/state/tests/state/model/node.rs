@@ -23,9 +23,7 @@ impl Model {
         facts.epoch += 1;
         facts.retired = facts.epoch;
         let machines = dead.iter().map(|key| self.holdings[key].machine_id.clone());
-        let machines: Vec<String> = machines.chain(machine.map(str::to_owned)).collect();
-        let facts = self.nodes.get_mut(node).expect("just made");
-        for machine in machines {
+        for machine in machines.chain(machine.map(str::to_owned)) {
             if !machine.is_empty() && !facts.dead.contains(&machine) {
                 facts.dead.push(machine);
             }

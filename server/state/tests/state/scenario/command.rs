@@ -407,7 +407,7 @@ fn slots(words: &Words<'_>) -> Result<Vec<Slot>, String> {
     let mut slots: Vec<Slot> = Vec::new();
     for (name, value) in &words.pairs {
         let choice = match *name {
-            "range" | "or-range" => PoolChoice::Inline(inline(value)?),
+            "range" | "or-range" => PoolChoice::Inline(InlineRange::of(network(value)?)),
             "pool" | "or-pool" => PoolChoice::Named((*value).to_owned()),
             "in" => {
                 let slot = slots.last_mut().ok_or("in needs a slot before it")?;
@@ -425,10 +425,6 @@ fn slots(words: &Words<'_>) -> Result<Vec<Slot>, String> {
         }
     }
     Ok(slots)
-}
-
-fn inline(cidr: &str) -> Result<InlineRange, String> {
-    Ok(InlineRange::of(network(cidr)?))
 }
 
 /// Bounds apply to the range before them.

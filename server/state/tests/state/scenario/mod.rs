@@ -18,7 +18,7 @@ pub(crate) struct Runner {
 }
 
 /// An empty state of a cluster with that version.
-fn state_of(version: u32) -> State {
+pub(crate) fn state_of(version: u32) -> State {
     let mut state = State::new();
     drop(state.apply(&Command::RaiseVersion(version), At::default()));
     state

@@ -291,16 +291,7 @@ fn pool_choice(choice: &Choice) -> PoolChoice {
     match choice {
         Choice::Named(name) => PoolChoice::Named(pool_name(*name)),
         Choice::Inline { bounds, lenient } => {
-            let range = in_numbers(bounds);
-            PoolChoice::Inline(InlineRange {
-                cidr: range.cidr,
-                first: range.first,
-                last: range.last,
-                exclude: range.exclude,
-                gateway: range.gateway,
-                whole_prefix: bounds.whole_prefix,
-                lenient: *lenient,
-            })
+            PoolChoice::Inline(InlineRange { lenient: *lenient, ..in_numbers(bounds) })
         }
     }
 }
@@ -382,15 +373,7 @@ fn unreserve(index: usize, state: &State) -> Option<Command> {
     Some(Command::DeleteReservation { space, first, last })
 }
 
-struct InNumbers {
-    cidr: IpNet,
-    first: Option<IpAddr>,
-    last: Option<IpAddr>,
-    exclude: Vec<IpNet>,
-    gateway: Option<IpAddr>,
-}
-
-fn in_numbers(bounds: &Bounds) -> InNumbers {
+fn in_numbers(bounds: &Bounds) -> InlineRange {
     let cidr = network(bounds.network);
     let strange: IpNet = if cidr.network().is_ipv4() { "fd00::/124" } else { "10.0.0.0/28" }
         .parse()
@@ -401,12 +384,14 @@ fn in_numbers(bounds: &Bounds) -> InNumbers {
         let prefix_len = base.max_prefix_len() - if *wide { 2 } else { 0 };
         IpNet::new(at, prefix_len).expect("a length of that family").trunc()
     };
-    InNumbers {
+    InlineRange {
         cidr,
         first: bounds.first.map(|offset| address(cidr, offset)),
         last: bounds.last.map(|offset| address(base, offset)),
         exclude: bounds.exclude.iter().map(exclude).collect(),
         gateway: bounds.gateway.map(|offset| address(base, offset)),
+        whole_prefix: bounds.whole_prefix,
+        lenient: false,
     }
 }
 

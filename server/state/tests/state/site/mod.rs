@@ -27,6 +27,8 @@ use operator::Stage;
 use steps::Action;
 pub(crate) use steps::{Step, days, days_of_guests};
 
+use crate::scenario::state_of;
+
 pub(crate) const SPACE: &str = "default";
 const RANGE: IpNet = IpNet::new_assert(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 0)), 28);
 const NODES: u8 = 3;
@@ -149,17 +151,11 @@ fn claimed(address: IpAddr) -> Claimed {
     Claimed { space: SPACE.into(), address: IpNet::new_assert(address, RANGE.prefix_len()) }
 }
 
-fn empty_state() -> State {
-    let mut state = State::new();
-    drop(state.apply(&Command::RaiseVersion(VERSION), At::default()));
-    state
-}
-
 impl Site {
     /// Runs the steps, and calls `judge` after each one.
     pub(crate) fn run(steps: &[Step], judge: fn(&Site) -> Reached) -> Reached {
         let mut site = Site {
-            state: empty_state(),
+            state: state_of(VERSION),
             running: Vec::new(),
             guests: Default::default(),
             is_proper: false,

@@ -8,9 +8,10 @@ use quorate_state::command::{
     CheckedBy, Command, Declaration, DeclaredPool, HandoverSpec, PoolSpec,
 };
 use quorate_state::types::{AddressKey, PoolKey};
-use quorate_state::{Done, Outcome, Refusal, State};
+use quorate_state::{Done, Outcome, Refusal, State, VERSION};
 
-use super::{NODES, Plugin, RANGE, SPACE, Site, empty_state};
+use super::{NODES, Plugin, RANGE, SPACE, Site};
+use crate::scenario::state_of;
 
 /// How far the range has moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,7 +182,7 @@ impl Site {
 
     pub(super) fn restore(&mut self, has_backup: bool) {
         self.remember_guests();
-        let older = if has_backup { self.backup.clone() } else { empty_state() };
+        let older = if has_backup { self.backup.clone() } else { state_of(VERSION) };
         self.lose_state(&older);
         self.note_earlier_starts(&older);
         let incarnation = self.stamp().to_string();
