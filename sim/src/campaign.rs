@@ -92,22 +92,9 @@ impl CampaignReport {
         let last: Moment = run.events.last().map_or(0, |event| event.at);
         self.simulated += Duration::from_nanos(last);
         self.coverage.add(&run.events);
-        let verdict = run.verdict();
-        let failed = match verdict {
-            RunVerdict::Valid => return,
-            RunVerdict::Invalid => run.findings.first().map(|finding| FailedSeed {
-                seed,
-                verdict,
-                kind: finding.guarantee.to_owned(),
-                message: finding.message.clone(),
-            }),
-            RunVerdict::Aborted => run.aborted.map(|message| FailedSeed {
-                seed,
-                verdict,
-                kind: "aborted".to_owned(),
-                message,
-            }),
-        };
-        self.failed.extend(failed);
+        if let Some((kind, message)) = run.failure() {
+            let (kind, message) = (kind.to_owned(), message.to_owned());
+            self.failed.push(FailedSeed { seed, verdict: run.verdict(), kind, message });
+        }
     }
 }

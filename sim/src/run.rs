@@ -66,6 +66,12 @@ impl RunReport {
             ([_, ..], _) => RunVerdict::Invalid,
         }
     }
+
+    /// How the run failed: the guarantee that was broken first, or `aborted`, and what happened.
+    pub fn failure(&self) -> Option<(&'static str, &str)> {
+        let broken = self.findings.first().map(|first| (first.guarantee, first.message.as_str()));
+        broken.or(self.aborted.as_deref().map(|why| ("aborted", why)))
+    }
 }
 
 /// Runs a plan. The same plan gives the same report.
@@ -103,9 +109,7 @@ fn panicked(plan: &Plan, log: &EventLog, panic: &(dyn Any + Send)) -> RunReport 
 }
 
 async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
-    for seat in 0..cluster.size() {
-        cluster.start(seat);
-    }
+    cluster.start_all();
     cluster.initialize(true).await?;
     cluster.make_pools().await?;
     cluster.record_leader();
@@ -174,9 +178,7 @@ async fn recover(cluster: &Cluster) {
         for seat in 0..cluster.size() {
             cluster.list_all(seat).await;
         }
-        while !replicas_agree(cluster) {
-            world::sleep(CHECK_EVERY).await;
-        }
+        world::until(CHECK_EVERY, || replicas_agree(cluster)).await;
     };
     world::timeout(SETTLE, settled).await.unwrap_or_default();
     cluster.record_holdings();
@@ -190,17 +192,11 @@ async fn refill(cluster: &Cluster) {
     if let Some(leader) = cluster.leader() {
         cluster.hand_over(leader);
     }
-    let handed_over = async {
-        while working_term(cluster) <= old_term {
-            world::sleep(CHECK_EVERY).await;
-        }
-    };
+    let handed_over = world::until(CHECK_EVERY, || working_term(cluster) > old_term);
     // A leader without a successor stays.
     world::timeout(HAND_OVER, handed_over).await.unwrap_or_default();
     // Cluster time stands still until a leader works, so the cool-down is counted from then.
-    while working_term(cluster).is_none() || !replicas_agree(cluster) {
-        world::sleep(CHECK_EVERY).await;
-    }
+    world::until(CHECK_EVERY, || working_term(cluster).is_some() && replicas_agree(cluster)).await;
     // After a disaster, a node's report may have created the pool, with the longest possible cool-down. Addresses that
     // wait for a name take as long.
     let some_wait = plan.services + plan.vms > 0 && plan.cool_down_ms > 0;

@@ -1,25 +1,16 @@
 //! Makes a failing plan smaller: fewer faults, fewer clients and less time, as long as it fails in the same way.
 
 use crate::plan::Plan;
-use crate::run::{self, RunReport, RunVerdict};
+use crate::run::{self, RunReport};
 
 /// Largest number of plans that are tried.
 const MOST_RUNS: usize = 300;
-
-/// How a run failed: the guarantee that was broken first, or `aborted`. A smaller plan must fail in the same way.
-fn kind(report: &RunReport) -> Option<&'static str> {
-    match report.verdict() {
-        RunVerdict::Valid => None,
-        RunVerdict::Invalid => report.findings.first().map(|finding| finding.guarantee),
-        RunVerdict::Aborted => Some("aborted"),
-    }
-}
 
 /// Finds a small plan that fails like this one, and returns its report; `None` if this plan does not fail. Calls
 /// `progress` with each smaller plan.
 pub fn shrink(plan: &Plan, mut progress: impl FnMut(&Plan)) -> Option<RunReport> {
     let mut best = run::run(plan);
-    let wanted = kind(&best)?;
+    let (wanted, _) = best.failure()?;
     let mut runs = 0;
     let mut again = true;
     while again {
@@ -30,7 +21,7 @@ pub fn shrink(plan: &Plan, mut progress: impl FnMut(&Plan)) -> Option<RunReport>
             }
             runs += 1;
             let report = run::run(&smaller);
-            if kind(&report) == Some(wanted) {
+            if report.failure().is_some_and(|(kind, _)| kind == wanted) {
                 progress(&report.plan);
                 best = report;
                 again = true;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
 
 use super::call::{self, CallError};
 use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
@@ -39,7 +40,7 @@ pub(super) async fn run(node: Node) {
         deliver(&node, &mut known).await;
         // Agents report at other times too, and the cluster must not confuse that with a report of its recovery.
         let is_due = round.is_multiple_of(ROUNDS_PER_REPORT);
-        let is_reported = !(node.is_recovery_running() || is_due) || report(&node).await;
+        let is_reported = !(node.cluster().is_recovering() || is_due) || report(&node).await;
         let mut checked = None;
         let watches = node.cluster().plan().whereabouts.is_some();
         // Only the report can tell the cluster that it has lost an imported address, so it comes first.
@@ -85,7 +86,7 @@ async fn send(node: &Node, entry: &SpoolEntry, spooled: bool) -> Result<(), Call
     };
     let call = node.begin(action, PATIENCE * 2);
     let attachment = Some(to_wire(&entry.attachment));
-    let stamp = Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns });
+    let stamp = Some(v1::Stamp::from(stamp));
     let boot_id = entry.boot_id.clone();
     let answer = match entry.call {
         SpooledCall::Release => {
@@ -96,31 +97,19 @@ async fn send(node: &Node, entry: &SpoolEntry, spooled: bool) -> Result<(), Call
                 boot_id,
                 ..v1::ReleaseRequest::default()
             };
-            call::call(node, request, deadline(), |mut client, request| async move {
-                client.release(request).await
-            })
-            .await
-            .map(|answer: v1::ReleaseResponse| released(&answer.released, answer.header.as_ref()))
+            call::call(node, request, deadline(), IpamClient::release).await.map(
+                |answer: v1::ReleaseResponse| released(&answer.released, answer.header.as_ref()),
+            )
         }
         SpooledCall::Abort => {
             let request = v1::AbortRequest { attachment, stamp, spooled, boot_id, caller: None };
-            call::call(node, request, deadline(), |mut client, request| async move {
-                client.abort(request).await
-            })
-            .await
-            .map(|answer: v1::AbortResponse| released(&answer.released, answer.header.as_ref()))
+            call::call(node, request, deadline(), IpamClient::abort)
+                .await
+                .map(|answer: v1::AbortResponse| released(&answer.released, answer.header.as_ref()))
         }
     };
-    match answer {
-        Ok(answer) => {
-            node.end(call, answer);
-            Ok(())
-        }
-        Err(failed) => {
-            node.end(call, answer_of(&failed));
-            Err(failed)
-        }
-    }
+    node.end(call, answer.as_ref().map_or_else(answer_of, Answer::clone));
+    answer.map(drop)
 }
 
 /// Reports the ledger, each record in a part of its own, so that any part may be lost. False if one was.
@@ -171,7 +160,7 @@ fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Cla
         attachment: Some(to_wire(attachment)),
         addresses: record.cidrs.clone(),
         spaces: vec![String::new(); record.cidrs.len()],
-        stamp: Some(v1::Stamp { epoch: record.stamp.epoch, boot_ns: record.stamp.ns }),
+        stamp: Some(record.stamp.into()),
         netns: Some(netns(attachment)),
         boot_id: record.boot_id.clone(),
         pod: Some(record.pod.clone()),
@@ -192,8 +181,7 @@ fn is_ignored(record: &LedgerRecord, answer: &v1::ReportResponse) -> bool {
 }
 
 async fn send_part(node: &Node, part: v1::ReportRequest) -> Result<v1::ReportResponse, CallError> {
-    call::call(node, part, deadline(), |mut client, part| async move { client.report(part).await })
-        .await
+    call::call(node, part, deadline(), IpamClient::report).await
 }
 
 /// Releases the addresses of containers that are gone. True if the node has no allocations. Sets `checked` if
@@ -265,11 +253,7 @@ pub(super) async fn list(node: &Node) -> Option<v1::ListAttachmentsResponse> {
         node: Some(node.identity()),
         ..v1::ListAttachmentsRequest::default()
     };
-    let answer: Result<v1::ListAttachmentsResponse, CallError> =
-        call::call(node, request, deadline(), |mut client, request| async move {
-            client.list_attachments(request).await
-        })
-        .await;
+    let answer = call::call(node, request, deadline(), IpamClient::list_attachments).await;
     match answer {
         Ok(answer) => {
             let rows = answer.allocations.iter().flat_map(given_rows);
@@ -298,7 +282,7 @@ async fn collect(
     let request = v1::CollectRequest {
         caller: None,
         node: Some(node.identity()),
-        stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
+        stamp: Some(stamp.into()),
         machine_id: node.machine_id(),
         boot_id: node.boot_id(),
         victims: victims
@@ -311,11 +295,7 @@ async fn collect(
             })
             .collect(),
     };
-    let answer: Result<v1::CollectResponse, CallError> =
-        call::call(node, request, deadline(), |mut client, request| async move {
-            client.collect(request).await
-        })
-        .await;
+    let answer = call::call(node, request, deadline(), IpamClient::collect).await;
     match answer {
         Ok(answer) => {
             *known = true;
@@ -334,5 +314,5 @@ async fn collect(
 }
 
 pub(super) fn deadline() -> Moment {
-    world::now() + u64::try_from(PATIENCE.as_nanos()).unwrap_or(u64::MAX)
+    world::after(PATIENCE)
 }

@@ -2,8 +2,6 @@
 //! does, without hedging.
 
 use std::collections::HashMap;
-use std::error::Error;
-use std::future::Future;
 use std::time::Duration;
 
 use quorate_proto::reason::{DOMAIN, Effect, Reason};
@@ -74,15 +72,12 @@ headed!(
 );
 
 /// Asks one replica after the other, beginning with the last known leader.
-pub(super) async fn call<Q: Clone, A: Headed, F>(
+pub(super) async fn call<Q: Clone, A: Headed>(
     node: &Node,
     request: Q,
     deadline: Moment,
-    send: impl Fn(IpamClient<Wire>, Request<Q>) -> F,
-) -> Result<A, CallError>
-where
-    F: Future<Output = Result<Response<A>, Status>>,
-{
+    send: impl AsyncFn(&mut IpamClient<Wire>, Request<Q>) -> Result<Response<A>, Status>,
+) -> Result<A, CallError> {
     let addresses = node.endpoints();
     let hint = node.files().hint.clone();
     let first = hint.and_then(|hint| addresses.iter().position(|address| *address == hint));
@@ -95,7 +90,8 @@ where
         }
         let mut message = Request::new(request.clone());
         message.set_timeout(left.min(ATTEMPT));
-        let answer = send(node.client(&addresses[at]), message);
+        let mut client = node.client(&addresses[at]);
+        let answer = send(&mut client, message);
         let status = match world::timeout(left.min(ATTEMPT), answer).await {
             Ok(Ok(answer)) => {
                 let answer = answer.into_inner();
@@ -151,12 +147,5 @@ fn classify(status: &Status) -> CallError {
 }
 
 fn is_unconnected(status: &Status) -> bool {
-    let mut cause = status.source();
-    while let Some(error) = cause {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        cause = error.source();
-    }
-    false
+    anyhow::Chain::new(status).any(|cause| cause.is::<tonic::ConnectError>())
 }

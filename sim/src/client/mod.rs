@@ -30,7 +30,7 @@ pub(crate) mod watch;
 pub(crate) use blue::LONGEST_ADD_MS;
 pub use kubelet::Network;
 pub(crate) use kubelet::{chance, pause};
-pub(crate) use plugin::{from_wire, given_rows, revision, to_wire};
+pub(crate) use plugin::{from_wire, given_rows, node_to_wire, revision, to_wire};
 
 /// Name of the Kubernetes cluster of all nodes.
 pub const CLUSTER: &str = "sim";

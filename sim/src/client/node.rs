@@ -12,7 +12,7 @@ use quorate_proto::v1::ipam_client::IpamClient;
 use super::files::NodeFiles;
 use super::kubelet::Pod;
 use super::watch::{self, CachedResult};
-use super::{CLUSTER, Network, agent, blue, kubelet};
+use super::{Network, agent, blue, kubelet, node_to_wire};
 use crate::cluster::Cluster;
 use crate::event::{Action, Answer, Attachment, CallId, Moment, RunEvent, Stamp};
 use crate::network::Wire;
@@ -130,7 +130,7 @@ impl Node {
 
     /// Its name as a message.
     pub(super) fn identity(&self) -> v1::Node {
-        v1::Node { cluster: CLUSTER.to_owned(), name: self.name() }
+        node_to_wire(&self.0.name)
     }
 
     pub(super) fn is_spare(&self) -> bool {
@@ -172,7 +172,7 @@ impl Node {
 
     /// Makes the agent hang for a while. False if the node was not up.
     pub async fn hang_agent(&self, lasts: Duration) -> bool {
-        let until = world::now() + u64::try_from(lasts.as_nanos()).unwrap_or_default();
+        let until = world::after(lasts);
         let lives = {
             let mut state = self.0.state.lock();
             state.agent_hangs = state.agent_hangs.max(until);
@@ -337,11 +337,6 @@ impl Node {
         self.0.state.lock().dead
     }
 
-    /// Is the cluster recovering, and waiting for reports?
-    pub(super) fn is_recovery_running(&self) -> bool {
-        self.0.cluster.is_recovering()
-    }
-
     /// Ends all pods, and starts no new ones.
     pub fn wind_down(&self) {
         self.0.state.lock().winding_down = true;
@@ -446,7 +441,7 @@ impl Node {
             boot.calls.insert(call);
             boot.put_in_order(&mut action);
         });
-        let within = u64::try_from(within.as_nanos()).unwrap_or(u64::MAX);
+        let within = world::nanos(within);
         self.record(RunEvent::CallBegan { call, by: self.name(), action, within });
         call
     }

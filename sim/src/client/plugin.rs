@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use quorate_proto::reason::Effect;
 use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_state::planted;
 use tonic::Status;
 
@@ -74,7 +75,7 @@ pub(super) async fn add(
     }
     let ns = node.boot_ns();
     let budget = budget(node, ADD_BUDGET, ADD_BREAKER);
-    let deadline = after(budget);
+    let deadline = world::after(budget);
     let mut unknown = false;
     for _ in 0..=MOST_RAISES {
         let stamp = node.stamp(ns);
@@ -143,7 +144,7 @@ async fn send_add(
 ) -> Result<v1::AllocateResponse, CallError> {
     let send = |older: String| {
         let request = v1::AllocateRequest { replaces: Some(older), ..request.clone() };
-        call::call(node, request, deadline, |mut client, request| async move {
+        call::call(node, request, deadline, async move |client, request| {
             if node.cluster().holds_adds() {
                 return Err(Status::unavailable("ADDs are held back"));
             }
@@ -188,22 +189,18 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
     }
     let ns = node.boot_ns();
     let budget = budget(node, DEL_BUDGET, DEL_BREAKER);
-    let deadline = after(budget);
+    let deadline = world::after(budget);
     for raises in 0..=MOST_RAISES {
         let stamp = node.stamp(ns);
         let action = Action::Del { attachment: attachment.clone(), stamp, spooled: false };
         let call = process.begin(action, budget + SLACK);
         let request = v1::ReleaseRequest {
             attachment: Some(to_wire(attachment)),
-            stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
+            stamp: Some(stamp.into()),
             boot_id: node.boot_id(),
             ..v1::ReleaseRequest::default()
         };
-        let answer: Result<v1::ReleaseResponse, CallError> =
-            call::call(node, request, deadline, |mut client, request| async move {
-                client.release(request).await
-            })
-            .await;
+        let answer = call::call(node, request, deadline, IpamClient::release).await;
         let failed = match answer {
             Ok(answer) => {
                 node.files().breaker = None;
@@ -265,7 +262,7 @@ fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1
     };
     v1::AllocateRequest {
         attachment: Some(to_wire(attachment)),
-        stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
+        stamp: Some(stamp.into()),
         slots: pools(node, pod).iter().map(slot).collect(),
         pod: Some(pod.names.clone()),
         live_migration: !node.cluster().plan().no_live_migration,
@@ -282,10 +279,21 @@ pub(super) fn netns(attachment: &Attachment) -> v1::Netns {
     v1::Netns { path: format!("/run/netns/{}", attachment.container), device: 4, inode: 1 }
 }
 
+impl From<Stamp> for v1::Stamp {
+    fn from(stamp: Stamp) -> v1::Stamp {
+        v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }
+    }
+}
+
+/// The name of a node as a message.
+pub(crate) fn node_to_wire(name: &str) -> v1::Node {
+    v1::Node { cluster: CLUSTER.to_owned(), name: name.to_owned() }
+}
+
 /// An attachment as a message.
 pub(crate) fn to_wire(attachment: &Attachment) -> v1::Attachment {
     v1::Attachment {
-        node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: attachment.node.clone() }),
+        node: Some(node_to_wire(&attachment.node)),
         network: attachment.network.clone(),
         container_id: attachment.container.clone(),
         ifname: attachment.ifname.clone(),
@@ -364,10 +372,6 @@ fn update_breaker(node: &Node, failed: &CallError, whole: bool) {
     if failed.is_decided() {
         node.files().breaker = None;
     } else if whole {
-        node.files().breaker = Some(after(BREAKER));
+        node.files().breaker = Some(world::after(BREAKER));
     }
-}
-
-fn after(time: Duration) -> Moment {
-    world::now() + u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

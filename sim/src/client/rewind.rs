@@ -3,8 +3,8 @@
 
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
 
-use super::CLUSTER;
 use super::call::{self, CallError};
 use super::node::Node;
 use super::plugin::{MOST_RAISES, to_wire};
@@ -29,11 +29,7 @@ pub(super) async fn clock_went_back(
             let newer = Attachment { container: text("container_id"), ..attachment.clone() };
             let request =
                 v1::GetAttachmentRequest { caller: None, attachment: Some(to_wire(&newer)) };
-            let answer: v1::GetAttachmentResponse =
-                call::call(node, request, deadline, |mut client, request| async move {
-                    client.get_attachment(request).await
-                })
-                .await?;
+            let answer = call::call(node, request, deadline, IpamClient::get_attachment).await?;
             // It was released meanwhile. If the agent did that because of the clock, it has raised the epoch.
             let Some(newer) = answer.allocation else {
                 return Ok(node.stamp(stamp.ns).epoch > stamp.epoch);
@@ -54,17 +50,13 @@ pub(super) async fn start_over(node: &Node, deadline: Moment) -> Result<(), Call
     loop {
         // Releases nothing. The unique boot id makes the cluster compare the epoch instead of the boot clock.
         let request = v1::CollectRequest {
-            node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: node.name() }),
-            stamp: Some(v1::Stamp { epoch: node.stamp(ns).epoch, boot_ns: ns }),
+            node: Some(node.identity()),
+            stamp: Some(node.stamp(ns).into()),
             machine_id: node.machine_id(),
             boot_id: format!("{boot_id}-put-back-{before}"),
             ..v1::CollectRequest::default()
         };
-        let answer: Result<v1::CollectResponse, CallError> =
-            call::call(node, request, deadline, |mut client, request| async move {
-                client.collect(request).await
-            })
-            .await;
+        let answer = call::call(node, request, deadline, IpamClient::collect).await;
         let Err(failed) = answer else { return Ok(()) };
         let Some(highest) = failed.stale_epoch().filter(|_| raises < MOST_RAISES) else {
             return Err(failed);

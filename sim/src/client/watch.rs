@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_proto::identity::LAUNCHER_PREFIX;
 use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
 
 use super::agent::{self, deadline};
 use super::call;
@@ -98,10 +99,7 @@ async fn ask(
         foreign: all.iter().map(wire).collect(),
         ..v1::ListAttachmentsRequest::default()
     };
-    let answer = call::call(node, request, deadline(), |mut client, request| async move {
-        client.list_attachments(request).await
-    });
-    let answer: v1::ListAttachmentsResponse = answer.await.ok()?;
+    let answer = call::call(node, request, deadline(), IpamClient::list_attachments).await.ok()?;
     Some(all.into_iter().zip(answer.service()).collect())
 }
 
@@ -155,14 +153,12 @@ async fn confirm(node: &Node, ns: u64, confirmations: &[v1::Confirmation]) -> bo
         let request = v1::ConfirmImportsRequest {
             caller: None,
             node: Some(node.identity()),
-            stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
+            stamp: Some(stamp.into()),
             machine_id: node.machine_id(),
             boot_id: node.boot_id(),
             confirmations: confirmations.to_vec(),
         };
-        let answer = call::call(node, request, deadline(), |mut client, request| async move {
-            client.confirm_imports(request).await
-        });
+        let answer = call::call(node, request, deadline(), IpamClient::confirm_imports);
         let Err(failed) = answer.await else {
             for one in confirmations {
                 node.record(RunEvent::Controller { name: node.name(), step: step_of(one) });
@@ -277,7 +273,7 @@ pub(super) fn foreign_claims(node: &Node) -> Vec<v1::Claim> {
             attachment: Some(to_wire(&attachment)),
             addresses: vec![with_prefix(result.address)],
             spaces: vec![String::new()],
-            stamp: Some(v1::Stamp { epoch: stamp.epoch, boot_ns: stamp.ns }),
+            stamp: Some(stamp.into()),
             netns: Some(netns(&attachment)),
             boot_id: node.boot_id(),
             pod: Some(result.pod),
@@ -311,10 +307,7 @@ pub(super) async fn publish(node: &Node, checked: Option<v1::Header>) {
         ..v1::AgentStatus::default()
     };
     let request = v1::PublishStatusRequest { node: Some(node.identity()), status: Some(status) };
-    let answer = call::call(node, request, deadline(), |mut client, request| async move {
-        client.publish_status(request).await
-    });
-    drop(answer.await);
+    drop(call::call(node, request, deadline(), IpamClient::publish_status).await);
 }
 
 fn incarnation_of(listed: &v1::ListAttachmentsResponse) -> String {

@@ -42,8 +42,7 @@ pub(super) struct RememberedAnswers {
 impl RememberedAnswers {
     /// Uses the answers from now on.
     pub(super) fn from_now(answers: ConsultAnswers) -> RememberedAnswers {
-        let asked = u64::try_from(ASKED.as_nanos()).unwrap_or(u64::MAX);
-        RememberedAnswers { answers, until: world::now() + asked }
+        RememberedAnswers { answers, until: world::after(ASKED) }
     }
 }
 

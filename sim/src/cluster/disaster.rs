@@ -22,8 +22,8 @@ use quorate_state::record::{Allocation, Record};
 
 use super::Cluster;
 use super::operator::{GaveUp, timed};
-use crate::client::CLUSTER;
 use crate::client::controller::LAUNCHER;
+use crate::client::node_to_wire;
 use crate::disk::DiskSnapshot;
 use crate::event::{ReplicaChange, RunEvent};
 use crate::plan::Disaster;
@@ -168,7 +168,8 @@ impl Cluster {
         Err(GaveUp { doing: "start the replicas from old disks", tries: TRIES, last })
     }
 
-    fn start_all(&self) {
+    /// Starts every replica that does not run.
+    pub fn start_all(&self) {
         for seat in 0..self.size() {
             self.start(seat);
         }
@@ -239,11 +240,10 @@ impl Cluster {
     pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
         self.settle_dead_nodes().await?;
         let mut seen = None;
-        let of = |name: String| v1::Node { cluster: CLUSTER.to_owned(), name };
         // Retired nodes must not be on this list: the cluster would wait for their reports.
         let listed =
             self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
-        let nodes: Vec<v1::Node> = listed.map(|node| of(node.name())).collect();
+        let nodes: Vec<v1::Node> = listed.map(|node| node_to_wire(&node.name())).collect();
         let mut last = String::new();
         for at in 0..TRIES {
             self.admit_waiting().await;

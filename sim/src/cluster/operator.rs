@@ -117,8 +117,7 @@ impl Cluster {
     pub async fn retire(&self, node: &str) -> Result<(), GaveUp> {
         let action = Action::RetireNode { node: node.to_owned() };
         self.retry("retire a node", action, async |mut admin| {
-            let (cluster, name) = (client::CLUSTER.to_owned(), node.to_owned());
-            let node = Some(v1::Node { cluster, name });
+            let node = Some(client::node_to_wire(node));
             let message = v1::RetireNodeRequest { node, ..v1::RetireNodeRequest::default() };
             match admin.retire_node(timed(message, PATIENCE)).await {
                 Ok(answer) => Ok(answer.into_inner().header),
@@ -133,8 +132,7 @@ impl Cluster {
     /// Lets a recovery go on without the report of a node.
     pub(super) async fn skip(&self, node: &str) -> Result<(), GaveUp> {
         self.retry("skip a node", Action::SkipNode { node: node.to_owned() }, async |mut admin| {
-            let node =
-                Some(v1::Node { cluster: client::CLUSTER.to_owned(), name: node.to_owned() });
+            let node = Some(client::node_to_wire(node));
             let request = timed(v1::ExcuseNodeRequest { node }, PATIENCE);
             Ok(admin.excuse_node(request).await?.into_inner().header)
         })
@@ -186,7 +184,7 @@ impl Cluster {
 
     pub(super) fn begin(&self, action: Action) -> u64 {
         let call = self.event_log().next_call();
-        let within = u64::try_from((PATIENCE * 2).as_nanos()).unwrap_or(u64::MAX);
+        let within = world::nanos(PATIENCE * 2);
         self.record(RunEvent::CallBegan { call, by: NAME.to_owned(), action, within });
         call
     }
@@ -199,8 +197,7 @@ pub(super) fn timed<T>(message: T, time: Duration) -> Request<T> {
 }
 
 pub(super) fn revision(header: Option<v1::Header>) -> Revision {
-    let revision = header.and_then(|header| header.revision).unwrap_or_default();
-    Revision { index: revision.index, position: revision.position }
+    client::revision(header.and_then(|header| header.revision))
 }
 
 fn listed(began: Moment, all: &[v1::AddressInfo]) -> RunEvent {

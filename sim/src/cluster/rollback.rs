@@ -80,11 +80,7 @@ impl Cluster {
 
     /// Waits until a replica that was put back has caught up or asks for its disk to be wiped, but at most this long.
     pub async fn wait_until_recovered(&self, seat: usize, patience: Duration) {
-        let recovered = async {
-            while !self.has_recovered(seat) {
-                world::sleep(CHECK).await;
-            }
-        };
+        let recovered = world::until(CHECK, || self.has_recovered(seat));
         // If it takes longer, the judge finds out at the end.
         world::timeout(patience, recovered).await.unwrap_or_default();
     }

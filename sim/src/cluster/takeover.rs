@@ -192,11 +192,7 @@ impl Move<'_> {
             let attachments = entries.into_iter().map(claim).collect();
             let request = v1::ImportRequest { attachments, dry_run: false };
             // A restore may have lost the handover, so only the next change shows whether to try again.
-            while cluster
-                .ask(request.clone(), async |mut admin, one| admin.import(one).await)
-                .await
-                .is_err()
-            {
+            while cluster.ask(request.clone(), AdminClient::import).await.is_err() {
                 world::sleep(POLL).await;
                 self.save(HandoverStep::Divide).await?;
             }
@@ -304,7 +300,7 @@ impl Cluster {
         request: v1::SetHandoverRequest,
     ) -> Option<v1::SetHandoverResponse> {
         let call = self.begin(Action::SetHandover(step));
-        let saved = self.ask(request, async |mut admin, one| admin.set_handover(one).await).await;
+        let saved = self.ask(request, AdminClient::set_handover).await;
         let answer = match &saved {
             Ok(saved) => Answer::Done { revision: revision(saved.header.clone()) },
             Err(status) => Answer::Unknown { why: status.message().to_owned() },
@@ -316,7 +312,7 @@ impl Cluster {
 
     pub(super) async fn handovers(&self) -> Option<v1::ListHandoversResponse> {
         let request = v1::ListHandoversRequest::default();
-        self.ask(request, async |mut admin, one| admin.list_handovers(one).await).await.ok()
+        self.ask(request, AdminClient::list_handovers).await.ok()
     }
 
     /// The addresses in use inside a network, or all if it is empty.
@@ -326,15 +322,14 @@ impl Cluster {
             page_size: 1_000,
             ..Default::default()
         };
-        let answer =
-            self.ask(request, async |mut admin, one| admin.list_addresses(one).await).await;
+        let answer = self.ask(request, AdminClient::list_addresses).await;
         Some(answer.ok()?.addresses)
     }
 
     async fn agents(&self) -> Option<v1::ListAgentsResponse> {
         self.persist(async || {
             let request = v1::ListAgentsRequest::default();
-            self.ask(request, async |mut admin, one| admin.list_agents(one).await).await.ok()
+            self.ask(request, AdminClient::list_agents).await.ok()
         })
         .await
     }
@@ -343,10 +338,11 @@ impl Cluster {
     pub(super) async fn ask<Q, A>(
         &self,
         request: Q,
-        send: impl AsyncFn(AdminClient<Wire>, Request<Q>) -> Result<Response<A>, Status>,
+        send: impl AsyncFn(&mut AdminClient<Wire>, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, Status> {
         let seat = world::rng(|rng| rng.random_range(0..self.size()));
-        Ok(Box::pin(send(self.admin(seat), timed(request, PATIENCE))).await?.into_inner())
+        let mut admin = self.admin(seat);
+        Ok(Box::pin(send(&mut admin, timed(request, PATIENCE))).await?.into_inner())
     }
 
     /// Repeats an attempt until it succeeds. `None` if the nodes wind down first.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::join3;
 use quorate_proto::v1;
+use quorate_proto::v1::admin_client::AdminClient;
 use rand::seq::IndexedRandom;
 
 use super::operator::{NAME, revision};
@@ -90,7 +91,7 @@ impl Cluster {
         let send = async |dry_run, if_diff| {
             let pools = pools.clone();
             let request = v1::ApplyPoolsRequest { pools, dry_run, if_diff, ..Default::default() };
-            self.ask(request, async |mut admin, one| admin.apply_pools(one).await).await
+            self.ask(request, AdminClient::apply_pools).await
         };
         let Ok(planned) = send(true, String::new()).await else { return };
         if planned.unchanged == 0 && send(false, planned.diff).await.is_ok() {
@@ -126,10 +127,7 @@ impl Cluster {
             attachment: owner.attachment,
             if_revision: owner.revision,
         };
-        let answer = match self
-            .ask(request, async |mut admin, one| admin.release_address(one).await)
-            .await
-        {
+        let answer = match self.ask(request, AdminClient::release_address).await {
             Ok(done) => {
                 self.record_step(step);
                 Answer::Released { addresses: Vec::new(), revision: revision(done.header) }

@@ -154,27 +154,22 @@ impl Volume for SimDisk {
                 store.lock().reopen();
                 store
             }
-            (None, Mode::Create) => {
-                let store = Store::default();
-                let mut inner = self.lock_inner();
-                inner.write()?;
-                inner.names.make_database(folder, store.clone());
-                store
-            }
+            (None, Mode::Create) => self.make_database(folder, Store::default())?,
             (None, Mode::ReadOnly) => self.read_table(folder)?,
-            (None, Mode::Existing) => {
-                let store = self.read_table(folder)?;
-                let mut inner = self.lock_inner();
-                inner.write()?;
-                inner.names.make_database(folder, store.clone());
-                store
-            }
+            (None, Mode::Existing) => self.make_database(folder, self.read_table(folder)?)?,
         };
         Ok(Box::new(OpenDatabase { disk: self.clone(), store }))
     }
 }
 
 impl SimDisk {
+    fn make_database(&self, folder: &Path, store: Store) -> io::Result<Store> {
+        let mut inner = self.lock_inner();
+        inner.write()?;
+        inner.names.make_database(folder, store.clone());
+        Ok(store)
+    }
+
     /// Reads the database from the files of a snapshot.
     fn read_table(&self, folder: &Path) -> io::Result<Store> {
         let missing =

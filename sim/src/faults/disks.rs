@@ -17,47 +17,41 @@ pub(super) async fn inject(injection: &Injection) {
     let name = injection.cluster.name(seat);
     let before = disk.counters();
     injection.begins(&name);
-    match injection.fault.kind {
-        FaultKind::PowerMidway => power_midway(injection, seat).await,
+    let hit = match injection.fault.kind {
+        FaultKind::PowerMidway => {
+            power_midway(injection, seat).await;
+            disk.counters().frozen > before.frozen
+        }
         FaultKind::DiskSlow => {
             let (low, high) = (Duration::from_millis(20), Duration::from_millis(250));
             disk.set_latency(low..=high);
             world::sleep(injection.lasts()).await;
             disk.set_latency(injection.cluster.sync_time());
-            if disk.counters().writes > before.writes {
-                injection.took_effect(name);
-            }
+            disk.counters().writes > before.writes
         }
         FaultKind::DiskFull => {
             disk.fill(true);
             world::sleep(injection.lasts()).await;
             disk.fill(false);
-            if disk.counters().refused > before.refused {
-                injection.took_effect(name);
-            }
+            disk.counters().refused > before.refused
         }
         _ => {
             disk.fail_syncs(true);
             world::sleep(injection.lasts()).await;
             disk.fail_syncs(false);
-            if disk.counters().failed_syncs > before.failed_syncs {
-                injection.took_effect(name);
-            }
+            disk.counters().failed_syncs > before.failed_syncs
         }
+    };
+    if hit {
+        injection.took_effect(name);
     }
 }
 
 async fn power_midway(injection: &Injection, seat: usize) {
     let disk = injection.cluster.disk(seat);
-    let before = disk.counters().frozen;
     disk.freeze_after(1 + injection.fault.pick % MOST_OPERATIONS);
-    let until = world::now() + u64::try_from(injection.lasts().as_nanos()).unwrap_or(u64::MAX);
-    while !disk.frozen() && world::now() < until {
-        world::sleep(CHECK_EVERY).await;
-    }
+    let deadline = world::after(injection.lasts());
+    world::until(CHECK_EVERY, || disk.frozen() || world::now() >= deadline).await;
     // If the replica made too few operations, the power is cut now.
     injection.cluster.end(&[seat], Crash::Power, injection.lasts());
-    if disk.counters().frozen > before {
-        injection.took_effect(injection.cluster.name(seat));
-    }
 }

@@ -77,12 +77,7 @@ async fn old_machine(injection: &Injection) {
         let own = cluster.durable(seat);
         own.is_some() && (0..cluster.size()).all(|other| cluster.durable(other) == own)
     };
-    let equal = async {
-        while !is_equal() {
-            world::sleep(CHECK).await;
-        }
-    };
-    let equal = world::timeout(EQUAL, equal).await.is_ok();
+    let equal = world::timeout(EQUAL, world::until(CHECK, is_equal)).await.is_ok();
     let follows = cluster.leader().is_some_and(|leader| leader != seat);
     if equal && follows && cluster.roll_back(seat, then) {
         injection.took_effect(name);

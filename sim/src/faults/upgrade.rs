@@ -18,13 +18,9 @@ pub(super) async fn inject(injection: &Injection) {
     for at in 0..cluster.size() {
         let seat = (injection.seat() + at) % cluster.size();
         cluster.upgrade(seat, injection.lasts() / 10).await;
-        let back = async {
-            while cluster.replica(seat).is_none() || !cluster.is_settled() {
-                world::sleep(CHECK_EVERY).await;
-            }
-        };
+        let is_back = || cluster.replica(seat).is_some() && cluster.is_settled();
         // Another fault may keep it down for longer: the upgrade goes on.
-        world::timeout(BACK, back).await.unwrap_or_default();
+        world::timeout(BACK, world::until(CHECK_EVERY, is_back)).await.unwrap_or_default();
     }
     for at in 0..TRIES {
         if let Some(version) = cluster.raise_version(at % cluster.size()).await {

@@ -28,10 +28,6 @@ pub(super) struct Link {
 #[error("the connection broke")]
 pub(super) struct ConnectionBroken;
 
-fn nanos(time: Duration) -> Moment {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
-}
-
 impl Inner {
     pub(super) fn quality(&self) -> &Quality {
         self.worse.as_ref().unwrap_or(&self.usual)
@@ -61,14 +57,12 @@ impl Link {
         if lost {
             inner.counters.lost += 1;
             if breaks {
-                inner.counters.broken += 1;
                 return Err(ConnectionBroken);
             }
             delay += RESEND_AFTER;
         }
         inner.counters.delayed += u64::from(delay > usual);
-        inner.counters.carried += 1;
-        Ok(world::now() + nanos(delay))
+        Ok(world::after(delay))
     }
 
     pub(super) fn is_cut(&self) -> bool {
@@ -82,10 +76,9 @@ impl Link {
     /// Waits until a message arrives. An error if the link stays cut for so long that the connection breaks.
     pub(super) async fn arrive(&self, at: Moment) -> Result<(), ConnectionBroken> {
         world::sleep(Duration::from_nanos(at.saturating_sub(world::now()))).await;
-        let patience = world::now() + nanos(KEEP_ALIVE);
+        let patience = world::after(KEEP_ALIVE);
         while self.is_cut() {
             if world::now() >= patience {
-                self.net.0.lock().counters.broken += 1;
                 return Err(ConnectionBroken);
             }
             world::sleep(CHECK_EVERY).await;

@@ -79,8 +79,6 @@ impl Quality {
 /// Counts of what the network did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetCounters {
-    /// Messages that arrived.
-    pub carried: u64,
     /// Messages that were lost, including those that were sent again.
     pub lost: u64,
     /// Requests that arrived twice.
@@ -89,8 +87,6 @@ pub struct NetCounters {
     pub reordered: u64,
     /// Messages that took longer than usual.
     pub delayed: u64,
-    /// Connections that broke.
-    pub broken: u64,
 }
 
 impl Net {
@@ -144,9 +140,7 @@ impl Net {
     /// Waits until no request that was sent before can take effect any more.
     pub async fn drain(&self) {
         let sent = std::mem::take(&mut self.0.lock().under_way);
-        while Arc::strong_count(&sent) > 1 {
-            world::sleep(CHECK_EVERY).await;
-        }
+        world::until(CHECK_EVERY, || Arc::strong_count(&sent) == 1).await;
     }
 
     /// Sets how links carry messages without faults.

@@ -58,10 +58,6 @@ impl Clock {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LocalInstant(pub(super) u64);
 
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
-
 impl openraft::Instant for LocalInstant {
     fn now() -> LocalInstant {
         LocalInstant(world::local_ns(world::current()))
@@ -72,7 +68,7 @@ impl Add<Duration> for LocalInstant {
     type Output = LocalInstant;
 
     fn add(self, duration: Duration) -> LocalInstant {
-        LocalInstant(self.0.saturating_add(nanos(duration)))
+        LocalInstant(self.0.saturating_add(world::nanos(duration)))
     }
 }
 
@@ -86,7 +82,7 @@ impl Sub<Duration> for LocalInstant {
     type Output = LocalInstant;
 
     fn sub(self, duration: Duration) -> LocalInstant {
-        LocalInstant(self.0.saturating_sub(nanos(duration)))
+        LocalInstant(self.0.saturating_sub(world::nanos(duration)))
     }
 }
 

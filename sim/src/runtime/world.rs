@@ -20,6 +20,16 @@ pub fn now() -> Moment {
     with(|world| world.now)
 }
 
+/// A duration in nanoseconds.
+pub fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}
+
+/// The moment that is `time` from now.
+pub fn after(time: Duration) -> Moment {
+    now() + nanos(time)
+}
+
 /// Draws from the random numbers of the simulation. All chance must come from here.
 pub fn rng<T>(f: impl FnOnce(&mut SmallRng) -> T) -> T {
     with(|world| f(&mut world.rng))
@@ -53,6 +63,13 @@ pub fn pause(process: ProcessId, paused: bool) {
 /// Sleeps by the simulation's clock.
 pub fn sleep(time: Duration) -> Sleep {
     Sleep::by_world(time)
+}
+
+/// Waits until a condition holds. Checks it at once, and then after each `interval`.
+pub async fn until(interval: Duration, holds: impl Fn() -> bool) {
+    while !holds() {
+        sleep(interval).await;
+    }
 }
 
 /// Waits until tasks have been polled this many times. After a sleep all other tasks are idle; after some polls, they

@@ -47,7 +47,7 @@ fn in_a_cluster<F: Future<Output = Result<()>> + 'static>(play: fn(Cluster) -> F
 
 /// Ends one replica, writes to the other two, and then makes their states differ.
 async fn begin(cluster: &Cluster, writes: usize) -> Result<()> {
-    (0..3).for_each(|seat| cluster.start(seat));
+    cluster.start_all();
     cluster.initialize(true).await?;
     cluster.make_pools().await?;
     ensure!(answers(cluster).await? == ANSWERED);
@@ -117,11 +117,7 @@ async fn answers(cluster: &Cluster) -> Result<LeaderAnswers> {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) -> Result<()> {
-    let held = async {
-        while !holds() {
-            world::sleep(SOON / 600).await;
-        }
-    };
+    let held = world::until(SOON / 600, holds);
     world::timeout(SOON, held)
         .await
         .with_context(|| format!("waited {SOON:?} for {what}, which did not happen"))

@@ -183,7 +183,7 @@ fn in_a_cluster(play: impl AsyncFnOnce(Cluster) -> Result<()> + 'static) {
     let cluster = Cluster::new(&plan, EventLog::default());
     let playing = cluster.clone();
     let ran = runtime::run(plan.seed, RunLimits::default(), async move {
-        (0..3).for_each(|seat| playing.start(seat));
+        playing.start_all();
         playing.initialize(true).await?;
         playing.make_pools().await?;
         agree(&playing).await?;
@@ -308,10 +308,6 @@ async fn after<T>(time: Duration, work: impl Future<Output = T>) -> T {
 }
 
 async fn until(what: &str, holds: impl Fn() -> bool) -> Result<()> {
-    let held = async {
-        while !holds() {
-            world::sleep(MS).await;
-        }
-    };
+    let held = world::until(MS, holds);
     world::timeout(SOON, held).await.with_context(|| format!("waited {SOON:?} for {what}"))
 }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::event::Identity;
 
 /// A pod of that identity gets an address of the pool `slow`, and uses it.
 fn start(run: &mut ScriptedRun, name: &str, identity: &Identity, address: u8, index: u64) {
@@ -117,10 +116,6 @@ fn a_backup_can_take_a_spare_address_for_another_machine_but_not_that_of_a_guest
 
 #[test]
 fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher_pods() {
-    let launcher = |run: &mut ScriptedRun, name, address| {
-        let (attachment, identity) = (container(name), Some(Identity::Vm("web".into())));
-        run.record(RunEvent::ForeignUp { attachment, address: ip(address), identity });
-    };
     let look = |run: &mut ScriptedRun, of_guests: &[u8]| {
         run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });
         let addresses = [1, 2].map(ip).into();
@@ -131,9 +126,9 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     let migrate = |at_first: &[u8], is_target_found, is_returned, at_last: &[u8]| {
         let mut run = ScriptedRun::new();
         run.leader_holds(3, RangeService::Served, false);
-        launcher(&mut run, "a", 1);
+        run.foreign_up("a", 1, Some("web"));
         look(&mut run, at_first);
-        launcher(&mut run, "b", 2);
+        run.foreign_up("b", 2, Some("web"));
         if is_target_found {
             look(&mut run, &[at_first, &[2]].concat());
         }
@@ -154,10 +149,6 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
 
 #[test]
 fn a_recovery_keeps_the_address_of_a_guest_that_has_migrated_in_the_outage() {
-    let up = |run: &mut ScriptedRun, name, address, vm: Option<&str>| {
-        let (attachment, identity) = (container(name), vm.map(|vm| Identity::Vm(vm.into())));
-        run.record(RunEvent::ForeignUp { attachment, address: ip(address), identity });
-    };
     let look = |run: &mut ScriptedRun, shown: &[u8]| {
         let of_guests: BTreeSet<_> = shown.iter().copied().map(ip).collect();
         let (began, addresses, of_others) = (run.now, of_guests.clone(), [].into());
@@ -166,13 +157,13 @@ fn a_recovery_keeps_the_address_of_a_guest_that_has_migrated_in_the_outage() {
     let migrate = |in_backup: &[u8], then: &dyn Fn(&mut ScriptedRun), shown: &[u8]| {
         let mut run = ScriptedRun::new();
         run.leader_holds(3, RangeService::Served, false);
-        up(&mut run, "a", 1, Some("web"));
+        run.foreign_up("a", 1, Some("web"));
         run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });
         look(&mut run, &[1]);
         run.record(RunEvent::OutageBegan {
             of_others: in_backup.iter().copied().map(ip).collect(),
         });
-        up(&mut run, "b", 2, Some("web"));
+        run.foreign_up("b", 2, Some("web"));
         run.down(&container("a"));
         then(&mut run);
         run.record(RunEvent::AllDisksLost);
@@ -186,14 +177,14 @@ fn a_recovery_keeps_the_address_of_a_guest_that_has_migrated_in_the_outage() {
     migrate(&[1], &|_| {}, &[2]).is_fine();
     for vm in [None, Some("erp")] {
         let reused = |run: &mut ScriptedRun| {
-            up(run, "c", 1, vm);
+            run.foreign_up("c", 1, vm);
             run.down(&container("c"));
         };
         migrate(&[], &reused, &[2]).is_fine();
     }
     let restarted = |run: &mut ScriptedRun| {
         run.down(&container("b"));
-        up(run, "c", 2, Some("web"));
+        run.foreign_up("c", 2, Some("web"));
     };
     migrate(&[], &restarted, &[2]).is_fine();
 }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use super::{Finding, Judge};
 use crate::event::{
-    Action, Answer, Attachment, Event, LeaderState, Pool, RangeService, ReplicaChange,
+    Action, Answer, Attachment, Event, Identity, LeaderState, Pool, RangeService, ReplicaChange,
     ReplicaState, Revision, RunEvent, Stamp,
 };
 
@@ -90,6 +90,12 @@ impl ScriptedRun {
     fn up(&mut self, owner: &Attachment, addresses: &[u8]) {
         let addresses = addresses.iter().copied().map(ip).collect();
         self.record(RunEvent::InterfaceUp { attachment: owner.clone(), addresses });
+    }
+
+    /// A container comes up with an address from whereabouts, as a launcher pod of `vm` if that is set.
+    fn foreign_up(&mut self, name: &str, address: u8, vm: Option<&str>) {
+        let (attachment, identity) = (container(name), vm.map(|vm| Identity::Vm(vm.into())));
+        self.record(RunEvent::ForeignUp { attachment, address: ip(address), identity });
     }
 
     fn down(&mut self, owner: &Attachment) {

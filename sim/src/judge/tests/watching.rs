@@ -9,7 +9,7 @@ use crate::event::HandoverStep;
 fn with_a_foreign_pod() -> ScriptedRun {
     let mut run = ScriptedRun::new();
     run.leader_holds(3, RangeService::Served, false);
-    run.record(RunEvent::ForeignUp { attachment: container("w"), address: ip(1), identity: None });
+    run.foreign_up("w", 1, None);
     run
 }
 
@@ -71,7 +71,7 @@ fn a_takeover_has_no_window() {
     opened.call(Action::SetHandover(HandoverStep::End), Answer::Done { revision: revision(3) });
     with_an_empty_listing(opened).breaks("G13", "does not know");
     let mut run = with_a_duplicate(ScriptedRun::new());
-    run.record(RunEvent::ForeignUp { attachment: container("w"), address: ip(1), identity: None });
+    run.foreign_up("w", 1, None);
     run.breaks("G13", "in a takeover");
 }
 
