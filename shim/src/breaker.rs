@@ -3,8 +3,8 @@
 //!
 //! The file is only a hint. It is not synced, and a damaged one or one of another boot is ignored.
 
+use std::io;
 use std::time::Duration;
-use std::{fs, io};
 
 use quorate_text::bounded;
 use serde::{Deserialize, Serialize};
@@ -80,11 +80,9 @@ impl Breaker {
         if !self.file_exists {
             return;
         }
-        match fs::remove_file(self.dir.path().join(FILE)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "cannot remove the breaker file");
-            }
-            _ => {
+        match durable::remove(&self.dir.path().join(FILE)) {
+            Err(error) => tracing::warn!(%error, "cannot remove the breaker file"),
+            Ok(_) => {
                 self.file_exists = false;
                 self.outage = None;
             }
@@ -119,7 +117,8 @@ fn elapsed(since_ns: u64) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use super::{Breaker, Duration, FILE, OPEN_FOR, StateDir, fs, kernel};
+    use super::{Breaker, Duration, FILE, OPEN_FOR, StateDir, kernel};
+    use std::fs;
 
     #[test]
     fn it_opens_at_a_failure_and_closes_at_a_success_or_with_time() {

@@ -390,12 +390,20 @@ pub fn remove_if<T: serde::de::DeserializeOwned>(
     if !is_to_be(read_begun(path, kind)) {
         return Ok(false);
     }
-    let removed = match fs::remove_file(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        other => other.map(|()| true),
-    };
+    let removed = remove(path);
     drop(held);
     removed
+}
+
+/// Removes a file, and returns whether it was there. The removal is not synced.
+///
+/// # Errors
+/// If it exists and cannot be removed.
+pub fn remove(path: &Path) -> io::Result<bool> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        other => other.map(|()| true),
+    }
 }
 
 /// Opens and locks the file at a path.

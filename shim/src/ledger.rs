@@ -327,22 +327,8 @@ mod tests {
         Record {
             attachment: attachment(network),
             addresses: vec![held("10.0.0.5/24"), held("fd00::5/64")],
-            stamp: Stamp { epoch, boot_ns },
-            netns: String::new(),
-            netns_device: 0,
-            netns_inode: 0,
             boot_id: boot_id.into(),
-            machine_id: String::new(),
-            pod_namespace: String::new(),
-            pod_name: String::new(),
-            pod_uid: String::new(),
-            identity: None,
-            incarnation: "i".into(),
-            is_of_ledger: true,
-            imported: false,
-            cluster_version: None,
-            kept: Vec::new(),
-            routers: Default::default(),
+            ..Record::of(Default::default(), Stamp { epoch, boot_ns }, "i".into())
         }
     }
 

@@ -18,13 +18,8 @@ use tracing_subscriber::fmt::MakeWriter;
 
 /// Opens the log. If the configured file cannot be opened, stderr is used.
 pub fn open(network: &Network) {
-    let (level, level_known) = match network.log_level.as_deref() {
-        None => (LevelFilter::WARN, true),
-        Some(text) => match log_level(text) {
-            Some(level) => (level, true),
-            None => (LevelFilter::WARN, false),
-        },
-    };
+    let known = network.log_level.as_deref().map_or(Some(LevelFilter::WARN), log_level);
+    let level = known.unwrap_or(LevelFilter::WARN);
     let opened = network.log_file.as_ref().map(|path| (path, append(path)));
     match &opened {
         Some((_, Ok(file))) => install(level, Arc::clone(file)),
@@ -37,7 +32,7 @@ pub fn open(network: &Network) {
             "cannot open the log file; logging to stderr"
         );
     }
-    if !level_known {
+    if known.is_none() {
         tracing::warn!(level = network.log_level, "unknown log_level, using \"warn\"");
     }
 }

@@ -166,15 +166,12 @@ pub fn read(dir: &StateDir, name: &str) -> Result<Option<Entry>, ReadError> {
 
 /// Removes a delivered entry. Not synced, because delivering it twice does no harm.
 pub fn remove(dir: &StateDir, name: &str) {
-    match fs::remove_file(dir.spool().join(name)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!(
-                name,
-                %error,
-                "cannot remove a delivered spool entry; it will be delivered again"
-            );
-        }
-        _ => {}
+    if let Err(error) = durable::remove(&dir.spool().join(name)) {
+        tracing::warn!(
+            name,
+            %error,
+            "cannot remove a delivered spool entry; it will be delivered again"
+        );
     }
 }
 

@@ -194,11 +194,7 @@ impl Plugin {
     /// If the file cannot be removed.
     pub fn remove(folder: &Path) -> Result<bool, Error> {
         let path = folder.join(NAME);
-        match fs::remove_file(&path) {
-            Ok(()) => Ok(true),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(source) => Err(Error::Target { path, source }),
-        }
+        durable::remove(&path).map_err(|source| Error::Target { path, source })
     }
 }
 

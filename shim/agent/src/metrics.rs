@@ -301,13 +301,13 @@ impl Metrics {
 
     fn count_reasons(&self, outcome: &Outcome) {
         for (reason, count) in outcome.released_by() {
-            let labels = ReasonLabels { reason: word(&reason) };
+            let labels = ReasonLabels { reason: reason.name().to_owned() };
             let count = u64::try_from(count).unwrap_or(u64::MAX);
             self.released.get_or_create(&labels).inc_by(count);
         }
         let mut kept = Vec::new();
         for (reason, count) in outcome.kept_by() {
-            let labels = ReasonLabels { reason: word(&reason) };
+            let labels = ReasonLabels { reason: reason.name().to_owned() };
             self.kept.get_or_create(&labels).set(i64::try_from(count).unwrap_or(i64::MAX));
             if count > 0 {
                 kept.push(v1::KeptAttachments { reason: labels.reason, count: count as u64 });
@@ -377,14 +377,6 @@ impl Metrics {
 
 fn whole_seconds(time: Duration) -> i64 {
     i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// The name of a reason, as in JSON output.
-fn word(reason: &impl serde::Serialize) -> String {
-    match serde_json::to_value(reason) {
-        Ok(serde_json::Value::String(word)) => word,
-        _ => "other".to_owned(),
-    }
 }
 
 /// Metrics of the spool, read from disk for each request.

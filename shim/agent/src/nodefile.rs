@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use quorate_client::Endpoint;
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_shim::node::{self, Name, NodeFile, Problem, Tls};
+use quorate_shim::{durable, machine};
 use quorate_text::bounded;
 use quorate_tls::{Client, Identity as Certificate, Moment, Pem, Role};
 
@@ -249,21 +250,16 @@ impl NodeFileWriter {
 
     /// The existing node file. `None` if it is missing or unreadable, so that a new one is written.
     fn read_existing(&self) -> Option<NodeFile> {
-        let bytes = match bounded::read(&self.path, MAX_BYTES) {
-            Ok(bytes) => bytes,
+        let error = match bounded::read(&self.path, MAX_BYTES) {
+            Ok(bytes) => match serde_json::from_slice(&bytes) {
+                Ok(node) => return Some(node),
+                Err(error) => error.to_string(),
+            },
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-            Err(error) => {
-                tracing::warn!(path = %self.path.display(), %error, "cannot read the node file, writing a new one");
-                return None;
-            }
+            Err(error) => error.to_string(),
         };
-        match serde_json::from_slice(&bytes) {
-            Ok(node) => Some(node),
-            Err(error) => {
-                tracing::warn!(path = %self.path.display(), %error, "cannot read the node file, writing a new one");
-                None
-            }
-        }
+        tracing::warn!(path = %self.path.display(), %error, "cannot read the node file, writing a new one");
+        None
     }
 
     fn desired(&self, machine_id: &str) -> Result<(NodeFile, Option<Moment>), Error> {
@@ -281,7 +277,7 @@ impl NodeFileWriter {
         let read = bounded::read(path, MAX_NAME_BYTES);
         let id = read.as_deref().map(String::from_utf8_lossy).unwrap_or_default();
         // systemd writes this during the first boot, before the id is set.
-        let id = Some(id.trim()).filter(|id| *id != "uninitialized").unwrap_or_default();
+        let id = machine::known(&id).unwrap_or_default();
         if id.is_empty() && !self.machine_id_is_missing {
             let error = read.as_ref().err().map(ToString::to_string);
             let path = path.display();
@@ -378,11 +374,7 @@ fn earlier_names(found: &NodeFile, node: &NodeFile) -> Vec<Name> {
 /// # Errors
 /// If the file cannot be removed.
 pub fn remove(path: &Path) -> Result<bool, Error> {
-    match std::fs::remove_file(path) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(source) => Err(Error::Remove { path: path.to_owned(), source }),
-    }
+    durable::remove(path).map_err(|source| Error::Remove { path: path.to_owned(), source })
 }
 
 fn has_mode(path: &Path) -> bool {

@@ -94,11 +94,7 @@ fn bind(folder: &Path, path: &Path) -> io::Result<(UnixDatagram, u64)> {
 /// If the file cannot be removed.
 pub fn remove(dir: &StateDir) -> Result<bool, Error> {
     let path = dir.path().join(notice::SOCKET);
-    match fs::remove_file(&path) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(source) => Err(Error { path, source }),
-    }
+    durable::remove(&path).map_err(|source| Error { path, source })
 }
 
 /// The verb as a metric label; `other` if it is not a CNI verb.

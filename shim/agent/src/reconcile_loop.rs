@@ -158,7 +158,7 @@ async fn compare(
     session: &mut Session,
 ) -> Result<LedgerReport, Error> {
     let visibility = reconciler.visibility(session).await?;
-    Ok(report::report(session, reconciler, &visibility).await?)
+    Ok(report::report_twice(session, reconciler, &visibility, report::CONFIRM_AFTER).await?)
 }
 
 /// True unless the cluster has received the report and refused it. A refusal, for example because

@@ -16,7 +16,6 @@ use quorate_shim::attachment::Attachment;
 use quorate_shim::kernel::{self, NetnsState};
 use quorate_shim::ledger::{End, Kept, Record};
 use quorate_shim::session::Session;
-use serde::Serialize;
 
 use crate::reconcile::findings::MAX_FINDINGS;
 use crate::reconcile::rules::{self, Candidate};
@@ -34,8 +33,7 @@ pub enum Error {
 }
 
 /// Result of the comparison.
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default)]
 pub struct LedgerReport {
     /// Incarnation of the cluster that answered. Empty if it changed during the report, or if the
     /// two comparisons differ for running containers.
@@ -52,8 +50,7 @@ pub struct LedgerReport {
 }
 
 /// An address whose holder in the ledger is not its holder in the cluster.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Difference {
     /// Holder according to the ledger.
     pub attachment: Attachment,
@@ -62,7 +59,6 @@ pub struct Difference {
     /// Its address space.
     pub space: String,
     /// Holder according to the cluster. `None` if the address is free there.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub holder: Option<Attachment>,
     /// True if the address is reserved, so the cluster will not assign it to another container.
     pub kept_back: bool,
@@ -70,7 +66,6 @@ pub struct Difference {
     /// newer sandbox of the same pod on this node has taken over the address, or its DEL has come.
     pub alive: bool,
     /// The pod according to the ledger.
-    #[serde(skip)]
     pub pod: v1::Pod,
 }
 
@@ -107,28 +102,16 @@ impl LedgerReport {
 
 /// Pause before the second comparison. Longer than a DEL normally needs between releasing an
 /// address and removing its record.
-const CONFIRM_AFTER: Duration = Duration::from_secs(6);
+pub const CONFIRM_AFTER: Duration = Duration::from_secs(6);
 
 /// Reports the ledger of the session's node. `visibility` decides which missing namespaces count as
 /// gone. For a recovery, `reconciler` adds the containers that have addresses from whereabouts.
 ///
-/// If a container that may be running differs, compares again after some seconds: a DEL that is
+/// If a container that may be running differs, compares again after the pause `apart`: a DEL that is
 /// still running looks the same for a moment.
 ///
 /// # Errors
 /// If the ledger cannot be read, or the cluster refuses or does not answer.
-pub async fn report(
-    session: &mut Session,
-    reconciler: &mut Reconciler,
-    visibility: &Visibility,
-) -> Result<LedgerReport, Error> {
-    report_twice(session, reconciler, visibility, CONFIRM_AFTER).await
-}
-
-/// Like [`report`], with this pause between the comparisons.
-///
-/// # Errors
-/// As [`report`].
 pub async fn report_twice(
     session: &mut Session,
     reconciler: &mut Reconciler,

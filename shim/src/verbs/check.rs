@@ -10,13 +10,12 @@ use quorate_netconf::cni::args::Args;
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::address::parse_ip_of;
 use quorate_netconf::config::{Addressing, prev_result};
-use quorate_proto::v1;
 
 use super::{CHECK_BUDGET, Invocation};
 use crate::attachment::Attachment;
 use crate::call_summary::CallSummary;
 use crate::statedir::StateDir;
-use crate::{breaker, failure, ledger, log, owner};
+use crate::{breaker, failure, ledger, log, owner, rewind};
 
 pub(super) async fn run(
     invocation: &mut Invocation,
@@ -49,21 +48,17 @@ pub(super) async fn run(
         session.node.identity(),
         &session.node.machine_id,
     );
-    let request = v1::GetAttachmentRequest { caller: None, attachment: Some(attachment.to_wire()) };
-    let deadline = invocation.deadline(budget);
-    let answer = session
-        .call(deadline, async |client, left| client.get_attachment(request.clone(), left).await)
-        .await;
+    let answer = rewind::held(&mut session, &attachment, invocation.deadline(budget)).await;
     summary.add_session(&session);
-    let response = match answer.map_err(|error| failure::of_call(&error)) {
-        Ok(response) => response,
+    let held = match answer.map_err(|error| failure::of_call(&error)) {
+        Ok(held) => held,
         // The cluster gave no answer.
         Err(failure) if failure.code == Code::TryAgain => {
             return by_ledger(&session.dir, &attachment, failure, summary, compare);
         }
         Err(failure) => return Err(failure),
     };
-    let Some(allocation) = response.allocation else {
+    let Some(allocation) = held else {
         let msg = "the attachment has no addresses in Quorate: recreate the pod";
         return Err(Failure::new(Code::Mismatch, msg));
     };

@@ -165,8 +165,7 @@ fn damaged_hint_files_are_ignored() {
                 assert_eq!(verb(&node, name).code, 0, "{file} {damage:?} {name}");
             }
             drop(server);
-            let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-            node.run("DEL", &config).assert_within(BOUND).assert_silent();
+            node.short_del().assert_within(BOUND).assert_silent();
             assert_eq!(node.names("spool").len(), 1, "{file} {damage:?}");
         }
     }
@@ -191,8 +190,7 @@ fn an_unusable_folder_fails_add_but_not_del() {
             verb(&node, "DEL").assert_silent();
             assert!(server.allocations().is_empty(), "{folder} {damage:?}");
             drop(server);
-            let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-            node.run("DEL", &config).assert_within(BOUND).assert_silent();
+            node.short_del().assert_within(BOUND).assert_silent();
             damage.undo(&path);
         }
     }

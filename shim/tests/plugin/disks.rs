@@ -98,7 +98,7 @@ fn a_del_on_an_unwritable_disk_succeeds_with_and_without_servers() {
         outcome.assert_within(BOUND).assert_silent();
         assert!(server.allocations().is_empty(), "{kind}");
         drop(server);
-        let outcome = node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300})));
+        let outcome = node.short_del();
         outcome.assert_within(BOUND).assert_silent();
         assert!(outcome.stderr.contains("cannot release or spool"), "{kind}: {outcome:?}");
         fs::remove_file(node.node_file()).unwrap();
@@ -108,7 +108,7 @@ fn a_del_on_an_unwritable_disk_succeeds_with_and_without_servers() {
         // Once there is space again the same DEL is spooled.
         cure(&disk);
         node.point_at(&address);
-        let outcome = node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300})));
+        let outcome = node.short_del();
         outcome.assert_silent();
         assert_eq!(names(&disk, "spool").len(), 1, "{kind}: {outcome:?}");
         assert!(names(&disk, "ledger").is_empty(), "{kind}");
@@ -120,7 +120,7 @@ fn a_del_on_an_unwritable_disk_succeeds_with_and_without_servers() {
 fn spooled_calls_on_a_read_only_disk_are_repeated_without_harm() {
     let mut node = Node::without_server();
     let disk = node.on_a_small_disk("64k");
-    node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300}))).assert_silent();
+    node.short_del().assert_silent();
     fs::remove_file(disk.path("breaker")).unwrap();
     disk.set_read_only(true);
     let server = Server::healthy();
@@ -234,8 +234,7 @@ fn addresses_are_released_if_a_sync_fails() {
         assert_eq!(node.names("ledger").len(), 1, "{failing}");
         node.traced("fsync", "fsync:error=EIO");
         drop(server);
-        let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-        let outcome = node.run("DEL", &config);
+        let outcome = node.short_del();
         outcome.assert_silent();
         assert!(outcome.stderr.contains("cannot release or spool"), "{failing}: {outcome:?}");
     }

@@ -40,8 +40,7 @@ fn after_losing_the_epoch_file_the_epoch_continues_above_the_clusters() {
         let server = Server::with(stale_below_eight);
         let node = Node::of(&server);
         if let Some(bytes) = damage {
-            fs::create_dir_all(node.state()).unwrap();
-            fs::write(node.state().join("epoch"), bytes).unwrap();
+            node.write_file("epoch", bytes);
         }
         node.add_one().assert_ok();
         let [first, second] = stamps(&server)[..] else { panic!("{:?}", server.calls()) };
@@ -98,8 +97,7 @@ fn an_unusable_epoch_file_fails_add_but_not_del() {
 fn addresses_that_cannot_be_recorded_are_not_printed() {
     let server = Server::healthy();
     let node = Node::of(&server);
-    fs::create_dir_all(node.state()).unwrap();
-    fs::write(node.state().join("ledger"), "not a folder").unwrap();
+    node.write_file("ledger", "not a folder");
     let message = node.add_one().assert_error(11);
     assert!(message.starts_with("LEDGER"), "{message}");
     assert_eq!(server.names(), "allocate abort");
@@ -112,8 +110,7 @@ fn addresses_that_cannot_be_recorded_are_not_printed() {
 fn if_addresses_can_be_neither_recorded_nor_released_an_abort_is_spooled() {
     let server = Server::silent_at("abort");
     let node = Node::of(&server);
-    fs::create_dir_all(node.state()).unwrap();
-    fs::write(node.state().join("ledger"), "not a folder").unwrap();
+    node.write_file("ledger", "not a folder");
     node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 600})).assert_error(11);
     let [entry] = &node.spooled()[..] else { panic!("{:?}", node.names("spool")) };
     assert_eq!(entry["errand"], "abort");
@@ -122,9 +119,8 @@ fn if_addresses_can_be_neither_recorded_nor_released_an_abort_is_spooled() {
 #[test]
 fn a_del_succeeds_even_if_it_cannot_be_spooled() {
     let node = Node::without_server();
-    fs::create_dir_all(node.state()).unwrap();
-    fs::write(node.state().join("spool"), "not a folder").unwrap();
-    let outcome = node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300})));
+    node.write_file("spool", "not a folder");
+    let outcome = node.short_del();
     outcome.assert_silent();
     assert!(outcome.stderr.contains("cannot release or spool"), "{outcome:?}");
 
@@ -136,9 +132,7 @@ fn a_del_succeeds_even_if_it_cannot_be_spooled() {
 
 #[test]
 fn damaged_spool_entries_are_set_aside_and_block_no_others() {
-    let node = Node::without_server();
-    let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-    node.run("DEL", &config).assert_silent();
+    let node = Node::with_spooled_del();
     let spool = node.state().join("spool");
     let good = node.names("spool").pop().unwrap();
     let bytes = fs::read(spool.join(&good)).unwrap();
@@ -156,7 +150,7 @@ fn damaged_spool_entries_are_set_aside_and_block_no_others() {
 
     let server = Server::healthy();
     node.point_at(&server.address);
-    node.run("DEL", &config).assert_silent();
+    node.short_del().assert_silent();
     assert_eq!(server.names(), "release release", "the good one is delivered");
     assert_eq!(
         node.names("spool"),
@@ -169,7 +163,7 @@ fn damaged_spool_entries_are_set_aside_and_block_no_others() {
         ]
     );
     // Later runs ignore them.
-    node.run("DEL", &config).assert_silent();
+    node.short_del().assert_silent();
     assert_eq!(server.names(), "release release release");
 }
 
@@ -182,15 +176,13 @@ fn a_refused_spooled_call_is_kept_or_set_aside_by_its_reason() {
         (Reason::InvalidArgument, Code::InvalidArgument, "bad"),
         (Reason::Fenced, Code::FailedPrecondition, "removed"),
     ] {
-        let node = Node::without_server();
-        let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-        node.run("DEL", &config).assert_silent();
+        let node = Node::with_spooled_del();
         let server = Server::with(move |call| match call {
             Call::Release(release) if release.spooled => Reply::Refuse(code, reason, vec![]),
             _ => Reply::Healthy,
         });
         node.point_at(&server.address);
-        node.run("DEL", &config).assert_silent();
+        node.short_del().assert_silent();
         let found = match &node.names("spool")[..] {
             [] => "removed",
             [name] if name.ends_with(".bad") => "bad",

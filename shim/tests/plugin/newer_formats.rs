@@ -9,10 +9,9 @@ use crate::support::{Node, Server};
 
 /// Writes a file of format 2, whose header and body this release does not understand.
 fn newer(node: &Node, kind: &str, file: &str) -> (PathBuf, String) {
-    let (path, text) = (node.state().join(file), format!("quorate-{kind} 2 new\nunknown"));
-    fs::create_dir_all(path.parent().unwrap()).unwrap();
-    fs::write(&path, &text).unwrap();
-    (path, text)
+    let text = format!("quorate-{kind} 2 new\nunknown");
+    node.write_file(file, &text);
+    (node.state().join(file), text)
 }
 
 fn is_unchanged((path, text): &(PathBuf, String)) -> bool {

@@ -78,7 +78,7 @@ fn every_call_notifies_the_agent_of_its_outcome() {
     server.set_script(|_| Reply::Silence);
     node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 300})).assert_error(11);
     expect(json!({"verb": "ADD", "code": 11, "reason": "DEADLINE_EXCEEDED", "spooled": true}));
-    node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300}))).assert_silent();
+    node.short_del().assert_silent();
     expect(json!({"verb": "DEL", "code": 0, "reason": "DEADLINE_EXCEEDED", "spooled": true}));
 
     // Without a node file the notice goes to the state folder in which a DEL is spooled.

@@ -9,6 +9,7 @@ use quorate_proto::v1;
 use serde_json::{Value, json};
 use tonic::Code;
 
+use crate::stamps::boot_id;
 use crate::support::{Call, Node, Reply, Server, with_keys};
 
 fn check(node: &Node, version: &str, previous: Option<Value>) -> crate::support::Outcome {
@@ -84,7 +85,6 @@ fn check_without_a_majority_uses_the_ledger() {
 
 /// An allocation of this node in the network of the tests.
 pub(crate) fn held(container: &str, netns: v1::Netns) -> v1::Allocation {
-    let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap();
     v1::Allocation {
         attachment: Some(v1::Attachment {
             node: Some(v1::Node { cluster: "prod".into(), name: "worker-7".into() }),
@@ -93,7 +93,7 @@ pub(crate) fn held(container: &str, netns: v1::Netns) -> v1::Allocation {
             ifname: "eth0".into(),
         }),
         netns: Some(netns),
-        boot_id: boot_id.trim().to_owned(),
+        boot_id: boot_id(),
         machine_id: "machine".into(),
         revision: Some(v1::Revision { index: 9, position: 0 }),
         ..v1::Allocation::default()
@@ -231,21 +231,19 @@ fn gc_that_cannot_see_a_listed_namespace_releases_nothing() {
 
 #[test]
 fn gc_removes_ledger_records_and_delivers_spooled_calls() {
-    let node = Node::without_server();
-    node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300}))).assert_silent();
+    let mut node = Node::with_spooled_del();
     let server = Server::healthy();
     node.point_at(&server.address);
     fs::remove_file(node.state().join("breaker")).unwrap();
-    let mut other = node;
-    other.env("CNI_CONTAINERID", "dead").env("CNI_NETNS", "/proc/4294967295/ns/net");
-    other.add_one().assert_ok();
+    node.env("CNI_CONTAINERID", "dead").env("CNI_NETNS", "/proc/4294967295/ns/net");
+    node.add_one().assert_ok();
     let mut dead = server.allocations().pop().unwrap();
     dead.netns = Some(gone());
     server.insert(dead);
     server.insert(held("running", alive()));
-    gc(&other, json!({"cni.dev/valid-attachments": []})).assert_silent();
+    gc(&node, json!({"cni.dev/valid-attachments": []})).assert_silent();
     assert_eq!(left(&server), ["running"]);
-    assert!(other.names("ledger").is_empty() && other.names("spool").is_empty());
+    assert!(node.names("ledger").is_empty() && node.names("spool").is_empty());
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::other_verbs::{gc, left};
 use crate::support::{Call, Node, Reply, Server};
 
 const BRIEF: Duration = Duration::from_millis(1_500);
@@ -85,7 +86,7 @@ fn after_a_failure_the_next_calls_are_short() {
 #[test]
 fn without_a_node_file_a_del_is_spooled_and_an_add_names_the_file() {
     let server = Server::healthy();
-    let node = Node::of(&server);
+    let mut node = Node::of(&server);
     node.add_one().assert_ok();
     std::fs::remove_file(node.node_file()).unwrap();
     let message = node.add_one().assert_error(11);
@@ -101,16 +102,9 @@ fn without_a_node_file_a_del_is_spooled_and_an_add_names_the_file() {
 
     // The node file is back: the entry gets the node's name.
     node.point_at(&server.address);
-    let mut other = node;
-    other.env("CNI_CONTAINERID", "c2");
-    other.add_one().assert_ok();
-    let held: Vec<String> = server
-        .allocations()
-        .into_iter()
-        .map(|allocation| allocation.attachment.unwrap().container_id)
-        .collect();
-    assert_eq!(held, ["c2"]);
-    assert!(other.names("spool").is_empty());
+    node.env("CNI_CONTAINERID", "c2").add_one().assert_ok();
+    assert_eq!(left(&server), ["c2"]);
+    assert!(node.names("spool").is_empty());
 }
 
 #[test]
@@ -122,8 +116,7 @@ fn a_remote_endpoint_without_tls_is_refused() {
 
 /// A node with one spooled release, and a server that never answers that one and is slow to answer others.
 fn slow(late: Duration, of_del: bool) -> (Server, Node) {
-    let node = Node::without_server();
-    node.run("DEL", &node.config("1.0.0", json!({"delTimeoutMs": 300}))).assert_silent();
+    let node = Node::with_spooled_del();
     std::fs::remove_file(node.state().join("breaker")).unwrap();
     let server = Server::with(move |call| match call {
         Call::Release(release) if release.spooled || !of_del => Reply::Silence,
@@ -152,8 +145,6 @@ fn spooled_calls_do_not_extend_the_deadline() {
 fn spooled_calls_in_a_gc_end_with_it() {
     // Spooled calls have 2 s, and the GC has 10 s in all.
     let (_server, node) = slow(Duration::from_millis(8_800), false);
-    let mut config = node.config("1.1.0", json!({}));
-    config["cni.dev/valid-attachments"] = json!([]);
-    let outcome = node.run("GC", &config);
+    let outcome = gc(&node, json!({"cni.dev/valid-attachments": []}));
     outcome.assert_within(Duration::from_secs(10)).assert_silent();
 }

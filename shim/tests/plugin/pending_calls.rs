@@ -8,12 +8,6 @@ use serde_json::{Value, json};
 
 use crate::support::{Call, Node, Reply, Server};
 
-fn short_del(node: &Node, network: &str) {
-    let mut config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-    config["name"] = json!(network);
-    node.run("DEL", &config).assert_silent();
-}
-
 /// Addresses that cannot be written as a result, so the plugin has to release them.
 fn untellable(call: &Call) -> Reply {
     match call {
@@ -33,18 +27,16 @@ fn brief() -> Value {
 #[test]
 fn an_add_that_cannot_be_printed_leaves_an_abort_and_no_record() {
     let server = Server::with(untellable);
-    let node = Node::of(&server);
+    let mut node = Node::of(&server);
     node.add(brief()).assert_error(999);
     assert_eq!(node.spooled()[0]["errand"], "abort");
     assert!(node.names("ledger").is_empty(), "the spool knows of it");
 
     fs::remove_file(node.state().join("breaker")).unwrap();
     server.set_script(|_| Reply::Healthy);
-    let mut other = node;
-    other.env("CNI_CONTAINERID", "c2");
-    other.add_one().assert_ok();
-    assert!(other.names("spool").is_empty());
-    assert_eq!(other.names("ledger"), ["c2:eth0:net"]);
+    node.env("CNI_CONTAINERID", "c2").add_one().assert_ok();
+    assert!(node.names("spool").is_empty());
+    assert_eq!(node.names("ledger"), ["c2:eth0:net"]);
 }
 
 #[test]
@@ -73,7 +65,7 @@ fn a_late_release_of_a_renamed_network_removes_the_old_record() {
         node.run("ADD", &config).assert_ok();
         let held = server.allocations().remove(0);
         drop(server);
-        short_del(&node, "net");
+        node.short_del().assert_silent();
         assert_eq!((node.names("ledger").len(), node.spooled().len()), (1, 1));
 
         // The real service finds the attachment by its interface. This server just answers so.
@@ -83,7 +75,7 @@ fn a_late_release_of_a_renamed_network_removes_the_old_record() {
         server.insert(renamed);
         node.point_at(&server.address);
         node.env("CNI_CONTAINERID", "c2");
-        short_del(&node, "net");
+        node.short_del().assert_silent();
         assert!(node.names("spool").is_empty());
         assert!(node.names("ledger").is_empty(), "{old}");
     }
@@ -91,8 +83,7 @@ fn a_late_release_of_a_renamed_network_removes_the_old_record() {
 
 #[test]
 fn a_late_release_keeps_the_record_of_a_newer_add() {
-    let mut node = Node::without_server();
-    short_del(&node, "net");
+    let mut node = Node::with_spooled_del();
     fs::remove_file(node.state().join("breaker")).unwrap();
     let server = Server::healthy();
     node.point_at(&server.address);
@@ -104,7 +95,7 @@ fn a_late_release_keeps_the_record_of_a_newer_add() {
     assert_eq!((server.names().as_str(), node.spooled().len()), ("allocate", 1));
     lock.unlock().unwrap();
     node.env("CNI_CONTAINERID", "c2");
-    short_del(&node, "net");
+    node.short_del().assert_silent();
     assert_eq!(server.names(), "allocate release release");
     assert!(node.names("spool").is_empty());
     assert_eq!(node.names("ledger"), ["c1:eth0:net"]);
@@ -144,7 +135,7 @@ fn concurrent_runs_deliver_every_spooled_call_once() {
     let mut node = Node::without_server();
     for number in 0..20 {
         node.env("CNI_CONTAINERID", &format!("gone-{number}"));
-        short_del(&node, "net");
+        node.short_del().assert_silent();
     }
     fs::remove_file(node.state().join("breaker")).unwrap();
     let server = Server::healthy();
@@ -155,7 +146,7 @@ fn concurrent_runs_deliver_every_spooled_call_once() {
             scope.spawn(|| node.del().assert_silent());
         }
     });
-    short_del(&node, "net");
+    node.short_del().assert_silent();
     let mut delivered: Vec<String> = server
         .calls()
         .iter()

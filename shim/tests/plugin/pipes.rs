@@ -21,12 +21,10 @@ fn a_pipe_as_lock_file_does_not_block() {
     node.del().assert_within(BOUND).assert_silent();
     assert_eq!(server.names(), "release");
 
-    let node = Node::without_server();
-    let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-    node.run("DEL", &config).assert_silent();
+    let node = Node::with_spooled_del();
     node.pipe("state/spool/.lock");
     node.point_at(&server.address);
-    let outcome = node.run("DEL", &config);
+    let outcome = node.short_del();
     outcome.assert_within(BOUND).assert_silent();
     assert!(outcome.stderr.contains("cannot lock the spool"), "{outcome:?}");
     assert_eq!((server.names().as_str(), node.names("spool").len()), ("release release", 1));

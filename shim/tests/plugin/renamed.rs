@@ -85,16 +85,14 @@ fn a_del_on_a_copy_of_a_running_machine_releases_nothing_of_the_original() {
 fn without_a_node_file_the_del_of_an_earlier_boot_is_spooled_without_a_name() {
     for (name, left) in [("worker-7", 1), ("worker-8", 2)] {
         let server = Server::healthy();
-        let node = Node::of(&server);
+        let mut node = Node::of(&server);
         node.add_one().assert_ok();
         copied(&node);
         std::fs::remove_file(node.node_file()).unwrap();
         let config = node.config("1.0.0", json!({"stateDir": node.state()}));
         node.run("DEL", &config).assert_silent();
         rename(&node, &server.address, "prod", name);
-        let mut other = node;
-        other.env("CNI_CONTAINERID", "c2");
-        other.add_one().assert_ok();
+        node.env("CNI_CONTAINERID", "c2").add_one().assert_ok();
         assert_eq!(released_of(&server), [format!("prod/{name}")]);
         assert_eq!(server.allocations().len(), left);
     }
@@ -103,7 +101,7 @@ fn without_a_node_file_the_del_of_an_earlier_boot_is_spooled_without_a_name() {
 #[test]
 fn a_release_that_the_certificate_forbids_is_spooled_under_its_own_name() {
     let server = Server::healthy();
-    let node = Node::of(&server);
+    let mut node = Node::of(&server);
     node.add_one().assert_ok();
     rename(&node, &server.address, "prod", "worker-8");
     server.set_script(|call| match call {
@@ -119,10 +117,8 @@ fn a_release_that_the_certificate_forbids_is_spooled_under_its_own_name() {
     assert_eq!(server.allocations().len(), 1);
     // With another certificate.
     server.set_script(|_| Reply::Healthy);
-    let mut other = node;
-    other.env("CNI_CONTAINERID", "c2");
-    other.add_one().assert_ok();
-    assert!(other.names("spool").is_empty());
+    node.env("CNI_CONTAINERID", "c2").add_one().assert_ok();
+    assert!(node.names("spool").is_empty());
     let held = server.allocations();
     assert_eq!(held.len(), 1);
     assert_eq!(of(held[0].attachment.as_ref()), "prod/worker-8");
@@ -146,15 +142,13 @@ fn a_repeated_add_keeps_its_addresses_and_a_check_finds_them() {
 #[test]
 fn without_a_node_file_the_ledger_record_has_the_node_name() {
     let server = Server::healthy();
-    let node = Node::of(&server);
+    let mut node = Node::of(&server);
     node.add_one().assert_ok();
     std::fs::remove_file(node.node_file()).unwrap();
     let config = node.config("1.0.0", json!({"stateDir": node.state()}));
     node.run("DEL", &config).assert_silent();
     rename(&node, &server.address, "prod", "worker-8");
-    let mut other = node;
-    other.env("CNI_CONTAINERID", "c2");
-    other.add_one().assert_ok();
-    assert!(other.names("spool").is_empty());
+    node.env("CNI_CONTAINERID", "c2").add_one().assert_ok();
+    assert!(node.names("spool").is_empty());
     assert_eq!(released_of(&server), ["prod/worker-7"]);
 }

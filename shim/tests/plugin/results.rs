@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 use serde_json::{Value, json};
 
-use crate::support::{Call, Node, Reply, Server};
+use crate::support::{Call, Node, Reply, Server, with_keys};
 
 fn dual_stack() -> Value {
     json!({
@@ -176,10 +176,7 @@ fn addresses_can_be_requested_in_three_places() {
         let server = Server::healthy();
         let mut node = Node::of(&server);
         node.env("CNI_ARGS", cni_args);
-        let mut config = node.config("1.0.0", json!({"range": "10.1.2.0/24"}));
-        for (key, value) in top.as_object().unwrap() {
-            config[key] = value.clone();
-        }
+        let config = with_keys(node.config("1.0.0", json!({"range": "10.1.2.0/24"})), top);
         node.run("ADD", &config).assert_ok();
         match &server.calls()[..] {
             [Call::Allocate(request)] => request.requested.join(" "),

@@ -43,6 +43,16 @@ fn node(server: &Server) -> Node {
     node
 }
 
+/// Returns a function that starts a later epoch on the node, as another run does.
+fn later_epoch(node: &Node) -> impl Fn() + Send + use<> {
+    let file = node.state().join("epoch");
+    let before = fs::read(&file).unwrap();
+    node.write_body("epoch", "epoch", &json!({"epoch": LOST + 2, "bootId": boot_id()}));
+    let after = fs::read(&file).unwrap();
+    fs::write(&file, before).unwrap();
+    move || fs::write(&file, &after).unwrap()
+}
+
 /// A newer sandbox of the pod in the cluster.
 fn newer(boot_ns: u64) -> v1::Allocation {
     let latest = Some(v1::Stamp { epoch: LOST, boot_ns });
@@ -126,14 +136,10 @@ fn without_an_explanation_a_refusal_is_not_reported() {
 fn an_add_continues_in_an_epoch_that_started_meanwhile() {
     let server = Server::healthy();
     let node = node(&server);
-    let file = node.state().join("epoch");
-    let before = fs::read(&file).unwrap();
-    node.write_body("epoch", "epoch", &json!({"epoch": LOST + 2, "bootId": boot_id()}));
-    let after = fs::read(&file).unwrap();
-    fs::write(&file, before).unwrap();
+    let start_epoch = later_epoch(&node);
     server.set_script(move |call| match stamp_of(call) {
         Some((_, LOST)) => {
-            fs::write(&file, &after).unwrap();
+            start_epoch();
             refuse(Reason::Superseded, "container_id", "newer")
         }
         _ => Reply::Healthy,
@@ -166,13 +172,9 @@ fn a_del_continues_in_an_epoch_that_started_meanwhile() {
     let server = Server::healthy();
     let node = node(&server);
     node.add_one().assert_ok();
-    let file = node.state().join("epoch");
-    let before = fs::read(&file).unwrap();
-    node.write_body("epoch", "epoch", &json!({"epoch": LOST + 2, "bootId": boot_id()}));
-    let after = fs::read(&file).unwrap();
-    fs::write(&file, before).unwrap();
+    let start_epoch = later_epoch(&node);
     server.set_script(move |_| {
-        fs::write(&file, &after).unwrap();
+        start_epoch();
         Reply::Healthy
     });
     node.del().assert_silent();

@@ -114,9 +114,7 @@ fn a_permanently_stale_epoch_is_raised_only_a_few_times() {
 
 #[test]
 fn a_spool_entry_keeps_its_boot_id() {
-    let node = Node::without_server();
-    let config = node.config("1.0.0", json!({"delTimeoutMs": 300}));
-    node.run("DEL", &config).assert_silent();
+    let node = Node::with_spooled_del();
     let [mut entry] = node.spooled().try_into().unwrap();
     assert_eq!(entry["bootId"], json!(boot_id()));
     let original = entry.clone();
@@ -130,7 +128,7 @@ fn a_spool_entry_keeps_its_boot_id() {
     node.write_body("spool", "spool/0-older.abort", &entry);
     let server = Server::healthy();
     node.point_at(&server.address);
-    node.run("DEL", &config).assert_silent();
+    node.short_del().assert_silent();
     let boots: Vec<String> =
         server.calls().iter().filter_map(stamp_of).map(|(boot, _)| boot).collect();
     assert_eq!(boots, [&boot_id(), "an earlier boot", "an earlier boot", "", &boot_id()]);

@@ -54,9 +54,7 @@ fn uninstall_is_refused_while_the_node_holds_addresses() {
 fn uninstall_does_not_trust_an_empty_ledger() {
     let server = Server::start();
     let node = Node::new();
-    let mut install = node.identified("install");
-    install.args(["--insecure", "--endpoint", &server.endpoint()]);
-    assert!(install.status().unwrap().success());
+    node.install(&server);
     let refused = |code: i32, part: &str| {
         let refused = node.command("uninstall").output().unwrap();
         let text = stderr(&refused);
@@ -91,10 +89,7 @@ fn uninstall_does_not_trust_an_empty_ledger() {
 #[test]
 fn addresses_from_another_plugin_do_not_stop_an_uninstall() {
     let (server, node) = (Server::start(), Node::new());
-    let mut install = node.identified("install");
-    assert!(
-        install.args(["--insecure", "--endpoint", &server.endpoint()]).status().unwrap().success()
-    );
+    node.install(&server);
     node.hold("c1");
     let record = ledger::read(&node.dir().ledger().join("c1:eth0:net")).unwrap().unwrap();
     ledger::write(&node.dir(), &ledger::Record { imported: true, ..record }).unwrap();
@@ -242,9 +237,7 @@ fn settings_that_can_never_work_are_rejected_before_anything_is_installed() {
 fn a_dry_run_writes_nothing_on_the_node() {
     let server = Server::start();
     let node = Node::new();
-    let mut install = node.identified("install");
-    install.args(["--insecure", "--endpoint", &server.endpoint()]);
-    assert!(install.status().unwrap().success());
+    node.install(&server);
     let mut command = node.command("reconcile");
     command.args(["--dry-run", "-o", "json"]);
     let output = command.output().unwrap();

@@ -165,9 +165,7 @@ fn a_refused_entry_is_set_aside_and_the_next_ones_are_delivered() {
 fn a_new_spool_entry_is_delivered_without_waiting_for_the_timer() {
     let server = Server::start();
     let node = Node::new();
-    let mut command = node.run_command(&[&server.endpoint()]);
-    command.args(["--deliver-interval", "1h"]);
-    let agent = node.start(command);
+    let agent = node.run_with(&server, &["--deliver-interval", "1h"]);
     node.wait_for_pin("birth-1");
     node.spool("c1");
     let spooled = Notice { verb: "DEL".into(), spooled: true, ..Notice::default() };
@@ -202,9 +200,7 @@ fn the_spool_is_delivered_without_the_lock_if_its_holder_is_frozen() {
     node.spool("c1");
     let lock = node.dir().spool().join(".lock");
     let held = quorate_shim::lock::take(&lock, Duration::ZERO).unwrap().unwrap();
-    let mut command = node.run_command(&[&server.endpoint()]);
-    command.args(["--delivery-patience", "1s"]);
-    let agent = node.start(command);
+    let agent = node.run_with(&server, &["--delivery-patience", "1s"]);
     wait_for("an empty spool", || node.spooled() == 0);
     assert!(agent.log().contains("has held the spool's lock for a long time"), "{}", agent.log());
     if let Some(process) = quorate_shim::lock::holder(&lock) {

@@ -27,10 +27,7 @@ fn a_full_disk_is_reported_and_the_plugin_is_updated_once_there_is_space() {
     let before = std::fs::read(&installed).unwrap();
     std::fs::write(seen.join("filler"), &big).unwrap();
     std::fs::write(node.path("built"), &big).unwrap();
-    until("the full disk to be shown", || {
-        let (code, text) = agent.get("/readyz");
-        (code == 503 && text.contains("plugin: MISSING") && text.contains("o space")).then_some(())
-    });
+    agent.wait_until_unready(&["plugin: MISSING", "o space"]);
     assert_eq!(std::fs::read(&installed).unwrap(), before, "the old one stays");
     std::fs::remove_file(seen.join("filler")).unwrap();
     until("the new plugin", || (std::fs::read(&installed).ok()? == big.as_bytes()).then_some(()));

@@ -52,9 +52,7 @@ fn uninstall_when_empty_waits_until_the_node_holds_no_addresses() {
     let node = Node::new();
     node.hold("c1");
     node.spool("c2");
-    let mut command = node.run_command(&[&server.endpoint()]);
-    command.arg("--uninstall-when-empty");
-    let mut agent = node.start(command);
+    let mut agent = node.run_with(&server, &["--uninstall-when-empty"]);
     wait_for("the release to be delivered", || node.spooled() == 0);
     assert_eq!(server.released(), ["c2"]);
     let (code, text) = agent.get("/readyz");

@@ -44,10 +44,7 @@ fn readiness_depends_on_the_node_and_not_on_the_servers() {
     });
     assert_eq!(agent.get("/livez").0, 200);
     std::fs::remove_file(node.path("built")).unwrap();
-    until("the lost binary to be shown", || {
-        let (code, text) = agent.get("/readyz");
-        (code == 503 && text.contains("plugin: MISSING") && text.contains("--plugin")).then_some(())
-    });
+    agent.wait_until_unready(&["plugin: MISSING", "--plugin"]);
     std::fs::write(node.path("built"), plugin("a new one")).unwrap();
     wait_for("readiness", || agent.get("/readyz").0 == 200);
     let _server = Server::at(address);
@@ -74,10 +71,7 @@ fn a_plugin_that_cannot_run_here_is_not_installed_and_the_cause_is_named() {
         (b"text".to_vec(), "not a program"),
     ] {
         std::fs::write(node.path("built"), content).unwrap();
-        until(cause, || {
-            let (code, text) = agent.get("/readyz");
-            (code == 503 && text.contains(cause) && text.contains("stays in place")).then_some(())
-        });
+        agent.wait_until_unready(&[cause, "stays in place"]);
         assert_eq!(std::fs::read(node.plugin()).unwrap(), works, "{cause}");
         assert_eq!(agent.metric("plugin_installed"), 0.0);
     }

@@ -53,10 +53,7 @@ fn renewed_certificates_are_written_only_as_a_matching_pair() {
     let old = node.node_file();
     let other = issue("quorate://node/worker-7");
     std::fs::write(certificate, other.certificate).unwrap();
-    until("the mismatch to be reported", || {
-        let (code, text) = agent.get("/readyz");
-        (code == 503 && text.contains("node file: MISSING")).then_some(())
-    });
+    agent.wait_until_unready(&["node file: MISSING"]);
     assert_eq!(node.node_file(), old, "the old file stays");
     std::fs::write(key, other.key).unwrap();
     wait_for("the new pair", || in_file("key") == Some(text(key)));

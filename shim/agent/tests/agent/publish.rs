@@ -1,18 +1,11 @@
 //! The status that the agent sends to the leader.
 
-use crate::support::node::Agent;
 use crate::support::{Node, Server, until, wait_for};
-
-fn run(node: &Node, server: &Server, interval: &str) -> Agent {
-    let mut command = node.run_command(&[&server.endpoint()]);
-    command.args(["--status-interval", interval]);
-    node.start(command)
-}
 
 #[test]
 fn the_first_status_is_sent_at_the_start() {
     let (server, node) = (Server::start(), Node::new());
-    let _agent = run(&node, &server, "1h");
+    let _agent = node.run_with(&server, &["--status-interval", "1h"]);
     let status = until("a status", || server.state().statuses.last().cloned());
     assert!(status.ready && status.plugin_installed && status.replicas_known == 1, "{status:?}");
 }
@@ -20,7 +13,7 @@ fn the_first_status_is_sent_at_the_start() {
 #[test]
 fn a_replica_without_the_call_causes_no_warning() {
     let (server, node) = (Server::start(), Node::new());
-    let agent = run(&node, &server, "50ms");
+    let agent = node.run_with(&server, &["--status-interval", "50ms"]);
     wait_for("some statuses", || server.state().statuses.len() > 3);
     let log = agent.log();
     let mut lines = log.lines().filter(|line| !line.contains("container runtime"));
@@ -31,7 +24,7 @@ fn a_replica_without_the_call_causes_no_warning() {
 fn a_node_with_another_incarnation_sends_its_troubles() {
     let (server, node) = (Server::start(), Node::new());
     node.hold("c1");
-    let _agent = run(&node, &server, "50ms");
+    let _agent = node.run_with(&server, &["--status-interval", "50ms"]);
     node.wait_for_pin("birth-1");
     server.state().differences = vec![node.difference("c1")];
     server.state().incarnation = "birth-2".into();

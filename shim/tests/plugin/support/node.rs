@@ -74,6 +74,13 @@ impl Node {
         Node::with_endpoint(&ports::reserve().unwrap().to_string())
     }
 
+    /// A node whose endpoint refuses connections, after a DEL: one spool entry, and an open breaker.
+    pub(crate) fn with_spooled_del() -> Node {
+        let node = Node::without_server();
+        node.short_del().assert_silent();
+        node
+    }
+
     pub(crate) fn point_at(&self, address: &str) {
         self.write_node_file(json!({
             "cluster": "prod", "node": "worker-7", "machineId": "machine", "incarnation": "birth-1",
@@ -190,6 +197,11 @@ impl Node {
         self.run("DEL", &self.config("1.0.0", json!({"range": "10.0.0.0/24"})))
     }
 
+    /// A DEL that gives up on the servers after 300 ms.
+    pub(crate) fn short_del(&self) -> Outcome {
+        self.run("DEL", &self.config("1.0.0", json!({"delTimeoutMs": 300})))
+    }
+
     pub(crate) fn status(&self) -> Outcome {
         self.run("STATUS", &self.config("1.1.0", json!({"range": "10.0.0.0/24"})))
     }
@@ -214,6 +226,11 @@ impl Node {
         let body = body.to_string();
         let crc = crc32fast::hash(body.as_bytes());
         let text = format!("quorate-{kind} 1 {} {crc:08x}\n{body}\n", body.len());
+        self.write_file(file, &text);
+    }
+
+    /// Writes any text to a file in the state folder.
+    pub(crate) fn write_file(&self, file: &str, text: &str) {
         let path = self.state().join(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use quorate_agent::reconcile::Visibility;
-use quorate_agent::reconcile::{Reconciler, Sockets};
+use quorate_agent::reconcile::{Sockets, Visibility};
 use quorate_agent::report::{LedgerReport, report_twice};
 use quorate_proto::v1;
 use quorate_shim::{kernel, ledger};
@@ -25,8 +24,11 @@ fn difference(container: &str, holder: Option<&str>) -> v1::Difference {
     }
 }
 
-fn without_runtime(node: &Node) -> Reconciler {
-    node.reconciler(Sockets::IfThere(Vec::new()))
+async fn report_seeing(node: &Node, visibility: &Visibility) -> LedgerReport {
+    let mut without_runtime = node.reconciler(Sockets::IfThere(Vec::new()));
+    report_twice(&mut node.session(), &mut without_runtime, visibility, Duration::ZERO)
+        .await
+        .unwrap()
 }
 
 /// A report from a process that sees the node's folder of namespaces.
@@ -34,9 +36,7 @@ async fn report(node: &Node) -> LedgerReport {
     let place = kernel::netns_location(&node.netns.path("any")).unwrap();
     let visibility =
         Visibility { with_live_netns: BTreeSet::from([place]), ..Visibility::default() };
-    report_twice(&mut node.session(), &mut without_runtime(node), &visibility, Duration::ZERO)
-        .await
-        .unwrap()
+    report_seeing(node, &visibility).await
 }
 
 #[tokio::test]
@@ -152,11 +152,7 @@ async fn gone_containers_prevent_pinning_only_if_they_may_still_be_running() {
     assert_eq!(found.differences.len(), 2);
     assert!(found.may_pin());
     // A process that sees no namespaces cannot tell that the container is gone.
-    let blind = Visibility::default();
-    let found =
-        report_twice(&mut node.session(), &mut without_runtime(&node), &blind, Duration::ZERO)
-            .await
-            .unwrap();
+    let found = report_seeing(&node, &Visibility::default()).await;
     let alive: Vec<bool> = found.differences.iter().map(|one| one.alive).collect();
     assert_eq!(alive, [true, false]);
     assert!(!found.may_pin());
@@ -183,7 +179,11 @@ async fn an_address_taken_over_by_a_newer_sandbox_of_the_pod_is_not_reported() {
     let answer = vec![difference("old", Some("new"))];
     for (pod, alarm) in [(old.pod_uid.as_str(), false), ("another pod", true), ("", true)] {
         new.pod_uid = pod.into();
-        let old = if pod.is_empty() { empty_uid(&old) } else { old.clone() };
+        let old = if pod.is_empty() {
+            ledger::Record { pod_uid: String::new(), ..old.clone() }
+        } else {
+            old.clone()
+        };
         node.write(&old);
         node.write(&new);
         node.cluster.state().next_differences = vec![answer.clone(), answer.clone()];
@@ -193,12 +193,6 @@ async fn an_address_taken_over_by_a_newer_sandbox_of_the_pod_is_not_reported() {
         // Without a difference, the second answer was not used.
         node.cluster.state().next_differences = vec![];
     }
-}
-
-fn empty_uid(record: &ledger::Record) -> ledger::Record {
-    let mut record = record.clone();
-    record.pod_uid.clear();
-    record
 }
 
 #[tokio::test]

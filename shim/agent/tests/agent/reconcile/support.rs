@@ -94,6 +94,11 @@ impl Node {
         Session::open(NodeFile::read(&file).unwrap(), frame).unwrap()
     }
 
+    /// A running sandbox with a live namespace, which proves that the agent sees the host's mounts.
+    pub(crate) fn witness(&self) -> Sandbox {
+        ready("witness", &self.netns.alive("witness").path)
+    }
+
     /// Starts a runtime that lists these sandboxes.
     pub(crate) fn runtime(&self, sandboxes: &[Sandbox]) -> Runtime {
         self.runtime_at("runtime.sock", sandboxes)
@@ -106,23 +111,22 @@ impl Node {
     }
 
     pub(crate) fn reconciler(&self, sockets: Sockets) -> Reconciler {
-        self.guarded(sockets, Duration::ZERO)
-    }
-
-    /// A reconciler whose guard waits for this time.
-    pub(crate) fn guarded(&self, sockets: Sockets, agree: Duration) -> Reconciler {
-        let (min_age, apart) = (Duration::from_secs(1), Duration::ZERO);
-        Reconciler::new(PassSettings {
-            sockets,
-            min_age,
-            apart,
-            agree,
-            cache_dirs: vec![self.cache()],
-        })
+        Reconciler::new(self.settings(sockets))
     }
 
     pub(crate) fn reconciler_of(&self, runtime: &Runtime) -> Reconciler {
-        self.reconciler(Sockets::Given(vec![runtime.socket().to_owned()]))
+        self.guarded(runtime, Duration::ZERO)
+    }
+
+    /// A reconciler whose guard waits for this time.
+    pub(crate) fn guarded(&self, runtime: &Runtime, agree: Duration) -> Reconciler {
+        let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
+        Reconciler::new(PassSettings { agree, ..self.settings(sockets) })
+    }
+
+    fn settings(&self, sockets: Sockets) -> PassSettings {
+        let (min_age, apart, agree) = (Duration::from_secs(1), Duration::ZERO, Duration::ZERO);
+        PassSettings { sockets, min_age, apart, agree, cache_dirs: vec![self.cache()] }
     }
 
     /// An allocation from the start of this boot.

@@ -17,7 +17,7 @@ use quorate_testbed::agent;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use super::{until, wait_for};
+use super::{Server, until, wait_for};
 
 pub(crate) struct Node {
     folder: tempfile::TempDir,
@@ -79,6 +79,20 @@ impl Node {
 
     pub(crate) fn run(&self, endpoints: &[&str]) -> Agent {
         self.start(self.run_command(endpoints))
+    }
+
+    /// Starts an agent of this server with further arguments.
+    pub(crate) fn run_with(&self, server: &Server, more: &[&str]) -> Agent {
+        let mut command = self.run_command(&[&server.endpoint()]);
+        command.args(more);
+        self.start(command)
+    }
+
+    /// Installs the plugin and a node file that names this server.
+    pub(crate) fn install(&self, server: &Server) {
+        let mut install = self.identified("install");
+        install.args(["--insecure", "--endpoint", &server.endpoint()]);
+        assert!(install.status().unwrap().success());
     }
 
     /// Starts an agent, and returns once it logs that it runs.
@@ -159,7 +173,6 @@ pub(crate) fn record(attachment: Attachment, netns: &v1::Netns) -> Record {
             space: "default".into(),
             pool: "p".into(),
         }],
-        stamp: Stamp { epoch: 1, boot_ns: 1 },
         netns: netns.path.clone(),
         netns_device: netns.device,
         netns_inode: netns.inode,
@@ -168,13 +181,7 @@ pub(crate) fn record(attachment: Attachment, netns: &v1::Netns) -> Record {
         pod_namespace: "ns".into(),
         pod_name: "pod".into(),
         pod_uid: "uid".into(),
-        identity: None,
-        incarnation: "one".into(),
-        is_of_ledger: true,
-        imported: false,
-        cluster_version: None,
-        kept: Vec::new(),
-        routers: Default::default(),
+        ..Record::of(v1::Allocation::default(), Stamp { epoch: 1, boot_ns: 1 }, "one".into())
     }
 }
 
@@ -212,6 +219,14 @@ impl Agent {
         stream.read_to_string(&mut answer).unwrap();
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
         (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
+    }
+
+    /// Waits until `/readyz` fails with a text that has all of these parts.
+    pub(crate) fn wait_until_unready(&self, parts: &[&str]) {
+        wait_for(&format!("/readyz to fail with {parts:?}"), || {
+            let (code, text) = self.get("/readyz");
+            code == 503 && parts.iter().all(|part| text.contains(part))
+        });
     }
 
     /// Value of a metric, for example `notices_ignored_total`. 0 if it is missing.

@@ -188,7 +188,7 @@ async fn ended_pods_are_released_and_reported_as_gone() {
 #[tokio::test]
 async fn an_address_follows_its_pod_until_a_sandbox_has_another() {
     let (node, runtime) = running(&["db.1"]);
-    let witness = ready("witness", &node.netns.alive("witness").path);
+    let witness = node.witness();
     let replace = |by| {
         let listed = vec![witness.clone(), by];
         runtime.list(&listed);

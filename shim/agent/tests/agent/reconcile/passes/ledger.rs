@@ -97,8 +97,7 @@ async fn a_dry_run_shows_what_would_be_released_and_changes_nothing() {
 #[tokio::test]
 async fn a_cluster_that_does_not_answer_is_an_error_and_changes_nothing() {
     let mut node = Node::new();
-    let witness = node.netns.alive("witness");
-    let runtime = node.runtime(&[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[node.witness()]);
     node.write(&node.record("lost", &node.netns.gone("lost")));
     node.cluster.address = Server::address_of_none();
     let mut session = node.session();

@@ -10,7 +10,7 @@ mod sandboxes;
 
 use std::time::Duration;
 
-use quorate_agent::reconcile::{Outcome, Sockets};
+use quorate_agent::reconcile::Outcome;
 use quorate_proto::v1;
 use quorate_shim::kernel;
 
@@ -108,8 +108,7 @@ async fn the_stamp_is_older_than_the_listings_so_that_a_later_add_keeps_its_addr
 #[tokio::test]
 async fn attachments_that_changed_meanwhile_are_not_reported_as_released() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
-    let runtime = node.runtime(&[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[node.witness()]);
     node.hold("dead", node.netns.gone("dead"));
     node.write(&node.record("dead", &node.netns.gone("dead")));
     node.cluster.state().refuses = true;
@@ -142,8 +141,7 @@ async fn more_than_half_of_a_node_waits_except_for_earlier_boots() {
     let node = Node::new();
     let runtime = crowd(&node, 9, 10).await;
     hold_earlier(&node);
-    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
-    let mut reconciler = node.guarded(sockets, Duration::from_secs(3_600));
+    let mut reconciler = node.guarded(&runtime, Duration::from_secs(3_600));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (1, 10));
     assert!(!left(&node).contains("earlier"));
@@ -158,8 +156,7 @@ async fn more_than_half_of_a_node_waits_except_for_earlier_boots() {
 async fn a_failed_pass_restarts_the_time_of_the_guard() {
     let node = Node::new();
     let runtime = crowd(&node, 9, 10).await;
-    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
-    let mut reconciler = node.guarded(sockets, Duration::from_nanos(1));
+    let mut reconciler = node.guarded(&runtime, Duration::from_nanos(1));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (0, 10));
     // The ledger cannot be read, since it is not a folder.
@@ -184,8 +181,7 @@ async fn after_a_reboot_everything_is_released_without_the_guard() {
         earlier.boot_id = "earlier".into();
         node.cluster.hold(earlier);
     }
-    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
-    let outcome = node.pass(&mut node.guarded(sockets, Duration::from_secs(3_600))).await;
+    let outcome = node.pass(&mut node.guarded(&runtime, Duration::from_secs(3_600))).await;
     assert_eq!((outcome.released, guarded(&outcome)), (14, 0));
     assert_eq!(left(&node), "alive0 alive1");
 }
@@ -194,8 +190,7 @@ async fn after_a_reboot_everything_is_released_without_the_guard() {
 async fn half_of_a_node_is_released_at_once() {
     let node = Node::new();
     let runtime = crowd(&node, 10, 10).await;
-    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
-    let outcome = node.pass(&mut node.guarded(sockets, Duration::from_secs(3_600))).await;
+    let outcome = node.pass(&mut node.guarded(&runtime, Duration::from_secs(3_600))).await;
     assert_eq!((outcome.released, guarded(&outcome)), (10, 0));
 }
 
@@ -205,8 +200,7 @@ async fn a_pass_without_listing_restarts_the_time_of_the_guard() {
     let runtime = crowd(&node, 1, 10).await;
     let witness = node.netns.path("alive0");
     // Any time between two passes is long enough.
-    let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
-    let mut reconciler = node.guarded(sockets, Duration::from_nanos(1));
+    let mut reconciler = node.guarded(&runtime, Duration::from_nanos(1));
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, guarded(&outcome)), (0, 10));
     runtime.script(|_| Err(tonic::Status::unavailable("restarting")));

@@ -75,8 +75,7 @@ async fn seeing_one_folder_proves_nothing_about_another() {
     let elsewhere = tempfile::tempdir().unwrap();
     let path = elsewhere.path().join("dead").to_str().unwrap().to_owned();
     node.hold("dead", v1::Netns { path, ..node.netns.gone("dead") });
-    let witness = node.netns.alive("witness");
-    let runtime = node.runtime(&[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[node.witness()]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("dead", "place-unproved")]);
 }
@@ -84,14 +83,13 @@ async fn seeing_one_folder_proves_nothing_about_another() {
 #[tokio::test]
 async fn a_namespace_that_the_plugin_never_saw_is_never_gone() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
     node.netns.alive("there");
     for name in ["absent", "there"] {
         let path = node.netns.path(name);
         node.hold(name, v1::Netns { path, device: 0, inode: 0 });
     }
     node.hold("nowhere", v1::Netns::default());
-    let runtime = node.runtime(&[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[node.witness()]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     let unknown = |name| (name, "netns-unknown");
     let expected = ["absent", "there", "nowhere"].map(unknown);

@@ -44,11 +44,10 @@ async fn attachments_under_an_earlier_name_are_released_under_that_name() {
 #[tokio::test]
 async fn an_earlier_name_that_the_cluster_refuses_is_reported_and_keeps_its_records() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
     hold(&node, "dead", &node.netns.gone("dead"));
     node.hold("own", node.netns.gone("own"));
     node.cluster.state().forbidden = Some(old());
-    let runtime = node.runtime(&[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[node.witness()]);
     let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
     assert_eq!(reasons(&outcome), [("own", "gone")], "its own attachments are still released");
     assert_eq!((left(&node), node.recorded()), ("dead".into(), vec!["dead".to_owned()]));

@@ -45,8 +45,7 @@ async fn an_address_is_kept_while_an_older_sandbox_uses_it_again() {
 
     // The older container ends. Its DEL releases nothing.
     node.netns.end("older");
-    let witness = node.netns.alive("witness");
-    runtime.list(&[ready("witness", &witness.path)]);
+    runtime.list(&[node.witness()]);
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("lost", "gone"), ("newer", "gone"), ("unseen", "operator")]);
     assert_eq!(left(&node), "");
@@ -56,11 +55,10 @@ async fn an_address_is_kept_while_an_older_sandbox_uses_it_again() {
 #[tokio::test]
 async fn containers_from_after_the_snapshot_are_released_in_a_new_epoch() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
     node.hold("young", node.netns.gone("young"));
     node.cluster.hold(created_after_snapshot(&node, "lost"));
     node.cluster.hold(created_after_snapshot(&node, "known"));
-    let listed = [ready("witness", &witness.path), stopped("known")];
+    let listed = [node.witness(), stopped("known")];
     let runtime = node.runtime(&listed);
     // Longer than any machine has been running.
     let min_age = Duration::from_secs(1_000_000_000);

@@ -32,8 +32,7 @@ async fn without_a_complete_listing_only_earlier_boots_are_released() {
 #[tokio::test]
 async fn one_silent_runtime_makes_the_listing_incomplete() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
-    let runtime = node.runtime(&[ready("witness", &witness.path)]);
+    let runtime = node.runtime(&[node.witness()]);
     node.hold("dead", node.netns.gone("dead"));
     let absent = node.path().join("absent.sock");
     let both = vec![runtime.socket().to_owned(), absent.clone()];
@@ -62,10 +61,9 @@ async fn without_a_runtime_nothing_from_this_boot_is_released() {
 #[tokio::test]
 async fn a_socket_without_cri_is_ignored_unless_it_was_configured() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
     let docker = node.runtime(&[]);
     docker.script(|_| Err(Status::unimplemented("unknown service runtime.v1")));
-    let runtime = node.runtime_at("other.sock", &[ready("witness", &witness.path)]);
+    let runtime = node.runtime_at("other.sock", &[node.witness()]);
     node.hold("dead", node.netns.gone("dead"));
     let both = vec![docker.socket().to_owned(), runtime.socket().to_owned()];
     let outcome = node.pass(&mut node.reconciler(Sockets::Given(both.clone()))).await;
@@ -106,11 +104,10 @@ async fn a_runtime_that_has_answered_before_must_keep_answering() {
 #[tokio::test]
 async fn a_sandbox_that_stops_during_the_check_does_not_count_as_invisible() {
     let node = Node::new();
-    let witness = node.netns.alive("witness");
     let stopping = ready("stopping", &node.netns.path("stopping"));
     let vanished = ready("vanished", &node.netns.path("vanished"));
     node.hold("dead", node.netns.gone("dead"));
-    let listed = vec![ready("witness", &witness.path), stopping.clone(), vanished];
+    let listed = vec![node.witness(), stopping.clone(), vanished];
     let runtime = node.runtime(&listed);
     let mut reconciler = node.reconciler_of(&runtime);
     let outcome = node.pass(&mut reconciler).await;

@@ -13,10 +13,9 @@ use crate::reconcile::support::{Node, ready, reasons};
 async fn a_sandbox_without_known_path_does_not_stop_other_releases() {
     for netns in ["", "/no/such/folder/kata"] {
         let node = Node::new();
-        let witness = node.netns.alive("witness");
         node.hold("dead", node.netns.gone("dead"));
         node.hold("podman", node.netns.alive("podman"));
-        let listed = [ready("witness", &witness.path), ready("kata", netns)];
+        let listed = [node.witness(), ready("kata", netns)];
         let runtime = node.runtime(&listed);
         let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
         assert_eq!(reasons(&outcome), [("dead", "gone"), ("podman", "netns-alive")]);

@@ -43,7 +43,6 @@ prop_compose! {
         ],
     ) -> Candidate {
         Candidate {
-source: quorate_shim::reclaim::Source::Quorate,
             machine_id: machine.into(),
             boot_id: boot.into(),
             latest_ns: (1_000 - age) * SECOND,

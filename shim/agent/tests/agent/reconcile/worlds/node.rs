@@ -196,7 +196,6 @@ impl Node {
 
     fn candidate(&self, name: &str, container: &Container) -> Candidate {
         Candidate {
-            source: quorate_shim::reclaim::Source::Quorate,
             attachment: attachment(name),
             addresses: vec![held(&container.address)],
             latest_ns: container.began_ns,
