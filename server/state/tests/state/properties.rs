@@ -20,10 +20,6 @@ use crate::sequence::{Step, World, judged, sequences};
 const LOOK_EVERY: usize = 12;
 
 pub(crate) fn config(cases: u32) -> ProptestConfig {
-    let cases = match std::env::var("PROPTEST_CASES") {
-        Ok(given) => given.parse().expect("PROPTEST_CASES is a number"),
-        Err(_) => cases,
-    };
     ProptestConfig {
         cases,
         failure_persistence: Some(Box::new(FileFailurePersistence::Direct(
@@ -113,8 +109,9 @@ proptest! {
 fn the_sequences_reach_every_answer() {
     let mut runner = TestRunner::deterministic();
     let strategy = sequences(20..60_usize);
-    let mut reached = BTreeSet::new();
+    let mut missing = EVERY_NAME.to_vec();
     for _ in 0..2_000 {
+        let mut reached = BTreeSet::new();
         let steps = strategy.new_tree(&mut runner).expect("nothing is rejected").current();
         let (mut state, mut model, mut world) = (State::new(), Model::default(), World::new());
         for step in steps.iter() {
@@ -131,7 +128,10 @@ fn the_sequences_reach_every_answer() {
             reached.extend(model.how(&rested, &command, &expected));
             reached.extend(model.side_effects(&rested, &command));
         }
+        missing.retain(|name| !reached.contains(name));
+        if missing.is_empty() {
+            return;
+        }
     }
-    let missing: Vec<_> = EVERY_NAME.iter().filter(|name| !reached.contains(*name)).collect();
-    assert!(missing.is_empty(), "never reached: {missing:?}");
+    panic!("never reached: {missing:?}");
 }
