@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup run console test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy check-all
-.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover properties
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -50,6 +50,9 @@ test: ## Run all tests, including those with real binaries
 	@scripts/setup.sh test
 	@$(ENV) cargo build --workspace --bins --tests --locked
 	@$(ENV) scripts/test.sh $(ARGS)
+
+properties: ## Run the tests of the state and the agent with many random cases (CASES=4000)
+	@PROPTEST_CASES=$(or $(CASES),4000) $(MAKE) --no-print-directory test ARGS="--test state --test agent"
 
 verify: ## Check format, lints, licences and documents without changing anything
 	@scripts/setup.sh verify

@@ -53,6 +53,9 @@ pub struct Config {
     /// Whether dropping the cluster prints the ends of the logs. The output of a test is shown only if it fails, and
     /// the log files are gone by then.
     pub show_logs: bool,
+    /// Whether heartbeats and elections take four times as long as usual, unless `arguments` set them. A cluster
+    /// without optimisation then idles on a quarter of the processor time, and keeps its leader on a busy machine.
+    pub slow_heartbeats: bool,
     /// Whether to use TLS. Plain text works on loopback only.
     pub tls: bool,
     /// The location of each replica, by position; on loopback, in the cluster's own folder, by default.
@@ -71,6 +74,7 @@ impl Default for Config {
             initialize: true,
             initial_members: None,
             show_logs: true,
+            slow_heartbeats: true,
             tls: false,
             locations: Vec::new(),
             binaries: None,
@@ -80,6 +84,11 @@ impl Default for Config {
 }
 
 impl Config {
+    /// For programs that measure a cluster or inject faults: the usual timing, and no logs at the end.
+    pub fn as_deployed() -> Config {
+        Config { show_logs: false, slow_heartbeats: false, ..Config::default() }
+    }
+
     /// The default, with further arguments of each replica, separated by blanks.
     pub fn with_arguments(line: &str) -> Config {
         Config { arguments: line.split(' ').map(String::from).collect(), ..Config::default() }
@@ -147,7 +156,13 @@ impl Cluster {
             .then(|| Security::create(binaries, folder.path(), &endpoints))
             .transpose()?;
         let mut replicas = Vec::new();
-        for location in locations {
+        for mut location in locations {
+            if config.slow_heartbeats {
+                let slow = [("HEARTBEAT", 200), ("ELECTION_MIN", 600), ("ELECTION_MAX", 1_200)];
+                let variables =
+                    slow.map(|(name, ms)| (format!("QUORATE_{name}_MS"), ms.to_string()));
+                location.environment.extend(variables);
+            }
             let transport = match &security {
                 None => vec!["--insecure".to_owned()],
                 Some(security) => security.authority.files(&location.name).arguments(),

@@ -7,8 +7,9 @@ use anyhow::{Context, Result, bail};
 
 use crate::cluster::PATIENCE;
 
-/// The time between two checks.
-const PAUSE: Duration = Duration::from_millis(10);
+/// The time between two checks is a fifth of the wait so far, within these limits. Checks cost processor time, which
+/// other tests need.
+const PAUSE: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(200)];
 
 /// Repeats `ask` until it succeeds, and returns its result. `what` completes the sentence "waited for ...".
 ///
@@ -26,7 +27,7 @@ pub async fn until<T, Why: Display>(
             Err(why) if start.elapsed() >= within => {
                 bail!("waited {within:?} for {what}: {why:#}")
             }
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => tokio::time::sleep((start.elapsed() / 5).clamp(PAUSE[0], PAUSE[1])).await,
         }
     }
 }

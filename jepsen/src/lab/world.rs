@@ -111,12 +111,11 @@ impl World {
         let cluster = Cluster::start(Config {
             replicas: plan.replicas,
             arguments: SHORT_LOG.map(str::to_owned).to_vec(),
-            show_logs: false,
             tls: true,
             locations,
             binaries: Some(binaries.clone()),
             parent: Some(folder.clone()),
-            ..Config::default()
+            ..Config::as_deployed()
         })
         .await?;
         if faked_clock {

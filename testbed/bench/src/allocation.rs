@@ -55,7 +55,7 @@ pub(crate) struct Step {
 /// # Errors
 /// The cluster does not start, or a call fails, which must not happen under load.
 pub(crate) async fn run(step: Duration, clients: &[usize]) -> Result<Report> {
-    let cluster = Cluster::start(Config { show_logs: false, ..Config::default() }).await?;
+    let cluster = Cluster::start(Config::as_deployed()).await?;
     cluster.create_pool(POOL, RANGE).await?;
     let fdatasync = fdatasync(cluster.folder(), step)?;
     let mut steps = Vec::new();

@@ -88,7 +88,7 @@ impl Side {
 pub(crate) async fn run(plan: Plan) -> Result<Report> {
     // One after the other, so that each has the machine for itself.
     let host_local = host_local(plan)?;
-    let cluster = Cluster::start(Config { show_logs: false, ..Config::default() }).await?;
+    let cluster = Cluster::start(Config::as_deployed()).await?;
     let before = term(&cluster).await?;
     let quorate = quorate(&cluster, plan).await?;
     let elections = term(&cluster).await?.saturating_sub(before);

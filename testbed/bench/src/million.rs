@@ -77,7 +77,7 @@ pub(crate) struct Report {
 /// # Errors
 /// The cluster does not start, or a call fails, which must not happen under load.
 pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
-    let config = Config { show_logs: false, ..Config::default() };
+    let config = Config::as_deployed();
     let mut cluster = Cluster::start(config).await?;
     cluster.create_pool(POOL, RANGE).await?;
     let filled = Instant::now();

@@ -94,7 +94,7 @@ pub(crate) struct Level {
 /// # Errors
 /// The cluster does not start, a plugin cannot be run, or a call fails.
 pub(crate) async fn run(plan: &Plan) -> Result<Report> {
-    let cluster = Cluster::start(Config { show_logs: false, ..Config::default() }).await?;
+    let cluster = Cluster::start(Config::as_deployed()).await?;
     let binary = plan.plugin.clone().unwrap_or_else(|| cluster.binaries().plugin());
     let node = Node::create(&cluster.folder().join("nodes"), "node-0", &cluster.endpoints())?;
     let ours = node.plugin(binary, NETWORK, RANGE)?;

@@ -60,7 +60,7 @@ impl Stage {
     /// # Errors
     /// It does not start.
     pub(crate) async fn start(images: Images, tls: bool) -> Result<Stage> {
-        let config = Config { show_logs: false, tls, ..Config::default() };
+        let config = Config { tls, ..Config::as_deployed() };
         let cluster = Cluster::start(config).await?;
         Ok(Stage { nodes: Vec::new(), cluster, tls, images, tally: Tally::default() })
     }

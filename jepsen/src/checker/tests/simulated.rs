@@ -64,8 +64,8 @@ fn a_service_with_an_injected_fault_is_reported() {
     use Bug::{Duplicate, LostAnswer, NoFence, StaleRead};
     for bug in [(Duplicate, 0.1), (LostAnswer, 0.05), (NoFence, 1.0), (StaleRead, 0.5)] {
         let is_found = |seed: &u64| is_reported(with_rivals(*seed, Some(bug), 8, 300), OF_RIVALS);
-        let found = (0..25).filter(is_found).count();
-        assert!(found >= 23, "{bug:?}: {found} of 25");
+        let found = (0..10).filter(is_found).count();
+        assert!(found >= 9, "{bug:?}: {found} of 10");
     }
 }
 

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
@@ -36,6 +37,8 @@ impl Load {
     fn churn(&self, plugin: &Plugin, node: &str) -> Result<Running> {
         let mut running = Running::new();
         for count in (0..).take_while(|_| !self.stop.load(Relaxed)) {
+            // Sets the pace, so that the load leaves processor time for the upgrade.
+            std::thread::sleep(Duration::from_millis(100));
             let _runs = self.pause.blocking_read();
             let container = format!("{node}-{count}");
             // Every third pod is of a StatefulSet.

@@ -23,7 +23,8 @@ struct Site {
 
 impl Site {
     async fn start() -> Result<Site> {
-        let cluster = Cluster::start(Config::default()).await?;
+        let cluster =
+            Cluster::start(Config { slow_heartbeats: false, ..Config::default() }).await?;
         let node = cluster.node("node-7")?;
         let plugin = node.plugin(cluster.binaries().plugin(), "blue", RANGE)?;
         Ok(Site { cluster, node, plugin })

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_client::{CallError, Reason};
 use quorate_proto::v1::ListAddressesRequest;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_true};
 
 const POOL: &str = "blue";
@@ -27,7 +28,10 @@ async fn add(cluster: &Cluster, container: &str) -> Result<(), CallError> {
 /// Waits until a write is refused because of full disks, and returns the message.
 async fn until_disk_full(cluster: &Cluster) -> Result<String> {
     until("a write to be refused", PATIENCE, async || {
-        let refused = add(cluster, "c2").await.err().context("it was written")?;
+        // The client tries again until its deadline.
+        let request = requests::allocate(&requests::attachment("n", POOL, "c2"), POOL);
+        let answer = cluster.client().allocate(request, Duration::from_secs(2)).await;
+        let refused = answer.err().context("it was written")?;
         ensure!(refused.reason == Some(Reason::DiskFull), "{refused}");
         anyhow::Ok(refused.to_string())
     })

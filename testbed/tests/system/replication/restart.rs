@@ -12,6 +12,7 @@ use quorate_client::{CallError, Client};
 use quorate_proto::v1::Attachment;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::requests;
+use quorate_testbed::wait::until_true;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::Mutex;
@@ -89,19 +90,21 @@ async fn answered<T>(call: impl AsyncFn() -> Result<T, CallError>) -> Result<T> 
     bail!("no answer in {TRIES} attempts, the last error: {last:?}")
 }
 
-/// Kills and restarts random replicas: usually one, sometimes two or all. Returns how many of them led.
-async fn kill_at_random(cluster: &mut Cluster, rng: &mut StdRng) -> Result<usize> {
-    let mut leaders = 0;
-    for _ in 0..ROUNDS {
+/// Kills and restarts replicas: usually one, sometimes two or all.
+async fn kill_at_random(cluster: &mut Cluster, rng: &mut StdRng, done: &AtomicUsize) -> Result<()> {
+    for round in 0..ROUNDS {
+        let mut first = rng.random_range(0..cluster.size());
+        // On a busy machine the kills would leave no time to elect a leader, and nothing would be tested.
+        if round % 4 == 0 {
+            let enough = done.load(Ordering::Relaxed) + 25;
+            until_true("calls to be answered", async || Ok(done.load(Ordering::Relaxed) >= enough))
+                .await?;
+            first = cluster.leader().await?;
+        }
         // This chooses the moment of the fault, and does not wait for anything.
         tokio::time::sleep(Duration::from_millis(rng.random_range(20..700))).await;
         let count = [1, 1, 1, 2, 3][rng.random_range(0..5)];
-        let first = rng.random_range(0..cluster.size());
         let victims: Vec<usize> = (first..first + count).map(|i| i % cluster.size()).collect();
-        for i in &victims {
-            let leads = cluster.status(*i).await.is_ok_and(|status| status.role == "leader");
-            leaders += usize::from(leads);
-        }
         for i in &victims {
             cluster.kill(*i)?;
         }
@@ -110,14 +113,13 @@ async fn kill_at_random(cluster: &mut Cluster, rng: &mut StdRng) -> Result<usize
             cluster.restart(*i)?;
         }
     }
-    Ok(leaders)
+    Ok(())
 }
 
 /// A cluster with a pool. It writes checkpoints so often that kills interrupt some; `flags` limit the log.
 async fn cluster_with_short_log(flags: &str) -> Result<Cluster> {
-    let cluster =
-        Cluster::start(Config::with_arguments(&format!("--checkpoint-interval-ms 100 {flags}")))
-            .await?;
+    let config = Config::with_arguments(&format!("--checkpoint-interval-ms 100 {flags}"));
+    let cluster = Cluster::start(Config { slow_heartbeats: false, ..config }).await?;
     cluster.create_pool(POOL, "10.20.0.0/16").await?;
     Ok(cluster)
 }
@@ -147,24 +149,22 @@ async fn killed_replicas_agree_on_all_that_was_acknowledged() -> Result<()> {
         .collect::<Result<Vec<_>>>()?;
 
     let kills = async {
-        let leaders = kill_at_random(&mut cluster, &mut rng).await?;
+        kill_at_random(&mut cluster, &mut rng, &done).await?;
         stop.store(true, Ordering::Relaxed);
         for i in 0..cluster.size() {
             cluster.wait_for_answer(i).await?;
         }
-        Ok(leaders)
+        Ok(())
     };
-    let (leaders, _) =
-        try_join(kills, try_join_all(workers)).await.with_context(|| format!("SEED={seed}"))?;
+    try_join(kills, try_join_all(workers)).await.with_context(|| format!("SEED={seed}"))?;
     let agreement = cluster.agreement().await.with_context(|| format!("SEED={seed}"))?;
     let done = done.load(Ordering::Relaxed);
-    println!("{done} calls, {ROUNDS} rounds of kills, {leaders} of leaders, {agreement:?}");
+    println!("{done} calls, {ROUNDS} rounds of kills, {agreement:?}");
 
     let held: Vec<(String, Attachment)> = held.lock().await.clone().into_iter().collect();
     let mut allocated = quorate_testbed::allocated::owners(cluster.client()).await?;
     allocated.sort_by(|a, b| a.0.cmp(&b.0));
     assert_eq!(allocated, held, "allocated (left) and acknowledged (right), SEED={seed}");
-    assert!(leaders > 0 && done > 100, "no leader was killed, or there was hardly any load");
     Ok(())
 }
 
@@ -186,12 +186,14 @@ async fn gets_a_snapshot(flags: &str) -> Result<()> {
     let known = cluster.status(behind).await?.last_log_index;
     cluster.kill(behind)?;
     for round in 0.. {
-        cluster.allocate("node-1", POOL, &format!("c{round}")).await?;
+        for i in 0..20 {
+            cluster.allocate("node-1", POOL, &format!("c{round}-{i}")).await?;
+        }
         let purged = cluster.status(cluster.leader().await?).await?.purged_index;
         if purged > known {
             break;
         }
-        ensure!(round < 5_000, "the log is not purged: it was, up to {purged}");
+        ensure!(round < 250, "the log is not purged: it was, up to {purged}");
     }
     cluster.restart_and_wait(behind).await?;
     cluster.agreement().await?;

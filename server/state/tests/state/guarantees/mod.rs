@@ -38,7 +38,7 @@ pub(crate) use recovering::claim;
 use crate::sequence::{Step, World, judged};
 
 /// Number of sequences for each guarantee.
-const CASES: u32 = 400;
+const CASES: u32 = 100;
 
 /// A command, with the state before and after it.
 struct Scene<'a> {

@@ -40,11 +40,7 @@ impl Installation {
     /// Starts it, and records its healthy state.
     pub(crate) async fn start(replicas: usize) -> Result<Installation> {
         let _turn = TURNS.acquire().await?;
-        // A busy machine must not look like a fault.
-        let timing = Config::with_arguments(
-            "--heartbeat-ms=200 --election-min-ms=600 --election-max-ms=1200",
-        );
-        let config = Config { replicas, tls: true, ..timing };
+        let config = Config { replicas, tls: true, ..Config::default() };
         let cluster = Cluster::start(config).await?;
         let node = cluster.node(NODE)?;
         let plugin = node.plugin(cluster.binaries().plugin(), "blue", RANGE)?;

@@ -62,6 +62,12 @@ impl Held {
         ensure!(listed == self.0, "G9: listed {listed:?}, acknowledged {:?}", self.0);
         Ok(())
     }
+
+    /// The same, and that all replicas agree.
+    async fn check_all(&self, cluster: &Cluster) -> Result<()> {
+        self.check(cluster).await?;
+        cluster.agreement().await.map(drop)
+    }
 }
 
 /// A snapshot is sent even if the log is complete, since applying the whole log again would take far longer.
@@ -78,26 +84,24 @@ async fn a_replica_that_lost_its_disk_gets_a_snapshot() -> Result<()> {
 
 #[tokio::test]
 async fn each_replica_that_loses_its_disk_gets_a_new_id() -> Result<()> {
-    let (mut cluster, mut held) = Held::start(config(), 0).await?;
+    let (mut cluster, mut held) = Held::start(config(), 50).await?;
     let mut ids = BTreeSet::new();
     for i in 0..cluster.size() {
         ids.insert(cluster.status(i).await?.id);
     }
     for round in 0..6 {
-        held.allocate(&cluster, 80).await?;
+        held.allocate(&cluster, 15).await?;
         // Every other time it is the leader.
         let i = if round % 2 == 0 { cluster.leader().await? } else { round % cluster.size() };
         cluster.wipe(i)?;
         cluster.restart(i)?;
-        held.allocate(&cluster, 20).await?;
+        held.allocate(&cluster, 10).await?;
         let id = cluster.voter_id(i).await?;
         ensure!(ids.insert(id), "{id} was used before");
         cluster.ready().await?;
     }
     ensure!(cluster.members().await?.members.len() == 3);
-    held.check(&cluster).await?;
-    cluster.agreement().await?;
-    Ok(())
+    held.check_all(&cluster).await
 }
 
 /// Its `--peer` flags may name replicas that are no longer members.
@@ -136,9 +140,7 @@ async fn a_replica_that_lost_its_disk_waits_while_another_one_is_down() -> Resul
     cluster.voter_id(2).await?;
     cluster.ready().await?;
     held.allocate(&cluster, 30).await?;
-    held.check(&cluster).await?;
-    cluster.agreement().await?;
-    Ok(())
+    held.check_all(&cluster).await
 }
 
 #[tokio::test]
@@ -160,9 +162,7 @@ async fn a_replica_that_returns_with_its_replaced_disk_joins_under_a_new_id() ->
     ensure!(newest != old && newest != new, "{old}, {new}, {newest}");
     ensure!(cluster.data(1).join("aside-log").exists());
     held.allocate(&cluster, 30).await?;
-    held.check(&cluster).await?;
-    cluster.agreement().await?;
-    Ok(())
+    held.check_all(&cluster).await
 }
 
 #[tokio::test]
@@ -187,9 +187,7 @@ async fn a_disk_that_is_restored_to_an_older_state_is_refused() -> Result<()> {
         cluster.rejoin(i).await?;
         cluster.ready().await?;
     }
-    held.check(&cluster).await?;
-    cluster.agreement().await?;
-    Ok(())
+    held.check_all(&cluster).await
 }
 
 /// Such a copy needs only its own vote, and has the incarnation of the cluster. So the replica must not serve until it
@@ -223,9 +221,7 @@ async fn a_disk_from_when_it_was_the_only_member_assigns_no_address() -> Result<
     cluster.wait_for_refusal(0, &["wipe the data folder"]).await?;
     cluster.rejoin(0).await?;
     held.allocate(&cluster, 5).await?;
-    held.check(&cluster).await?;
-    cluster.agreement().await?;
-    Ok(())
+    held.check_all(&cluster).await
 }
 
 #[tokio::test]
@@ -327,8 +323,7 @@ async fn three_become_five_and_three_again() -> Result<()> {
     cluster.client().remove_member(remove(others[1]), CALL).await?;
     ensure!(cluster.members().await?.members.len() == 3);
     held.allocate(&cluster, 20).await?;
-    held.check(&cluster).await?;
-    Ok(())
+    held.check(&cluster).await
 }
 
 /// The replica already has the id of the cluster that it applies to. A second cluster with that id would tell the
@@ -378,6 +373,5 @@ async fn a_leader_can_be_replaced_by_a_replica_with_another_name() -> Result<()>
     cluster.restart(1)?;
     cluster.wait_for_applicant(1).await?;
     held.allocate(&cluster, 20).await?;
-    held.check(&cluster).await?;
-    Ok(())
+    held.check(&cluster).await
 }
