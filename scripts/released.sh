@@ -4,6 +4,7 @@
 #
 #   scripts/released.sh                       never builds
 #   scripts/released.sh --build [COMMIT]...   first builds those that are missing from git (default: all releases)
+#   scripts/released.sh --manifests           prints the manifests of 0.1.0 instead; needs kubectl
 #
 # The folder is QUORATE_RELEASED if that is set. Otherwise it is a cache, into which the archives in ../shared/releases are
 # unpacked if they exist.
@@ -26,8 +27,8 @@ is_cached() { [ -f "$folder/$1/.complete" ]; }
 check_history() {
   git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null && return
   [ "$(git -C "$root" rev-parse --is-shallow-repository 2>/dev/null)" != true ] ||
-    fail "Cannot build the released commit $1, because this clone is shallow. Run: git fetch --unshallow"
-  fail "Cannot build the released commit $1, because this folder lacks its git history. Use a full clone of the repository."
+    fail "Cannot read the released commit $1, because this clone is shallow. Run: git fetch --unshallow"
+  fail "Cannot read the released commit $1, because this folder lacks its git history. Use a full clone of the repository."
 }
 
 # The build is not optimised, which is the quickest. Like a release it has no debug assertions, and aborts on a panic.
@@ -57,10 +58,19 @@ add_to_cache() {
   touch "$folder/$1/.complete"
 }
 
+if [ "${1:-}" = --manifests ]; then
+  check_history "${COMMITS[0]}"
+  base="$(mktemp -d)"
+  trap 'rm -rf "$base"' EXIT
+  git -C "$root" archive "${COMMITS[0]}:deploy/kustomize/base" | tar -C "$base" -xf -
+  kubectl kustomize "$base"
+  exit
+fi
+
 may_build=
 wanted=("${COMMITS[@]}")
 if [ $# -gt 0 ]; then
-  [ "$1" = --build ] || fail "usage: $0 [--build [COMMIT]...]"
+  [ "$1" = --build ] || fail "usage: $0 [--build [COMMIT]... | --manifests]"
   may_build=1
   [ $# -eq 1 ] || wanted=("${@:2}")
 fi

@@ -80,7 +80,8 @@ for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder/uninstal
   { cat deploy/kustomize/namespace.yaml; echo ---; "$venv/bin/kubectl" kustomize "$overlay"; } >"$file"
   rendered+=("$file")
 done
+PATH="$venv/bin:$PATH" scripts/released.sh --manifests >"$folder/released.yaml"
 # Run the binaries as in the manifests, as root of new network and mount namespaces.
 own=(unshare --net --mount)
 [ "$(id -u)" -eq 0 ] || own+=(--map-root-user)
-"${own[@]}" "$venv/bin/python" deploy/validate/main.py . "$(cd "$bin" && pwd)" "${rendered[@]}"
+"${own[@]}" "$venv/bin/python" deploy/validate/main.py . "$(cd "$bin" && pwd)" "$folder/released.yaml" "${rendered[@]}"

@@ -164,7 +164,7 @@ def pods_get_the_certificates_of_cert_manager(objects, facts):
 
 
 def the_last_release_moves_over_with_its_volumes(objects, facts):
-    released = Objects(parse((chart.DEPLOY / "validate/released.yaml").read_text()))
+    released = facts.released
     for old in released.all:
         kind, name = old["kind"], old["metadata"]["name"]
         new = objects.named(kind, name)

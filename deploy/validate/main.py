@@ -1,4 +1,5 @@
-"""Checks the rendered manifests: `main.py ROOT BINARIES RENDERED...`, with one file for each overlay, named after it.
+"""Checks the rendered manifests: `main.py ROOT BINARIES RELEASED RENDERED...`, with the manifests of 0.1.0, and one
+file for each overlay, named after it.
 
 1. The schemas of Kubernetes, and the rules in `rules.py`, `chart_rules.py` and `images.py`, for overlays and chart.
 2. A rehearsal of the first deployment, and of moving a network from whereabouts.
@@ -25,7 +26,7 @@ from binaries import Binaries
 from objects import Objects, parse
 
 
-def main(root, folder, rendered):
+def main(root, folder, released, rendered):
     root = pathlib.Path(root)
     cargo = tomllib.loads((root / "Cargo.toml").read_text())
     members = [tomllib.loads((root / m / "Cargo.toml").read_text()) for m in cargo["workspace"]["members"]]
@@ -34,6 +35,7 @@ def main(root, folder, rendered):
     variants = {values: chart.render(values) for values in chart_rules.VARIANTS}
     facts = types.SimpleNamespace(
         version=cargo["workspace"]["package"]["version"],
+        released=Objects(parse(pathlib.Path(released).read_text())),
         packages={m["package"]["name"] for m in members},
         binaries=Binaries(folder, base.kind("Namespace")[0]["metadata"]["name"]))
     dockerfile = (root / "deploy" / "Dockerfile").read_text()
@@ -63,4 +65,4 @@ def main(root, folder, rendered):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1], sys.argv[2], sys.argv[3:]))
+    sys.exit(main(sys.argv[1], sys.argv[2], sys.argv[3], sys.argv[4:]))

@@ -20,7 +20,7 @@ old_image quorate-agent quorate >old-agent.tar
 "$OLD/quoratectl" certs init --kubernetes --namespace quorate --dns quorate.quorate.svc
 kubectl create namespace quorate
 kubectl apply --server-side -f quorate-certs/secrets.yaml
-kubectl apply -f "$ROOT/deploy/validate/released.yaml"
+"$ROOT/scripts/released.sh" --manifests | kubectl apply -f -
 within 120 prints 'true true true' k get pod/quorate-{0,1,2} -o 'jsonpath={..started}'
 # 0.1.0 has no Secret for the admin.
 export QUORATE_TLS_CA=quorate-certs/ca.crt QUORATE_TLS_CERT=quorate-certs/admin.crt QUORATE_TLS_KEY=quorate-certs/admin.key
