@@ -9,12 +9,15 @@ use hyper_util::rt::TokioIo;
 use quorate_tls::{Expect, HandshakeError};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tokio_util::either::Either;
 use tonic::Code;
 use tonic::transport::{Channel, Uri};
 
 use crate::endpoint::Endpoint;
 use crate::protocol::{self, Protocol};
-use crate::stream::Stream;
+
+/// A connection without or with TLS.
+type Stream = Either<TcpStream, Box<quorate_tls::client::TlsStream<TcpStream>>>;
 
 /// Interval and timeout of HTTP/2 pings while a call is waiting. A peer that has vanished is
 /// noticed after twice this time.
@@ -134,9 +137,9 @@ impl Connect {
         let tcp = TcpStream::connect(&target.address).await.map_err(ConnectError::Tcp)?;
         tcp.set_nodelay(true).map_err(ConnectError::Tcp)?;
         match &self.tls {
-            None => Ok(Stream::Plain(tcp)),
+            None => Ok(Either::Left(tcp)),
             Some(tls) => match tls.connect(tcp, expected(target)).await {
-                Ok(stream) => Ok(Stream::Tls(Box::new(stream))),
+                Ok(stream) => Ok(Either::Right(Box::new(stream))),
                 Err(HandshakeError::NotTls) => Err(match protocol::probe(&target.address).await {
                     Some(Protocol::Http) => ConnectError::Http(target.clone()),
                     _ => ConnectError::HasNoTls(target.clone()),

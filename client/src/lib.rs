@@ -29,7 +29,6 @@ pub mod options;
 mod protocol;
 mod route;
 mod rpc;
-mod stream;
 mod transport;
 
 pub use client::Client;

@@ -11,4 +11,6 @@
 pub mod addresses;
 pub mod cni;
 pub mod config;
+#[cfg(test)]
+mod mutations;
 pub mod validate;

@@ -30,7 +30,7 @@ fn version() -> String {
 }
 
 fn spoken() -> String {
-    Version::ALL.map(Version::as_str).join(", ")
+    Version::ALL.join(", ")
 }
 
 /// The help text.

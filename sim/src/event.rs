@@ -293,8 +293,6 @@ pub enum Action {
     },
     /// Creation of a pool.
     CreatePool(Pool),
-    /// Change of a pool, to this.
-    UpdatePool(Pool),
     /// Change of the handover of the range that whereabouts has.
     SetHandover(HandoverStep),
     /// Retirement of a dead node, which releases its addresses.

@@ -381,7 +381,7 @@ mod tests {
     #[test]
     fn three_hundred_seeds_have_every_kind_of_fault() {
         let plans: Vec<Plan> = (0..300).map(Plan::draw).collect();
-        for kind in FaultKind::ALL {
+        for &kind in <FaultKind as strum::VariantArray>::VARIANTS {
             let found = plans.iter().any(|plan| plan.faults.iter().any(|fault| fault.kind == kind));
             assert!(found, "{}", kind.name());
         }

@@ -175,7 +175,6 @@ fn verb(action: &Action) -> &'static str {
         Action::Collect { .. } => "collect",
         Action::List { .. } => "list",
         Action::CreatePool(_) => "create pool",
-        Action::UpdatePool(_) => "update pool",
         Action::RetireNode { .. } => "retire",
         Action::SkipNode { .. } => "skip",
         Action::SetHandover(_) => "set handover",
@@ -199,7 +198,7 @@ fn details(action: &Action) -> String {
             victims.iter().map(victim).collect()
         }
         Action::List { node } => format!(" {}", node.as_deref().unwrap_or("all")),
-        Action::CreatePool(pool) | Action::UpdatePool(pool) => format!(" {}", pool.name),
+        Action::CreatePool(pool) => format!(" {}", pool.name),
         Action::RetireNode { node } | Action::SkipNode { node } => format!(" {node}"),
         Action::SetHandover(step) => format!(" ({step:?})"),
     }

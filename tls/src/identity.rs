@@ -10,7 +10,10 @@ const SCHEME: &str = "quorate://";
 const MAX_NAME: usize = 253;
 
 /// Role of a certificate's holder. The server's table of RPCs says what each role may do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "lowercase")]
 pub enum Role {
     /// A replica.
     Peer,
@@ -29,20 +32,8 @@ impl Role {
     pub const ALL: [Role; 5] = [Role::Peer, Role::Node, Role::Admin, Role::Viewer, Role::Backup];
 
     /// The role's name in the URI.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Role::Peer => "peer",
-            Role::Node => "node",
-            Role::Admin => "admin",
-            Role::Viewer => "viewer",
-            Role::Backup => "backup",
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 }
 

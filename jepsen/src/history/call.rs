@@ -99,8 +99,9 @@ pub struct Read {
 }
 
 /// A call of a client.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(tag = "f", content = "value", rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Call {
     /// An ADD. Each slot gets an address of its first pool that has one.
     Allocate {
@@ -311,19 +312,8 @@ impl Call {
     /// The name of the call in a history.
     pub fn name(&self) -> &'static str {
         match self {
-            Call::Allocate { .. } => "allocate",
-            Call::Release { .. } => "release",
-            Call::Abort { .. } => "abort",
-            Call::List { .. } => "list",
-            Call::Count { .. } => "count",
-            Call::CreatePool { .. } => "create-pool",
-            Call::UpdatePool { .. } => "update-pool",
-            Call::DeletePool { .. } => "delete-pool",
-            Call::Reserve { .. } => "reserve",
-            Call::Unreserve { .. } => "unreserve",
-            Call::Reservations { .. } => "reservations",
-            Call::Plugin { .. } => "plugin",
             Call::Site(act) => act.name(),
+            other => other.into(),
         }
     }
 

@@ -47,8 +47,9 @@ pub enum Ipam {
 }
 
 /// What an operator does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Job {
     /// Repeats `quoratectl takeover` until it succeeds. The network uses whereabouts at the start.
     Takeover,
@@ -75,15 +76,8 @@ impl Act {
             Act::Stop { .. } => "stop",
             Act::Round { .. } => "round",
             Act::Survey => "survey",
-            Act::Operate { job, .. } => match job {
-                Job::Takeover => "takeover",
-                Job::WayBack => "way-back",
-                Job::SwitchType => "switch-type",
-                Job::Import => "import",
-                Job::Release => "address-release",
-                Job::Apply => "apply",
-                Job::FinishRecovery => "finish-recovery",
-            },
+            Act::Operate { job: Job::Release, .. } => "address-release",
+            Act::Operate { job, .. } => job.into(),
         }
     }
 }

@@ -35,7 +35,8 @@ pub struct Run {
 }
 
 /// Outcome of a call, without details.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum End {
     /// The call succeeded.
     Ok,
@@ -94,11 +95,7 @@ impl End {
 
     /// Name in histories.
     pub fn name(self) -> &'static str {
-        match self {
-            End::Ok => "ok",
-            End::Fail => "fail",
-            End::Info => "info",
-        }
+        self.into()
     }
 }
 

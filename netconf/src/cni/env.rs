@@ -7,7 +7,8 @@ use quorate_proto::limits::MAX_NAME_BYTES;
 use super::error::{Code, Failure};
 
 /// The requested operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "UPPERCASE")]
 pub enum Verb {
     /// Assign addresses to an attachment.
     Add,
@@ -25,15 +26,8 @@ pub enum Verb {
 
 impl Verb {
     /// Its name in `CNI_COMMAND`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Verb::Add => "ADD",
-            Verb::Del => "DEL",
-            Verb::Check => "CHECK",
-            Verb::Gc => "GC",
-            Verb::Status => "STATUS",
-            Verb::Version => "VERSION",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// All of them.

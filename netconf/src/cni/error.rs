@@ -8,77 +8,43 @@ use serde_json::{Value, json};
 use super::version::Version;
 
 /// Error codes. Those below 100 are defined by the specification, the others by this plugin.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "SCREAMING_SNAKE_CASE")]
 pub enum Code {
     /// The plugin does not support the configuration's version, or that version does not have the verb.
-    IncompatibleVersion,
+    IncompatibleVersion = 1,
     /// The configuration has an unknown key in strict mode.
-    UnsupportedField,
+    UnsupportedField = 2,
     /// An environment variable is missing or invalid.
-    Environment,
+    Environment = 4,
     /// The configuration could not be read.
-    Io,
+    Io = 5,
     /// The configuration is not JSON.
-    Decoding,
+    Decoding = 6,
     /// The configuration is invalid.
-    InvalidConfig,
+    InvalidConfig = 7,
     /// The network namespace is the plugin's own.
-    Netns,
+    Netns = 8,
     /// A temporary problem: the same call may succeed later.
-    TryAgain,
+    TryAgain = 11,
     /// STATUS: the node cannot serve an ADD.
-    NotAvailable,
+    NotAvailable = 50,
     /// The pool has no free address.
-    PoolExhausted,
+    PoolExhausted = 101,
     /// A requested address belongs to another attachment.
-    AddressTaken,
+    AddressTaken = 103,
     /// A requested address is in none of the pools.
-    AddressOutsidePools,
+    AddressOutsidePools = 104,
     /// CHECK: the container's addresses are not the recorded ones.
-    Mismatch,
+    Mismatch = 106,
     /// A bug in the plugin or the cluster.
-    Internal,
+    Internal = 999,
 }
 
 impl Code {
     /// Its number in the JSON document.
     pub const fn number(self) -> u32 {
-        match self {
-            Code::IncompatibleVersion => 1,
-            Code::UnsupportedField => 2,
-            Code::Environment => 4,
-            Code::Io => 5,
-            Code::Decoding => 6,
-            Code::InvalidConfig => 7,
-            Code::Netns => 8,
-            Code::TryAgain => 11,
-            Code::NotAvailable => 50,
-            Code::PoolExhausted => 101,
-            Code::AddressTaken => 103,
-            Code::AddressOutsidePools => 104,
-            Code::Mismatch => 106,
-            Code::Internal => 999,
-        }
-    }
-
-    /// The reason for logs and metrics if there is no more precise one.
-    pub const fn reason(self) -> &'static str {
-        match self {
-            Code::IncompatibleVersion => "INCOMPATIBLE_VERSION",
-            Code::UnsupportedField => "UNSUPPORTED_FIELD",
-            Code::Environment => "ENVIRONMENT",
-            Code::Io => "IO",
-            Code::Decoding => "DECODING",
-            Code::InvalidConfig => "INVALID_CONFIG",
-            Code::Netns => "NETNS",
-            Code::TryAgain => "TRY_AGAIN",
-            Code::NotAvailable => "NOT_AVAILABLE",
-            Code::PoolExhausted => "POOL_EXHAUSTED",
-            Code::AddressTaken => "ADDRESS_TAKEN",
-            Code::AddressOutsidePools => "ADDRESS_OUTSIDE_POOLS",
-            Code::Mismatch => "MISMATCH",
-            Code::Internal => "INTERNAL",
-        }
+        self as u32
     }
 }
 
@@ -99,7 +65,7 @@ pub struct Failure {
 impl Failure {
     /// An error without details, with the reason of its code.
     pub fn new(code: Code, msg: impl Into<String>) -> Failure {
-        Failure { code, reason: code.reason(), msg: msg.into(), details: String::new() }
+        Failure { code, reason: code.into(), msg: msg.into(), details: String::new() }
     }
 
     /// Sets a more precise reason.

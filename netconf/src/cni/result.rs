@@ -106,11 +106,6 @@ impl Dns {
 }
 
 impl Route {
-    /// A route without attributes.
-    pub fn new(dst: IpNet, gw: Option<IpAddr>) -> Route {
-        Route { dst, gw, mtu: None, advmss: None, priority: None, table: None, scope: None }
-    }
-
     fn to_json(&self, version: Version) -> Value {
         let mut map = Map::new();
         map.insert("dst".to_owned(), json!(self.dst.to_string()));

@@ -1,52 +1,56 @@
 //! Versions of the CNI specification.
 
-use std::fmt;
+use strum::{Display, EnumString, IntoStaticStr, VariantNames};
 
 /// A supported version, ordered by age.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Display,
+    EnumString,
+    IntoStaticStr,
+    VariantNames,
+)]
 pub enum Version {
     /// One address of each family.
+    #[strum(serialize = "0.1.0")]
     V0_1_0,
     /// As 0.1.0, and the verb VERSION.
+    #[strum(serialize = "0.2.0")]
     V0_2_0,
     /// Lists of addresses, each with its family; routes with attributes.
+    #[strum(serialize = "0.3.0")]
     V0_3_0,
     /// As 0.3.0 for an IPAM plugin.
+    #[strum(serialize = "0.3.1")]
     V0_3_1,
     /// The verb CHECK.
+    #[strum(serialize = "0.4.0")]
     V0_4_0,
     /// Addresses without family.
+    #[strum(serialize = "1.0.0")]
     V1_0_0,
     /// The verbs GC and STATUS.
+    #[strum(serialize = "1.1.0")]
     V1_1_0,
 }
 
 impl Version {
-    /// All of them, oldest first.
-    pub const ALL: [Version; 7] = [
-        Version::V0_1_0,
-        Version::V0_2_0,
-        Version::V0_3_0,
-        Version::V0_3_1,
-        Version::V0_4_0,
-        Version::V1_0_0,
-        Version::V1_1_0,
-    ];
+    /// The texts of all of them, oldest first.
+    pub const ALL: &[&str] = Version::VARIANTS;
 
     /// The newest.
     pub const NEWEST: Version = Version::V1_1_0;
 
     /// Its text in `cniVersion`.
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Version::V0_1_0 => "0.1.0",
-            Version::V0_2_0 => "0.2.0",
-            Version::V0_3_0 => "0.3.0",
-            Version::V0_3_1 => "0.3.1",
-            Version::V0_4_0 => "0.4.0",
-            Version::V1_0_0 => "1.0.0",
-            Version::V1_1_0 => "1.1.0",
-        }
+    pub fn as_str(self) -> &'static str {
+        self.into()
     }
 
     /// Whether a text is a valid version, supported or not: one to three numbers separated by dots, as in the
@@ -64,18 +68,12 @@ impl Version {
         if text.is_empty() {
             return Some(Version::V0_1_0);
         }
-        Version::ALL.into_iter().find(|version| version.as_str() == text)
+        text.parse().ok()
     }
 
     /// Whether results of this version have at most one address of each family.
     pub fn one_address_a_family(self) -> bool {
         self <= Version::V0_2_0
-    }
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
     }
 }
 
@@ -85,10 +83,8 @@ mod tests {
 
     #[test]
     fn every_version_can_be_parsed_and_they_are_sorted() {
-        for version in Version::ALL {
-            assert_eq!(Version::parse(version.as_str()), Some(version));
-        }
-        assert!(Version::ALL.is_sorted());
+        let all: Vec<_> = Version::ALL.iter().map(|text| Version::parse(text).unwrap()).collect();
+        assert!(all.is_sorted() && all.iter().map(Version::to_string).eq(Version::ALL.to_vec()));
         assert_eq!(Version::parse(""), Some(Version::V0_1_0));
         for text in ["9.9.9", "1.1", "v1.0.0", " 1.0.0"] {
             assert_eq!(Version::parse(text), None, "{text}");

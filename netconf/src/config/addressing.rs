@@ -377,32 +377,11 @@ mod tests {
         Addressing::parse(&mut network, &Args::default()).ok()
     }
 
-    /// Bytes are changed, removed, doubled and swapped at random, by a fixed sequence.
     #[test]
     fn no_configuration_makes_it_panic() {
         assert_eq!(parse(SEED.as_bytes()).unwrap().slots.len(), 5);
-        let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-        let mut random = move |below: usize| {
-            state ^= state << 13;
-            state ^= state >> 7;
-            state ^= state << 17;
-            usize::try_from(state % below as u64).unwrap()
-        };
-        let alphabet = br#"{}[]",:/-.0129afxn\ "#;
-        let mut parsed = 0;
-        for _ in 0..20_000 {
-            let mut bytes = SEED.as_bytes().to_vec();
-            for _ in 0..=random(4) {
-                let (at, other) = (random(bytes.len()), random(bytes.len()));
-                match random(4) {
-                    0 => bytes[at] = alphabet[random(alphabet.len())],
-                    1 => drop(bytes.remove(at)),
-                    2 => bytes.insert(at, bytes[other]),
-                    _ => bytes.swap(at, other),
-                }
-            }
-            parsed += usize::from(parse(&bytes).is_some());
-        }
+        let parsed =
+            crate::mutations::of(SEED).take(20_000).filter_map(|bytes| parse(&bytes)).count();
         assert!(parsed > 200, "too few of the configurations are read at all: {parsed}");
     }
 }

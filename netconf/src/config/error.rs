@@ -116,7 +116,7 @@ impl Error {
                 ((*field).to_owned(), value.clone(), format!("must be {expected}"))
             }
             Error::Version(version) => {
-                let ours = Version::ALL.map(Version::as_str).join(", ");
+                let ours = Version::ALL.join(", ");
                 ("cniVersion".to_owned(), version.clone(), format!("write one of {ours}"))
             }
             Error::VerbTooNew { verb: _, version, needed } => {
@@ -167,7 +167,7 @@ impl From<Error> for Failure {
         let details = match &error {
             Error::NotJson(source) => source.to_string(),
             Error::Version(version) => {
-                let ours = Version::ALL.map(Version::as_str).join(" ");
+                let ours = Version::ALL.join(" ");
                 format!("config is {version:?}, plugin supports [{ours}]")
             }
             _ => String::new(),

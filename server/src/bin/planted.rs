@@ -10,8 +10,8 @@ const MISUSED: u8 = 2;
 #[expect(clippy::print_stderr, reason = "logging is not set up yet")]
 fn main() -> ExitCode {
     let name = std::env::var("QUORATE_PLANTED_BUG").unwrap_or_default();
-    let Some(bug) = Bug::named(&name) else {
-        let names: Vec<&str> = Bug::ALL.into_iter().map(Bug::name).collect();
+    let Ok(bug) = name.parse::<Bug>() else {
+        let names: Vec<&str> = Bug::ALL.iter().copied().map(Bug::name).collect();
         eprintln!("QUORATE_PLANTED_BUG={name:?} is unknown; use one of {}", names.join(", "));
         return ExitCode::from(MISUSED);
     };

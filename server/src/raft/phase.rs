@@ -7,9 +7,11 @@ use super::replica::Replica;
 use crate::runtime::Runtime;
 
 /// The phases in which a replica can be, in the order of its life.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
 pub enum Phase {
     /// It belongs to no cluster, and its peers have none that it could join.
+    #[strum(serialize = "unborn")]
     Uninitialized,
     /// It does not take part yet; the text says what it waits for.
     Joining(String),
@@ -32,17 +34,7 @@ pub enum Phase {
 impl Phase {
     /// The fixed word for it in `GetStatus` and `quoratectl cluster status`.
     pub fn role(&self) -> &'static str {
-        match self {
-            Phase::Uninitialized => "unborn",
-            Phase::Joining(_) => "joining",
-            Phase::Learner => "learner",
-            Phase::Follower => "follower",
-            Phase::Candidate => "candidate",
-            Phase::Leader => "leader",
-            Phase::Isolated => "isolated",
-            Phase::Disputed => "disputed",
-            Phase::Stopped(_) => "stopped",
-        }
+        self.into()
     }
 }
 

@@ -4,77 +4,66 @@
 use std::sync::OnceLock;
 
 use quorate_proto::identity::{Identity, Origin};
+use strum::{EnumString, IntoStaticStr, VariantArray};
 
 #[cfg(not(debug_assertions))]
 compile_error!("the feature `planted-bugs` is for tests: no release has it");
 
 static PLANTED: OnceLock<Bug> = OnceLock::new();
 
-macro_rules! bugs {
-    ($($(#[$doc:meta])* $bug:ident = $name:literal,)*) => {
-        /// A bug that a test must find.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum Bug { $($(#[$doc])* $bug,)* }
-
-        impl Bug {
-            /// All bugs.
-            pub const ALL: [Bug; [$($name),*].len()] = [$(Bug::$bug),*];
-
-            /// Name of the bug, for people and tests.
-            pub fn name(self) -> &'static str {
-                match self { $(Bug::$bug => $name,)* }
-            }
-        }
-    };
-}
-
-bugs! {
+/// A bug that a test must find. Its name is that of the variant, as in `skips-fsync`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString, IntoStaticStr, VariantArray)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Bug {
     /// The plugin prints an address although its ADD timed out.
-    AddressOnTimeout = "address-on-timeout",
+    AddressOnTimeout,
     /// The leader acknowledges an entry before a majority has it.
-    AcknowledgesBeforeCommit = "acknowledges-before-commit",
+    AcknowledgesBeforeCommit,
     /// A DEL or an abort leaves no fence.
-    ForgetsFence = "forgets-fence",
+    ForgetsFence,
     /// Entries are acknowledged before they are synced to disk.
-    SkipsFsync = "skips-fsync",
+    SkipsFsync,
     /// A linearizable read returns the local state of a replica without asking the leader.
-    ReadsStale = "reads-stale",
+    ReadsStale,
     /// An attachment loses its addresses if its ADD is not repeated within three seconds.
-    FreesBySilence = "frees-by-silence",
+    FreesBySilence,
     /// A replica derives its id from its name, and keeps that id after it has lost its disk.
-    ReusesNodeId = "reuses-node-id",
+    ReusesNodeId,
     /// A replica applies some entries with its own wall clock.
-    AppliesByOwnClock = "applies-by-own-clock",
+    AppliesByOwnClock,
     /// A replica votes before it has checked with the others whether its disk is an outdated copy.
-    VotesFromOldDisk = "votes-from-old-disk",
+    VotesFromOldDisk,
     /// The leader does not notice that a replica has lost entries that it had acknowledged.
-    LeavesBehind = "leaves-behind",
+    LeavesBehind,
     /// The pods of a StatefulSet are not expected to return.
-    IgnoresNumberedPods = "ignores-numbered-pods",
+    IgnoresNumberedPods,
     /// An address waits for its identity only during the cool-down.
-    WaitsBriefly = "waits-briefly",
+    WaitsBriefly,
     /// A pod takes the address that an older pod of its name still has.
-    MovesByName = "moves-by-name",
+    MovesByName,
     /// The target pod of a migration gets an address of its own.
-    NeverShares = "never-shares",
+    NeverShares,
     /// The end of one launcher pod releases the address of all.
-    ReleasesShared = "releases-shared",
+    ReleasesShared,
     /// No launcher pod keeps the address of an earlier one, or shares it under another name.
-    DropsGuestAddress = "drops-guest-address",
+    DropsGuestAddress,
     /// The state does not know a node until its agent has checked a handover.
-    ForgetsSilentNodes = "forgets-silent-nodes",
+    ForgetsSilentNodes,
     /// Addresses of another plugin are recorded only inside a handover.
-    WatchesHandoversOnly = "watches-handovers-only",
+    WatchesHandoversOnly,
     /// An imported address that the cluster has lost starts no recovery.
-    LostImportsStartNothing = "lost-imports-start-nothing",
+    LostImportsStartNothing,
     /// A recovery ignores the record of a launcher pod that has ended while the cluster was lost.
-    IgnoresGoneLaunchers = "ignores-gone-launchers",
+    IgnoresGoneLaunchers,
 }
 
 impl Bug {
-    /// The bug with this name.
-    pub fn named(name: &str) -> Option<Bug> {
-        Bug::ALL.into_iter().find(|bug| bug.name() == name)
+    /// All bugs.
+    pub const ALL: &[Bug] = Bug::VARIANTS;
+
+    /// Name of the bug, for people and tests.
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 
     /// Plants the bug in this process for good. Returns false if there is one already.

@@ -10,12 +10,16 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 /// The parts that have a status.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display,
+)]
 #[serde(rename_all = "camelCase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Part {
     /// The plugin is installed.
     Plugin,
     /// The node file is up to date.
+    #[strum(serialize = "node file")]
     NodeFile,
     /// The plugin can write the spool and the ledger.
     Spool,
@@ -37,20 +41,6 @@ impl Part {
     /// Without these the node cannot give addresses to pods, so the agent is not ready. Other
     /// problems are only shown, since restarting the agent would not solve them.
     const NEEDED: [Part; 3] = [Part::Plugin, Part::NodeFile, Part::Spool];
-
-    const fn as_str(self) -> &'static str {
-        match self {
-            Part::Plugin => "plugin",
-            Part::NodeFile => "node file",
-            Part::Spool => "spool",
-            Part::Replicas => "replicas",
-            Part::Emptiness => "emptiness",
-            Part::Servers => "servers",
-            Part::Incarnation => "incarnation",
-            Part::Notices => "notices",
-            Part::Reconciliation => "reconciliation",
-        }
-    }
 }
 
 /// Status of a part.
@@ -99,9 +89,9 @@ impl Health {
             return;
         }
         match (state.ok, known.map(|known| known.ok)) {
-            (false, _) => tracing::error!("{}: {}", part.as_str(), state.text),
-            (true, Some(true)) => tracing::debug!("{}: {}", part.as_str(), state.text),
-            (true, _) => tracing::info!("{}: {}", part.as_str(), state.text),
+            (false, _) => tracing::error!("{part}: {}", state.text),
+            (true, Some(true)) => tracing::debug!("{part}: {}", state.text),
+            (true, _) => tracing::info!("{part}: {}", state.text),
         }
         inner.parts.insert(part, state);
     }
@@ -155,7 +145,7 @@ impl fmt::Display for HealthReport {
         writeln!(f, "{}", if self.ready { "ready" } else { "not ready" })?;
         for part in Part::NEEDED {
             if !self.parts.contains_key(&part) {
-                writeln!(f, "{}: MISSING: not checked yet", part.as_str())?;
+                writeln!(f, "{part}: MISSING: not checked yet")?;
             }
         }
         for (part, state) in &self.parts {
@@ -164,7 +154,7 @@ impl fmt::Display for HealthReport {
                 (false, true) => "MISSING",
                 (false, false) => "TROUBLE",
             };
-            writeln!(f, "{}: {word}: {}", part.as_str(), state.text)?;
+            writeln!(f, "{part}: {word}: {}", state.text)?;
         }
         if let Some(seconds) = self.last_contact_seconds {
             writeln!(f, "last contact: {seconds} s ago")?;

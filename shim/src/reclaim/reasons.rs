@@ -1,6 +1,7 @@
 //! Why an attachment is released or kept: a name for metrics and JSON, and a text for people.
 
 use serde::Serialize;
+use strum::{EnumIter, IntoEnumIterator, IntoStaticStr};
 
 /// What to do with an attachment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,8 +13,11 @@ pub enum Verdict {
 }
 
 /// Why an attachment is released.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr, EnumIter,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Release {
     /// It was created before the last reboot, and no container survives one.
     EarlierBoot,
@@ -24,8 +28,11 @@ pub enum Release {
 }
 
 /// Why an attachment is kept.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr, EnumIter,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Keep {
     /// It belongs to another node.
     OtherNode,
@@ -70,49 +77,13 @@ pub enum Keep {
 
 impl Keep {
     /// All of them, for metrics.
-    pub const ALL: [Keep; 18] = [
-        Keep::OtherNode,
-        Keep::OtherMachine,
-        Keep::OtherName,
-        Keep::BootUnknown,
-        Keep::Young,
-        Keep::NoRuntime,
-        Keep::ListingFailed,
-        Keep::Known,
-        Keep::NetnsAlive,
-        Keep::NetnsCovered,
-        Keep::NetnsUnknown,
-        Keep::NetnsElsewhere,
-        Keep::NoSandbox,
-        Keep::Blind,
-        Keep::PlaceUnproved,
-        Keep::InUse,
-        Keep::Guarded,
-        Keep::Imported,
-    ];
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::iter()
+    }
 
     /// Its name in metrics and JSON.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Keep::OtherNode => "other-node",
-            Keep::OtherMachine => "other-machine",
-            Keep::OtherName => "other-name",
-            Keep::BootUnknown => "boot-unknown",
-            Keep::Young => "young",
-            Keep::NoRuntime => "no-runtime",
-            Keep::ListingFailed => "listing-failed",
-            Keep::Known => "known",
-            Keep::NetnsAlive => "netns-alive",
-            Keep::NetnsCovered => "netns-covered",
-            Keep::NetnsUnknown => "netns-unknown",
-            Keep::NetnsElsewhere => "netns-elsewhere",
-            Keep::NoSandbox => "no-sandbox",
-            Keep::Blind => "blind",
-            Keep::PlaceUnproved => "place-unproved",
-            Keep::InUse => "in-use",
-            Keep::Guarded => "guarded",
-            Keep::Imported => "imported",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 
     /// For people.
@@ -196,15 +167,13 @@ impl Keep {
 
 impl Release {
     /// All of them, for metrics.
-    pub const ALL: [Release; 3] = [Release::EarlierBoot, Release::Gone, Release::Operator];
+    pub fn all() -> impl Iterator<Item = Self> {
+        Self::iter()
+    }
 
     /// Its name in metrics and JSON.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Release::EarlierBoot => "earlier-boot",
-            Release::Gone => "gone",
-            Release::Operator => "operator",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 
     /// For people.

@@ -10,6 +10,6 @@ pub(super) fn document(stdin: &[u8]) -> Value {
     let version = version.filter(|text| !text.is_empty() && text.len() <= 32);
     json!({
         "cniVersion": version.unwrap_or(Version::NEWEST.as_str()),
-        "supportedVersions": Version::ALL.map(Version::as_str),
+        "supportedVersions": Version::ALL,
     })
 }

@@ -18,8 +18,8 @@ const FOUND: i32 = 1;
 fn main() -> ExitCode {
     let Ok(name) = std::env::var(VARIABLE) else { return find_all() };
     let mut err = std::io::stderr();
-    let Some(bug) = Bug::named(&name) else {
-        let names: Vec<&str> = Bug::ALL.into_iter().map(Bug::name).collect();
+    let Ok(bug) = name.parse::<Bug>() else {
+        let names: Vec<&str> = Bug::ALL.iter().copied().map(Bug::name).collect();
         drop(writeln!(
             err,
             "{VARIABLE}={name:?} is not a planted bug; use one of {}",
@@ -36,7 +36,7 @@ fn main() -> ExitCode {
 fn find_all() -> ExitCode {
     let mut out = std::io::stdout();
     let mut missed = Vec::new();
-    for bug in Bug::ALL {
+    for &bug in Bug::ALL {
         match find(bug) {
             Ok(text) => drop(writeln!(out, "{:<28} {text}", bug.name())),
             Err(text) => {

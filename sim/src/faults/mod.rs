@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
 
 use crate::cluster::Cluster;
 use crate::event::{FaultStage, RunEvent};
@@ -21,8 +22,21 @@ mod rollback;
 mod upgrade;
 
 /// A kind of fault. Plans in JSON contain these names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    IntoStaticStr,
+    VariantArray,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum FaultKind {
     /// A minority of replicas, perhaps with the leader, is cut off from the others.
     PartitionMinority,
@@ -101,46 +115,6 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// All of them.
-    pub const ALL: [FaultKind; 36] = [
-        FaultKind::PartitionMinority,
-        FaultKind::PartitionLeader,
-        FaultKind::PartitionOneWay,
-        FaultKind::PartitionRing,
-        FaultKind::PartitionBridge,
-        FaultKind::PartitionNode,
-        FaultKind::LinkSlow,
-        FaultKind::LinkLossy,
-        FaultKind::LinkDuplicating,
-        FaultKind::LinkReordering,
-        FaultKind::KillLeader,
-        FaultKind::KillOne,
-        FaultKind::KillAll,
-        FaultKind::PowerOne,
-        FaultKind::PowerAll,
-        FaultKind::PowerMidway,
-        FaultKind::PauseLeader,
-        FaultKind::PauseOne,
-        FaultKind::DiskSlow,
-        FaultKind::DiskFull,
-        FaultKind::SyncFails,
-        FaultKind::ClockDrift,
-        FaultKind::ClockJump,
-        FaultKind::Transfer,
-        FaultKind::Wipe,
-        FaultKind::WipeWhileAway,
-        FaultKind::Membership,
-        FaultKind::NodeReboot,
-        FaultKind::NodeFiles,
-        FaultKind::NodeDies,
-        FaultKind::Upgrade,
-        FaultKind::OldVolume,
-        FaultKind::ReplicaInThePast,
-        FaultKind::NodeInThePast,
-        FaultKind::NodeClone,
-        FaultKind::AgentHangs,
-    ];
-
     /// Kinds that a run has at most once. They are drawn after all others, so that a new one does not change what
     /// seeds drew before.
     pub const SINGLE: [FaultKind; 5] = [
@@ -153,49 +127,12 @@ impl FaultKind {
 
     /// Kinds that any run may have several times: all but the single ones and [`FaultKind::AgentHangs`].
     pub fn repeated() -> &'static [FaultKind] {
-        &FaultKind::ALL[..FaultKind::ALL.len() - FaultKind::SINGLE.len() - 1]
+        &FaultKind::VARIANTS[..FaultKind::VARIANTS.len() - FaultKind::SINGLE.len() - 1]
     }
 
     /// The name in output and in JSON plans.
     pub fn name(self) -> &'static str {
-        match self {
-            FaultKind::PartitionMinority => "partition-minority",
-            FaultKind::PartitionLeader => "partition-leader",
-            FaultKind::PartitionOneWay => "partition-one-way",
-            FaultKind::PartitionRing => "partition-ring",
-            FaultKind::PartitionBridge => "partition-bridge",
-            FaultKind::PartitionNode => "partition-node",
-            FaultKind::LinkSlow => "link-slow",
-            FaultKind::LinkLossy => "link-lossy",
-            FaultKind::LinkDuplicating => "link-duplicating",
-            FaultKind::LinkReordering => "link-reordering",
-            FaultKind::KillLeader => "kill-leader",
-            FaultKind::KillOne => "kill-one",
-            FaultKind::KillAll => "kill-all",
-            FaultKind::PowerOne => "power-one",
-            FaultKind::PowerAll => "power-all",
-            FaultKind::PowerMidway => "power-midway",
-            FaultKind::PauseLeader => "pause-leader",
-            FaultKind::PauseOne => "pause-one",
-            FaultKind::DiskSlow => "disk-slow",
-            FaultKind::DiskFull => "disk-full",
-            FaultKind::SyncFails => "sync-fails",
-            FaultKind::ClockDrift => "clock-drift",
-            FaultKind::ClockJump => "clock-jump",
-            FaultKind::Transfer => "transfer",
-            FaultKind::Wipe => "wipe",
-            FaultKind::WipeWhileAway => "wipe-while-away",
-            FaultKind::Membership => "membership",
-            FaultKind::NodeReboot => "node-reboot",
-            FaultKind::NodeFiles => "node-files",
-            FaultKind::NodeDies => "node-dies",
-            FaultKind::Upgrade => "upgrade",
-            FaultKind::OldVolume => "old-volume",
-            FaultKind::ReplicaInThePast => "replica-in-the-past",
-            FaultKind::NodeInThePast => "node-in-the-past",
-            FaultKind::NodeClone => "node-clone",
-            FaultKind::AgentHangs => "agent-hangs",
-        }
+        self.into()
     }
 }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use strum::VariantArray;
+
 use crate::client::{blue, controller, watch};
 use crate::cluster::{disaster, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
@@ -68,7 +70,7 @@ impl Coverage {
 
     /// Required faults and answers that never happened.
     pub fn missing(&self) -> Vec<String> {
-        let faults = FaultKind::ALL.iter().map(|kind| kind.name());
+        let faults = FaultKind::VARIANTS.iter().map(|kind| kind.name());
         let faults = faults.filter(|name| !self.faults.contains_key(name));
         let answers = REQUIRED
             .into_iter()

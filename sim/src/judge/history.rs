@@ -404,7 +404,7 @@ impl RunHistory {
             Action::RetireNode { node } => {
                 self.retirements.entry(node.clone()).or_default().push(id);
             }
-            Action::CreatePool(pool) | Action::UpdatePool(pool) => self.pools.push(pool.clone()),
+            Action::CreatePool(pool) => self.pools.push(pool.clone()),
             Action::SetHandover(step) => {
                 self.outage.take_if(|_| *step == HandoverStep::Return);
                 self.range.handover_begins(*step);

@@ -21,8 +21,8 @@ pub fn findings_of(agent: &v1::AgentInfo) -> Option<(&v1::Findings, u64)> {
 
 /// An agent's reason in words.
 pub fn because(reason: &str) -> &'static str {
-    let keep = Keep::ALL.into_iter().find(|keep| keep.name() == reason).map(Keep::text);
-    let release = Release::ALL.into_iter().find(|why| why.name() == reason).map(Release::text);
+    let keep = Keep::all().find(|keep| keep.name() == reason).map(Keep::text);
+    let release = Release::all().find(|why| why.name() == reason).map(Release::text);
     keep.or(release).unwrap_or("this quoratectl is too old to know the reason")
 }
 

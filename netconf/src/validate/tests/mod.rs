@@ -272,28 +272,10 @@ fn arguments_are_read_in_any_order() {
     );
 }
 
-/// Bytes are changed, removed, doubled and swapped at random, by a fixed sequence.
 #[test]
 fn no_file_makes_it_panic() {
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut random = move |below: usize| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        usize::try_from(state % below as u64).unwrap()
-    };
     let mut planned = 0;
-    for _ in 0..3_000 {
-        let mut bytes = DEFINITIONS.as_bytes().to_vec();
-        for _ in 0..=random(3) {
-            let (at, other) = (random(bytes.len()), random(bytes.len()));
-            match random(4) {
-                0 => bytes[at] = br#"{}[]",:/-.019ax &*!|"#[random(20)],
-                1 => drop(bytes.remove(at)),
-                2 => bytes.insert(at, bytes[other]),
-                _ => bytes.swap(at, other),
-            }
-        }
+    for bytes in crate::mutations::of(DEFINITIONS).take(3_000) {
         let options = Options { file: "f".to_owned(), json: true, strict: false, pod: None };
         planned += usize::from(options.judge(&bytes).stdout.contains("\"plan\": {"));
     }

@@ -1,7 +1,7 @@
 //! Random sequences of commands, compared with a naive model and checked against each guarantee.
 //!
-//! `PROPTEST_CASES` sets the number of sequences for each property. Seeds that have failed once are
-//! in `../regressions.txt`, and as explicit tests.
+//! `PROPTEST_CASES` sets the number of sequences for each property, as `make properties` does. Seeds that
+//! have failed once are in `../regressions.txt`, and as explicit tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,9 @@ use proptest::test_runner::{FileFailurePersistence, TestRunner};
 use quorate_state::command::{Allocate, Command};
 use quorate_state::record::{Key, Record};
 use quorate_state::{At, Changes, Done, State};
+use strum::VariantNames;
 
-use crate::model::{EVERY_NAME, Expected, Model, assert_agrees};
+use crate::model::{EVERY_NAME, Expected, Kind, Model, assert_agrees};
 use crate::sequence::names::{SPACES, UNIVERSE};
 use crate::sequence::{Step, World, judged, sequences};
 
@@ -95,7 +96,7 @@ fn assert_same(one: &State, other: &State) {
 }
 
 proptest! {
-    #![proptest_config(config(2_000))]
+    #![proptest_config(config(400))]
 
     #[test]
     fn the_state_agrees_with_the_model(steps in sequences(20..60_usize)) {
@@ -109,7 +110,7 @@ proptest! {
 fn the_sequences_reach_every_answer() {
     let mut runner = TestRunner::deterministic();
     let strategy = sequences(20..60_usize);
-    let mut missing = EVERY_NAME.to_vec();
+    let mut missing = [EVERY_NAME, Kind::VARIANTS].concat();
     for _ in 0..2_000 {
         let mut reached = BTreeSet::new();
         let steps = strategy.new_tree(&mut runner).expect("nothing is rejected").current();

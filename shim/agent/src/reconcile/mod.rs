@@ -51,14 +51,6 @@ use self::rules::{Candidate, Evidence, Listings, ThisNode};
 use self::runtimes::{Listing, Runtimes};
 use self::visibility::{Observations, VisibilityError};
 
-/// Longer than any start of a pod sandbox: CRI-O gives an ADD five minutes and kubelet gives the
-/// whole start four, and each may need one more to clean up.
-pub const MIN_AGE: Duration = Duration::from_secs(360);
-/// Time between the two listings. Longer than a runtime needs to list a new sandbox, or to load its
-/// sandboxes after a restart.
-pub const APART: Duration = Duration::from_secs(5);
-/// How long more than half of a node's attachments must look gone before they are released at once.
-pub const AGREE: Duration = Duration::from_secs(600);
 /// Where container runtimes and Multus cache the results of ADDs.
 pub const CACHE_DIRS: [&str; 2] = ["/var/lib/cni/results", "/var/lib/cni/multus/results"];
 
@@ -67,11 +59,13 @@ pub const CACHE_DIRS: [&str; 2] = ["/var/lib/cni/results", "/var/lib/cni/multus/
 pub struct PassSettings {
     /// Sockets of the container runtimes.
     pub sockets: Sockets,
-    /// Younger attachments are kept. See [`MIN_AGE`].
+    /// Younger attachments are kept. The default is longer than any start of a pod sandbox: CRI-O gives an ADD five
+    /// minutes and kubelet gives the whole start four, and each may need one more to clean up.
     pub min_age: Duration,
-    /// Time between the two listings of a pass. See [`APART`].
+    /// Time between the two listings of a pass. Longer than a runtime needs to list a new sandbox, or to load its
+    /// sandboxes after a restart.
     pub apart: Duration,
-    /// See [`AGREE`].
+    /// How long more than half of a node's attachments must look gone before they are released at once.
     pub agree: Duration,
     /// See [`CACHE_DIRS`].
     pub cache_dirs: Vec<PathBuf>,

@@ -207,7 +207,7 @@ impl Outcome {
 
     /// Number of kept attachments for every reason, including 0.
     pub fn kept_by(&self) -> BTreeMap<Keep, usize> {
-        let mut counts: BTreeMap<Keep, usize> = Keep::ALL.map(|keep| (keep, 0)).into();
+        let mut counts: BTreeMap<Keep, usize> = Keep::all().map(|keep| (keep, 0)).collect();
         for line in &self.attachments {
             if let Verdict::Keep(keep) = line.verdict {
                 *counts.entry(keep).or_default() += 1;
@@ -219,7 +219,7 @@ impl Outcome {
     /// Number of released attachments for every reason, including 0. In a dry run, those that would
     /// be released.
     pub fn released_by(&self) -> BTreeMap<Release, usize> {
-        let mut counts: BTreeMap<Release, usize> = Release::ALL.map(|why| (why, 0)).into();
+        let mut counts: BTreeMap<Release, usize> = Release::all().map(|why| (why, 0)).collect();
         for line in self.attachments.iter().filter(|line| line.done || self.dry_run) {
             if let Verdict::Release(why) = line.verdict {
                 *counts.entry(why).or_default() += 1;

@@ -88,7 +88,7 @@ impl Opinion {
 /// its sandbox. That proves nothing for an address that never had a sandbox.
 fn is_gone(release: bool, reason: &str) -> bool {
     let is_unlisted = |keep: &Keep| keep.is_uncertain() && *keep != Keep::NoSandbox;
-    release || Keep::ALL.into_iter().filter(is_unlisted).any(|keep| keep.name() == reason)
+    release || Keep::all().filter(is_unlisted).any(|keep| keep.name() == reason)
 }
 
 #[cfg(test)]
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn only_a_sandbox_that_the_runtime_lacks_is_gone() {
-        let all = Keep::ALL.map(Keep::name).into_iter().chain(["gone", "of-a-later-release"]);
+        let all = Keep::all().map(Keep::name).chain(["gone", "of-a-later-release"]);
         let (gone, others): (Vec<_>, Vec<_>) =
             all.partition(|reason| conclusion(Some(checked(5, Some(reason))), 0, 0) == Gone);
         assert_eq!(

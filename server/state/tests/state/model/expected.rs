@@ -23,7 +23,7 @@ pub(crate) enum Expected {
 }
 
 /// Why nothing was done.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::VariantNames)]
 pub(crate) enum Kind {
     PoolExhausted { slot: usize },
     PoolNotFound(PoolKey),

@@ -8,8 +8,8 @@ use super::guest::is_namesake;
 use super::{Expected, Given, Kind, Model, Resting};
 use crate::sequence::names::returns_as;
 
-/// Everything that the random sequences must reach.
-pub(crate) const EVERY_NAME: [&str; 65] = [
+/// What the random sequences must reach, besides each kind of refusal.
+pub(crate) const EVERY_NAME: &[&str] = &[
     "fresh",
     "repeated",
     "released",
@@ -20,7 +20,6 @@ pub(crate) const EVERY_NAME: [&str; 65] = [
     "retired nothing",
     "accepted",
     "accepted nothing",
-    "unknown node",
     "retired epoch",
     "of two spaces",
     "full for others",
@@ -30,30 +29,10 @@ pub(crate) const EVERY_NAME: [&str; 65] = [
     "reservation deleted",
     "born",
     "version",
-    "exhausted",
-    "not found",
-    "exists",
-    "in use",
-    "in use the other way",
     "both ways at once",
     "in its own space",
     "the other way before",
-    "immutable",
-    "bad range",
-    "revision mismatch",
-    "taken",
-    "gateway",
-    "outside",
-    "fenced",
-    "superseded",
-    "takeover unconfirmed",
-    "stale epoch",
-    "retired machine",
-    "gateway in use",
     "next hop in use",
-    "reservation exists",
-    "reservation not found",
-    "already born",
     "by name",
     "reserved for it",
     "its own again",
@@ -96,35 +75,7 @@ impl Expected {
             Expected::ReservationDeleted => "reservation deleted",
             Expected::Initialized => "born",
             Expected::Version(_) => "version",
-            Expected::Refused(kind) => kind.name(),
-        }
-    }
-}
-
-impl Kind {
-    fn name(&self) -> &'static str {
-        match self {
-            Kind::PoolExhausted { .. } => "exhausted",
-            Kind::PoolNotFound(_) => "not found",
-            Kind::PoolExists => "exists",
-            Kind::PoolInUse => "in use",
-            Kind::RangeInUse => "in use the other way",
-            Kind::PoolImmutable => "immutable",
-            Kind::BadRange => "bad range",
-            Kind::RevisionMismatch => "revision mismatch",
-            Kind::AddressTaken(_) => "taken",
-            Kind::AddressIsGateway(_) => "gateway",
-            Kind::AddressOutsidePools(_) => "outside",
-            Kind::Fenced(_) => "fenced",
-            Kind::Superseded(_) => "superseded",
-            Kind::TakeoverUnconfirmed(_) => "takeover unconfirmed",
-            Kind::StaleEpoch(_) => "stale epoch",
-            Kind::Retired(_) => "retired machine",
-            Kind::UnknownNode => "unknown node",
-            Kind::GatewayInUse(_) => "gateway in use",
-            Kind::ReservationExists => "reservation exists",
-            Kind::ReservationNotFound => "reservation not found",
-            Kind::AlreadyInitialized => "already born",
+            Expected::Refused(kind) => kind.into(),
         }
     }
 }
