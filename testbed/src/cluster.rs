@@ -54,7 +54,7 @@ pub struct Config {
     /// the log files are gone by then.
     pub show_logs: bool,
     /// Whether heartbeats and elections take four times as long as usual, unless `arguments` set them. A cluster
-    /// without optimisation then idles on a quarter of the processor time, and keeps its leader on a busy machine.
+    /// without optimisation then needs far less processor time at rest, and keeps its leader on a busy machine.
     pub slow_heartbeats: bool,
     /// Whether to use TLS. Plain text works on loopback only.
     pub tls: bool,

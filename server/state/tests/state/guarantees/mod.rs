@@ -96,7 +96,7 @@ fn pass_time(state: &mut State, at: At) {
     let nothing =
         Command::DeleteReservation { space: "nowhere".into(), first: address, last: address };
     let (outcome, _) = state.apply(&nothing, at);
-    assert!(outcome.is_err(), "there is no such reservation");
+    assert!(outcome.is_err(), "the reservation does not exist");
 }
 
 /// An ADD for a range that no other request uses.
