@@ -15,6 +15,7 @@ use quorate_tls::{
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 
@@ -133,18 +134,23 @@ async fn a_server_of_another_role_is_refused_by_both() {
     }
 }
 
+/// Shows a certificate, and signs with its key without checking that they fit.
+fn showing(authority: &Authority, issued: &Issued) -> Arc<SingleCertAndKey> {
+    let chain = [&issued.certificate, &authority.pem];
+    let chain = chain.map(|pem| CertificateDer::from_pem_slice(pem.as_bytes()).unwrap());
+    let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
+    let key = default_provider().key_provider.load_private_key(key).unwrap();
+    Arc::new(CertifiedKey::new(chain.into(), key).into())
+}
+
 /// A TLS server of another program.
 fn rustls_server(authority: &Authority, issued: &Issued) -> tokio_rustls::TlsAcceptor {
-    let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
-    let between = CertificateDer::from_pem_slice(authority.pem.as_bytes()).unwrap();
-    let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
     let provider = Arc::new(default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(vec![chain, between], key)
-        .unwrap();
+        .with_cert_resolver(showing(authority, issued));
     Arc::new(config).into()
 }
 
@@ -235,6 +241,26 @@ async fn a_client_that_shows_nothing_usable_is_refused() {
     }
 }
 
+/// Certificates are public, so only the signature shows who has the key.
+#[tokio::test]
+async fn a_certificate_without_its_key_is_refused_on_both_sides() {
+    let (authority, server) = replica();
+    let mut copied = authority.named("quorate://peer/quorate-2");
+    copied.key = authority.named("quorate://node/*").key;
+
+    let (here, there) = duplex(64 * 1024);
+    let connecting = rustls_client(&authority, Some(&copied));
+    let connecting = connecting.connect(ServerName::try_from("localhost").unwrap(), here);
+    let (_here, there) = tokio::join!(connecting, server.accept(there));
+    assert!(there.is_err(), "the server accepted it");
+
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    let (here, there) = duplex(64 * 1024);
+    let accepting = rustls_server(&authority, &copied).accept(there);
+    let (_here, there) = tokio::join!(client.connect(here, Expect::AnyPeer), accepting);
+    assert!(there.is_err(), "the client completed the handshake");
+}
+
 /// A TLS client of another program, which trusts that CA.
 fn rustls_client(authority: &Authority, issued: Option<&Issued>) -> tokio_rustls::TlsConnector {
     let mut roots = rustls::RootCertStore::empty();
@@ -246,11 +272,7 @@ fn rustls_client(authority: &Authority, issued: Option<&Issued>) -> tokio_rustls
         .with_root_certificates(roots);
     let config = match issued {
         None => builder.with_no_client_auth(),
-        Some(issued) => {
-            let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
-            let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
-            builder.with_client_auth_cert(vec![chain], key).unwrap()
-        }
+        Some(issued) => builder.with_client_cert_resolver(showing(authority, issued)),
     };
     Arc::new(config).into()
 }
