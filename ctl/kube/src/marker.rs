@@ -12,7 +12,8 @@ pub(crate) const MARKER_NAMESPACE: &str = "kube-system";
 const NAME: &str = "quorate-installation";
 
 /// What is known of earlier installations. It decides how empty replicas are initialized.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "kebab-case")]
 pub enum History {
     /// This is the first attempt of the first installation: `--fresh` is safe.
     New,
@@ -22,16 +23,6 @@ pub enum History {
     /// A cluster has given addresses. If its disks are gone, so are pools and reservations, which no node can report:
     /// a person must finish the recovery.
     InUse,
-}
-
-impl History {
-    fn word(self) -> &'static str {
-        match self {
-            History::New => "new",
-            History::Empty => "empty",
-            History::InUse => "in-use",
-        }
-    }
 }
 
 /// The marker as it was last read or written. It need not exist yet.
@@ -57,8 +48,7 @@ impl Marker {
 
     /// A marker that is missing or cannot be understood proves nothing, so it counts as [`History::InUse`].
     pub(crate) fn history(&self) -> History {
-        let is_written = |history: &History| self.value("history") == Some(history.word());
-        [History::New, History::Empty].into_iter().find(is_written).unwrap_or(History::InUse)
+        self.value("history").and_then(|word| word.parse().ok()).unwrap_or(History::InUse)
     }
 
     /// The namespace of the last installation.
@@ -70,7 +60,7 @@ impl Marker {
     pub(crate) async fn set(&mut self, history: History) -> Result<()> {
         let mut map = self.map.clone();
         let data = map.data.get_or_insert_default();
-        data.insert("history".to_owned(), history.word().to_owned());
+        data.insert("history".to_owned(), history.to_string());
         data.insert("namespace".to_owned(), self.replicas_in.clone());
         if map != self.map {
             self.map = self.home.put(&map).await?;
