@@ -11,13 +11,12 @@ use quorate_server::raft::batcher::ProposeError;
 use quorate_server::raft::replica::{ReadError, Replica};
 use quorate_server::types::{Batch, Entry, Moment};
 use quorate_sim::cluster::{Cluster, Crash};
-use quorate_sim::event_log::EventLog;
 use quorate_sim::plan::Plan;
-use quorate_sim::runtime::{self, RunLimits, SimRuntime, world};
+use quorate_sim::runtime::{SimRuntime, world};
+
+use crate::{SOON, play_with_three, until};
 
 const LONG: Duration = Duration::from_secs(86_400);
-/// Longer than replicas need to compare their states, which they do every few seconds.
-const SOON: Duration = Duration::from_secs(60);
 
 type LeaderAnswers = (Result<(), ProposeError>, Result<(), ReadError>);
 
@@ -26,30 +25,20 @@ const REFUSED: LeaderAnswers = (Err(ProposeError::Disputed), Err(ReadError::Disp
 
 #[test]
 fn replicas_with_different_states_answer_nothing_until_a_third_one_decides() {
-    in_a_cluster(a_third_decides).unwrap();
+    play_with_three(plan(), a_third_decides);
 }
 
 #[test]
 fn a_third_replica_that_needs_a_snapshot_of_one_of_them_cannot_decide() {
-    in_a_cluster(a_third_is_too_late).unwrap();
+    play_with_three(plan(), a_third_is_too_late);
 }
 
-fn in_a_cluster<F: Future<Output = Result<()>> + 'static>(play: fn(Cluster) -> F) -> Result<()> {
-    let (drift_ppm, faults) = (vec![0; 3], vec![]);
-    let (snapshot_after, keep_entries) = (20, 5);
-    let plan =
-        Plan { replicas: 3, drift_ppm, faults, snapshot_after, keep_entries, ..Plan::draw(1) };
-    let cluster = Cluster::new(&plan, EventLog::default());
-    let ran = runtime::run(plan.seed, RunLimits::default(), play(cluster.clone()));
-    cluster.dissolve();
-    ran.result?
+fn plan() -> Plan {
+    Plan { snapshot_after: 20, keep_entries: 5, ..Plan::draw(1) }
 }
 
 /// Ends one replica, writes to the other two, and then makes their states differ.
 async fn begin(cluster: &Cluster, writes: usize) -> Result<()> {
-    cluster.start_all();
-    cluster.initialize(true).await?;
-    cluster.make_pools().await?;
     ensure!(answers(cluster).await? == ANSWERED);
 
     cluster.end(&[2], Crash::Process, LONG);
@@ -114,11 +103,4 @@ async fn answers(cluster: &Cluster) -> Result<LeaderAnswers> {
     let deadline = || Moment::<SimRuntime>::now() + Duration::from_secs(1);
     let written = leader.propose(delete("none"), deadline()).await;
     Ok((written.map(drop), leader.read_barrier(deadline()).await))
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) -> Result<()> {
-    let held = world::until(SOON / 600, holds);
-    world::timeout(SOON, held)
-        .await
-        .with_context(|| format!("waited {SOON:?} for {what}, which did not happen"))
 }

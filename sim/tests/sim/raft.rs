@@ -3,7 +3,6 @@
 //!
 //! A replica is cut off, and the test hands it real messages of its leader, as if the network had delayed them.
 
-use std::task::Poll;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -15,14 +14,14 @@ use quorate_proto::storage::v1::{Command, PoolKey, command};
 use quorate_server::raft::batcher::ProposeError;
 use quorate_server::types::{LogId, Member, Moment, TypeConfig};
 use quorate_sim::cluster::Cluster;
-use quorate_sim::event_log::EventLog;
 use quorate_sim::plan::Plan;
-use quorate_sim::runtime::{self, RunLimits, SimRuntime, world};
+use quorate_sim::runtime::{SimRuntime, world};
+
+use crate::{SOON, play_with_three, until};
 
 type Replica = quorate_server::raft::replica::Replica<SimRuntime>;
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, quorate_server::storage::Snapshot>;
 
-const SOON: Duration = Duration::from_secs(30);
 const MS: Duration = Duration::from_millis(1);
 /// A sync of a slow disk: long enough for several messages to arrive during one installation.
 const SLOW: Duration = Duration::from_millis(100);
@@ -56,7 +55,7 @@ fn entries_that_arrive_together_with_a_snapshot_do_not_move_progress_back() {
             let end = write(&leader, 3).await?;
             let entries = async {
                 for _ in 0..turns {
-                    yield_now().await;
+                    tokio::task::yield_now().await;
                 }
                 append(&leader, &late, had, end, None).await
             };
@@ -170,32 +169,17 @@ fn a_leader_cleans_up_only_after_a_majority_has_confirmed_it() {
 
 fn in_a_cluster(play: impl AsyncFnOnce(Cluster) -> Result<()> + 'static) {
     // Replicas make no snapshots and purge nothing by themselves.
-    let plan = Plan {
-        replicas: 3,
-        drift_ppm: vec![0; 3],
-        faults: vec![],
-        snapshot_after: 10_000,
-        keep_entries: 10_000,
-        sync_us: (100, 400),
-        delay_us: (50, 300),
-        ..Plan::draw(1)
-    };
-    let cluster = Cluster::new(&plan, EventLog::default());
-    let playing = cluster.clone();
-    let ran = runtime::run(plan.seed, RunLimits::default(), async move {
-        playing.start_all();
-        playing.initialize(true).await?;
-        playing.make_pools().await?;
-        agree(&playing).await?;
-        let processes = || [0, 1, 2].map(|seat| playing.process(seat));
+    let (snapshot_after, keep_entries) = (10_000, 10_000);
+    let (sync_us, delay_us) = ((100, 400), (50, 300));
+    let plan = Plan { snapshot_after, keep_entries, sync_us, delay_us, ..Plan::draw(1) };
+    play_with_three(plan, async |cluster| {
+        agree(&cluster).await?;
+        let processes = || [0, 1, 2].map(|seat| cluster.process(seat));
         let before = processes();
-        play(playing.clone()).await?;
+        play(cluster.clone()).await?;
         ensure!(processes() == before, "a replica had to stop");
         Ok(())
     });
-    cluster.dissolve();
-    let result = ran.result.map_err(anyhow::Error::from).flatten();
-    assert!(result.is_ok(), "{result:?}");
 }
 
 async fn leader(cluster: &Cluster) -> Result<Replica> {
@@ -292,22 +276,7 @@ async fn append(
     Ok(())
 }
 
-/// Lets other tasks run, without any time passing.
-async fn yield_now() {
-    let mut has_yielded = false;
-    let turn = std::future::poll_fn(|context| {
-        context.waker().wake_by_ref();
-        if std::mem::replace(&mut has_yielded, true) { Poll::Ready(()) } else { Poll::Pending }
-    });
-    turn.await;
-}
-
 async fn after<T>(time: Duration, work: impl Future<Output = T>) -> T {
     world::sleep(time).await;
     work.await
-}
-
-async fn until(what: &str, holds: impl Fn() -> bool) -> Result<()> {
-    let held = world::until(MS, holds);
-    world::timeout(SOON, held).await.with_context(|| format!("waited {SOON:?} for {what}"))
 }
