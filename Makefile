@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup run console test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy check-all
-.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover properties
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover test-long
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -46,13 +46,14 @@ plugin: setup ## Build the CNI plugin as a static binary
 
 # Builds the binaries first, because tests start them. Tests are built in the same command, so that common dependencies are
 # compiled only once, with the features that tests add.
-test: ## Run all tests, including those with real binaries
+test: ## Run the tests, including those with real binaries
 	@scripts/setup.sh test
 	@$(ENV) cargo build --workspace --bins --tests --locked
 	@$(ENV) scripts/test.sh $(ARGS)
 
-properties: ## Run the tests of the state and the agent with many random cases (CASES=4000)
-	@PROPTEST_CASES=$(or $(CASES),4000) $(MAKE) --no-print-directory test ARGS="--test state --test agent"
+test-long: ## Run all tests, also the long ones, and try many random cases (CASES=4000)
+	@scripts/setup.sh browser
+	@LONG=1 PROPTEST_CASES=$(or $(CASES),4000) $(MAKE) --no-print-directory test
 
 verify: ## Check format, lints, licences and documents without changing anything
 	@scripts/setup.sh verify
@@ -145,6 +146,8 @@ SIMULATION := cargo build --locked --profile sim -p quorate-sim
 
 sim: setup ## Simulate replicas with their network, disks and clocks (SEEDS=1000), or repeat one simulation (SEED=)
 	@$(ENV) $(SIMULATION) --bin quorate-sim
+	@$(if $(SEED)$(ARGS),,for plan in sim/regressions/*; do $(BUILT)/sim/quorate-sim --plan "$$plan" >/dev/null || \
+	  { echo "This plan fails again: make sim ARGS='--plan $$plan'"; exit 1; }; done)
 	@$(ENV) $(BUILT)/sim/quorate-sim $(if $(SEED),--seed $(SEED),$(if $(SEEDS),--seeds $(SEEDS))) $(ARGS)
 
 sim-planted: setup ## Test the simulation with deliberate bugs, which it must find within SEEDS=1000

@@ -2,7 +2,8 @@
 # Installs the packages that Quorate needs for building and testing, on Debian 12 or later.
 #
 #   scripts/setup.sh           for `make run`, `make bench` and `make burst`
-#   scripts/setup.sh test      also Prometheus, Chromium, cargo-nextest and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh test      also Prometheus, cargo-nextest and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh browser   also Chromium, for `make test-long`
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
 #   scripts/setup.sh kubernetes  the same without podman and MinIO, for the short test of the chart
@@ -112,11 +113,10 @@ missing_cross_tools() {
   have qemu-aarch64 || echo qemu-user
 }
 
-# Prints missing packages for the tests of alerts, dashboard and console.
+# Prints missing packages for the tests of alerts and dashboard.
 missing_monitors() {
   have prometheus || echo prometheus
   have promtool || echo promtool
-  have chromedriver || echo chromium-driver
 }
 
 # Prints missing packages for the tests with network, disk and clock faults.
@@ -187,6 +187,7 @@ packages="$(
   missing_packages
   case "$level" in
     test) missing_faults; missing_monitors ;;
+    browser) have chromedriver || echo chromium-driver ;;
     e2e) missing_runtimes; missing_packers; have podman || echo podman ;;
     kubernetes) missing_runtimes; missing_packers ;;
     lint | verify) have shellcheck || echo shellcheck ;;

@@ -17,6 +17,7 @@ skip() {
 }
 
 skip "takes minutes: \`make takeover\`"
+[ -n "${LONG:-}" ] || skip "takes long" "\`make test-long\` runs them."
 [ "$(id -u)" -eq 0 ] || skip "needs root" "Run them as root."
 [ -f ../shared/cases/real-cluster.tar.xz ] ||
   skip "needs the files of a real cluster" "They are in ../shared/cases, which is not part of this repository."

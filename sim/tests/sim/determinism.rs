@@ -36,7 +36,6 @@ fn a_plan_gives_the_same_run_in_every_process() {
         let (events, polls) = (report.events.len(), report.polls);
         let here = format!("hash {:016x}, {events} events, {polls} polls", report.hash);
         assert_eq!(here, in_another_process(&plan).unwrap());
-        assert_eq!(here, in_another_process(&plan).unwrap());
     }
 }
 

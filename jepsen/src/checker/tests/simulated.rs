@@ -55,12 +55,14 @@ fn a_correct_service_is_never_reported_under_churn() {
 }
 
 #[test]
+#[ignore = "takes long"]
 fn a_long_history_is_checked_completely() {
     assert_valid(with_rivals(7, None, 14, 2_000), OF_RIVALS, 7);
 }
 
 #[test]
-fn a_service_with_an_injected_fault_is_reported() {
+#[ignore = "takes long"]
+fn a_service_with_an_injected_fault_is_reported_without_churn() {
     use Bug::{Duplicate, LostAnswer, NoFence, StaleRead};
     for bug in [(Duplicate, 0.1), (LostAnswer, 0.05), (NoFence, 1.0), (StaleRead, 0.5)] {
         let is_found = |seed: &u64| is_reported(with_rivals(*seed, Some(bug), 8, 300), OF_RIVALS);

@@ -67,6 +67,7 @@ fn check_filters(store: &Store, end: u64) {
 }
 
 #[tokio::test]
+#[ignore = "takes long"]
 async fn events_are_found_across_checkpoints_crashes_and_the_upgrade() {
     let (_folder, mut store) = Store::temporary();
     for from in (0..900).step_by(300) {

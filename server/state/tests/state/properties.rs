@@ -1,6 +1,6 @@
 //! Random sequences of commands, compared with a naive model and checked against each guarantee.
 //!
-//! `PROPTEST_CASES` sets the number of sequences for each property, as `make properties` does. Seeds that
+//! `PROPTEST_CASES` sets the number of sequences for each property, as `make test-long` does. Seeds that
 //! have failed once are in `../regressions.txt`, and as explicit tests.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -105,6 +105,7 @@ async fn a_diff_holds_while_pods_start_and_not_after_a_change_of_its_pool() -> R
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn ten_thousand_reservations_are_applied_and_pruned_through_a_follower() -> Result<()> {
     let cluster = Cluster::start(Config::default()).await?;
     cluster.make_leader(1).await?;

@@ -175,6 +175,7 @@ async fn a_replica_that_missed_many_entries_gets_a_snapshot() -> Result<()> {
 
 /// The size of the log counts too, since one entry can be as large as a thousand others.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn a_replica_that_missed_large_entries_gets_a_snapshot() -> Result<()> {
     gets_a_snapshot("--snapshot-after-bytes 20000").await
 }

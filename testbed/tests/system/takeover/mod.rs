@@ -62,16 +62,19 @@ async fn ten_thousand_addresses_move_there_and_back() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn a_living_cluster_moves_there_and_back() -> Result<()> {
     there_and_back(SMALL, seed()?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn a_switch_without_the_steps_gives_duplicates() -> Result<()> {
     control(seed()?).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn a_move_turns_back_halfway() -> Result<()> {
     let mut site = Site::start(SMALL, seed()?).await?;
     end_stuck_pods(&mut site)?;

@@ -40,6 +40,7 @@ fn refused(answer: Result<impl Debug, impl Debug>, why: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn a_large_import_is_replicated_and_survives_a_restore() -> Result<()> {
     let mut cluster = Cluster::start(Config::default()).await?;
     let client = cluster.client().clone();

@@ -16,6 +16,7 @@ use browser::{Browser, DOWN, ENTER, HOME, RIGHT};
 const MARKUP: &str = "<img/src='x'/id='injected'>\"&";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes long"]
 async fn every_screen_can_be_reached_by_clicks_and_keys() -> Result<()> {
     let mut demo = Demo::start().await?;
     let console = Console::start(&demo.cluster, &["--no-browser"]).await?;

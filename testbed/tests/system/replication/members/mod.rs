@@ -225,6 +225,7 @@ async fn a_disk_from_when_it_was_the_only_member_assigns_no_address() -> Result<
 }
 
 #[tokio::test]
+#[ignore = "takes long"]
 async fn a_snapshot_is_sent_again_after_an_interrupted_transfer() -> Result<()> {
     let (mut cluster, mut held) = Held::start(config(), 500).await?;
     let lost = 2;
