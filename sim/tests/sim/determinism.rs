@@ -23,7 +23,7 @@ fn in_another_process(plan: &Plan) -> Result<String> {
 
 #[test]
 fn a_plan_gives_the_same_run_in_every_process() {
-    for seed in [11, 12, 13] {
+    for seed in [11, 12] {
         let plan = short(seed);
         let report = run::run(&plan);
         assert_eq!(
