@@ -7,7 +7,7 @@ use quorate_proto::limits::MAX_NAME_BYTES;
 use super::error::{Code, Failure};
 
 /// The requested operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr)]
 #[strum(serialize_all = "UPPERCASE")]
 pub enum Verb {
     /// Assign addresses to an attachment.
@@ -29,10 +29,6 @@ impl Verb {
     pub fn as_str(self) -> &'static str {
         self.into()
     }
-
-    /// All of them.
-    pub const ALL: [Verb; 6] =
-        [Verb::Add, Verb::Del, Verb::Check, Verb::Gc, Verb::Status, Verb::Version];
 }
 
 /// The environment of one run. Variables that the verb does not use are empty.
@@ -145,10 +141,8 @@ impl Env {
         if command.is_empty() {
             return Ok(None);
         }
-        let verb = Verb::ALL
-            .into_iter()
-            .find(|verb| verb.as_str() == command)
-            .ok_or_else(|| Error::UnknownCommand(command.chars().take(64).collect()))?;
+        let unknown = |_| Error::UnknownCommand(command.chars().take(64).collect());
+        let verb: Verb = command.parse().map_err(unknown)?;
         if verb == Verb::Version {
             return Ok(Some(Env::of(verb)));
         }

@@ -99,8 +99,7 @@ pub fn remove(dir: &StateDir) -> Result<bool, Error> {
 
 /// The verb as a metric label; `other` if it is not a CNI verb.
 pub fn verb(notice: &Notice) -> &'static str {
-    let known = cni::Verb::ALL.iter().find(|verb| verb.as_str() == notice.verb);
-    known.map_or("other", |verb| verb.as_str())
+    notice.verb.parse().map_or("other", cni::Verb::as_str)
 }
 
 /// The reason as a metric label; `OTHER` if it is too long or not in capitals.

@@ -12,3 +12,11 @@ mod scenario;
 mod scenarios;
 mod sequence;
 mod site;
+
+use quorate_state::At;
+use quorate_state::types::{ClusterTime, Revision};
+
+/// The first command of a log entry.
+fn at(index: u64, clock: ClusterTime) -> At {
+    At { revision: Revision { index, position: 0 }, clock, wall_ms: 0 }
+}

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use quorate_state::command::Command;
-use quorate_state::types::{AttachmentKey, ClusterTime, Revision, Stamp};
-use quorate_state::{At, Done, State};
+use quorate_state::types::{AttachmentKey, ClusterTime, Stamp};
+use quorate_state::{Done, State};
 
 use super::{CASES, Scene, add_elsewhere, watch};
 use crate::properties::config;
@@ -52,11 +52,7 @@ fn judge(ends: &mut Ends, scene: &Scene<'_>) {
 fn probe(state: &State, ends: &Ends, later_ns: u64) {
     for (key, end) in ends {
         let mut state = state.clone();
-        let at = At {
-            revision: Revision { index: 1_000_000, position: 0 },
-            clock: ClusterTime(state.clock().0 + later_ns),
-            wall_ms: 0,
-        };
+        let at = crate::at(1_000_000, ClusterTime(state.clock().0 + later_ns));
         // Only the fence can refuse it.
         let (outcome, _) = state.apply(&add_elsewhere(key.clone(), *end, boot(*end)), at);
         assert!(outcome.is_err(), "an ADD of {end} after that end of {key}: {outcome:?}");

@@ -2,10 +2,10 @@
 //! time has passed.
 
 use proptest::prelude::*;
+use quorate_state::State;
 use quorate_state::command::Command;
 use quorate_state::record::Allocation;
-use quorate_state::types::{AttachmentKey, ClusterTime, Revision};
-use quorate_state::{At, State};
+use quorate_state::types::{AttachmentKey, ClusterTime};
 
 use super::{CASES, allocations, has_same_interface, judge_each, own, pass_time, watch};
 use crate::properties::config;
@@ -54,11 +54,7 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version
 fn far_future(state: &State) -> State {
     let mut state = state.clone();
     for years in 1..=3_u64 {
-        let at = At {
-            revision: Revision { index: 1_000_000 + years, position: 0 },
-            clock: ClusterTime(years * 31_536_000_000_000_000),
-            wall_ms: 0,
-        };
+        let at = crate::at(1_000_000 + years, ClusterTime(years * 31_536_000_000_000_000));
         pass_time(&mut state, at);
     }
     state

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use quorate_state::command::Command;
 use quorate_state::record::Allocation;
-use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
-use quorate_state::{At, Done, State};
+use quorate_state::types::{AttachmentKey, NodeKey, Stamp};
+use quorate_state::{Done, State};
 
 use super::{CASES, Scene, add_elsewhere, allocations, has_only_inherited, judge_each};
 use crate::properties::config;
@@ -34,11 +34,7 @@ fn add(node: &NodeKey, epoch: u64, boot_id: &str, boot_ns: u64) -> Command {
 }
 
 fn after(state: &State, command: &Command) -> Result<Done, quorate_state::Refusal> {
-    let at = At {
-        revision: Revision { index: 1_000_000, position: 0 },
-        clock: state.clock(),
-        wall_ms: 0,
-    };
+    let at = crate::at(1_000_000, state.clock());
     state.clone().apply(command, at).0
 }
 

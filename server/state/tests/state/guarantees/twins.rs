@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release, Slot};
-use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Stamp};
 use quorate_state::{At, Done, Outcome, Refusal, State};
 
 use super::CASES;
@@ -125,11 +125,7 @@ impl Twins {
 
     fn at(&mut self) -> At {
         self.revision += 1;
-        At {
-            revision: Revision { index: self.revision, position: 0 },
-            clock: ClusterTime(self.clock_ms * 1_000_000),
-            wall_ms: 0,
-        }
+        crate::at(self.revision, ClusterTime(self.clock_ms * 1_000_000))
     }
 
     /// Applies a command to the state and to the model, and checks it.

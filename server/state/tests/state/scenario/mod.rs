@@ -7,7 +7,7 @@ mod handover;
 mod show;
 mod words;
 
-use quorate_state::types::{ClusterTime, Revision};
+use quorate_state::types::ClusterTime;
 use quorate_state::{At, Command, State, VERSION};
 
 /// The state of a scenario, its position in the log, and its clock.
@@ -30,11 +30,8 @@ impl Runner {
     }
 
     fn at(&self) -> At {
-        At {
-            revision: Revision { index: self.index, position: 0 },
-            clock: ClusterTime(self.clock_ms * 1_000_000),
-            wall_ms: self.clock_ms,
-        }
+        let clock = ClusterTime(self.clock_ms * 1_000_000);
+        At { wall_ms: self.clock_ms, ..crate::at(self.index, clock) }
     }
 
     /// The output of a command line. For an invalid line or a broken invariant it is an error

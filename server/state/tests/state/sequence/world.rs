@@ -48,11 +48,8 @@ impl World {
     }
 
     fn at(&self) -> At {
-        At {
-            revision: Revision { index: self.step, position: 0 },
-            clock: ClusterTime(self.clock_ms.unsigned_abs() * 1_000_000),
-            wall_ms: self.step,
-        }
+        let clock = ClusterTime(self.clock_ms.unsigned_abs() * 1_000_000);
+        At { wall_ms: self.step, ..crate::at(self.step, clock) }
     }
 
     fn command(&mut self, action: &Action, state: &State) -> Option<Command> {
