@@ -22,6 +22,8 @@ enum Liberty {
     Invisible,
     /// A number, a boolean or a date with its tag, where a text is expected: `!!int "12"`.
     Tag,
+    /// A dash as a value inside brackets: `[a, -]`.
+    Dash,
 }
 
 struct Change<'a> {
@@ -32,7 +34,12 @@ struct Change<'a> {
 
 /// The text in YAML 1.2, with the same values on the same lines.
 pub fn repaired(text: &str) -> String {
-    let copy = changed(text, changes(text));
+    // Quotes in the copy could end a quoted value, so it gets a word of the same length.
+    let unquoted = changes(text).map(|change| match change.liberty {
+        Liberty::Dash => Change { replacement: "___", ..change },
+        _ => change,
+    });
+    let copy = changed(text, unquoted);
     let tokens = Scanner::new(StrInput::new(&copy)).map_while(Result::ok).filter_map(|token| {
         let (span, kind) = token.into_parts();
         Some((span.byte_range()?, kind))
@@ -59,6 +66,7 @@ pub fn repaired(text: &str) -> String {
         let (end, is_plain) = last_value;
         match change.liberty {
             Liberty::Tab => brackets > 0,
+            Liberty::Dash => brackets > 0 && at >= end,
             // Without quotes, `a,#b` is one value.
             Liberty::Comment if is_plain => at > end,
             Liberty::Comment | Liberty::Invisible | Liberty::Tag => at >= end,
@@ -82,6 +90,7 @@ fn changes(text: &str) -> impl Iterator<Item = Change<'_>> {
             _ if OLD_LINE_BREAKS.contains(&character) => {
                 (Liberty::Invisible, character.len_utf8(), "\n")
             }
+            '-' if rest[1..].starts_with([',', ']', '}']) => (Liberty::Dash, 1, "\"-\""),
             '!' => tagged(rest).map(|(length, word)| (Liberty::Tag, length, word))?,
             _ => return None,
         };
@@ -142,6 +151,11 @@ mod tests {
             ),
             ("a: \"b\"\u{2028}c: [d]\u{85}e: 'f'\u{2029}", json!([{"a":"b","c":["d"],"e":"f"}])),
             ("a: b\u{2028}\nc: d # e\u{2028}f: g\n", json!([{"a":"b","c":"d","f":"g"}])),
+            (
+                "a: [-, {b: -}, \"-,\", c-, -]\nd: -,",
+                json!([{"a":["-",{"b":"-"},"-,","c-","-"],"d":"-,"}]),
+            ),
+            ("a: [b -, c -]", json!([{"a":["b -","c -"]}])),
             ("a:\r  b: [\r\tc]\r", json!([{"a":{"b":["c"]}}])),
             ("a: b\n\u{feff}# c\n---\nd: e\n", json!([{"a":"b"},{"d":"e"}])),
             ("!!int \"1\": [!!bool 'true', !!float \"1.5\"]\n", json!([{"1":[true,1.5]}])),
