@@ -1,5 +1,7 @@
-//! What the `/metrics` pages of replicas and agents have in common: `build_info`, and the `process_*` metrics that
+//! What replicas and agents have in common for monitoring: their [`log`], `build_info`, and the `process_*` metrics that
 //! Prometheus users know from other programs.
+
+pub mod log;
 
 use std::sync::LazyLock;
 use std::time::{Duration, UNIX_EPOCH};

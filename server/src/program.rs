@@ -8,10 +8,9 @@ use clap::Parser;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::thread::disable_transparent_huge_pages;
 use tokio::signal::unix::{SignalKind, signal};
-use tracing_subscriber::EnvFilter;
 
 use crate::serve::{self, ServeError};
-use crate::settings::{LogFormat, Settings};
+use crate::settings::Settings;
 use crate::subcommands::Subcommand;
 
 /// openraft logs every failed call to an unreachable peer, and an ordinary stop as an error. This replica logs both once by
@@ -46,7 +45,7 @@ pub fn main() -> ExitCode {
     if settings.print_config {
         return print_config(&settings);
     }
-    start_log(settings.log_format);
+    quorate_metrics::log::start(settings.log_format, DEFAULT_LOG);
     if let Err(error) = disable_transparent_huge_pages(true) {
         // Mostly empty pages of 2 MiB would cost 50 MB of memory, and make nothing faster.
         tracing::debug!(%error, "cannot disable transparent huge pages");
@@ -121,18 +120,6 @@ fn raise_file_limit() {
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         tracing::warn!(%error, current = limit.current, "cannot raise the limit of open files");
-    }
-}
-
-fn start_log(format: LogFormat) {
-    let filter =
-        EnvFilter::try_from_env("QUORATE_LOG").unwrap_or_else(|_unset| EnvFilter::new(DEFAULT_LOG));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    match format {
-        LogFormat::Text => {
-            log.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init()
-        }
-        LogFormat::Json => log.json().init(),
     }
 }
 

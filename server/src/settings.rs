@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Parser, ValueEnum};
+use clap::Parser;
+use quorate_metrics::log::LogFormat;
 use serde::Serialize;
 
 use crate::codec::batch;
@@ -214,16 +215,6 @@ fn parse_peer(text: &str) -> Result<PeerAddress, String> {
         }
         _ => Err(format!("{text:?} is not NAME=HOST:PORT, such as quorate-0=127.0.0.1:7600")),
     }
-}
-
-/// Format of the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum LogFormat {
-    /// For people
-    Text,
-    /// One JSON object per line
-    Json,
 }
 
 impl Settings {

@@ -1,23 +1,20 @@
 //! `quorate-agent`: parses arguments, starts the log, runs the subcommand, returns its exit code.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
 use quorate_agent::error::Error;
-use quorate_agent::settings::{Cli, Command, LogFormat};
+use quorate_agent::settings::{Cli, Command};
 use quorate_agent::{command, run};
 use quorate_text::view;
-use tracing_subscriber::EnvFilter;
 
-/// Log level if QUORATE_LOG is not set.
-const DEFAULT_LOG: &str = "info";
 /// Two, so that HTTP is served while the main thread is busy.
 const THREADS: usize = 2;
 
 fn main() -> ExitCode {
     let cli = Cli::parse();
-    start_log(cli.log_format);
+    quorate_metrics::log::start(cli.log_format, "info");
     match start(cli.command) {
         Ok(()) => ExitCode::SUCCESS,
         // The reader of our output has closed the pipe, as `head` does.
@@ -67,14 +64,4 @@ fn block_on(command: impl Future<Output = Result<(), Error>>) -> Result<(), Erro
     // Do not wait for blocking tasks: a disk operation may hang.
     runtime.shutdown_background();
     outcome
-}
-
-fn start_log(format: LogFormat) {
-    let filter =
-        EnvFilter::try_from_env("QUORATE_LOG").unwrap_or_else(|_unset| EnvFilter::new(DEFAULT_LOG));
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    match format {
-        LogFormat::Text => log.with_ansi(std::io::stderr().is_terminal()).init(),
-        LogFormat::Json => log.json().init(),
-    }
 }

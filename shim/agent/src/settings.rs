@@ -16,6 +16,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use quorate_client::Endpoint;
+use quorate_metrics::log::LogFormat;
 use serde::Serialize;
 
 pub use self::check::Error;
@@ -459,15 +460,6 @@ pub enum Format {
     Json,
     /// The same keys as json
     Yaml,
-}
-
-/// Formats of log lines.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum LogFormat {
-    /// For people
-    Text,
-    /// One JSON object per line
-    Json,
 }
 
 #[cfg(test)]

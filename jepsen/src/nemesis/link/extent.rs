@@ -3,11 +3,12 @@
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use strum::VariantArray;
 
 use super::super::network::{Hosts, Pairs, between};
 
 /// A set of links. Each choice includes links of the leader, so that there are packets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub(super) enum Extent {
     /// All links between replicas.
     Replicas,
@@ -21,13 +22,10 @@ pub(super) enum Extent {
     Clients,
 }
 
-const ALL: [Extent; 5] =
-    [Extent::Replicas, Extent::Sent, Extent::Received, Extent::One, Extent::Clients];
-
 impl Extent {
     /// A random choice.
     pub(super) fn random(rng: &mut StdRng) -> Extent {
-        *ALL.choose(rng).unwrap_or(&Extent::Replicas)
+        *Extent::VARIANTS.choose(rng).unwrap_or(&Extent::Replicas)
     }
 
     /// The links. The number of random choices does not depend on the leader.
@@ -63,9 +61,9 @@ mod tests {
 
     #[test]
     fn each_choice_has_its_links() {
-        let sizes: Vec<usize> = ALL.iter().map(|extent| pairs(*extent).len()).collect();
+        let sizes: Vec<_> = Extent::VARIANTS.iter().map(|extent| pairs(*extent).len()).collect();
         assert_eq!(sizes, [6, 2, 2, 8, 12]);
-        for extent in ALL {
+        for &extent in Extent::VARIANTS {
             assert!(pairs(extent).iter().all(|(a, b)| a != b && a.min(b) < &3), "{extent:?}");
         }
     }
@@ -81,6 +79,6 @@ mod tests {
     fn every_choice_occurs() {
         let mut rng = StdRng::seed_from_u64(3);
         let chosen: Vec<Extent> = (0..100).map(|_| Extent::random(&mut rng)).collect();
-        assert!(ALL.iter().all(|extent| chosen.contains(extent)));
+        assert!(Extent::VARIANTS.iter().all(|extent| chosen.contains(extent)));
     }
 }
