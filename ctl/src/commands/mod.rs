@@ -150,7 +150,8 @@ mod tests {
             let help = verb.get_after_help().map(ToString::to_string).unwrap_or_default();
             let example =
                 help.strip_prefix("Example:\n").and_then(|help| help.split("\n\n").next());
-            let example = example.unwrap_or_else(|| panic!("{words}: {help}"));
+            let example =
+                example.unwrap_or_else(|| panic!("{words} needs `Example:` in its after_help"));
             assert!(example.lines().all(|line| line.len() <= 80), "{words}: {example}");
             let mut lines = example.lines().map(str::trim);
             let line = lines.find(|line| line.starts_with(&words));
