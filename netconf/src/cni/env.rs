@@ -262,6 +262,7 @@ mod tests {
         assert!(read(&[("CNI_COMMAND", "STATUS")]).is_ok());
         assert_eq!(read(&[]), Ok(None));
         assert_eq!(read(&[("CNI_COMMAND", "FOO")]), Err(Error::UnknownCommand("FOO".into())));
+        assert_eq!(read(&[("CNI_COMMAND", "add")]), Err(Error::UnknownCommand("add".into())));
     }
 
     #[test]
