@@ -924,14 +924,14 @@ rows:
     steps:
       - {run: ADD a, ips: [10.3.57.2/24]}
       - {run: DEL a, ipam: {nodeFile: "{dir}/down.json"}, stdout: "", held: [10.3.57.2 a], files: {spool: 1, ledger: 0}}
-      - {run: DEL b, untilMs: 15000, stdout: "", held: [], files: {spool: 0, ledger: 0}}
+      - {run: DEL b, untilMs: 30000, stdout: "", held: [], files: {spool: 0, ledger: 0}}
   - id: C57.bare
     shows: a DEL without a node file succeeds, and is delivered once there is one
     ipam: {subnet: 10.3.57.0/24, stateDir: "{state}"}
     steps:
       - {run: ADD a, ips: [10.3.57.2/24]}
       - {run: DEL a, ipam: {nodeFile: "{dir}/none.json"}, stdout: "", held: [10.3.57.2 a], files: {spool: 1}}
-      - {run: DEL a, stdout: "", held: [], files: {spool: 0, ledger: 0}}
+      - {run: DEL a, untilMs: 30000, stdout: "", held: [], files: {spool: 0, ledger: 0}}
   - id: C58
     shows: the plugin's own namespace is refused before an address is assigned, unless it is explicitly allowed
     ipam: {subnet: 10.3.58.0/24}

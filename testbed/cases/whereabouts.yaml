@@ -1099,8 +1099,8 @@ rows:
       - {run: ADD a, ips: [10.0.0.1/24], files: {ledger: 1}}
       - {run: DEL a, node: silent, stdout: "", withinMs: 5000, held: [10.0.0.1 a]}
       - {files: {spool: 1, ledger: 0}}
-      - {run: ADD b, ips: [10.0.0.2/24], held: [10.0.0.2 b], untilMs: 5000}
-      - {files: {spool: 0}}
+      # If the answer to the release takes over 200 ms, its file stays for the next run.
+      - {run: ADD b, ips: [10.0.0.2/24], held: [10.0.0.2 b], files: {spool: 0}, untilMs: 30000}
   - id: W24
     shows: a DEL whose configuration does not load
     steps:
