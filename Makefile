@@ -55,7 +55,7 @@ test-long: ## Run all tests, also the long ones, and try many random cases (CASE
 	@scripts/setup.sh browser
 	@LONG=1 PROPTEST_CASES=$(or $(CASES),4000) $(MAKE) --no-print-directory test
 
-verify: ## Check format, lints, licences and documents without changing anything
+verify: ## Check format, lints, documents, licences and security advisories (NO_ADVISORIES=1 does not download these)
 	@scripts/setup.sh verify
 	@scripts/verify.sh
 

@@ -45,8 +45,9 @@ step "licences, duplicates, sources"
 cargo deny --locked check --hide-inclusion-graph licenses bans sources
 
 step "advisories"
-# The advisory database must be downloaded. If that is not possible, skip this check with a message.
-if fetched="$(cargo deny --locked fetch db 2>&1)"; then
+if [ -n "${NO_ADVISORIES:-}" ]; then
+  echo "skipped: NO_ADVISORIES is set, so their database is not downloaded"
+elif fetched="$(cargo deny --locked fetch db 2>&1)"; then
   cargo deny --locked check --disable-fetch --hide-inclusion-graph advisories
 else
   printf 'skipped: cannot download the advisory database (%s)\n' "$(tail -n 1 <<<"$fetched")"
