@@ -1,14 +1,14 @@
 //! Creates a new cluster from the only replica that still has its disk, after the majority is lost.
 //!
 //! The state of the survivor is written to a file like a backup, its old data is set aside, and the file is then restored
-//! as in [`crate::restore`]. An interrupted recovery has to be finished by running it again ([`is_unfinished`]): the state
+//! as in [`crate::restore`]. An interrupted recovery has to be finished by running it again: the state
 //! may by then contain entries that were never committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::path::Path;
 
 use openraft::EntryPayload;
@@ -28,9 +28,6 @@ use crate::settings::{PeerAddress, Settings};
 use crate::storage::{self, Disk, Export, LogDamage, LogStore, OpenError, StateMachine};
 use crate::tls;
 use crate::types::{Entry, TypeConfig};
-
-/// File in the data folder that holds the state of the survivor until the new cluster exists.
-const KEPT: &str = "survived.backup";
 
 /// What a survivor has, for the operator who decides whether it is the right one to recover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +80,7 @@ pub async fn recover(
         false => Err(NewClusterError::NotConfirmed(settings.name.clone())),
     };
     let disk = open_disk(settings)?;
-    let kept = settings.data_dir.join(KEPT);
+    let kept = disk.recovery_file();
     if disk.identity().cluster_id.is_empty() {
         if !kept.exists() {
             return Err(NewClusterError::Empty { folder: settings.data_dir.clone() });
@@ -125,21 +122,6 @@ pub async fn recover(
     let mut disk = open_disk(settings)?;
     disk.set_aside(TokioRuntime::draw_id())?;
     create_cluster_from(settings, &disk, &kept).await
-}
-
-/// Whether [`recover`] was interrupted and has to be run again. After a recovery that finished, removes the file that it
-/// left: a later recovery would take it for its own.
-pub fn is_unfinished(disk: &Disk) -> io::Result<bool> {
-    let (volume, kept) = (disk.volume(), disk.folder().join(KEPT));
-    let identity = disk.identity();
-    if identity.recovering {
-        return Ok(true);
-    }
-    if identity.cluster_id.is_empty() {
-        return Ok(volume.exists(&kept));
-    }
-    volume.remove(&kept)?;
-    Ok(false)
 }
 
 /// Whether the log belongs to another replica. Then the state may be foreign, too.

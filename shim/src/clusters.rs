@@ -9,15 +9,17 @@
 //! folder, which the agent reports.
 
 use std::fs;
+use std::path::Path;
 
 use quorate_client::Endpoint;
 use quorate_netconf::config::servers::Servers;
+use quorate_tls::Pem;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::attachment::Attachment;
 use crate::durable::{self, Kind};
 use crate::ledger;
-use crate::node::NodeFile;
+use crate::node::{Error, NodeFile, Tls};
 use crate::statedir::StateDir;
 
 const FILE: &str = "servers";
@@ -29,6 +31,36 @@ pub struct Cluster {
     pub dir: StateDir,
     /// Its endpoints and certificates.
     pub servers: Servers,
+}
+
+impl NodeFile {
+    /// Replaces endpoints and certificates by those that the network configuration names. Another cluster gets its
+    /// own state folder.
+    ///
+    /// # Errors
+    /// If the result is invalid.
+    pub fn with(mut self, servers: &Servers, path: &Path) -> Result<NodeFile, Error> {
+        if servers.endpoints.is_empty() && servers.tls.is_none() {
+            return Ok(self);
+        }
+        let invalid = |problem| Error { path: path.to_owned(), problem };
+        if !servers.endpoints.is_empty() {
+            if let Some(folder) = folder(&self, servers) {
+                folder.path().clone_into(&mut self.state_dir);
+            }
+            self.endpoints.clone_from(&servers.endpoints);
+        }
+        if let Some(files) = &servers.tls {
+            let pem = Pem::read(&files.ca, &files.certificate, &files.key)
+                .map_err(|error| invalid(error.into()))?;
+            let own = |text: &str| text.to_owned();
+            let (ca, certificate, key) = (own(pem.ca()), own(pem.certificate()), own(pem.key()));
+            self.tls = Some(Tls { ca, certificate, key });
+            self.insecure = false;
+        }
+        self.check().map_err(invalid)?;
+        Ok(self)
+    }
 }
 
 /// The state folders of all clusters, that of the node's own first.

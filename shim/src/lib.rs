@@ -5,14 +5,14 @@
 //! - [`verbs`]: ADD, DEL, CHECK, GC, STATUS, VERSION, one file each.
 //! - [`session`]: the connection to the cluster; [`failure`]: turns its errors into CNI errors; [`rewind`]: handles a
 //!   virtual machine that was restored from a snapshot with memory.
-//! - [`node`]: the node file; [`machine`]: detects a clone that still has the original's node file.
+//! - [`node`]: the node file; [`machine`]: detects by its [`machine_id`] a clone that still has the original's node file.
 //! - [`statedir`]: the plugin's state folder. In it are [`epoch`], [`ledger`], [`spool`] (delivered by [`deliver`])
 //!   and [`breaker`]. [`owner`] finds the node name that an attachment belongs to, and [`clusters`] the folders for
 //!   other clusters. [`durable`] and [`lock`] read, write and lock the files; [`attachment`] has types
 //!   that they share; `sweep` removes half-written ones.
 //! - [`kernel`]: boot id, boot time, network namespaces; [`reclaim`]: decides which containers are gone, for GC and
 //!   for the node's agent.
-//! - [`call_summary`]: the outcome of a call, for the log and, as a [`notice`], for the agent.
+//! - [`notice`]: the outcome of a call, for the agent.
 //! - [`program`]: the binary; [`stdin`], [`output`], [`log`], [`about`]: its input, result, log and help text.
 //!
 //! Deliberately absent: daemons, the Kubernetes API, and any decision about which address to assign, which is the
@@ -31,7 +31,6 @@ macro_rules! planted {
 pub mod about;
 pub mod attachment;
 pub mod breaker;
-pub mod call_summary;
 pub mod clusters;
 pub mod deliver;
 pub mod durable;
@@ -43,6 +42,7 @@ pub mod ledger;
 pub mod lock;
 pub mod log;
 pub mod machine;
+pub mod machine_id;
 pub mod node;
 pub mod notice;
 pub mod output;

@@ -8,16 +8,14 @@
 
 use std::path::Path;
 
-use quorate_proto::limits::MAX_NAME_BYTES;
-use quorate_text::bounded;
 use serde::{Deserialize, Serialize};
 
 use crate::durable::{self, Kind};
+use crate::machine_id::{self, MACHINE_ID};
 use crate::node::NodeFile;
 use crate::statedir::StateDir;
 
 const FILE: &str = "machine";
-const MACHINE_ID: &str = "/etc/machine-id";
 
 /// The content of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,17 +49,6 @@ impl Changed {
         "run the quorate agent, which writes a node file for this machine";
 }
 
-/// The id, if it identifies a machine: systemd writes `uninitialized` before there is one.
-pub fn known(id: &str) -> Option<&str> {
-    Some(id.trim()).filter(|id| !id.is_empty() && *id != "uninitialized")
-}
-
-/// The id of this machine, if it has a usable one.
-pub fn id() -> Option<String> {
-    let bytes = bounded::read(Path::new(MACHINE_ID), MAX_NAME_BYTES).ok()?;
-    known(&String::from_utf8_lossy(&bytes)).map(ToOwned::to_owned)
-}
-
 /// Checks that the state folder belongs to this machine; the first run records which one it is. If the machine
 /// changed, the node file must have been written for it since: it names this machine, or another node or machine than
 /// before.
@@ -70,7 +57,7 @@ pub fn id() -> Option<String> {
 /// If the node file is still that of the other machine.
 pub fn check(node: &NodeFile, node_file: &Path) -> Result<(), Changed> {
     let dir = node.state().of_node();
-    let Some(machine_id) = id() else { return Ok(()) };
+    let Some(machine_id) = machine_id::read() else { return Ok(()) };
     let now = Home {
         machine_id,
         cluster: node.cluster.clone(),
@@ -102,7 +89,7 @@ pub fn check(node: &NodeFile, node_file: &Path) -> Result<(), Changed> {
 /// # Errors
 /// If the state folder belongs to another machine.
 pub fn check_without_node_file(dir: &StateDir) -> Result<(), Changed> {
-    match (read(dir), id()) {
+    match (read(dir), machine_id::read()) {
         (Some(before), Some(now)) if before.machine_id != now => Err(changed(dir, before, now)),
         _ => Ok(()),
     }
@@ -133,13 +120,7 @@ fn read(dir: &StateDir) -> Option<Home> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Home, is_written_again, known};
-
-    #[test]
-    fn placeholder_ids_do_not_identify_a_machine() {
-        assert_eq!(known(" 0123\n"), Some("0123"));
-        assert_eq!([known(""), known(" \n"), known("uninitialized\n")], [None; 3]);
-    }
+    use super::{Home, is_written_again};
 
     #[test]
     fn a_node_file_counts_as_written_again_only_if_a_name_or_id_changed() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use quorate_client::{Endpoint, ParseError};
-use quorate_netconf::config::servers::{self, Servers};
+use quorate_netconf::config::servers;
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
 use quorate_text::bounded;
@@ -16,7 +16,7 @@ use quorate_tls::Pem;
 use serde::{Deserialize, Serialize};
 
 use crate::statedir::{self, StateDir};
-use crate::{clusters, durable, machine};
+use crate::{durable, machine_id};
 
 /// Enough for a large bundle of CA certificates. A usual node file has a few kilobytes.
 const MAX_BYTES: usize = 256 << 10;
@@ -215,39 +215,11 @@ impl NodeFile {
         NodeFile::load(path).map_err(|problem| Error { path: path.to_owned(), problem })
     }
 
-    /// Replaces endpoints and certificates by those that the network configuration names. Another cluster gets its
-    /// own state folder ([`clusters`]).
-    ///
-    /// # Errors
-    /// If the result is invalid.
-    pub fn with(mut self, servers: &Servers, path: &Path) -> Result<NodeFile, Error> {
-        if servers.endpoints.is_empty() && servers.tls.is_none() {
-            return Ok(self);
-        }
-        let invalid = |problem| Error { path: path.to_owned(), problem };
-        if !servers.endpoints.is_empty() {
-            if let Some(folder) = clusters::folder(&self, servers) {
-                folder.path().clone_into(&mut self.state_dir);
-            }
-            self.endpoints.clone_from(&servers.endpoints);
-        }
-        if let Some(files) = &servers.tls {
-            let pem = Pem::read(&files.ca, &files.certificate, &files.key)
-                .map_err(|error| invalid(error.into()))?;
-            let own = |text: &str| text.to_owned();
-            let (ca, certificate, key) = (own(pem.ca()), own(pem.certificate()), own(pem.key()));
-            self.tls = Some(Tls { ca, certificate, key });
-            self.insecure = false;
-        }
-        self.check().map_err(invalid)?;
-        Ok(self)
-    }
-
     fn load(path: &Path) -> Result<NodeFile, Problem> {
         let mut node = NodeFile::load_as_written(path)?;
         if node.machine_id.is_empty() {
             // Without any machine id it stays empty, and matches no other machine.
-            node.machine_id = machine::id().unwrap_or_default();
+            node.machine_id = machine_id::read().unwrap_or_default();
         }
         Ok(node)
     }
@@ -256,7 +228,7 @@ impl NodeFile {
     fn load_as_written(path: &Path) -> Result<NodeFile, Problem> {
         let mut node: NodeFile = serde_json::from_slice(&bounded::read(path, MAX_BYTES)?)?;
         node.check()?;
-        node.machine_id = machine::known(&node.machine_id).unwrap_or_default().to_owned();
+        node.machine_id = machine_id::known(&node.machine_id).unwrap_or_default().to_owned();
         Ok(node)
     }
 
@@ -368,7 +340,8 @@ impl NodeFile {
 
 #[cfg(test)]
 mod tests {
-    use super::{NodeFile, Servers, Tls};
+    use super::{NodeFile, Tls};
+    use quorate_netconf::config::servers::Servers;
     use quorate_netconf::config::servers::TlsFiles;
     use serde_json::{Value, json};
 

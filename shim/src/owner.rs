@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use crate::attachment::Attachment;
 use crate::kernel::{self, NetnsState};
 use crate::ledger::{self, Record};
-use crate::machine;
+use crate::machine_id;
 use crate::statedir::StateDir;
 
 /// The attachment with the node name of its ledger record, or with `node` if there is none.
@@ -51,7 +51,7 @@ pub fn of(dir: &StateDir, attachment: Attachment, node: v1::Node, machine_id: &s
 }
 
 fn is_of_another_machine(record: &Record, machine_id: &str) -> bool {
-    let ids = machine::known(&record.machine_id).zip(machine::known(machine_id));
+    let ids = machine_id::known(&record.machine_id).zip(machine_id::known(machine_id));
     ids.is_some_and(|(then, now)| then != now)
 }
 

@@ -11,14 +11,13 @@
 
 use std::path::{Path, PathBuf};
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
 use quorate_proto::v1::{InitClusterRequest, InitMember};
 
 use crate::binaries::{Binaries, Release};
 use crate::process::tail;
+pub use crate::wait::PATIENCE;
 
 mod calls;
 mod control;
@@ -34,10 +33,6 @@ pub use status::Agreement;
 
 /// Set in the environment, this variable keeps the folder of a cluster, with its disks and logs.
 pub const KEEP_VARIABLE: &str = "KEEP";
-
-/// How long to wait for what a healthy cluster does within a second or two: the machine may be busy with other
-/// tests.
-pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Which cluster to start.
 #[derive(Clone, Debug)]

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use crate::cluster::PATIENCE;
+/// How long to wait for what a healthy cluster does within a second or two: the machine may be busy with other
+/// tests.
+pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The time between two checks is a fifth of the wait so far, within these limits. Checks cost processor time, which
 /// other tests need.

@@ -21,7 +21,6 @@ use super::transport::network::Network;
 use super::transport::peer_progress::PeerProgress;
 use super::transport::peers::Peers;
 use super::upkeep::disk_space::DiskSpace;
-use crate::recover;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
 use crate::storage::volume::Volume;
@@ -70,7 +69,7 @@ impl<RT: Runtime> Replica<RT> {
         let peers = peers.with_configured(&settings.peers);
         let mut disk =
             Disk::open(volume, &settings.data_dir, &settings.name, fresh_id::<RT>(settings))?;
-        if recover::is_unfinished(&disk).map_err(StartError::CleanUp)? {
+        if disk.has_unfinished_recovery().map_err(StartError::CleanUp)? {
             return Err(StartError::UnfinishedRecovery { folder: settings.data_dir.clone() });
         }
         peers.remember_on(&disk);

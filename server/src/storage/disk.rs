@@ -275,6 +275,25 @@ impl Disk {
         self.mark(|identity| identity.recovering = true)
     }
 
+    /// The file that holds the state during a recovery, until the new cluster exists.
+    pub fn recovery_file(&self) -> PathBuf {
+        self.folder().join("survived.backup")
+    }
+
+    /// Whether a recovery was interrupted and has to be run again. After a recovery that finished, removes the file that
+    /// it left: a later recovery would take it for its own.
+    pub fn has_unfinished_recovery(&self) -> io::Result<bool> {
+        let identity = self.identity();
+        if identity.recovering {
+            return Ok(true);
+        }
+        if identity.cluster_id.is_empty() {
+            return Ok(self.volume().exists(&self.recovery_file()));
+        }
+        self.volume().remove(&self.recovery_file())?;
+        Ok(false)
+    }
+
     /// Durably records that the state on this disk is wrong and must not be used again.
     pub fn condemn(&self) -> Result<(), DiskError> {
         self.mark(|identity| identity.diverged = true)

@@ -8,6 +8,7 @@ use quorate_proto::v1;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
+use crate::folders::FolderGone;
 use crate::health::Health;
 use crate::metrics::Metrics;
 use crate::nodefile::NodeFileWriter;
@@ -133,4 +134,15 @@ impl Agent {
     pub fn node_file_writer(&self) -> MutexGuard<'_, NodeFileWriter> {
         self.node_file_writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Why the parts of the agent were stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StopReason {
+    /// The agent received a signal.
+    Stopped,
+    /// A folder was replaced on the host.
+    FolderGone(FolderGone),
+    /// With `--uninstall-when-empty`: the node seems to hold no addresses.
+    Empty,
 }

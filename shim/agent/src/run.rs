@@ -9,9 +9,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::agent::Agent;
+use crate::agent::{Agent, StopReason};
 use crate::error::Error;
-use crate::folders::{FolderGone, Folders};
+use crate::folders::Folders;
 use crate::health::Part;
 use crate::install::Plugin;
 use crate::notices::Listener;
@@ -35,17 +35,6 @@ const SOCKET_LOOK: Duration = Duration::from_secs(5);
 pub fn check(settings: &Run) -> Result<(), Error> {
     settings.check()?;
     Ok(nodefile::check(&settings.identity, &settings.paths)?)
-}
-
-/// Why the parts of the agent were stopped.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StopReason {
-    /// The agent received a signal.
-    Stopped,
-    /// A folder was replaced on the host.
-    FolderGone(FolderGone),
-    /// With `--uninstall-when-empty`: the node seems to hold no addresses.
-    Empty,
 }
 
 struct Signals {

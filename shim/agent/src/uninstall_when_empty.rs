@@ -13,11 +13,10 @@ use quorate_shim::statedir::StateDir;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
-use crate::agent::Agent;
+use crate::agent::{Agent, StopReason};
 use crate::command;
 use crate::health::Part;
 use crate::reconcile::records;
-use crate::run::StopReason;
 use crate::settings::{Run, Uninstall};
 
 /// Pause after a refused attempt, since the agent stops its other work for each attempt.

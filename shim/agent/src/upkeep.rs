@@ -8,11 +8,10 @@ use quorate_shim::durable;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::agent::Agent;
+use crate::agent::{Agent, StopReason};
 use crate::folders::Folders;
 use crate::health::Part;
 use crate::install::Plugin;
-use crate::run::StopReason;
 
 /// Runs checks until the agent stops.
 pub async fn run(

@@ -18,8 +18,8 @@ use quorate_proto::v1;
 use serde_json::Value;
 
 use super::Invocation;
+use super::call_summary::CallSummary;
 use crate::attachment::Attachment;
-use crate::call_summary::CallSummary;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
 use crate::ledger::{self, End, Record};

@@ -11,9 +11,9 @@ use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::address::parse_ip_of;
 use quorate_netconf::config::{Addressing, prev_result};
 
+use super::call_summary::CallSummary;
 use super::{CHECK_BUDGET, Invocation};
 use crate::attachment::Attachment;
-use crate::call_summary::CallSummary;
 use crate::statedir::StateDir;
 use crate::{breaker, failure, ledger, log, owner, rewind};
 

@@ -10,8 +10,8 @@ use quorate_netconf::config::settings::DEL_BUDGET;
 use quorate_proto::v1;
 
 use super::Invocation;
+use super::call_summary::CallSummary;
 use crate::attachment::{Attachment, Stamp};
-use crate::call_summary::CallSummary;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{self, End};
 use crate::machine::{self, Changed};

@@ -12,9 +12,9 @@ use quorate_netconf::config::fields::objects;
 use quorate_proto::limits::MAX_VICTIMS;
 use quorate_proto::v1;
 
+use super::call_summary::CallSummary;
 use super::{GC_BUDGET, Invocation, gc_decisions};
 use crate::attachment::{Attachment, Stamp};
-use crate::call_summary::CallSummary;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{End, Record};
 use crate::reclaim::cluster::{self, Listed};

@@ -1,6 +1,7 @@
 //! The CNI verbs, one file each, and what they share: the invocation and its time limit.
 
 mod add;
+mod call_summary;
 mod check;
 mod del;
 mod gc;
@@ -16,8 +17,8 @@ use quorate_netconf::config::Network;
 use quorate_netconf::config::settings::{ADD_BUDGET, DEL_BUDGET, NODE_FILE};
 use serde_json::Value;
 
+use self::call_summary::CallSummary;
 use crate::attachment::Attachment;
-use crate::call_summary::{self, CallSummary};
 use crate::machine::{self, Changed};
 use crate::node::{self, NodeFile};
 use crate::session::{CallContext, Session};

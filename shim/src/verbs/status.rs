@@ -12,9 +12,9 @@ use quorate_netconf::config::Addressing;
 use quorate_netconf::config::error::cut;
 use quorate_proto::v1;
 
+use super::call_summary::CallSummary;
 use super::{Invocation, STATUS_BUDGET};
 use crate::breaker::STATUS_AFTER;
-use crate::call_summary::CallSummary;
 use crate::deliver::{self, Bounds};
 use crate::machine::{self, Changed};
 use crate::session::{EpochPolicy, Reached, Session, reached};

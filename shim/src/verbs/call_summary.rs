@@ -4,14 +4,14 @@ use std::time::Instant;
 
 use quorate_netconf::cni::{Env, Failure};
 
+use super::Invocation;
 use crate::notice::{self, Notice};
 use crate::session::Session;
 use crate::statedir::{self, StateDir};
-use crate::verbs::Invocation;
 
 /// See the module.
 #[derive(Debug, Default)]
-pub struct CallSummary {
+pub(super) struct CallSummary {
     /// The plugin's state folder, once it is known.
     pub dir: Option<StateDir>,
     /// Addresses that ADD assigned or DEL released, or the full pools that STATUS found.
@@ -26,14 +26,14 @@ pub struct CallSummary {
 
 impl CallSummary {
     /// Copies what the session knows about the call.
-    pub fn add_session(&mut self, session: &Session) {
+    pub(super) fn add_session(&mut self, session: &Session) {
         self.dir = Some(session.dir.clone());
         self.attempts = session.attempts();
         self.spooled |= session.spooled;
     }
 
     /// Writes the log line and notifies the agent. The log's span names the attachment.
-    pub fn report(self, invocation: &Invocation, failure: Option<&Failure>) {
+    pub(super) fn report(self, invocation: &Invocation, failure: Option<&Failure>) {
         let CallSummary { dir, addresses, attempts, spooled, degraded_reason } = self;
         let (code, reason) =
             failure.map_or((0, degraded_reason), |failure| (failure.code.number(), failure.reason));
@@ -59,7 +59,7 @@ impl CallSummary {
 
 /// Notifies the agent of a call whose configuration could not be read. The default state folder is used, because
 /// the configuration would have named another one.
-pub fn report_unreadable(env: &Env, started: Instant, failure: &Failure) {
+pub(super) fn report_unreadable(env: &Env, started: Instant, failure: &Failure) {
     let (code, reason) = (failure.code.number(), failure.reason.to_owned());
     let notice = Notice { code, reason, ..notice_of(env, started) };
     notify_agent(&StateDir::new(statedir::DEFAULT), &notice);
