@@ -60,6 +60,10 @@ pub fn repaired(text: &str) -> String {
                 TokenType::Scalar(style, _) => {
                     last_value = (bytes.end, style == ScalarStyle::Plain)
                 }
+                // Their names can end with a dash.
+                TokenType::Alias(_) | TokenType::Anchor(_) | TokenType::Tag(..) => {
+                    last_value = (bytes.end, false)
+                }
                 _ => {}
             }
         }
@@ -155,6 +159,7 @@ mod tests {
                 "a: [-, {b: -}, \"-,\", c-, -]\nd: -,",
                 json!([{"a":["-",{"b":"-"},"-,","c-","-"],"d":"-,"}]),
             ),
+            ("[&a- x, *a-, &b-, {c: *b-}, -]", json!([["x","x",null,{"c":null},"-"]])),
             ("a: [b -, c -]", json!([{"a":["b -","c -"]}])),
             ("a:\r  b: [\r\tc]\r", json!([{"a":{"b":["c"]}}])),
             ("a: b\n\u{feff}# c\n---\nd: e\n", json!([{"a":"b"},{"d":"e"}])),
