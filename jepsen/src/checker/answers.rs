@@ -136,7 +136,7 @@ impl<'a> Requests<'a> {
                 findings.push(Finding::of("pool", what, &[operation]));
             }
         }
-        // Existing allocations, also those taken over from another sandbox, keep their addresses.
+        // Existing allocations, also those inherited from another sandbox, keep their addresses.
         let must_match = *fresh && pod.is_empty();
         let parsed = |text: &String| text.parse::<IpAddr>().ok();
         let got: Vec<Option<IpAddr>> = addresses.iter().map(parsed).collect();

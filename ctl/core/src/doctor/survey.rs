@@ -171,8 +171,8 @@ pub fn name(pool: &v1::PoolStatus) -> String {
     pool.spec.as_ref().map(|spec| format!("{}:{}", spec.space, spec.name)).unwrap_or_default()
 }
 
-/// The share of a pool or of its fullest range that is used or reserved; 0 if it is disabled. Resting addresses are given
-/// out if need be.
+/// The share of a pool or of its fullest range that is used or reserved; 0 if it is disabled. Addresses in cool-down
+/// count as free, because a full pool assigns them.
 pub fn share_taken(pool: &v1::PoolStatus) -> f64 {
     shares(pool).map(|(_, share)| share).fold(0.0, f64::max)
 }

@@ -147,7 +147,8 @@ pub(super) fn read(arguments: &HostLocalArgs) -> Result<Reading> {
         findings.push(finding.shown_by([command("quoratectl audit-host-local", folder)]));
     }
     for [(a, of_a), (b, of_b)] in overlapping(&sets, |a, b| a.0 != b.0) {
-        let detail = format!("{a} and {b} give the same addresses, so they must not be connected");
+        let detail =
+            format!("{a} and {b} assign the same addresses, so they must not be connected");
         let commands = [command("ls", &of_a.folder), command("ls", &of_b.folder)];
         findings
             .push(AuditFinding::new(Problem::SharedRange, detail).about([a, b]).shown_by(commands));

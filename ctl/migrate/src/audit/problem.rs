@@ -63,7 +63,7 @@ impl Problem {
                  runs: a pod that was deleted by force can.",
             ),
             Self::Overlap => (
-                "Definitions that can give the same address",
+                "Definitions that can assign the same address",
                 "Separate their ranges, unless the networks are not connected.",
             ),
             Self::SharedRange => {

@@ -63,7 +63,7 @@ pub(super) fn usage(
     rows
 }
 
-/// Finds definitions that give the same addresses and record them in different places, and the
+/// Finds definitions that assign the same addresses and record them in different places, and the
 /// duplicates that this has caused.
 pub(super) fn overlaps(
     inventory: &Inventory,

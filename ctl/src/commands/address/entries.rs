@@ -1,4 +1,4 @@
-//! Lists of addresses: those in use, those that rest, and free ones.
+//! Lists of addresses: those in use, those in cool-down, and free ones.
 
 use quorate_ctl_core::output::{Cell, Column, Row};
 use quorate_ctl_core::view::parts::{Allocation, Rest, some};

@@ -23,7 +23,7 @@ pub struct Node {
     /// Number of pods and containers created so far.
     created: u64,
     pods: Vec<Pod>,
-    /// Sandboxes whose addresses a newer one took over. Their DEL is still outstanding.
+    /// Sandboxes whose addresses a newer one inherited. Their DEL is still outstanding.
     superseded: VecDeque<Attachment>,
     /// Sandboxes that were deleted.
     deleted: VecDeque<Attachment>,
@@ -63,8 +63,8 @@ impl Node {
         format!("c{}", self.number())
     }
 
-    /// Creates a new sandbox for a pod and returns its ADD, which takes over the addresses of the old sandbox.
-    fn take_over(&mut self, at: usize) -> Option<Call> {
+    /// Creates a new sandbox for a pod and returns its ADD, which inherits the addresses of the old sandbox.
+    fn replace_sandbox(&mut self, at: usize) -> Option<Call> {
         let (now, container) = (self.clock.now(), self.container());
         Some(self.pods.get_mut(at)?.set_up(&self.name, &container).add(now, Vec::new()))
     }
@@ -77,7 +77,7 @@ impl Node {
             (State::Ending { call, .. }, 0..7) => Some(call.clone()),
             (State::Adding { .. }, 0..5) => sandbox.repeat_add(),
             (State::Adding { .. }, 5..7) => sandbox.abort(),
-            (State::Adding { .. }, 7..8) => self.take_over(at),
+            (State::Adding { .. }, 7..8) => self.replace_sandbox(at),
             _ => Some(sandbox.release(now)),
         }
     }
@@ -89,12 +89,12 @@ impl Node {
         match rng.random_range(0..10) {
             0..2 => Some(live.repeat_add_at(now)),
             2..3 => live.repeat_add(),
-            3..4 => self.take_over(at),
+            3..4 => self.replace_sandbox(at),
             _ => Some(live.release(now)),
         }
     }
 
-    /// Next call for an old sandbox: the DEL of one that was taken over, a repeated DEL, or a late ADD.
+    /// Next call for an old sandbox: the DEL of one that was replaced, a repeated DEL, or a late ADD.
     fn next_for_old(&mut self, rng: &mut StdRng) -> Option<Call> {
         let now = self.clock.now();
         if let Some(superseded) = self.superseded.front().filter(|_| rng.random_bool(0.6)) {
@@ -143,7 +143,7 @@ impl Generator for Node {
             let Some(sandbox) = pod.sandbox_mut(owner) else { continue };
             sandbox.learn(call, outcome);
             if was_added {
-                self.superseded.extend(pod.take_over(owner, stamp));
+                self.superseded.extend(pod.supersede(owner, stamp));
             }
         }
         let free: Vec<Attachment> = self.pods.iter_mut().flat_map(Pod::tear_down).collect();
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn there_are_take_overs_aborts_and_late_adds() {
+    fn there_are_new_sandboxes_aborts_and_late_adds() {
         let (calls, _, _) = play(5);
         let mut containers: BTreeMap<&str, BTreeSet<&Owner>> = BTreeMap::new();
         let (mut ended, mut late, mut aborted) = (BTreeMap::new(), 0, 0);

@@ -53,8 +53,8 @@ impl Pod {
         self.sandboxes.iter_mut().find(|sandbox| sandbox.owner() == owner)
     }
 
-    /// Removes and returns the sandboxes whose addresses an ADD with this stamp took over.
-    pub fn take_over(&mut self, owner: &Owner, stamp: Stamp) -> Vec<Attachment> {
+    /// Removes and returns the sandboxes whose addresses an ADD with this stamp inherited.
+    pub fn supersede(&mut self, owner: &Owner, stamp: Stamp) -> Vec<Attachment> {
         let is_older = |sandbox: &mut Attachment| {
             sandbox.owner() != owner && sandbox.latest().is_none_or(|latest| latest < stamp)
         };
