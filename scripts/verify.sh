@@ -44,11 +44,9 @@ RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet
 step "licences, duplicates, sources"
 cargo deny --locked check --hide-inclusion-graph licenses bans sources
 
-step "advisories"
+step "advisories (NO_ADVISORIES=1 skips them, and the download of their database)"
 if [ -n "${NO_ADVISORIES:-}" ]; then
-  echo "skipped: NO_ADVISORIES is set, so their database is not downloaded"
-elif fetched="$(cargo deny --locked fetch db 2>&1)"; then
-  cargo deny --locked check --disable-fetch --hide-inclusion-graph advisories
+  echo "SKIPPED: NO_ADVISORIES is set"
 else
-  printf 'skipped: cannot download the advisory database (%s)\n' "$(tail -n 1 <<<"$fetched")"
+  cargo deny --locked check --hide-inclusion-graph advisories
 fi
