@@ -49,7 +49,8 @@ impl World {
 
     fn at(&self) -> At {
         let clock = ClusterTime(self.clock_ms.unsigned_abs() * 1_000_000);
-        At { wall_ms: self.step, ..crate::at(self.step, clock) }
+        // A day for each step, so that anything that expired by the wall clock would show.
+        At { wall_ms: self.step * 86_400_000, ..crate::at(self.step, clock) }
     }
 
     fn command(&mut self, action: &Action, state: &State) -> Option<Command> {
