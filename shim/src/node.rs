@@ -341,8 +341,7 @@ impl NodeFile {
 #[cfg(test)]
 mod tests {
     use super::{NodeFile, Tls};
-    use quorate_netconf::config::servers::Servers;
-    use quorate_netconf::config::servers::TlsFiles;
+    use quorate_netconf::config::servers::{Servers, TlsFiles};
     use serde_json::{Value, json};
 
     fn load(change: impl FnOnce(&mut Value)) -> Result<NodeFile, String> {
