@@ -8,7 +8,7 @@ use std::string::FromUtf8Error;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_text::encoding;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Longest file. It can contain the annotations of its pod.
 pub const MAX_BYTES: usize = 4 << 20;
@@ -43,14 +43,16 @@ pub struct CacheFile {
     pub config: String,
     /// Path of the network namespace. Older versions of libcni leave it out.
     pub netns: String,
-    cni_args: Option<Vec<(String, String)>>,
+    cni_args: Vec<(String, String)>,
     result: Value,
 }
 
 impl CacheFile {
-    /// Parses the content of a file.
+    /// Parses the content of a file. As in libcni, `null` counts as a missing key.
     pub fn parse(bytes: &[u8]) -> Result<CacheFile, Error> {
-        Ok(serde_json::from_str(&encoding::text(bytes)?)?)
+        let mut keys: Map<String, Value> = serde_json::from_str(&encoding::text(bytes)?)?;
+        keys.retain(|_, value| !value.is_null());
+        Ok(serde_json::from_value(keys.into())?)
     }
 
     /// The network configuration, as the runtime had it.
@@ -60,7 +62,7 @@ impl CacheFile {
 
     /// A value of `CNI_ARGS`, such as that of `K8S_POD_NAME`.
     pub fn argument(&self, key: &str) -> Option<&str> {
-        let found = self.cni_args.iter().flatten().rfind(|(name, _)| name == key);
+        let found = self.cni_args.iter().rfind(|(name, _)| name == key);
         found.map(|(_, value)| value.as_str())
     }
 

@@ -39,9 +39,10 @@ fn node() -> tempfile::TempDir {
         ("multus/results", "red", "b", "quorate", "10.0.0.6/29"),
     ] {
         let config = json!({"ipam": {"type": plugin, "ranges": [[{"subnet": "10.0.0.0/29"}]]}});
-        let result = json!({"kind": "cniCacheV1", "containerId": id, "networkName": network, "ifName": "eth0",
+        let result = json!({"kind": (id == "b").then_some("cniCacheV1"), "containerId": id, "networkName": network,
+            "ifName": (id == "b").then_some("eth0"),
             "config": BASE64_STANDARD.encode(config.to_string()), "result": {"ips": [{"address": ip}]},
-            "cniArgs": [["K8S_POD_NAMESPACE", "shop"], ["K8S_POD_NAME", format!("web-{id}")]]});
+            "netns": null, "cniArgs": [["K8S_POD_NAMESPACE", "shop"], ["K8S_POD_NAME", format!("web-{id}")]]});
         write_old(&node.path().join(format!("{folder}/{network}-{id}-eth0")), &result.to_string());
     }
     write_old(&node.path().join("ids"), "\u{feff}a\r\nb\r\n\r\n0123456789ABC\r\n");
