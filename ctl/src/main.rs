@@ -5,6 +5,7 @@
 //! hooks, `quorate-ctl-migrate` moves networks from other plugins, and `quorate-ctl-console` serves the console.
 
 mod commands;
+mod filter;
 pub mod verb;
 
 use std::io::Write as _;

@@ -184,3 +184,21 @@ tests:
       - { alertname: QuorateNodeRenamed, eval_time: 21m, exp_alerts: *node-renamed }
       - { alertname: QuorateNodeRenamed, eval_time: 25m, exp_alerts: *node-renamed }
       - { alertname: QuorateNodeRenamed, eval_time: 30m, exp_alerts: [] }
+
+  - name: one node cannot renew, and another has not enrolled yet
+    interval: 1m
+    input_series:
+      - { series: 'quorate_node_enrolment_failing{cluster="k", node="a"}', values: 0x4 1x24 0x5 }
+      - { series: 'quorate_node_enrolled{cluster="k", node="a"}', values: 1x35 }
+      - { series: 'quorate_node_enrolment_failing{cluster="k", node="b"}', values: 1x35 }
+      - { series: 'quorate_node_enrolled{cluster="k", node="b"}', values: 0x35 }
+    alert_rule_test:
+      - { alertname: QuorateRenewalFailing, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateRenewalFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: k, node: a }
+            exp_annotations:
+              summary: Node a cannot renew its certificate.
+              runbook: docs/operate/alerts-nodes.md#quoraterenewalfailing
+      - { alertname: QuorateRenewalFailing, eval_time: 30m, exp_alerts: [] }

@@ -34,6 +34,14 @@ pub const MAX_PROGRESS_BYTES: usize = 256 << 10;
 pub const MAX_HANDOVER_BYTES: usize = 3 << 20;
 /// Most nodes in one list: more than a Kubernetes cluster supports.
 pub const MAX_NODES: usize = 20_000;
+/// Most registered Kubernetes clusters.
+pub const MAX_CLUSTERS: usize = 100;
+/// Longest key set of a Kubernetes cluster in bytes: some sixty RSA keys.
+pub const MAX_KEY_SET_BYTES: usize = 32 << 10;
+/// Longest token of an `EnrolRequest` in bytes.
+pub const MAX_TOKEN_BYTES: usize = 16 << 10;
+/// Most revocations.
+pub const MAX_REVOCATIONS: usize = 5_000;
 /// Most pools in one `ApplyPoolsRequest`.
 pub const MAX_DECLARED_POOLS: usize = 5_000;
 /// Most reservations in one `ApplyPoolsRequest`.

@@ -108,7 +108,8 @@ reasons! {
     WouldLoseMajority = "WOULD_LOSE_MAJORITY", Refused;
     /// Another change of members is in progress.
     MembersChanging = "MEMBERS_CHANGING", NotProposed;
-    /// The certificate of the caller does not allow this; metadata `identity`, `method`.
+    /// The certificate of the caller does not allow this; metadata `identity`, `method`. If it
+    /// allows nothing any longer, the metadata `certificate` is `revoked`, `replaced` or `expired`.
     PermissionDenied = "PERMISSION_DENIED", Refused;
     /// The cluster is not initialized: run `quoratectl cluster init`.
     NotInitialized = "NOT_INITIALIZED", NotProposed;

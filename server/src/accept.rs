@@ -9,25 +9,25 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::Stream;
+use futures::{FutureExt as _, Stream};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use quorate_tls::server::TlsStream;
-use quorate_tls::{HandshakeError, Server};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use quorate_tls::server::{HANDSHAKE_LIMIT, TlsStream};
+use quorate_tls::{Credential, HandshakeError, Server};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tonic::transport::server::Connected;
 
 use crate::admission::ConnectionSlot;
-use crate::api::access::Caller;
+use crate::connection::{Connection, KeepOpen};
 use crate::handshake_limits::{Arrival, HandshakeLimits};
 use crate::log_limit::LogLimiter;
 
 /// Most connections that wait to be served after their handshake.
 const WAITING: usize = 64;
+/// Most bytes from a client without a valid certificate: enough to enrol, or to learn why it is refused.
+const UNTRUSTED_BYTES: usize = 64 << 10;
 /// Pause before accepting again after an error, for example when there are no free file descriptors.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -68,7 +68,7 @@ fn reason(error: &HandshakeError) -> &'static str {
     match error {
         HandshakeError::Theirs { .. } => "certificate",
         HandshakeError::Ours { .. } | HandshakeError::Own(_) => "own_certificate",
-        HandshakeError::NoCertificate => "no_certificate",
+        HandshakeError::NoCertificate | HandshakeError::NoEnrolment => "no_certificate",
         HandshakeError::NotTls => "not_tls",
         HandshakeError::TooSlow(_) => "timeout",
         HandshakeError::Io(_) => "ended",
@@ -81,11 +81,33 @@ fn reason(error: &HandshakeError) -> &'static str {
 pub struct TlsIncoming<S>(mpsc::Receiver<S>);
 
 impl TlsIncoming<Connection> {
-    /// Starts to accept connections with a client certificate.
-    pub fn grpc(listener: TcpListener, server: Server, handshakes: Handshakes) -> Self {
+    /// Starts to accept connections with a client certificate, and those of nodes that enrol. The future of
+    /// `revoked` is ready once that certificate is revoked.
+    pub fn grpc<F: Future<Output = ()> + Send + 'static>(
+        listener: TcpListener,
+        server: Server,
+        handshakes: Handshakes,
+        revoked: impl Fn(Arc<Credential>) -> F + Clone + Send + Sync + 'static,
+    ) -> Self {
         TlsIncoming::accept(listener, handshakes, move |stream| {
-            let server = server.clone();
-            async move { server.accept(stream).await.map(Connection::from) }
+            let (server, revoked) = (server.clone(), revoked.clone());
+            async move {
+                let accepted = server.accept(stream).await?;
+                let credential = accepted.credential.map(Arc::new);
+                let trusted =
+                    credential.clone().filter(|it| revoked(it.clone()).now_or_never().is_none());
+                let allowance = if trusted.is_some() { usize::MAX } else { UNTRUSTED_BYTES };
+                let (connection, mut keep) =
+                    Connection::new(accepted.stream, credential, allowance);
+                let Some(trusted) = trusted else { return Ok((connection, Some(keep))) };
+                tokio::spawn(async move {
+                    tokio::select! {
+                        () = keep.closed() => {}
+                        () = revoked(trusted) => {}
+                    }
+                });
+                Ok((connection, None))
+            }
         })
     }
 }
@@ -95,20 +117,21 @@ impl TlsIncoming<TlsStream<TcpStream>> {
     pub fn http(listener: TcpListener, server: Server, handshakes: Handshakes) -> Self {
         TlsIncoming::accept(listener, handshakes, move |stream| {
             let server = server.clone();
-            async move { server.accept_anybody(stream).await }
+            async move { Ok((server.accept_anybody(stream).await?, None)) }
         })
     }
 }
 
 impl<S: Send + 'static> TlsIncoming<S> {
-    /// Starts to accept from that listener. `shake` does the handshake.
+    /// Starts to accept from that listener. `shake` does the handshake. If it also returns a [`KeepOpen`], the
+    /// client has proved nothing, and the whole connection has the limits of a handshake.
     fn accept<F>(
         listener: TcpListener,
         handshakes: Handshakes,
         shake: impl Fn(TcpStream) -> F + Send + Sync + 'static,
     ) -> TlsIncoming<S>
     where
-        F: Future<Output = Result<S, HandshakeError>> + Send + 'static,
+        F: Future<Output = Result<(S, Option<KeepOpen>), HandshakeError>> + Send + 'static,
     {
         let (ready, connections) = mpsc::channel(WAITING);
         tokio::spawn(accept(listener, handshakes, shake, ready));
@@ -136,7 +159,7 @@ async fn accept<S, F>(
     ready: mpsc::Sender<S>,
 ) where
     S: Send + 'static,
-    F: Future<Output = Result<S, HandshakeError>> + Send + 'static,
+    F: Future<Output = Result<(S, Option<KeepOpen>), HandshakeError>> + Send + 'static,
 {
     let refusals = handshakes.clone();
     let server = ready.clone();
@@ -144,9 +167,15 @@ async fn accept<S, F>(
         let Arrival { stream, from, permit } = arrival;
         let (handshakes, ready, handshake) = (handshakes.clone(), ready.clone(), shake(stream));
         tokio::spawn(async move {
+            let end = tokio::time::Instant::now() + HANDSHAKE_LIMIT;
             let handshake = async {
                 match handshake.await {
-                    Ok(connection) => drop(ready.send(connection).await),
+                    Ok((connection, untrusted)) => {
+                        drop(ready.send(connection).await);
+                        if let Some(mut keep) = untrusted {
+                            drop(tokio::time::timeout_at(end, keep.closed()).await);
+                        }
+                    }
                     Err(error) => handshakes.failed(reason(&error), &from, &error),
                 }
             };
@@ -191,67 +220,5 @@ async fn accept<S, F>(
                 &"too many connections from its address are waiting",
             );
         }
-    }
-}
-
-/// A gRPC connection with the identity of its client.
-#[derive(Debug)]
-pub struct Connection {
-    stream: TlsStream<TcpStream>,
-    caller: Caller,
-}
-
-impl From<quorate_tls::Accepted<TcpStream>> for Connection {
-    fn from(accepted: quorate_tls::Accepted<TcpStream>) -> Connection {
-        let address = accepted.stream.get_ref().0.peer_addr().ok().map(|peer| peer.ip());
-        Connection { stream: accepted.stream, caller: Caller(Arc::new(accepted.identity), address) }
-    }
-}
-
-impl Connected for Connection {
-    type ConnectInfo = Caller;
-
-    fn connect_info(&self) -> Caller {
-        self.caller.clone()
-    }
-}
-
-impl AsyncRead for Connection {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for Connection {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

@@ -101,7 +101,7 @@ impl<F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static> HandshakeLimits<F> 
 }
 
 /// The address or the IPv6 network that stands for this address.
-fn group(address: IpAddr) -> IpAddr {
+pub(crate) fn group(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() >> 64 << 64).into(),
         v4 => v4,

@@ -2,9 +2,10 @@
 //!
 //! - [`program`]: the binary; [`settings`]: its flags and variables.
 //! - [`serve`]: starts and stops a replica with its sockets.
-//! - [`mod@tls`] and [`accept`]: certificates and TLS connections. `handshake_limits`, `admission` and `log_limit` protect
+//! - [`mod@tls`], [`accept`] and `connection`: certificates and TLS connections. `handshake_limits`, `admission` and `log_limit` protect
 //!   them from unauthenticated callers.
 //! - [`api`]: the gRPC services; [`codec`]: converts between protobuf and internal types.
+//! - [`enrolment`]: tokens, and the authority for nodes.
 //! - [`nodes`]: what a replica remembers about its callers.
 //! - [`raft`]: how a request becomes a committed log entry.
 //! - [`storage`]: log, state and checkpoints on the disk.
@@ -16,6 +17,8 @@ pub mod accept;
 mod admission;
 pub mod api;
 pub mod codec;
+mod connection;
+pub mod enrolment;
 mod handshake_limits;
 pub mod health;
 pub mod http;

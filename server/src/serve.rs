@@ -10,6 +10,7 @@ use prometheus_client::registry::Registry;
 use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::backups_server::BackupsServer;
+use quorate_proto::v1::certificates_server::CertificatesServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -21,6 +22,7 @@ use tower::util::MapResponseLayer;
 
 use crate::accept::{Handshakes, TlsIncoming};
 use crate::api::access::Access;
+use crate::api::access::validity::Validity;
 use crate::api::peer::PeerService;
 use crate::api::{Edge, record_denials, status};
 use crate::health::HealthService;
@@ -37,6 +39,8 @@ use crate::tls::{self, Expiry, TlsError};
 
 /// Largest request from a node or a person, in bytes. Ten times the largest list of attachments in a `Collect`.
 const MAX_REQUEST: usize = 4 << 20;
+/// The same for the service that callers without a certificate reach. A key set or a token fits.
+const MAX_SMALL_REQUEST: usize = 48 << 10;
 /// Most calls of one connection at the same time.
 const MAX_STREAMS: u32 = 4096;
 /// How long running calls may take to finish after the replica is asked to stop.
@@ -82,7 +86,7 @@ pub enum ServeError {
 /// Checks the settings and the files of the certificate.
 pub fn check(settings: &Settings) -> Result<(), ServeError> {
     settings.check()?;
-    tls::open(settings)?;
+    tls::node_authority(settings, tls::open(settings)?.as_ref())?;
     Ok(())
 }
 
@@ -91,6 +95,7 @@ pub fn check(settings: &Settings) -> Result<(), ServeError> {
 pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<(), ServeError> {
     settings.check()?;
     let tls = tls::open(&settings)?;
+    let node_authority = tls::node_authority(&settings, tls.as_ref())?;
     let grpc = listen(settings.listen).await?;
     let web = listen(settings.http_listen).await?;
     let bound = |listener: &TcpListener, asked| listener.local_addr().unwrap_or(asked);
@@ -102,18 +107,13 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let replica = Replica::start(&settings, Arc::new(LocalDisk), address.clone(), peers).await?;
     let mut registry = Registry::with_prefix("quorate");
     let calls = Calls::register(&mut registry);
-    let (access, secured) = match tls {
-        None => (Access::Open, None),
-        Some(server) => {
-            let access = Access::by_roles(server.identity(), &mut registry);
-            registry.register_collector(Box::new(Expiry(server.clone())));
-            let handshakes = Handshakes::register(&mut registry);
-            let age = Duration::from_secs(settings.tls_connection_age_s);
-            (access, Some(Secured { server, handshakes, age }))
-        }
-    };
+    let secured = tls.map(|server| Secured::new(server, &settings, &replica, &mut registry));
+    let access = secured.as_ref().map_or(Access::Open, |secured| {
+        Access::by_roles(secured.server.identity(), secured.validity.clone(), &mut registry)
+    });
     let mut edge = Edge::new(replica.clone(), access);
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
+    edge.node_authority.clone_from(&node_authority);
     edge.expects_backup_s = settings.backup_max_age_s;
     metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
@@ -124,6 +124,12 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     // The servers have tasks of their own, so that they still handle votes while this one hands over.
     let mut servers = JoinSet::new();
     servers.spawn(record_denials(replica.clone(), edge.access.clone()).map(Ok));
+    if let Some(secured) = &secured {
+        servers.spawn(secured.validity.clone().follow().map(Ok));
+    }
+    if let Some(authority) = node_authority {
+        servers.spawn(authority.follow().map(Ok));
+    }
     servers.spawn(serve_grpc(grpc, secured, edge, calls.clone(), until(drained.clone())));
     servers.spawn(serve_http(web, web_secured, http, until(drained)));
     raft::spawn_tasks(&replica, settings.snapshot_after_bytes);
@@ -163,6 +169,24 @@ struct Secured {
     handshakes: Handshakes,
     /// Longest lifetime of a connection.
     age: Duration,
+    validity: Arc<Validity>,
+}
+
+impl Secured {
+    fn new(
+        server: quorate_tls::Server,
+        settings: &Settings,
+        replica: &Replica,
+        registry: &mut Registry,
+    ) -> Secured {
+        registry.register_collector(Box::new(Expiry(server.clone())));
+        Secured {
+            server,
+            handshakes: Handshakes::register(registry),
+            age: Duration::from_secs(settings.tls_connection_age_s),
+            validity: Arc::new(Validity::new(replica.clone(), &settings.refuse)),
+        }
+    }
 }
 
 async fn listen(address: std::net::SocketAddr) -> Result<TcpListener, ServeError> {
@@ -215,6 +239,9 @@ async fn serve_grpc(
         )
         .add_service(IpamServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(BackupsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
+        .add_service(
+            CertificatesServer::new(edge.clone()).max_decoding_message_size(MAX_SMALL_REQUEST),
+        )
         .add_service(AdminServer::new(edge).max_decoding_message_size(MAX_REQUEST))
         .add_service(health)
         .add_service(v1)
@@ -225,7 +252,8 @@ async fn serve_grpc(
             router.serve_with_incoming_shutdown(incoming, stop).await
         }
         Some(secured) => {
-            let incoming = TlsIncoming::grpc(listener, secured.server, secured.handshakes);
+            let revoked = move |credential| secured.validity.clone().revoked(credential);
+            let incoming = TlsIncoming::grpc(listener, secured.server, secured.handshakes, revoked);
             router.serve_with_incoming_shutdown(incoming, stop).await
         }
     };

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use quorate_metrics::log::LogFormat;
+use quorate_tls::{Subject, SubjectError};
 use serde::Serialize;
 
 use crate::codec::batch;
@@ -84,6 +85,27 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_TLS_CONNECTION_AGE_S", value_name = "S", default_value_t = 3_600,
           value_parser = clap::value_parser!(u64).range(1..=604_800))]
     pub tls_connection_age_s: u64,
+
+    /// PEM file with the authorities that are accepted for enrolled nodes, and for nothing else. The
+    /// first one signs. Nodes can enrol once this file and the next exist, and both are read again
+    /// when they change.
+    #[arg(long, env = "QUORATE_NODE_CA_CERT", value_name = "FILE", requires = "node_ca_key")]
+    pub node_ca_cert: Option<PathBuf>,
+
+    /// PEM file with the private key of that authority. All replicas need the same one.
+    #[arg(long, env = "QUORATE_NODE_CA_KEY", value_name = "FILE", requires = "node_ca_cert")]
+    pub node_ca_key: Option<PathBuf>,
+
+    /// Lifetime of an enrolled node's certificate. Its agent renews it after two thirds, so the last
+    /// third is how long pods still get addresses without that agent.
+    #[arg(long, env = "QUORATE_NODE_CERTIFICATE_S", value_name = "S", default_value_t = 7 * 86_400,
+          value_parser = clap::value_parser!(u64).range(3..=366 * 86_400))]
+    pub node_certificate_s: u64,
+
+    /// Refuse these identities or keys, such as node/* for the shared node certificate. Unlike
+    /// `quoratectl certs revoke`, this outlasts a restore.
+    #[arg(long, env = "QUORATE_REFUSE", value_name = "SUBJECT", value_delimiter = ',', value_parser = parse_subject)]
+    pub refuse: Vec<String>,
 
     /// Serve without TLS, on loopback addresses only. Every caller is an administrator.
     #[arg(long, env = "QUORATE_INSECURE")]
@@ -214,6 +236,15 @@ fn parse_peer(text: &str) -> Result<PeerAddress, String> {
             Err("the list has an empty entry: remove the spare comma".to_owned())
         }
         _ => Err(format!("{text:?} is not NAME=HOST:PORT, such as quorate-0=127.0.0.1:7600")),
+    }
+}
+
+/// The stored spelling of a subject. An empty entry, as from an empty variable, refuses nothing.
+fn parse_subject(text: &str) -> Result<String, SubjectError> {
+    if text.trim().is_empty() {
+        Ok(String::new())
+    } else {
+        Ok(text.parse::<Subject>()?.to_string())
     }
 }
 

@@ -1,12 +1,15 @@
 //! The certificate of this replica.
 
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::gauge::ConstGauge;
 use quorate_tls::{Identity, Role, Source};
 
+use crate::enrolment::authority::{AuthorityError, NodeAuthority};
 use crate::settings::{Settings, SettingsError, Transport};
 
 /// Why a certificate cannot be used.
@@ -18,6 +21,9 @@ pub enum TlsError {
     /// The files cannot be used.
     #[error(transparent)]
     Files(#[from] quorate_tls::Error),
+    /// The authority for nodes cannot be used.
+    #[error("cannot use the authority for nodes (--node-ca-cert and --node-ca-key)")]
+    NodeAuthority(#[from] AuthorityError),
     /// The certificate belongs to another replica.
     #[error(
         "the certificate in {} is for {found}, but this replica has --name {name}. Give it a certificate for quorate://peer/{name}, or correct --name",
@@ -44,6 +50,20 @@ pub fn open(settings: &Settings) -> Result<Option<quorate_tls::Server>, TlsError
         return Err(TlsError::OtherReplica { file, found, name: settings.name.clone() });
     }
     Ok(Some(server))
+}
+
+/// Reads the authority for nodes. `None` if the settings name none, or the replica runs without TLS.
+pub fn node_authority(
+    settings: &Settings,
+    server: Option<&quorate_tls::Server>,
+) -> Result<Option<Arc<NodeAuthority>>, TlsError> {
+    let (Some(server), Some(certificate), Some(key)) =
+        (server, &settings.node_ca_cert, &settings.node_ca_key)
+    else {
+        return Ok(None);
+    };
+    let lifetime = Duration::from_secs(settings.node_certificate_s);
+    Ok(Some(Arc::new(NodeAuthority::open(certificate, key, server.clone(), lifetime)?)))
 }
 
 /// Metric of the certificate's expiry.

@@ -39,6 +39,8 @@ const MAX_REPLACED: usize = 16;
 /// The kind of a file, which is the first word of its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
+    /// The key and the certificate that the agent has got by enrolment.
+    Certificate,
     /// [`crate::epoch`].
     Epoch,
     /// [`crate::ledger`].
@@ -54,6 +56,7 @@ pub enum Kind {
 impl Kind {
     const fn magic(self) -> &'static str {
         match self {
+            Kind::Certificate => "quorate-certificate",
             Kind::Epoch => "quorate-epoch",
             Kind::Ledger => "quorate-ledger",
             Kind::Machine => "quorate-machine",

@@ -137,7 +137,11 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::DiskFull => "free disk space on the servers; the call is retried",
         Reason::StorageFailed => "a replica cannot write to its disk: see its log",
         Reason::WrongReplica => "an endpoint has the address of another replica: correct it",
-        Reason::PermissionDenied => "use a certificate that was issued for this node",
+        Reason::PermissionDenied => match error.metadata.get("certificate").map(String::as_str) {
+            Some("revoked") => "this node's certificate is revoked: `quoratectl certs revoked`",
+            Some(_) => "the node's agent must get a new certificate: read its log",
+            None => "use a certificate that was issued for this node",
+        },
         Reason::GatewayInUse => "choose another gateway, or release this address",
         Reason::PoolExists => "another pool has this name: correct one of them",
         Reason::PoolInUse => "drain it, or set enable_overlapping_ranges alike everywhere",
@@ -217,6 +221,8 @@ fn code(error: &CallError) -> Code {
         };
     };
     match reason {
+        // The agent gets a new certificate as soon as it may.
+        Reason::PermissionDenied if error.metadata.contains_key("certificate") => Code::TryAgain,
         Reason::InvalidArgument
         | Reason::PermissionDenied
         | Reason::PoolNotFound

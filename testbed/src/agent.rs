@@ -16,7 +16,7 @@ pub const SOCKETS_VARIABLE: &str = "QUORATE_AGENT_RUNTIME_SOCKETS";
 ///
 /// # Errors
 /// The folder for cached results cannot be created.
-pub fn variables(folder: &Path) -> Result<[(&'static str, PathBuf); 5]> {
+pub fn variables(folder: &Path) -> Result<[(&'static str, PathBuf); 6]> {
     let cache = folder.join("results");
     std::fs::create_dir_all(&cache).with_context(|| cache.display().to_string())?;
     Ok([
@@ -24,6 +24,7 @@ pub fn variables(folder: &Path) -> Result<[(&'static str, PathBuf); 5]> {
         ("QUORATE_AGENT_CNI_CACHE_DIRS", cache),
         ("QUORATE_AGENT_CNI_BIN_DIR", folder.join("bin")),
         ("QUORATE_AGENT_NODE_FILE", folder.join("node.json")),
+        ("QUORATE_AGENT_HARDWARE_ID_FILE", folder.join("hardware-id")),
         ("QUORATE_AGENT_STATE_DIR", folder.join("state")),
     ])
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
-use quorate_tls::{Client, Pem, Source};
+use quorate_tls::{Client, Enrolled, Fingerprint, Moment, Pem, Source};
 pub use rcgen::ExtendedKeyUsagePurpose::{self as Purpose, ClientAuth, ServerAuth};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
@@ -99,6 +99,17 @@ impl Authority {
         Authority { pem, issuer, folder: Box::new(folder) }
     }
 
+    /// A new CA with a folder that stays.
+    ///
+    /// # Errors
+    /// The file system refuses.
+    pub fn create(folder: &Path) -> Result<Authority> {
+        let authority = Authority { folder: Box::new(folder.to_owned()), ..Authority::new() };
+        fs::create_dir_all(folder)?;
+        fs::write(folder.join("ca.crt"), &authority.pem)?;
+        Ok(authority)
+    }
+
     /// The CA that `quoratectl certs init` has created in that folder.
     ///
     /// # Errors
@@ -136,6 +147,30 @@ impl Authority {
     /// Makes a valid certificate for an identity.
     pub fn named(&self, identity: &str) -> Issued {
         self.sign(&Leaf { uris: &[identity], ..Leaf::default() })
+    }
+
+    /// Makes a certificate as replicas do for a node, with its first and last moment in seconds from now.
+    pub fn enrolled(&self, identity: &str, valid: (i64, i64)) -> Issued {
+        let at = |seconds| Moment::from_unix(Moment::now().unix().saturating_add_signed(seconds));
+        let (machine, authority) = (Fingerprint::of(b""), self.fingerprint());
+        let enrolled =
+            Enrolled { serial: 1, issued: at(valid.0), expires: at(valid.1), machine, authority };
+        // The clock may reach the next second meanwhile.
+        self.sign(&Leaf {
+            uris: &[identity, &enrolled.to_string()],
+            valid: (valid.0 - 60, valid.1),
+            ..Leaf::default()
+        })
+    }
+
+    /// The fingerprint of its key.
+    pub fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::of(&rcgen::PublicKeyData::subject_public_key_info(self.issuer.key()))
+    }
+
+    /// Its own certificate and key.
+    pub fn own(&self) -> Issued {
+        Issued { certificate: self.pem.clone(), key: self.issuer.key().serialize_pem() }
     }
 
     /// Makes a certificate that expired on 2020-02-01.

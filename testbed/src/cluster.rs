@@ -158,6 +158,15 @@ impl Cluster {
                     slow.map(|(name, ms)| (format!("QUORATE_{name}_MS"), ms.to_string()));
                 location.environment.extend(variables);
             }
+            if config.tls {
+                // Variables, which released replicas ignore.
+                let files = identities::node_authority_files(folder.path());
+                for (name, file) in [("CERT", files.certificate), ("KEY", files.key)] {
+                    location
+                        .environment
+                        .push((format!("QUORATE_NODE_CA_{name}"), file.display().to_string()));
+                }
+            }
             let transport = match &security {
                 None => vec!["--insecure".to_owned()],
                 Some(security) => security.authority.files(&location.name).arguments(),

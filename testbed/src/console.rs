@@ -7,7 +7,7 @@ use crate::http;
 use crate::process::Process;
 use crate::wait::until;
 
-/// The console of a cluster without TLS. Dropping it ends it.
+/// The console of a cluster. Dropping it ends it.
 pub struct Console {
     /// `HOST:PORT`.
     pub address: String,
@@ -25,7 +25,8 @@ impl Console {
         let mut command = std::process::Command::new(cluster.binaries().ctl());
         let endpoints: Vec<String> = cluster.endpoints().iter().map(ToString::to_string).collect();
         command.env("QUORATE_ENDPOINTS", endpoints.join(","));
-        command.args(["--insecure", "console"]).args(arguments);
+        let admin = cluster.authority().map(|authority| authority.files("admin").arguments());
+        command.args(admin.unwrap_or(vec!["--insecure".to_owned()])).arg("console").args(arguments);
         let process = Process::start(command, &cluster.folder().join("console.log"))?;
         let (address, root) = until("the address of the console", PATIENCE, async || {
             let printed = process.tail(5);

@@ -12,7 +12,7 @@ use anyhow::{Context, Result, bail};
 use quorate_client::Endpoint;
 use serde_json::{Value, json};
 
-use crate::certificates::Files;
+use crate::certificates::{Files, Issued};
 
 /// The CNI cluster name in every node file written here.
 pub const CLUSTER: &str = "local";
@@ -279,6 +279,26 @@ impl Node {
     /// The path of the node file.
     pub fn node_file(&self) -> PathBuf {
         self.folder.join("node.json")
+    }
+
+    /// The certificate and the key that the plugin uses.
+    ///
+    /// # Errors
+    /// The node file has none.
+    pub fn certificate(&self) -> Result<Issued> {
+        let file: Value = serde_json::from_slice(&std::fs::read(self.node_file())?)?;
+        let part = |name| file["tls"][name].as_str().map(String::from).context("no certificate");
+        Ok(Issued { certificate: part("certificate")?, key: part("key")? })
+    }
+
+    /// Waits until the agent has given the plugin another certificate.
+    ///
+    /// # Errors
+    /// That takes too long.
+    pub async fn next_certificate(&self) -> Result<()> {
+        let (before, what) =
+            (self.certificate()?.key, format!("a new certificate in {}", self.folder.display()));
+        crate::wait::until_true(&what, async || Ok(self.certificate()?.key != before)).await
     }
 
     /// The folder of the plugin's ledger, epoch and spool.

@@ -47,16 +47,24 @@ impl Worker {
         range: &str,
         flags: Vec<String>,
     ) -> Result<Worker> {
+        let site = Worker::spawn(cluster, name, range, flags)?;
+        until("the node to be ready", PATIENCE, async || ready(&site.http).await).await?;
+        until_true("the agent to pin the incarnation", async || Ok(!site.pinned()?.is_empty()))
+            .await?;
+        Ok(site)
+    }
+
+    /// Only starts the agent. With `--token-file=`, it has no certificate unless the flags name one.
+    ///
+    /// # Errors
+    /// The file system refuses.
+    pub fn spawn(cluster: &Cluster, name: &str, range: &str, flags: Vec<String>) -> Result<Worker> {
         // Only the folder is used: the agent has to write the node file itself.
         let node = cluster.node(name)?;
         std::fs::remove_file(node.node_file())?;
         let (agent, http) = run(cluster, name, &node, &cluster.endpoints(), &flags)?;
-        until("the node to be ready", PATIENCE, async || ready(&http).await).await?;
         let plugin = node.plugin(node.folder().join("bin/quorate"), "blue", range)?;
-        let site = Worker { agent, http, node, plugin, name: name.to_owned(), flags };
-        until_true("the agent to pin the incarnation", async || Ok(!site.pinned()?.is_empty()))
-            .await?;
-        Ok(site)
+        Ok(Worker { agent, http, node, plugin, name: name.to_owned(), flags })
     }
 
     /// Restarts the agent with these endpoints.
@@ -128,10 +136,12 @@ fn run(
     for endpoint in endpoints {
         command.args(["--endpoint", &endpoint.to_string()]);
     }
+    let enrols = flags.iter().any(|flag| flag.starts_with("--token-file="));
     match cluster.files(&format!("quorate://node/{name}")) {
-        Ok(files) => drop(command.args(files.arguments())),
-        Err(_without_tls) => drop(command.arg("--insecure")),
-    }
+        Ok(files) if enrols => command.arg("--tls-ca").arg(files.ca),
+        Ok(files) => command.args(files.arguments()),
+        Err(_without_tls) => command.arg("--insecure"),
+    };
     Ok((Process::start(command, &node.folder().join("agent.log"))?, http))
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,11 +15,14 @@ pub use tokio_rustls::client::TlsStream;
 use crate::error::Error;
 use crate::handshake::HandshakeError;
 use crate::identity::Identity;
-use crate::material::Material;
+use crate::material::{Material, NodeRoots};
 use crate::moment::Moment;
-use crate::pem::{Pem, Source};
+use crate::pem::{self, Pem, Source};
 use crate::problem::Problem;
 use crate::reload::Reload;
+
+/// The TLS server name with which a node asks for a connection without a certificate.
+pub(crate) const ENROLMENT_NAME: &str = "enrol.quorate.invalid";
 
 /// The identity that the server must prove.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +60,7 @@ impl Client {
     /// # Errors
     /// If they are invalid; see [`Error`].
     pub fn new(pem: &Pem) -> Result<Client, Error> {
-        Ok(Client { inner: Inner::Fixed(Arc::new(Material::new(pem)?)) })
+        Ok(Client { inner: Inner::Fixed(Arc::new(Material::new(pem, &NodeRoots::default())?)) })
     }
 
     /// Reads certificate, key and CA from files, which may be replaced at any time: new connections
@@ -67,6 +71,17 @@ impl Client {
     /// If the files are invalid at the start; see [`Error`].
     pub fn watch(source: Source) -> Result<Client, Error> {
         Ok(Client { inner: Inner::Files(Arc::new(Reload::new(source)?)) })
+    }
+
+    /// For a node that asks for a certificate of that identity. It checks the replicas against the
+    /// CAs in the file, and shows no certificate itself.
+    ///
+    /// # Errors
+    /// If the file is invalid; see [`Error`].
+    pub fn enrolling(ca: &Path, identity: Identity) -> Result<Client, Error> {
+        Ok(Client {
+            inner: Inner::Fixed(Arc::new(Material::enrolling(&pem::read(ca)?, identity)?)),
+        })
     }
 
     pub(crate) fn sharing(files: Arc<Reload>) -> Client {
@@ -81,6 +96,11 @@ impl Client {
     /// The last second at which our certificate is valid.
     pub fn expires(&self) -> Moment {
         self.last().expires
+    }
+
+    /// Whether the replicas have signed our certificate.
+    pub fn is_enrolled(&self) -> bool {
+        self.last().enrolled.is_some()
     }
 
     fn last(&self) -> Arc<Material> {
@@ -108,17 +128,18 @@ impl Client {
             Inner::Fixed(material) => material.clone(),
             Inner::Files(files) => files.current(),
         };
-        if Moment::now() > material.expires {
+        if material.enrolled.is_none() && Moment::now() > material.expires {
             return Err(HandshakeError::Own(Error::Certificate {
                 file: material.certificate_file.clone(),
                 problem: Problem::Expired { since: material.expires },
             }));
         }
         let connector = TlsConnector::from(material.connecting(expected));
-        // Required by the API; neither sent nor checked.
-        let placeholder = ServerName::IpAddress(std::net::Ipv4Addr::LOCALHOST.into());
+        // Never checked, and sent only by a client without a certificate.
+        let name = ServerName::try_from(ENROLMENT_NAME)
+            .map_err(|error| HandshakeError::Io(io::Error::other(error)))?;
         let failed = |error| HandshakeError::of(error, &material);
-        let mut stream = connector.connect(placeholder, io).await.map_err(failed)?;
+        let mut stream = connector.connect(name, io).await.map_err(failed)?;
         accepted(&mut stream).await.map_err(failed)?;
         Ok(stream)
     }

@@ -86,6 +86,17 @@ pub enum Error {
         /// The cause.
         source: webpki::Error,
     },
+    /// The authority for nodes is trusted for all roles.
+    #[error(
+        "the authority for nodes in {file} is also in {ca}, so its key could sign admins: make a \
+         separate one with `quoratectl certs node-authority`"
+    )]
+    NotOnlyForNodes {
+        /// File with the authority for nodes.
+        file: String,
+        /// File with the trusted CAs.
+        ca: String,
+    },
     /// The certificate has another role than this process needs.
     #[error(
         "the certificate in {file} is {found}, but this process needs one with the role {needed}"

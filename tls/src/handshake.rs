@@ -37,6 +37,12 @@ pub enum HandshakeError {
     /// The client sent no certificate.
     #[error("the client sent no certificate: it needs one from this cluster's CA")]
     NoCertificate,
+    /// A node asked to enrol, and the replica wants a certificate.
+    #[error(
+        "the replica does not enrol nodes: it needs release 0.3.0 and an authority for nodes \
+         (--node-ca-cert and --node-ca-key)"
+    )]
+    NoEnrolment,
     /// The other side does not use TLS.
     #[error("the other side does not use TLS: one of the two was started with --insecure")]
     NotTls,
@@ -94,6 +100,7 @@ impl HandshakeError {
             HandshakeError::Theirs { .. }
             | HandshakeError::Ours { .. }
             | HandshakeError::Own(_)
+            | HandshakeError::NoEnrolment
             | HandshakeError::NoCertificate => true,
             HandshakeError::NotTls
             | HandshakeError::TooSlow(_)
@@ -115,6 +122,7 @@ impl HandshakeError {
             _ => None,
         };
         match alert {
+            Some(_) if !material.has_certificate() => HandshakeError::NoEnrolment,
             Some(reason) => HandshakeError::Ours {
                 identity: material.identity.clone(),
                 file: material.certificate_file.clone(),

@@ -25,11 +25,14 @@ pub enum Role {
     Viewer,
     /// A job that may only make backups.
     Backup,
+    /// The jobs of one Kubernetes cluster, which keep its token keys current.
+    Cluster,
 }
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 5] = [Role::Peer, Role::Node, Role::Admin, Role::Viewer, Role::Backup];
+    pub const ALL: [Role; 6] =
+        [Role::Peer, Role::Node, Role::Admin, Role::Viewer, Role::Backup, Role::Cluster];
 
     /// The role's name in the URI.
     pub fn as_str(self) -> &'static str {
@@ -37,7 +40,7 @@ impl Role {
     }
 }
 
-/// A role and a name, such as `quorate://node/worker-17`.
+/// A role and a name, such as `quorate://admin/alice` or `quorate://node/east/worker-17`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
     role: Role,
@@ -52,13 +55,13 @@ pub enum IdentityError {
     Scheme(String),
     /// The role is missing or unknown.
     #[error(
-        "{0:?} has no known role: write quorate://ROLE/NAME, with peer, node, admin, viewer or backup"
+        "{0:?} has no known role: write quorate://ROLE/NAME, with peer, node, admin, viewer, backup or cluster"
     )]
     Role(String),
     /// The name is empty, too long, or has invalid characters.
     #[error(
-        "{0:?} is not a valid name: use 1 to 253 letters, digits and . _ - + @ ~ (or, for a node \
-         certificate that is valid for all nodes, a single *)"
+        "{0:?} is not a valid name: use 1 to 253 letters, digits and . _ - + @ ~. A node is \
+         CLUSTER/NAME, and the name * stands for all nodes"
     )]
     Name(String),
 }
@@ -70,9 +73,14 @@ impl Identity {
     /// [`IdentityError::Name`].
     pub fn new(role: Role, name: &str) -> Result<Identity, IdentityError> {
         let fits = |b: u8| b.is_ascii_alphanumeric() || b"._-+@~".contains(&b);
-        let any_node = role == Role::Node && name == "*";
-        let plain = !name.is_empty() && name.len() <= MAX_NAME && name.bytes().all(fits);
-        if any_node || plain {
+        let is_plain = |part: &str| (1..=MAX_NAME).contains(&part.len()) && part.bytes().all(fits);
+        let is_node = |part: &str| part == "*" || is_plain(part);
+        let is_valid = match (role, name.split_once('/')) {
+            (Role::Node, Some((cluster, node))) => is_plain(cluster) && is_node(node),
+            (Role::Node, None) => is_node(name),
+            _ => is_plain(name),
+        };
+        if is_valid {
             Ok(Identity { role, name: name.to_owned() })
         } else {
             Err(IdentityError::Name(name.to_owned()))
@@ -89,9 +97,37 @@ impl Identity {
         &self.name
     }
 
-    /// Whether the holder may act for a node. The name `*` stands for every node.
-    pub fn is_node(&self, name: &str) -> bool {
-        self.role == Role::Node && (self.name == "*" || self.name == name)
+    /// The identity of exactly one node.
+    ///
+    /// # Errors
+    /// [`IdentityError::Name`], also for the name `*`.
+    pub fn of_node(cluster: &str, name: &str) -> Result<Identity, IdentityError> {
+        let identity = Identity::new(Role::Node, &format!("{cluster}/{name}"))?;
+        if identity.is_shared() { Err(IdentityError::Name(identity.name)) } else { Ok(identity) }
+    }
+
+    /// The Kubernetes cluster to which the holder is limited, if it is.
+    pub fn cluster(&self) -> Option<&str> {
+        match self.role {
+            Role::Cluster => Some(&self.name),
+            _ => self.name.split_once('/').map(|(cluster, _node)| cluster),
+        }
+    }
+
+    /// Cluster and name, if it is the identity of exactly one node.
+    pub fn node(&self) -> Option<(&str, &str)> {
+        self.name.split_once('/').filter(|_| !self.is_shared())
+    }
+
+    /// Whether many nodes have it.
+    pub fn is_shared(&self) -> bool {
+        self.name.ends_with('*')
+    }
+
+    /// Whether the holder may act for a node. An identity without a cluster counts in all clusters.
+    pub fn is_node(&self, cluster: &str, name: &str) -> bool {
+        let (own_cluster, own) = self.name.split_once('/').unwrap_or((cluster, &self.name));
+        self.role == Role::Node && own_cluster == cluster && (own == "*" || own == name)
     }
 
     /// Whether a URI claims to be an identity of Quorate. It may be invalid.
@@ -124,7 +160,7 @@ impl fmt::Display for Identity {
 
 #[cfg(test)]
 mod tests {
-    use super::{Identity, IdentityError, Role};
+    use super::{Identity, IdentityError};
 
     #[test]
     fn uris_read_back_as_written() {
@@ -132,6 +168,9 @@ mod tests {
             "quorate://peer/quorate-1",
             "quorate://node/worker-17.example.org",
             "quorate://node/*",
+            "quorate://node/east/worker-17",
+            "quorate://node/east/*",
+            "quorate://cluster/east",
             "quorate://admin/alice@example.org",
             "quorate://viewer/a_b~c+d",
         ] {
@@ -154,6 +193,11 @@ mod tests {
             "quorate://peer/*",
             "quorate://admin/*",
             "quorate://node/*a",
+            "quorate://node/*/a",
+            "quorate://node//a",
+            "quorate://node/a/",
+            "quorate://node/a/b/c",
+            "quorate://cluster/*",
             "quorate://peer/a/b",
             "quorate://peer/a?b",
             "quorate://peer/a b",
@@ -168,10 +212,22 @@ mod tests {
 
     #[test]
     fn a_node_acts_for_itself_and_the_shared_one_for_any() {
-        let node = |text: &str| text.parse::<Identity>().unwrap();
-        assert!(node("quorate://node/a").is_node("a") && !node("quorate://node/a").is_node("b"));
-        assert!(node("quorate://node/*").is_node("b"));
-        assert!(!node("quorate://admin/a").is_node("a"));
-        assert_eq!(node("quorate://node/*").role(), Role::Node);
+        let nodes = [("east", "a"), ("east", "b"), ("west", "a")];
+        for (holder, expected) in [
+            ("node/east/a", [true, false, false]),
+            ("node/east/*", [true, true, false]),
+            ("node/a", [true, false, true]),
+            ("node/*", [true, true, true]),
+            ("admin/a", [false; 3]),
+            ("cluster/east", [false; 3]),
+        ] {
+            let holder: Identity = format!("quorate://{holder}").parse().unwrap();
+            assert_eq!(
+                nodes.map(|(cluster, name)| holder.is_node(cluster, name)),
+                expected,
+                "{holder}"
+            );
+        }
+        assert!(Identity::of_node("east", "*").is_err());
     }
 }

@@ -4,10 +4,11 @@
 //! `quorate://node/*` or `quorate://admin/alice`
 //! (docs/develop/architecture.md#interfaces-and-security). Host names and addresses are not
 //! checked, since a replica may come back with another one. Both sides of a connection need a
-//! certificate.
+//! certificate, except for a node that connects to get its first one.
 //!
 //! In reading order:
 //! - [`identity`]: roles and names.
+//! - [`credential`]: what else a certificate says, and the names by which it is revoked.
 //! - [`pem`]: certificate, key and CA as PEM texts or files.
 //! - [`problem`]: why a certificate is refused.
 //! - [`mod@error`]: why the files cannot be used.
@@ -20,10 +21,11 @@
 //! - `loopback`: addresses that need no TLS.
 //!
 //! Deliberately absent: TLS 1.2, host names, session resumption (the certificate is checked for
-//! every connection), revocation lists (certificates are short-lived, or the CA is replaced), and a
+//! every connection), revocation lists (replicas check each call against their state), and a
 //! process-wide crypto provider.
 
 pub mod client;
+pub mod credential;
 pub mod error;
 pub mod handshake;
 pub mod identity;
@@ -37,6 +39,7 @@ pub mod server;
 mod verify;
 
 pub use client::{Client, Expect};
+pub use credential::{Credential, Enrolled, Fingerprint, Subject, SubjectError};
 pub use error::Error;
 pub use handshake::HandshakeError;
 pub use identity::{Identity, IdentityError, Role};

@@ -74,6 +74,20 @@ impl Pem {
         }
     }
 
+    /// Reads the trusted CAs, for a certificate and a key that come from another `file`.
+    ///
+    /// # Errors
+    /// [`Error::Read`].
+    pub fn with_ca_file(
+        ca: &Path,
+        file: &Path,
+        certificate: &str,
+        key: &str,
+    ) -> Result<Pem, Error> {
+        let part = |text: &str| Text { text: text.to_owned(), origin: file.display().to_string() };
+        Ok(Pem { ca: read(ca)?, certificate: part(certificate), key: part(key) })
+    }
+
     /// The certificates of the trusted CAs.
     pub fn ca(&self) -> &str {
         &self.ca.text
@@ -101,7 +115,7 @@ impl fmt::Debug for Pem {
     }
 }
 
-fn read(path: &Path) -> Result<Text, Error> {
+pub(crate) fn read(path: &Path) -> Result<Text, Error> {
     let origin = path.display().to_string();
     match read_text(path) {
         Ok(text) => Ok(Text { text, origin }),

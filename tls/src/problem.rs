@@ -54,6 +54,9 @@ pub enum Problem {
     /// Its `quorate://` URI is invalid.
     #[error("has an invalid URI: {0}")]
     BadIdentity(#[from] IdentityError),
+    /// The authority for nodes has signed another identity than that of one node.
+    #[error("is {0}, but the authority for nodes may sign only quorate://node/CLUSTER/NAME")]
+    NotOneNode(Identity),
     /// It belongs to someone else.
     #[error("is {found}, and not {expected}: the address probably leads to another replica")]
     Unexpected {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::Error;
 use crate::identity::Role;
-use crate::material::Material;
+use crate::material::{Material, NodeRoots};
 use crate::pem::{Pem, Source};
 
 /// Shortest time between two reads of the files.
@@ -19,6 +19,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Reload {
     source: Source,
+    pub(crate) nodes: NodeRoots,
     state: Mutex<State>,
 }
 
@@ -41,9 +42,10 @@ struct Bad {
 impl Reload {
     pub(crate) fn new(source: Source) -> Result<Reload, Error> {
         let pem = source.read()?;
-        let current = Arc::new(Material::new(&pem)?);
+        let nodes = NodeRoots::default();
+        let current = Arc::new(Material::new(&pem, &nodes)?);
         let state = State { current, pem, looked: Instant::now(), bad: None };
-        Ok(Reload { source, state: Mutex::new(state) })
+        Ok(Reload { source, nodes, state: Mutex::new(state) })
     }
 
     /// The certificate to use now. Reads the files again if it is time.
@@ -60,7 +62,7 @@ impl Reload {
         let mut state = self.lock();
         if now.saturating_duration_since(state.looked) >= INTERVAL {
             state.looked = now;
-            state.refresh(&self.source);
+            state.refresh(&self.source, &self.nodes);
         }
         state.current.clone()
     }
@@ -72,13 +74,13 @@ impl Reload {
 }
 
 impl State {
-    fn refresh(&mut self, source: &Source) {
+    fn refresh(&mut self, source: &Source, nodes: &NodeRoots) {
         let read = match source.read() {
             Ok(pem) if pem == self.pem => {
                 self.bad = None;
                 return;
             }
-            Ok(pem) => self.successor(&pem).map(|material| (pem, material)),
+            Ok(pem) => self.successor(&pem, nodes).map(|material| (pem, material)),
             Err(error) => Err(error),
         };
         match read {
@@ -98,8 +100,8 @@ impl State {
     /// Parses the new texts, and checks that the identity may change like this. A replica keeps its
     /// role and name. Other processes keep their role only, so that a node can change from the
     /// shared certificate to one of its own.
-    fn successor(&self, pem: &Pem) -> Result<Material, Error> {
-        let material = Material::new(pem)?;
+    fn successor(&self, pem: &Pem, nodes: &NodeRoots) -> Result<Material, Error> {
+        let material = Material::new(pem, nodes)?;
         let (found, was) = (&material.identity, &self.current.identity);
         let renamed = was.role() == Role::Peer && found.name() != was.name();
         if found.role() != was.role() || renamed {

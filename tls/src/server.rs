@@ -1,22 +1,23 @@
 //! The server side of TLS connections.
 
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::ServerConfig;
-use rustls::server::StoresServerSessions;
+use rustls::server::{Acceptor, StoresServerSessions};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::TlsAcceptor;
 pub use tokio_rustls::server::TlsStream;
-use webpki::EndEntityCert;
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 
-use crate::client::Client;
+use crate::client::{Client, ENROLMENT_NAME};
+use crate::credential::{Credential, Fingerprint};
 use crate::error::Error;
 use crate::handshake::HandshakeError;
-use crate::identity::{Identity, Role};
+use crate::identity::Identity;
 use crate::material::Material;
 use crate::moment::Moment;
-use crate::pem::Source;
+use crate::pem::{Source, Text};
 use crate::reload::Reload;
 use crate::verify;
 
@@ -35,8 +36,8 @@ pub struct Server {
 pub struct Accepted<IO> {
     /// The connection.
     pub stream: TlsStream<IO>,
-    /// The client's identity, verified.
-    pub identity: Identity,
+    /// The client's certificate, verified. `None` for a node that has come to enrol.
+    pub credential: Option<Credential>,
 }
 
 impl Server {
@@ -49,15 +50,24 @@ impl Server {
     /// [`Error`].
     pub fn new(source: Source) -> Result<Server, Error> {
         let files = Reload::new(source)?;
-        let material = files.last();
-        if material.identity.role() != Role::Peer {
-            return Err(Error::WrongRole {
-                file: material.certificate_file.clone(),
-                found: material.identity.clone(),
-                needed: Role::Peer,
-            });
-        }
+        files.last().servers()?;
         Ok(Server { files: Arc::new(files) })
+    }
+
+    /// Accepts the nodes that these CAs have signed, and from now on also clients that come to enrol.
+    ///
+    /// # Errors
+    /// If the text, which is from that file, has no valid CA, or the first one does not have the key
+    /// `signer`, or is trusted for all roles.
+    pub fn trust_for_nodes(
+        &self,
+        file: &Path,
+        authorities: &str,
+        signer: Fingerprint,
+    ) -> Result<(), Error> {
+        let text = Text { text: authorities.to_owned(), origin: file.display().to_string() };
+        self.files.nodes.set(self.files.last().node_roots(&text, signer)?);
+        Ok(())
     }
 
     /// The identity in our certificate.
@@ -81,7 +91,8 @@ impl Server {
         Client::sharing(self.files.clone())
     }
 
-    /// Performs the handshake for gRPC (ALPN `h2`). The client needs a certificate of this cluster.
+    /// Performs the handshake for gRPC (ALPN `h2`). The client needs a certificate of this cluster,
+    /// unless it asks to enrol.
     ///
     /// # Errors
     /// [`HandshakeError`], at the latest after [`HANDSHAKE_LIMIT`].
@@ -90,16 +101,21 @@ impl Server {
         IO: AsyncRead + AsyncWrite + Unpin,
     {
         let material = self.files.current();
-        let stream = shake(&material.server.mutual, io, &material).await?;
-        let (_, session) = stream.get_ref();
-        let certificate = session.peer_certificates().and_then(<[_]>::first);
-        let certificate = certificate.ok_or(HandshakeError::NoCertificate)?;
+        let servers = material.servers().map_err(HandshakeError::Own)?;
+        let handshake = async {
+            let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
+            let enrols = start.client_hello().server_name() == Some(ENROLMENT_NAME)
+                && !self.files.nodes.get().is_empty();
+            start
+                .into_stream(if enrols { &servers.enrolling } else { &servers.mutual }.clone())
+                .await
+        };
+        let stream = in_time(handshake, &material).await?;
+        // The handshake has verified the certificate. It only has to be read again.
+        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let theirs = |problem| HandshakeError::Theirs { problem, ca: material.ca_file.clone() };
-        // The handshake has verified the certificate. Only the name has to be read again.
-        let parsed = EndEntityCert::try_from(certificate)
-            .map_err(|error| theirs(crate::Problem::Malformed(error)))?;
-        let identity = verify::named(&parsed).map_err(theirs)?;
-        Ok(Accepted { stream, identity })
+        let credential = certificate.map(verify::credential).transpose().map_err(theirs)?;
+        Ok(Accepted { stream, credential })
     }
 
     /// Performs the handshake for HTTP (ALPN `http/1.1`). The client needs no certificate: probes
@@ -112,20 +128,16 @@ impl Server {
         IO: AsyncRead + AsyncWrite + Unpin,
     {
         let material = self.files.current();
-        shake(&material.server.anonymous, io, &material).await
+        let config = material.servers().map_err(HandshakeError::Own)?.anonymous.clone();
+        in_time(TlsAcceptor::from(config).accept(io), &material).await
     }
 }
 
-async fn shake<IO>(
-    config: &Arc<ServerConfig>,
-    io: IO,
+async fn in_time<S>(
+    handshake: impl Future<Output = io::Result<S>>,
     material: &Material,
-) -> Result<TlsStream<IO>, HandshakeError>
-where
-    IO: AsyncRead + AsyncWrite + Unpin,
-{
-    let acceptor = TlsAcceptor::from(config.clone());
-    match tokio::time::timeout(HANDSHAKE_LIMIT, acceptor.accept(io)).await {
+) -> Result<S, HandshakeError> {
+    match tokio::time::timeout(HANDSHAKE_LIMIT, handshake).await {
         Ok(Ok(stream)) => Ok(stream),
         Ok(Err(error)) => Err(HandshakeError::of(error, material)),
         Err(_elapsed) => Err(HandshakeError::TooSlow(HANDSHAKE_LIMIT)),

@@ -1,5 +1,8 @@
 //! Verifies the other side's certificate: it must be signed by a trusted CA, be valid now, allow
 //! its use, and have exactly one `quorate://` URI.
+//!
+//! No wall clock may cut an enrolled node off. So the dates of its certificate are left to the
+//! replicas' state, and the node does not rely on its own clock for those of a replica.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::verify_tls13_signature;
@@ -9,8 +12,9 @@ use rustls::{DigitallySignedStruct, DistinguishedName, PeerIncompatible, Signatu
 use webpki::{EndEntityCert, KeyUsage};
 
 use crate::client::Expect;
+use crate::credential::{Credential, Enrolled, Fingerprint};
 use crate::identity::{Identity, Role};
-use crate::material::{PROVIDER, Roots};
+use crate::material::{NodeRoots, PROVIDER, Roots};
 use crate::moment::Moment;
 use crate::problem::{Problem, Usage};
 
@@ -74,8 +78,20 @@ pub(crate) fn identity(
     }
 }
 
+/// What a certificate says. Verifies nothing.
+pub(crate) fn credential(leaf: &CertificateDer<'_>) -> Result<Credential, Problem> {
+    let certificate = EndEntityCert::try_from(leaf).map_err(Problem::Malformed)?;
+    let key = Some(Fingerprint::of(&certificate.subject_public_key_info()));
+    Ok(Credential { identity: named(&certificate)?, key, enrolled: enrolled(leaf) })
+}
+
+/// Set if the certificate claims that the replicas have signed it.
+pub(crate) fn enrolled(leaf: &CertificateDer<'_>) -> Option<Enrolled> {
+    EndEntityCert::try_from(leaf).ok()?.valid_uri_names().find_map(Enrolled::parse)
+}
+
 /// The identity in the certificate's `quorate://` URI.
-pub(crate) fn named(certificate: &EndEntityCert<'_>) -> Result<Identity, Problem> {
+fn named(certificate: &EndEntityCert<'_>) -> Result<Identity, Problem> {
     let mut ours = certificate.valid_uri_names().filter(|uri| Identity::claimed_by(uri));
     match (ours.next(), ours.next()) {
         (None, _) => Err(Problem::NoIdentity),
@@ -102,6 +118,22 @@ pub(crate) fn expires(leaf: &CertificateDer<'_>) -> Result<Moment, Problem> {
 #[derive(Debug)]
 pub(crate) struct FromClient {
     pub(crate) roots: Roots,
+    pub(crate) nodes: NodeRoots,
+}
+
+impl FromClient {
+    fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: Moment,
+    ) -> Result<(), Problem> {
+        let Some(enrolled) = enrolled(leaf) else {
+            return identity(&self.roots, leaf, between, now, Usage::Client).map(drop);
+        };
+        let found = identity(&self.nodes.get(), leaf, &[], enrolled.issued, Usage::Client)?;
+        if found.node().is_some() { Ok(()) } else { Err(Problem::NotOneNode(found)) }
+    }
 }
 
 /// Verifies the certificate of a server, which must be the expected replica.
@@ -109,6 +141,27 @@ pub(crate) struct FromClient {
 pub(crate) struct FromServer {
     pub(crate) roots: Roots,
     pub(crate) expected: Expect,
+    /// When the replicas signed our own certificate, if they did.
+    pub(crate) enrolled_at: Option<Moment>,
+}
+
+impl FromServer {
+    /// For an enrolled node, a certificate is out of date only if it had already expired at the
+    /// node's last renewal.
+    fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        between: &[CertificateDer<'_>],
+        now: Moment,
+    ) -> Result<Identity, Problem> {
+        let at = |moment| identity(&self.roots, leaf, between, moment, Usage::Server);
+        let Some(enrolled_at) = self.enrolled_at else { return at(now) };
+        let from = |moment| match at(moment) {
+            Err(Problem::NotYetValid { from }) => at(from),
+            other => other,
+        };
+        from(now).or_else(|_by_own_clock| from(enrolled_at))
+    }
 }
 
 impl ClientCertVerifier for FromClient {
@@ -123,8 +176,8 @@ impl ClientCertVerifier for FromClient {
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
-        identity(&self.roots, leaf, between, Moment::of(now), Usage::Client)
-            .map(|_anybody| ClientCertVerified::assertion())
+        self.verify(leaf, between, Moment::of(now))
+            .map(|()| ClientCertVerified::assertion())
             .map_err(Problem::into_rustls)
     }
 
@@ -140,8 +193,7 @@ impl ServerCertVerifier for FromServer {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let found = identity(&self.roots, leaf, between, Moment::of(now), Usage::Server)
-            .map_err(Problem::into_rustls)?;
+        let found = self.verify(leaf, between, Moment::of(now)).map_err(Problem::into_rustls)?;
         let met = match &self.expected {
             Expect::Peer(name) => found.role() == Role::Peer && found.name() == name,
             Expect::AnyPeer => found.role() == Role::Peer,

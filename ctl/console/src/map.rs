@@ -19,7 +19,7 @@ const ZOOM: u8 = 10;
 pub(crate) const CELLS: u32 = 1 << ZOOM;
 /// The closest zoom still shows this many bits.
 const CLOSEST: u8 = 8;
-const COLOURS: [&str; 4] = ["state", "node", "namespace", "age"];
+const COLOURS: [&str; 5] = ["state", "cluster", "node", "namespace", "age"];
 /// Number of nodes or namespaces with a colour of their own.
 const NAMED: usize = 12;
 /// Ages in milliseconds up to which a colour is used.
@@ -58,6 +58,7 @@ impl<'a> Palette<'a> {
     fn name_of(&self, block: &'a v1::Block) -> Option<&'a str> {
         let sample = block.sample.as_ref()?;
         let name = match self.colour {
+            "cluster" => &sample.attachment.as_ref()?.node.as_ref()?.cluster,
             "node" => &sample.attachment.as_ref()?.node.as_ref()?.name,
             "namespace" => &sample.pod.as_ref()?.namespace,
             _ => return None,

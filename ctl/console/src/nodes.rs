@@ -1,5 +1,7 @@
 //! The screen of all nodes: silent agents, waiting spools, and what agents keep.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query;
@@ -8,14 +10,14 @@ use quorate_ctl_core::view::findings::{OUTDATED_MS, because, findings_of};
 use quorate_proto::v1::{AgentInfo, Node};
 use quorate_text::duration::roughly;
 
-use crate::link;
+use crate::link::{self, Query};
 use crate::page::Page;
 use crate::parts::{self, Text, command, table};
 
 /// Most nodes and most kept attachments on the screen.
 const MOST: usize = 200;
 
-pub(crate) async fn page(session: &Session) -> Result<Page> {
+pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
     if session.is_stale() {
         return Ok(Page::new(
             "Nodes",
@@ -24,6 +26,8 @@ pub(crate) async fn page(session: &Session) -> Result<Page> {
         .every(5));
     }
     let mut agents = query::agents(session, None).await?;
+    let clusters = clusters(&agents, query);
+    agents.retain(|agent| query::is_in(&agent.node, query.get("cluster")));
     agents.sort_by_key(|agent| trouble(agent).is_none());
     let troubled = agents.iter().filter_map(trouble).count();
     let rows = agents.iter().take(MOST).map(|agent| {
@@ -40,6 +44,7 @@ pub(crate) async fn page(session: &Session) -> Result<Page> {
             h1 { "Nodes" }
             dl.figures { div { dt { "All" } dd { (agents.len()) } } div { dt { "To look at" } dd.warning[troubled > 0] { (troubled) } } }
         }
+        (clusters)
         (kept(&agents))
         section.card {
             h2 { "Agents" }
@@ -49,6 +54,24 @@ pub(crate) async fn page(session: &Session) -> Result<Page> {
         }
     };
     Ok(Page::new("Nodes", body).every(5))
+}
+
+/// Links to the nodes of each Kubernetes cluster, if there are several.
+fn clusters(agents: &[AgentInfo], query: &Query) -> Markup {
+    let names: BTreeSet<&str> =
+        agents.iter().filter_map(|agent| Some(&*agent.node.as_ref()?.cluster)).collect();
+    html! {
+        @if names.len() > 1 {
+            p {
+                "Kubernetes cluster:"
+                @for name in std::iter::once("").chain(names).take(MOST) {
+                    @let label = Text(if name.is_empty() { "all" } else { name });
+                    @if name.is_empty() { " " } @else { " · " }
+                    @if name == query.get("cluster") { strong { (label) } } @else { a href=(query.with("cluster", name)) { (label) } }
+                }
+            }
+        }
+    }
 }
 
 /// The agents of one node or of all. Only a leader has their statuses, so a stale session gets none.
@@ -72,6 +95,7 @@ fn trouble(agent: &AgentInfo) -> Option<&'static str> {
         (status.incarnation_mismatch, "other incarnation"),
         (status.ledger_differences > 0, "ledger differs"),
         (!status.ready, "not ready"),
+        (status.enrolled && !status.certificate_problem.is_empty(), "certificate not renewed"),
         (status.spool.is_none_or(|spool| spool.entries > 0 || spool.set_aside > 0), "spool waits"),
         (findings.is_some_and(|found| found.runtime_missing), "no runtime"),
         (findings.is_some_and(|found| !found.attachments.is_empty()), "keeps addresses"),

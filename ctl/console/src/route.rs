@@ -43,7 +43,7 @@ async fn screen(session: &Session, path: &str, query: &Query) -> Result<Response
         "address" => address::page(session, query).await?,
         "pod" => holder::pod(session, query).await?,
         "node" => holder::node(session, query).await?,
-        "nodes" => nodes::page(session).await?,
+        "nodes" => nodes::page(session, query).await?,
         "live" => live::page(session, query).await?,
         "search" => match search::find(session, query.get("q")).await? {
             Found::Several(page) => page,

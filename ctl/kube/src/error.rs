@@ -33,6 +33,11 @@ pub(crate) enum KubernetesError {
          --with-admin`, or give --tls-ca, --tls-cert and --tls-key"
     )]
     NoAdminSecret(String),
+    #[error(
+        "Kubernetes does not publish the keys of its tokens: {0} was not found. Its --service-account-issuer must be \
+         an https URL. Otherwise set the chart's enrolment.enabled=false"
+    )]
+    NoTokenKeys(&'static str),
     #[error("cannot listen on 127.0.0.1 for a port-forward: {0}. Give --endpoints instead")]
     Listen(#[source] std::io::Error),
 }
@@ -80,7 +85,9 @@ fn advice(code: u16) -> &'static str {
 impl PartError for KubernetesError {
     fn exit_code(&self) -> u8 {
         match self {
-            KubernetesError::Refused { .. } | KubernetesError::Listen(_) => 1,
+            KubernetesError::Refused { .. }
+            | KubernetesError::NoTokenKeys(_)
+            | KubernetesError::Listen(_) => 1,
             KubernetesError::Config(_)
             | KubernetesError::NotInstalled(_)
             | KubernetesError::NoAdminSecret(_) => 2,

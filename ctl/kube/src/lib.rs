@@ -3,7 +3,7 @@
 //! In reading order: `kubeconfig` finds the API server, and `proxy` the way to it; `login` logs in, also with
 //! `old_certificates`; this file finds the objects, `forward` reaches the replicas,
 //! `secrets` reads and writes certificates, `marker` remembers whether Quorate was installed before, `error` has the
-//! error messages. [`hook`] has the jobs of the Helm chart.
+//! error messages. [`registration`] reads the keys of its tokens. [`hook`] has the jobs of the Helm chart.
 
 mod error;
 mod forward;
@@ -13,6 +13,7 @@ mod login;
 mod marker;
 mod old_certificates;
 mod proxy;
+pub mod registration;
 mod secrets;
 
 use std::fmt::Debug;

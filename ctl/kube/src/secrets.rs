@@ -59,7 +59,7 @@ impl SecretFiles {
             return Ok(());
         }
         // As in `certs secrets`, since the type cannot be changed later.
-        if !self.exists() && !self.get("tls.crt").is_empty() {
+        if !self.exists() && self.secret.data.iter().any(|data| data.contains_key("tls.crt")) {
             self.secret.type_ = Some("kubernetes.io/tls".to_owned());
         }
         self.secret = kubernetes.put(&self.secret).await?;

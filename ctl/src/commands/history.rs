@@ -13,6 +13,7 @@ use quorate_ctl_core::{parse, time};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 
+use crate::filter::ClusterFilter;
 use crate::verb::Verb;
 
 /// Show allocations, releases and refused ADDs of the past
@@ -123,8 +124,10 @@ pub(crate) struct ChangeFilter {
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse::pod)]
     pod: Option<(String, String)>,
     /// Only changes on this node
-    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node)]
+    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node, conflicts_with = "cluster")]
     node: Option<v1::Node>,
+    #[command(flatten)]
+    only: ClusterFilter,
     /// Only changes of this pool
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
@@ -145,7 +148,7 @@ impl From<ChangeFilter> for v1::EventFilter {
                 .pod
                 .map(|(namespace, name)| format!("{namespace}/{name}"))
                 .unwrap_or_default(),
-            node: filter.node,
+            node: filter.node.or(filter.only.nodes()),
             pool: filter.pool.unwrap_or_default(),
             kinds: filter
                 .kind

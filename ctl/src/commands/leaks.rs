@@ -13,6 +13,7 @@ use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 use serde::Serialize;
 
+use crate::filter::ClusterFilter;
 use crate::verb::Verb;
 
 /// List addresses whose containers may be gone, on all nodes
@@ -24,8 +25,10 @@ use crate::verb::Verb;
 #[command(after_help = "Example:\n  quoratectl leaks")]
 pub(crate) struct Leaks {
     /// Only what the agent of this node has found
-    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node)]
+    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node, conflicts_with = "cluster")]
     node: Option<v1::Node>,
+    #[command(flatten)]
+    only: ClusterFilter,
 }
 
 impl Verb for Leaks {
@@ -33,7 +36,8 @@ impl Verb for Leaks {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let agents = query::agents(session, self.node.as_ref()).await?;
+        let mut agents = query::agents(session, self.node.as_ref()).await?;
+        agents.retain(|agent| query::is_in(&agent.node, self.only.name()));
         if let (Some(node), []) = (self.node, agents.as_slice()) {
             return Err(Error::UnknownNode(node.name));
         }

@@ -12,6 +12,7 @@ mod doctor;
 mod explain;
 mod history;
 mod hook;
+mod kubernetes;
 mod leaks;
 mod member;
 mod migrate;
@@ -83,6 +84,8 @@ verbs! {
         ExportWhereabouts(quorate_ctl_migrate::export::ExportArgs),
         #[command(subcommand)]
         Certs(certs::Certs),
+        #[command(subcommand)]
+        Kubernetes(kubernetes::Kubernetes),
         Hook(quorate_ctl_kube::hook::HookArgs),
         Completion(completion::Completion),
         Names(names::Names),

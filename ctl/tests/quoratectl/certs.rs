@@ -42,7 +42,7 @@ async fn connect(dir: &str, client: &str, server: &str) -> Identity {
     let expected = Expect::Peer(server.to_owned());
     let (here, there) = tokio::join!(client.connect(here, expected), accepting.accept(there));
     here.unwrap();
-    there.unwrap().identity
+    there.unwrap().credential.unwrap().identity
 }
 
 /// Writes a certificate that has expired. Returns its key.
@@ -283,6 +283,28 @@ async fn secrets_hold_all_that_pods_need_and_not_the_authoritys_key() {
     certs(&["secrets", "--dir", &dir]).await.assert_exit(0, &["note: quorate-admin-tls"]);
     let text = std::fs::read_to_string(format!("{dir}/secrets.yaml")).unwrap();
     assert!(text.contains(file("node.key").lines().nth(1).unwrap()));
+}
+
+#[tokio::test]
+async fn with_enrolment_there_is_an_authority_for_nodes_and_no_shared_key() {
+    let (_parent, dir) = folder();
+    init(&dir, &["--enrolment", "--kubernetes"]).await;
+    let file = |name: &str| std::fs::read_to_string(format!("{dir}/{name}")).unwrap();
+    let secret = |name: &str| {
+        let all = quorate_text::yaml::values(&file("secrets.yaml")).unwrap();
+        all.iter().find(|secret| secret["metadata"]["name"] == name).unwrap()["stringData"].clone()
+    };
+    assert_eq!(secret("quorate-node-tls")["ca.crt"], file("ca.crt"));
+    assert_eq!(secret("quorate-node-tls")["tls.key"], "");
+    let first = file("ca-nodes.key");
+    assert_eq!(secret("quorate-node-ca")["tls.key"], first);
+
+    assert_ne!(certs(&["node-authority", "--dir", &dir]).await.code, 0);
+    assert_eq!(file("ca-nodes.key"), first);
+    certs(&["node-authority", "--dir", &dir, "--force"]).await.assert_success();
+    certs(&["secrets", "--dir", &dir]).await.assert_success();
+    assert_ne!(secret("quorate-node-ca")["tls.key"], first);
+    assert!(modes(&dir).contains(&("ca-nodes.key".to_owned(), 0o600)));
 }
 
 #[tokio::test]

@@ -224,6 +224,8 @@ fn nodes() -> Vec<v1::NodeInfo> {
         attachments,
     };
     let node = |name: &str, epoch, machines: Vec<v1::NodeMachine>| v1::NodeInfo {
+        certificate: v1::CertificateKind::Enrolled.into(),
+        imported: 0,
         node: Some(v1::Node { cluster: "east".into(), name: name.into() }),
         epoch,
         attachments: machines.iter().map(|machine| machine.attachments).sum(),
@@ -932,6 +934,11 @@ async fn a_recovery_is_shown_and_ended() {
     for name in [r#"name: "a""#, r#"name: "b""#] {
         assert!(asked.contains(name) && asked.matches("Node {").count() == 2, "{asked}");
     }
+    let west = folder.path().join("west");
+    std::fs::write(&west, "west/a").unwrap();
+    let both = [&finish[..], &["--yes", "--nodes", west.to_str().unwrap()]].concat();
+    against(&recovering, &both).await.assert_success();
+    assert_eq!(recovering.asked().pop().unwrap().matches("Node {").count(), 3);
     std::fs::write(&file, "east/a\nnonsense\n").unwrap();
     against(&recovering, &[&finish[..], &["--yes"]].concat()).await.assert_exit(2, &["line 2"]);
 

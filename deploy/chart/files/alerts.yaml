@@ -226,3 +226,16 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} holds addresses under an earlier name.
           runbook: docs/operate/alerts-nodes.md#quoratenoderenamed
+
+      # A node that still has another certificate, as before `cluster upgrade`, loses nothing if it cannot enrol.
+      - alert: QuorateRenewalFailing
+        expr: |
+          max by (namespace, cluster, node) (
+            last_over_time(quorate_node_enrolment_failing[3m]) * last_over_time(quorate_node_enrolled[3m])
+          ) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} cannot renew its certificate.
+          runbook: docs/operate/alerts-nodes.md#quoraterenewalfailing

@@ -9,12 +9,14 @@ use quorate_proto::v1;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 use quorate_state::{Done, Outcome, State, planted};
+use quorate_tls::Credential;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status};
 
 use super::access::Access;
 use super::{audit, status};
 use crate::codec;
+use crate::enrolment::authority::NodeAuthority;
 use crate::nodes::agents::Agents;
 use crate::nodes::contacts::Contacts;
 use crate::nodes::failures::Failures;
@@ -45,6 +47,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub failures: Failures,
     /// The certificate of this replica, if it uses TLS.
     pub certificate: Option<quorate_tls::Server>,
+    /// Signs the certificates of nodes, if this replica has an authority for that.
+    pub node_authority: Option<Arc<NodeAuthority>>,
     /// The setting `--backup-max-age-s`.
     pub expects_backup_s: u64,
     reads: Arc<Semaphore>,
@@ -54,18 +58,20 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
 
 /// What a handler needs to know about a call, apart from its message.
 #[derive(Debug)]
-pub struct Call<RT: Runtime = TokioRuntime> {
+pub struct Call<'a, RT: Runtime = TokioRuntime> {
     /// When the response must be ready, so that it reaches the caller in time.
     pub deadline: Moment<RT>,
+    /// The certificate of the original caller, if there is one.
+    pub caller: Option<&'a Credential>,
 }
 
-impl<RT: Runtime> Clone for Call<RT> {
+impl<RT: Runtime> Clone for Call<'_, RT> {
     fn clone(&self) -> Self {
         *self
     }
 }
 
-impl<RT: Runtime> Copy for Call<RT> {}
+impl<RT: Runtime> Copy for Call<'_, RT> {}
 
 impl<RT: Runtime> Clone for Edge<RT> {
     fn clone(&self) -> Self {
@@ -76,6 +82,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             agents: self.agents.clone(),
             failures: self.failures.clone(),
             certificate: self.certificate.clone(),
+            node_authority: self.node_authority.clone(),
             expects_backup_s: self.expects_backup_s,
             reads: self.reads.clone(),
             disk_reads: self.disk_reads.clone(),
@@ -94,6 +101,7 @@ impl<RT: Runtime> Edge<RT> {
             agents: Agents::default(),
             failures: Failures::default(),
             certificate: None,
+            node_authority: None,
             expects_backup_s: 0,
             reads: Arc::new(Semaphore::new(MAX_READS)),
             disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
@@ -105,7 +113,7 @@ impl<RT: Runtime> Edge<RT> {
     pub async fn write(
         &self,
         command: command::Command,
-        call: Call<RT>,
+        call: Call<'_, RT>,
     ) -> Result<(Option<v1::Header>, Done), Status> {
         let (header, outcome) = self.decide(command, call).await?;
         Ok((header, outcome.map_err(|refusal| status::refusal(&refusal))?))
@@ -115,7 +123,7 @@ impl<RT: Runtime> Edge<RT> {
     pub async fn decide(
         &self,
         mut command: command::Command,
-        call: Call<RT>,
+        call: Call<'_, RT>,
     ) -> Result<(Option<v1::Header>, Outcome), Status> {
         let version = self.replica.machine.read(|state| state.cluster().version);
         codec::batch::drop_newer_fields(&mut command, version);
@@ -138,7 +146,7 @@ impl<RT: Runtime> Edge<RT> {
     }
 
     /// Waits until this replica has applied everything that was committed before the call.
-    pub async fn linearize(&self, call: Call<RT>) -> Result<(), Status> {
+    pub async fn linearize(&self, call: Call<'_, RT>) -> Result<(), Status> {
         planted!(ReadsStale => return Ok(()));
         let _permit = self.reads.try_acquire().map_err(|_full| {
             let message =

@@ -5,13 +5,15 @@ use std::time::Duration;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::storage::v1::{AgentChecked, BeginRecovery};
 use quorate_proto::v1;
+use quorate_state::access::Standing;
 use quorate_state::command::NodeReport;
 use quorate_state::types::NodeKey;
 use quorate_state::{Done, Refusal};
 use tonic::{Request, Status};
 
-use super::access::FORWARDED_BY;
+use super::access::{FORWARDED_BY, validity};
 use super::edge::{Call, Edge};
+use super::privacy::Privacy;
 use super::route::{self, Answer, Handler, Reply, Route};
 use super::status;
 use crate::codec::{command, handover, pages, parse, view};
@@ -25,10 +27,11 @@ impl Handler for v1::AllocateRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
+        check_not_retired(edge, call)?;
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
-        let done = outcome.map_err(|refusal| not_allocated(edge, &self, &refusal))?;
+        let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
         let Done::Allocated { allocation, fresh } = done else {
             return Err(status::unexpected(&done));
         };
@@ -49,21 +52,36 @@ impl Handler for v1::AllocateRequest {
     }
 }
 
+/// Refuses the certificate of a retired machine, whatever machine id its request names.
+fn check_not_retired<RT: Runtime>(edge: &Edge<RT>, call: Call<'_, RT>) -> Result<(), Status> {
+    let Some((node, certificate)) = call.caller.and_then(validity::enrolled) else { return Ok(()) };
+    let checked = edge.replica.machine.read(|state| match state.standing(&node, &certificate) {
+        // It may be that of a new machine, which a restored state does not know yet.
+        Standing::Unknown => Ok(()),
+        _ => state.check_not_retired(&node),
+    });
+    checked.map_err(|refusal| status::refusal(&refusal))
+}
+
 /// The error for an ADD. For a full pool it says what fills the pool.
 pub(super) fn not_allocated<RT: Runtime>(
     edge: &Edge<RT>,
+    call: Call<'_, RT>,
     request: &v1::AllocateRequest,
     refusal: &Refusal,
 ) -> Status {
+    let privacy = Privacy::of(call.caller);
+    let refusal = &privacy.refusal(refusal.clone());
     let Refusal::PoolExhausted { slot, .. } = refusal else { return status::refusal(refusal) };
     let Ok(request) = command::allocate(request) else { return status::refusal(refusal) };
     let now_ms = RT::wall_ms();
     let leads = matches!(edge.replica.leading(), Leading::Here);
     let led = if leads { edge.replica.tenure().elapsed } else { Duration::ZERO };
-    let is_silent = |node: &NodeKey| edge.contacts.of(node).is_silent(now_ms, led);
+    let is_silent =
+        |node: &NodeKey| privacy.shows(node) && edge.contacts.of(node).is_silent(now_ms, led);
     let shortage = edge.replica.machine.read(|state| state.shortage(&request, *slot, is_silent));
     match shortage {
-        Some(shortage) => status::exhausted(refusal, &shortage),
+        Some(shortage) => status::exhausted(refusal, &privacy.shortage(shortage)),
         None => status::refusal(refusal),
     }
 }
@@ -73,8 +91,8 @@ impl Handler for v1::ReleaseRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
         let (header, done) = edge.write(Command::Release(self), call).await?;
         Ok(v1::ReleaseResponse { header, released: released(done)? })
     }
@@ -85,8 +103,8 @@ impl Handler for v1::AbortRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
         let (header, done) = edge.write(Command::Abort(self), call).await?;
         Ok(v1::AbortResponse { header, released: released(done)? })
     }
@@ -97,8 +115,8 @@ impl Handler for v1::CollectRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &self.node)?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &self.node)?;
         let (header, done) = edge.write(Command::Collect(self), call).await?;
         let Done::Collected(released) = done else { return Err(status::unexpected(&done)) };
         let released = released.iter().map(view::attachment).collect();
@@ -111,8 +129,8 @@ impl Handler for v1::ListAttachmentsRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &self.node)?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &self.node)?;
         let node = parse::node("node", &self.node)?;
         let after = pages::attachment(&node, &self.page_token)?;
         let foreign = handover::foreign_addresses(&self.foreign)?;
@@ -142,8 +160,8 @@ impl Handler for v1::GetAttachmentRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &node_of(&self.attachment))?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
         let key = parse::attachment("attachment", &self.attachment)?;
         edge.linearize(call).await?;
         let (header, found) = edge.read(|state| state.allocation(&key));
@@ -157,8 +175,8 @@ impl Handler for v1::PingRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &None)?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &None)?;
         let space = parse::space("space", &self.space)?;
         let slots = command::slots(&self.slots)?;
         edge.linearize(call).await?;
@@ -173,8 +191,8 @@ impl Handler for v1::ConfirmImportsRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
-        check_caller(edge, &self.caller, &self.node)?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &self.node)?;
         let (header, done) = edge.write(Command::ConfirmImports(self), call).await?;
         let Done::Confirmed(written) = done else { return Err(status::unexpected(&done)) };
         let allocations = written.iter().map(view::allocation).collect();
@@ -187,8 +205,9 @@ impl Handler for v1::PublishStatusRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let node = parse::node("node", &self.node)?;
+        edge.contacts.note_certificate(&node, call.caller);
         let mut sent = self.status.unwrap_or_default();
         let (header, news) = edge.read(|state| {
             let checked = valid_check(state, &sent);
@@ -213,9 +232,9 @@ impl Handler for v1::ReportRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let report = command::report(&self)?;
-        edge.contacts.note(&self.node, self.caller.as_ref(), RT::wall_ms());
+        edge.contacts.note(&self.node, self.caller.as_ref(), call.caller, RT::wall_ms());
         edge.linearize(call).await?;
         check_for_lost_allocations(edge, &self, &report, call).await?;
         let (known, wants_foreign) =
@@ -227,7 +246,10 @@ impl Handler for v1::ReportRequest {
         }
         let (header, differences) = edge.read(|state| {
             let differences = state.differences(&report.claims);
-            differences.iter().map(|one| view::difference(state, one)).collect()
+            differences
+                .iter()
+                .map(|one| Privacy::of(call.caller).difference(view::difference(state, one)))
+                .collect()
         });
         // If the incarnation has changed meanwhile, the node must report again.
         waits |= header.as_ref().is_some_and(|header| header.incarnation != known.incarnation);
@@ -243,7 +265,7 @@ async fn check_for_lost_allocations<RT: Runtime>(
     edge: &Edge<RT>,
     request: &v1::ReportRequest,
     report: &NodeReport,
-    call: Call<RT>,
+    call: Call<'_, RT>,
 ) -> Result<(), Status> {
     let incarnations = request.claims.iter().map(|sent| sent.incarnation.as_str());
     let (incarnation, lost) = edge.replica.machine.read(|state| {
@@ -265,10 +287,11 @@ async fn check_for_lost_allocations<RT: Runtime>(
 /// (docs/develop/agent.md#reports).
 fn check_caller<RT: Runtime>(
     edge: &Edge<RT>,
+    call: Call<'_, RT>,
     caller: &Option<v1::Caller>,
     node: &Option<v1::Node>,
 ) -> Result<(), Status> {
-    edge.contacts.note(node, caller.as_ref(), RT::wall_ms());
+    edge.contacts.note(node, caller.as_ref(), call.caller, RT::wall_ms());
     let given = caller.as_ref().map(|caller| caller.incarnation.as_str()).unwrap_or_default();
     let own = edge.replica.machine.read(|state| state.cluster().incarnation.clone());
     if given.is_empty() || own.is_empty() || given == own {

@@ -4,7 +4,8 @@
 //!
 //! - `admin`: the services for people and tools.
 //! - `history`: their calls that read the log of changes.
-//! - `ipam`: the service for nodes.
+//! - `enrolment`: the calls by which nodes get their certificates.
+//! - `ipam`: the service for nodes; `privacy`: what its answers leave out.
 //! - [`peer`]: the service for other replicas.
 //! - `route`: brings each call to its handler, on this replica or on the leader.
 //! - `edge`: the reads and writes that handlers make.
@@ -16,9 +17,11 @@ pub mod access;
 mod admin;
 mod audit;
 mod edge;
+mod enrolment;
 mod history;
 mod ipam;
 pub mod peer;
+mod privacy;
 mod route;
 pub mod status;
 

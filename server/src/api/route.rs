@@ -18,7 +18,8 @@ use tonic_types::StatusExt;
 
 use super::access::rpc::Rpc;
 use super::access::scope::Scoped;
-use super::access::{self, CALLER, CALLER_ADDRESS, Caller, FORWARDED_BY};
+use super::access::validity::Invalid;
+use super::access::{self, CALLER_ADDRESS, Denied, FORWARDED_BY};
 use super::edge::{Call, Edge, not_initialized};
 use super::{audit, status};
 use crate::codec::describe::Description;
@@ -42,11 +43,16 @@ pub(super) trait Handler: PublicRpc {
     /// Where the call is handled. The request is not checked yet, so any field can be invalid.
     fn route(&self) -> Route;
 
+    /// Whether a change that jobs repeat is already in the state. It is then not recorded.
+    fn changes_nothing<RT: Runtime>(&self, _edge: &Edge<RT>) -> bool {
+        false
+    }
+
     /// Makes the response, on the replica that the route leads to.
     fn handle<RT: Runtime>(
         self,
         edge: &Edge<RT>,
-        call: Call<RT>,
+        call: Call<'_, RT>,
     ) -> impl Future<Output = Answer<Self>> + Send;
 
     /// Runs on each replica that the call reaches.
@@ -96,21 +102,30 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
     request: Request<Q>,
 ) -> Reply<Q> {
     let route = request.get_ref().route();
-    let (caller, deadline) = if matches!(route, Route::Here | Route::ChangeHere(_)) {
-        (None, Moment::<RT>::now() + LOCAL_TIMEOUT)
+    edge.access.check_scope(&request)?;
+    let deadline = if matches!(route, Route::Here | Route::ChangeHere(_)) {
+        Moment::<RT>::now() + LOCAL_TIMEOUT
     } else {
-        let caller = edge.access.authorize(&request)?;
         let deadline = deadline::<RT>(request.metadata())?;
         match edge.replica.leading() {
-            Leading::Here => (caller, deadline),
+            Leading::Here => deadline,
             Leading::There(leader) if !request.metadata().contains_key(FORWARDED_BY) => {
-                return forward(edge, &leader, request, caller, deadline).await;
+                return forward(edge, &leader, request, deadline).await;
             }
             Leading::There(_) | Leading::Unknown => return Err(no_leader(edge.replica.phase())),
         }
     };
-    let is_admin = caller.is_some_and(|caller| caller.0.role() == Role::Admin);
-    let call = Call { deadline };
+    let caller = access::credential(&request).cloned();
+    let call = Call { deadline, caller: caller.as_deref() };
+    if has_ended(edge, Q::RPC, call).is_some() {
+        // A new leader may not have applied the renewal yet.
+        Box::pin(edge.linearize(call)).await?;
+        if let Some(denied) = has_ended(edge, Q::RPC, call) {
+            return Err(edge.access.refuse(&denied, &request));
+        }
+    }
+    let is_admin = call.caller.is_some_and(|caller| caller.identity.role() == Role::Admin);
+    let route = if request.get_ref().changes_nothing(edge) { Route::Read } else { route };
     let handler = |request: Request<Q>| request.into_inner().handle(edge, call);
     let answer = match route {
         Route::Change(description) | Route::ChangeHere(description) => {
@@ -129,11 +144,18 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
     answer.map(Response::new)
 }
 
+/// The refusal for an enrolled node whose certificate is too old for this RPC.
+fn has_ended<RT: Runtime>(edge: &Edge<RT>, rpc: Rpc, call: Call<'_, RT>) -> Option<Denied> {
+    let caller = call.caller?;
+    let why = edge.access.check_lifetime(caller).err()?;
+    (why != Invalid::Expired || !rpc.accepts_expired())
+        .then(|| Denied::Invalid { caller: caller.identity.clone(), why })
+}
+
 async fn forward<Q: PublicRpc, RT: Runtime>(
     edge: &Edge<RT>,
     leader: &Member,
     request: Request<Q>,
-    caller: Option<Caller>,
     deadline: Moment<RT>,
 ) -> Reply<Q> {
     let channel = edge
@@ -141,7 +163,7 @@ async fn forward<Q: PublicRpc, RT: Runtime>(
         .peers
         .channel(&leader.name, &leader.address, Purpose::Forward)
         .map_err(|bad| status::refused(Code::Unavailable, Reason::NoLeader, &bad))?;
-    let address = access::address(&request);
+    let (address, caller) = (access::address(&request), access::credential(&request).cloned());
     let (metadata, _extensions, message) = request.into_parts();
     let mut onward = Request::new(message);
     for key in FORWARDED_HEADERS {
@@ -153,8 +175,8 @@ async fn forward<Q: PublicRpc, RT: Runtime>(
     if let Some(address) = address {
         onward.metadata_mut().insert(CALLER_ADDRESS, header(&address.to_string())?);
     }
-    if let Some(Caller(identity, _)) = caller {
-        onward.metadata_mut().insert(CALLER, header(&identity.to_string())?);
+    for (name, value) in caller.as_deref().into_iter().flat_map(access::headers_of) {
+        onward.metadata_mut().insert(name, header(&value)?);
     }
     onward.set_timeout(deadline.saturating_duration_since(Moment::<RT>::now()));
     Q::forward(channel, onward).await.map_err(|status| forwarding_failed(leader, status))

@@ -19,6 +19,11 @@ pub fn refused(code: Code, reason: Reason, message: &dyn Display) -> Status {
     with_metadata(code, reason, message, Vec::new())
 }
 
+/// The caller has not proved that it may do this.
+pub(super) fn denied(message: &dyn Display) -> Status {
+    refused(Code::PermissionDenied, Reason::PermissionDenied, message)
+}
+
 pub(super) fn with_metadata(
     code: Code,
     reason: Reason,
@@ -50,7 +55,7 @@ pub(super) fn unexpected(done: &Done) -> Status {
 }
 
 /// The replica has a bug. The call may have had an effect.
-fn internal(message: &str) -> Status {
+pub(super) fn internal(message: &str) -> Status {
     let remedy = "this is a bug: report it, with the log of the leader".to_owned();
     with_reason_text(Code::Internal, INTERNAL, &message, vec![("remedy", remedy)])
 }

@@ -66,10 +66,7 @@ pub(crate) fn filter(request: &v1::ListAddressesRequest) -> Result<Filter, Malfo
     let after =
         parse::optional_address("page_token", token).map_err(|_not| pages::bad_token(token))?;
     let node = match &request.node {
-        Some(node) => NodeKey {
-            cluster: parse::optional_name("node.cluster", &node.cluster)?,
-            name: parse::name("node.name", &node.name)?,
-        },
+        Some(node) => parse::node_filter("node", node)?,
         None => NodeKey::default(),
     };
     let cidr = (!request.cidr.is_empty()).then(|| parse::network("cidr", &request.cidr));

@@ -123,7 +123,14 @@ pub fn version_of(command: &storage::Command) -> u32 {
         // A replica that does not support the new version has to stop at this entry.
         Some(Command::RaiseVersion(version)) => *version,
         Some(Command::Birth(birth)) => birth.version.max(FIRST),
-        Some(Command::AgentChecked(_)) => THIRD,
+        Some(
+            Command::AgentChecked(_)
+            | Command::Enrol(_)
+            | Command::Invite(_)
+            | Command::Revoke(_)
+            | Command::RegisterCluster(_)
+            | Command::ForgetCluster(_),
+        ) => THIRD,
         Some(Command::SetHandover(request)) if request.handover.iter().any(|one| one.returned) => {
             THIRD
         }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use quorate_proto::limits::{MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SLOTS, MAX_VICTIMS};
 use quorate_proto::{storage::v1 as storage, v1};
+use quorate_state::access::AccessCommand;
 use quorate_state::command::{
     Allocate, Claim, Claimed, Collect, Command, InlineRange, NodeReport, PoolChoice, PoolSpec,
     Release, ReservationSpec, Slot,
@@ -16,7 +17,7 @@ use quorate_state::types::{
 };
 
 use super::parse::{self, Malformed, bounded, optional_name, required};
-use super::{declare, handover, identity};
+use super::{access, declare, handover, identity};
 
 /// Default cool-down of a pool in milliseconds.
 pub const DEFAULT_COOL_DOWN_MS: u64 = 30_000;
@@ -42,6 +43,11 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::Import(request) => Command::Import(handover::import(request)?),
         Message::ConfirmImports(request) => Command::ConfirmImports(handover::confirm(request)?),
         Message::AgentChecked(checked) => handover::agent_checked(checked)?,
+        Message::Enrol(enrol) => AccessCommand::Enrol(access::enrol(enrol)?).into(),
+        Message::Invite(invite) => access::invite(invite)?.into(),
+        Message::Revoke(revoke) => access::revoke(revoke)?.into(),
+        Message::RegisterCluster(register) => access::register(register)?.into(),
+        Message::ForgetCluster(name) => AccessCommand::Forget(parse::name("name", name)?).into(),
         Message::Note(_) => Command::Note,
         Message::DeletePool(key) => Command::DeletePool(pool_key(&key.space, &key.name)?),
         Message::CreateReservation(reservation) => {
@@ -72,17 +78,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             incarnation: parse::name("incarnation", &begin.incarnation)?,
         },
         Message::ExcuseNode(node) => Command::ExcuseNode(parse::node("node", &Some(node.clone()))?),
-        Message::FinishRecovery(request) => {
-            if request.nodes.is_empty() {
-                let problem =
-                    "must list all nodes of every cluster; this cluster may not know some of them";
-                return Err(Malformed::new("nodes", "", problem));
-            }
-            let nodes = parse::each("nodes", &request.nodes, MAX_NODES, |field, node| {
-                parse::node(field, &Some(node.clone()))
-            })?;
-            Command::FinishRecovery { nodes }
-        }
+        Message::FinishRecovery(request) => finish_recovery(request)?,
         Message::RaiseVersion(version) => Command::RaiseVersion(*version),
         Message::Birth(birth) => Command::Initialize {
             cluster_id: parse::name("cluster_id", &birth.cluster_id)?,
@@ -91,6 +87,18 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             recovering: birth.recovering,
         },
     })
+}
+
+fn finish_recovery(request: &v1::FinishRecoveryRequest) -> Result<Command, Malformed> {
+    if request.nodes.is_empty() {
+        let problem =
+            "must list all nodes of every cluster; this cluster may not know some of them";
+        return Err(Malformed::new("nodes", "", problem));
+    }
+    let nodes = parse::each("nodes", &request.nodes, MAX_NODES, |field, node| {
+        parse::node(field, &Some(node.clone()))
+    })?;
+    Ok(Command::FinishRecovery { nodes })
 }
 
 /// An ADD.

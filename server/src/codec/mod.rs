@@ -9,6 +9,7 @@
 //! - [`batch`]: the payload of log entries.
 //! - [`declare`]: declared pools and their diff.
 //! - [`handover`]: handovers, imports and their confirmations.
+//! - `access`: enrolments, revocations and registrations.
 //! - [`change`]: commands and their outcomes to events; `describe`: the arguments of a call, for its event.
 //! - `addresses`: searches for addresses; `pages`: long lists and their tokens; `refusal`: reason codes.
 //! - [`view`], [`usage`]: objects of the state to messages.
@@ -16,6 +17,7 @@
 //! - [`raft`]: openraft's types.
 //! - [`peer`]: requests and responses between replicas.
 
+pub(crate) mod access;
 pub(crate) mod addresses;
 pub mod batch;
 pub mod change;

@@ -161,6 +161,13 @@ pub fn node(field: impl Display, value: &Option<v1::Node>) -> Result<NodeKey, Ma
     })
 }
 
+/// A node to search for. Either its cluster or its name may be empty, and then matches all.
+pub fn node_filter(field: &str, node: &v1::Node) -> Result<NodeKey, Malformed> {
+    let cluster = optional_name(format_args!("{field}.cluster"), &node.cluster)?;
+    let read = if cluster.is_empty() { name } else { optional_name };
+    Ok(NodeKey { cluster, name: read(format!("{field}.name"), &node.name)? })
+}
+
 /// An attachment.
 pub fn attachment(
     field: impl Display,

@@ -11,7 +11,7 @@ use quorate_state::record::{
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
 
-use super::{Malformed, command, handover, parse, view};
+use super::{Malformed, access, command, handover, parse, view};
 
 /// Why a record cannot be decoded, which means that the disk is damaged.
 #[derive(Debug, thiserror::Error)]
@@ -61,20 +61,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             until_ns: fence.until.0,
         }
         .encode_to_vec(),
-        Record::Node(node) => storage::NodeRecord {
-            node: None,
-            epoch: node.epoch,
-            floor: Some(view::stamp(node.floor)),
-            boot_id: node.boot_id.clone(),
-            boot_epoch: node.boot_epoch,
-            retired: node.retired,
-            dead_machines: node.dead_machines.clone(),
-            reported: Some(view::revision(node.reported)),
-            waits: node.waits,
-            checked: node.checked.map(view::revision),
-            opened: node.opened.map(view::revision),
-        }
-        .encode_to_vec(),
+        Record::Node(node) => encode_node(node).encode_to_vec(),
         Record::Cooling(cooling) => storage::CoolingRecord {
             space: String::new(),
             address: Vec::new(),
@@ -90,6 +77,9 @@ pub fn encode(record: &Record) -> Vec<u8> {
             changed_ns: record.changed.0,
         }
         .encode_to_vec(),
+        Record::Enrolment(one) => access::enrolment_message(one).encode_to_vec(),
+        Record::Revocation(one) => access::revocation_message("", one).encode_to_vec(),
+        Record::Registration(one) => access::registration_message("", one).encode_to_vec(),
         Record::Reservation(reservation) => {
             storage::ReservationRecord { reservation: Some(view::reservation(reservation)) }
                 .encode_to_vec()
@@ -143,23 +133,16 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 until: ClusterTime(record.until_ns),
             })
         }
-        Key::Node(_) => {
-            let record = storage::NodeRecord::decode(bytes)?;
-            Record::Node(Node {
-                epoch: record.epoch,
-                boot_id: record.boot_id,
-                boot_epoch: record.boot_epoch,
-                floor: stamp(&record.floor),
-                retired: record.retired,
-                dead_machines: record.dead_machines,
-                reported: revision(&record.reported),
-                waits: record.waits,
-                checked: parse::revision(&record.checked),
-                opened: parse::revision(&record.opened),
-            })
-        }
+        Key::Node(_) => Record::Node(decode_node(Message::decode(bytes)?)),
         Key::Cooling(_) => Record::Cooling(Arc::new(decode_cooling(bytes)?)),
         Key::Handover(_) => Record::Handover(Arc::new(decode_handover(bytes)?)),
+        Key::Enrolment(_) => Record::Enrolment(access::enrolment(Message::decode(bytes)?).into()),
+        Key::Revocation(_) => {
+            Record::Revocation(access::revocation(Message::decode(bytes)?).into())
+        }
+        Key::Registration(_) => {
+            Record::Registration(access::registration(Message::decode(bytes)?).into())
+        }
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
             let message = parse::required("reservation", &record.reservation)?;
@@ -169,6 +152,37 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
             }))
         }
     })
+}
+
+fn encode_node(node: &Node) -> storage::NodeRecord {
+    storage::NodeRecord {
+        node: None,
+        epoch: node.epoch,
+        floor: Some(view::stamp(node.floor)),
+        boot_id: node.boot_id.clone(),
+        boot_epoch: node.boot_epoch,
+        retired: node.retired,
+        dead_machines: node.dead_machines.clone(),
+        reported: Some(view::revision(node.reported)),
+        waits: node.waits,
+        checked: node.checked.map(view::revision),
+        opened: node.opened.map(view::revision),
+    }
+}
+
+fn decode_node(record: storage::NodeRecord) -> Node {
+    Node {
+        epoch: record.epoch,
+        boot_id: record.boot_id,
+        boot_epoch: record.boot_epoch,
+        floor: stamp(&record.floor),
+        retired: record.retired,
+        dead_machines: record.dead_machines,
+        reported: revision(&record.reported),
+        waits: record.waits,
+        checked: parse::revision(&record.checked),
+        opened: parse::revision(&record.opened),
+    }
 }
 
 fn encode_range(range: &AskedRange) -> storage::AskedRange {

@@ -2,6 +2,7 @@
 
 use quorate_proto::reason::Reason;
 use quorate_state::Refusal;
+use quorate_state::access::AccessRefusal;
 use quorate_state::types::PoolKey;
 use tonic::Code;
 
@@ -40,6 +41,20 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::ReservationNotFound { .. } => (Code::NotFound, Reason::ReservationNotFound),
         Refusal::UnknownNode(_) => (Code::NotFound, Reason::InvalidArgument),
         Refusal::NodesUnlisted { .. } => (Code::InvalidArgument, Reason::InvalidArgument),
+        Refusal::Access(refusal) => match refusal {
+            AccessRefusal::Revoked(_)
+            | AccessRefusal::Replaced(_)
+            | AccessRefusal::Invitation(_) => (Code::PermissionDenied, Reason::PermissionDenied),
+            AccessRefusal::Retired(_) => (Code::FailedPrecondition, Reason::NodeRetired),
+            AccessRefusal::Unregistered(_) | AccessRefusal::NotRevoked(_) => {
+                (Code::NotFound, Reason::InvalidArgument)
+            }
+            AccessRefusal::NameTaken { .. } => (Code::AlreadyExists, Reason::InvalidArgument),
+            AccessRefusal::SameKey
+            | AccessRefusal::Unlisted(_)
+            | AccessRefusal::TooManyRevocations
+            | AccessRefusal::TooManyClusters => (Code::InvalidArgument, Reason::InvalidArgument),
+        },
         Refusal::AlreadyInitialized => (Code::AlreadyExists, Reason::AlreadyInitialized),
     }
 }
@@ -90,7 +105,13 @@ pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         Refusal::UnknownNode(node) => {
             vec![("field", "node".to_owned()), ("value", node.to_string())]
         }
-        Refusal::Recovering
+        Refusal::Access(AccessRefusal::Revoked(_)) => vec![("certificate", "revoked".to_owned())],
+        Refusal::Access(AccessRefusal::Replaced(_)) => vec![("certificate", "replaced".to_owned())],
+        Refusal::Access(AccessRefusal::Retired(node)) => {
+            vec![("node", node.to_string()), ("machine_id", String::new())]
+        }
+        Refusal::Access(_)
+        | Refusal::Recovering
         | Refusal::RevisionMismatch { .. }
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)

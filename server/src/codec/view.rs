@@ -233,6 +233,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         epoch: summary.epoch,
         attachments: summary.machines.values().sum::<u64>() + summary.unconfirmed,
         machines: machines.collect(),
+        imported: summary.imported,
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {
             None => v1::ReportStanding::Unspecified,

@@ -26,7 +26,7 @@ const OF_NODE: [Row<AgentInfo, u64>; 3] = [
     ("node_has_addresses", "1 if the node holds addresses", |node| node.has_addresses.into()),
 ];
 
-const OF_STATUS: [Row<AgentStatus, Option<u64>>; 12] = [
+const OF_STATUS: [Row<AgentStatus, Option<u64>>; 14] = [
     ("node_ready", "1 if the agent is ready", |s| Some(s.ready.into())),
     ("node_plugin_installed", "1 if the plugin is installed", |s| Some(s.plugin_installed.into())),
     ("node_spool_entries", "Spool entries that wait", |s| Some(s.spool?.entries)),
@@ -47,6 +47,12 @@ const OF_STATUS: [Row<AgentStatus, Option<u64>>; 12] = [
     }),
     ("node_certificate_expires_timestamp_seconds", "When the node's certificate expires", |s| {
         Some(s.certificate_expires_s).filter(|time| *time > 0)
+    }),
+    ("node_enrolled", "1 if the node uses a certificate from enrolment", |s| {
+        Some(s.enrolled.into())
+    }),
+    ("node_enrolment_failing", "1 if the agent cannot enrol, or renew its certificate", |s| {
+        Some((!s.certificate_problem.is_empty()).into())
     }),
     ("node_last_contact_seconds", "Time since the cluster last answered the agent", |s| {
         Some(s.last_contact_s)

@@ -25,6 +25,8 @@ const MAX_AGE: Duration = Duration::from_secs(3600);
 const MAX_REASONS: usize = 32;
 /// Longest version or reason.
 const MAX_WORD: usize = 40;
+/// Longest text of a problem.
+const MAX_PROBLEM: usize = 400;
 /// Most findings of a status, and of a page.
 const MAX_FINDINGS: usize = 500;
 /// Findings that the nodes share equally, if there are many nodes.
@@ -132,6 +134,7 @@ impl Agents {
                 age_ms,
                 has_addresses,
                 handovers_checked,
+                ..v1::AgentInfo::default()
             }
         });
         let agents = agents.collect();
@@ -167,6 +170,7 @@ fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
     v1::AgentStatus {
         version: word(&status.version),
         plugin_version: word(&status.plugin_version),
+        certificate_problem: status.certificate_problem.chars().take(MAX_PROBLEM).collect(),
         checked_incarnation: word(&status.checked_incarnation),
         kept: kept
             .into_iter()

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use quorate_proto::limits::MAX_NODES;
 use quorate_proto::v1;
 use quorate_state::types::NodeKey;
+use quorate_tls::{Credential, Role};
 
 use crate::codec::parse;
 
@@ -21,6 +22,8 @@ pub struct Contact {
     pub version: String,
     /// Wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
+    /// The kind of certificate with which the node itself called last.
+    pub certificate: v1::CertificateKind,
 }
 
 impl Contact {
@@ -37,14 +40,44 @@ pub struct Contacts(Arc<Mutex<BTreeMap<NodeKey, Contact>>>);
 
 impl Contacts {
     /// Records a call of a node. The version is cut to a reasonable length.
-    pub fn note(&self, node: &Option<v1::Node>, caller: Option<&v1::Caller>, wall_ms: u64) {
+    pub fn note(
+        &self,
+        node: &Option<v1::Node>,
+        caller: Option<&v1::Caller>,
+        credential: Option<&Credential>,
+        wall_ms: u64,
+    ) {
         let Ok(node) = parse::node("node", node) else { return };
         let version = caller.map(|caller| caller.version.as_str()).unwrap_or_default();
         let version = version.chars().take(40).collect();
+        self.change(node, credential, |contact| {
+            (contact.version, contact.wall_ms) = (version, wall_ms)
+        });
+    }
+
+    /// Records only the certificate of a call.
+    pub fn note_certificate(&self, node: &NodeKey, credential: Option<&Credential>) {
+        self.change(node.clone(), credential, |_| {});
+    }
+
+    fn change(
+        &self,
+        node: NodeKey,
+        credential: Option<&Credential>,
+        change: impl FnOnce(&mut Contact),
+    ) {
         let mut contacts = self.0.lock();
-        if contacts.len() < MAX_NODES || contacts.contains_key(&node) {
-            contacts.insert(node, Contact { version, wall_ms });
+        if contacts.len() >= MAX_NODES && !contacts.contains_key(&node) {
+            return;
         }
+        let contact = contacts.entry(node).or_default();
+        change(contact);
+        contact.certificate = match credential.filter(|it| it.identity.role() == Role::Node) {
+            None => contact.certificate,
+            Some(it) if it.enrolled.is_some() => v1::CertificateKind::Enrolled,
+            Some(it) if it.identity.is_shared() => v1::CertificateKind::Shared,
+            Some(_) => v1::CertificateKind::Provided,
+        };
     }
 
     /// The last call of that node; all fields are empty if there was none.

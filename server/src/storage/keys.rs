@@ -98,6 +98,9 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Cooling(address) => out.byte(6).address(&address.space, address.address),
         Key::Reservation(address) => out.byte(7).address(&address.space, address.address),
         Key::Handover(address) => out.byte(8).address(&address.space, address.address),
+        Key::Enrolment(node) => out.byte(9).node(node),
+        Key::Revocation(subject) => out.byte(10).text(subject),
+        Key::Registration(name) => out.byte(11).text(name),
     };
     out.0
 }
@@ -123,6 +126,9 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             6 => Key::Cooling(input.address()?),
             7 => Key::Reservation(input.address()?),
             8 => Key::Handover(input.address()?),
+            9 => Key::Enrolment(input.node()?),
+            10 => Key::Revocation(input.text()?),
+            11 => Key::Registration(input.text()?),
             _ => return None,
         })
     };

@@ -4,6 +4,7 @@
 //! command that fails half-way is rolled back; most commands check first and change nothing if they
 //! fail.
 
+mod access;
 mod allocate;
 mod availability;
 mod choice;
@@ -108,6 +109,7 @@ impl Apply<'_> {
             Command::AgentChecked { node, revision } => Ok(self.agent_checked(node, *revision)),
             Command::Import(all) => self.import(all),
             Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
+            Command::Access(command) => self.access(command),
             Command::Note => Ok(Done::Noted),
             Command::DeletePool(key) => self.delete_pool(key),
             Command::CreateReservation(spec) => self.create_reservation(spec),

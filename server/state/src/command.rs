@@ -9,6 +9,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use crate::access::AccessCommand;
 use crate::record::Kept;
 use crate::types::{
     AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route, Stamp,
@@ -71,6 +72,8 @@ pub enum Command {
     Import(Vec<Foreign>),
     /// A node completes its imported allocations.
     ConfirmImports(Confirm),
+    /// Change who may call.
+    Access(Box<AccessCommand>),
     /// Change nothing. Gives a revision to an entry of the log of changes.
     Note,
     /// Reserve a range for one pod, or for nobody.
@@ -133,6 +136,12 @@ pub enum Command {
         /// Nodes may already have addresses and must report them first.
         recovering: bool,
     },
+}
+
+impl From<AccessCommand> for Command {
+    fn from(command: AccessCommand) -> Command {
+        Command::Access(Box::new(command))
+    }
 }
 
 /// A request for one address from each slot. It gets all of them or none.

@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use crate::access::{Enrolment, Grant, Invitation, Registration, Revocation, TokenIssuer};
 use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
 use crate::plan::Plan;
@@ -39,6 +40,15 @@ pub(crate) fn of_write(write: &Write) -> u128 {
             .as_ref()
             .map(|reservation| bytes.tag(7).address_key(key).reservation(reservation)),
         Write::Handover(_, handover) => handover.as_ref().map(|one| bytes.tag(8).handover(one)),
+        Write::Enrolment(key, one) => {
+            one.as_ref().map(|one| bytes.tag(9).node_key(key).enrolment(one))
+        }
+        Write::Revocation(key, one) => {
+            one.as_ref().map(|one| bytes.tag(10).text(key).revocation(one))
+        }
+        Write::Registration(key, one) => {
+            one.as_ref().map(|one| bytes.tag(11).text(key).registration(one))
+        }
     }
     .is_some();
     if there { xxh3_128(&bytes.0) } else { 0 }
@@ -307,6 +317,30 @@ impl Bytes {
             }
         }
         self
+    }
+
+    fn enrolment(&mut self, enrolment: &Enrolment) -> &mut Bytes {
+        let Enrolment { machine_id, serial, current, previous, retired, invitation } = enrolment;
+        self.text(machine_id).number(*serial).flag(*retired);
+        for grant in [current, previous] {
+            self.option(grant.as_ref(), |bytes, Grant { certificate, renew, until }| {
+                bytes.number(certificate.serial).text(&certificate.key).time(*renew).time(*until);
+            });
+        }
+        self.option(invitation.as_ref(), |bytes, invitation| {
+            let Invitation { token_hash, incarnation, until, wall_ms, used_by } = invitation;
+            bytes.text(token_hash).text(incarnation).time(*until).number(*wall_ms).text(used_by);
+        })
+    }
+
+    fn revocation(&mut self, Revocation { note, revision, wall_ms }: &Revocation) -> &mut Bytes {
+        self.text(note).revision(*revision).number(*wall_ms)
+    }
+
+    fn registration(&mut self, registration: &Registration) -> &mut Bytes {
+        let Registration { tokens, earlier_names, wall_ms } = registration;
+        let TokenIssuer { uid, issuer, account, keys } = tokens;
+        self.text(uid).text(issuer).text(account).text(keys).texts(earlier_names).number(*wall_ms)
     }
 
     fn cooling(&mut self, cooling: &Cooling) -> &mut Bytes {

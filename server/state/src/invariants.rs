@@ -70,6 +70,7 @@ impl State {
             allocations,
             fences,
             nodes,
+            access,
             spaces,
             cooling_ends,
         } = &rebuilt;
@@ -81,6 +82,7 @@ impl State {
             ("allocations", *allocations == self.allocations),
             ("fences", *fences == self.fences),
             ("nodes", *nodes == self.nodes),
+            ("access", *access == self.access),
             ("spaces", *spaces == self.spaces),
             ("cooling_ends", *cooling_ends == self.cooling_ends),
         ];

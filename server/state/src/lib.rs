@@ -12,11 +12,13 @@
 //! - [`version`]: decisions that depend on the cluster's version.
 //! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
 //! - `handover`: ranges that are shared with another plugin for a while.
+//! - [`access`]: the certificates of nodes, and revocations.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
 //!   `allocations`, `fences`.
 //! - `read`, `usage`, `duplicates`, `load`, `digest`, [`invariants`].
 
+pub mod access;
 mod allocations;
 mod apply;
 mod cidrs;

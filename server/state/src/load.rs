@@ -66,6 +66,11 @@ impl State {
                 }
                 Write::Handover(key, Some(handover))
             }
+            (Key::Enrolment(key), Record::Enrolment(one)) => Write::Enrolment(key, Some(one)),
+            (Key::Revocation(key), Record::Revocation(one)) => Write::Revocation(key, Some(one)),
+            (Key::Registration(key), Record::Registration(one)) => {
+                Write::Registration(key, Some(one))
+            }
             (key, _) => return Err(Corrupt::WrongKind(Box::new(key))),
         };
         self.write(write);

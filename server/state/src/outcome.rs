@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use crate::access::AccessRefusal;
 use crate::apply::ImportResult;
 use crate::plan::Plan;
 use crate::record::{Allocation, Handover, Key, Pool, Record, Reservation};
@@ -49,6 +50,13 @@ pub enum Done {
     Imported(Vec<ImportResult>),
     /// The allocations that a node has completed.
     Confirmed(Vec<Allocation>),
+    /// The node may have a certificate for its key.
+    Enrolled {
+        /// The serial to put into it.
+        serial: u64,
+    },
+    /// An invitation, a revocation or a registration was written or deleted.
+    AccessChanged,
     /// Nothing was to be done.
     Noted,
     /// The cluster is recovering: it assigns no new address until every node has reported those it
@@ -335,6 +343,9 @@ pub enum Refusal {
         /// Last address.
         last: IpAddr,
     },
+    /// It is about a certificate or a Kubernetes cluster.
+    #[error(transparent)]
+    Access(#[from] AccessRefusal),
     /// The cluster was initialized before.
     #[error("the cluster is already initialized: nothing was changed")]
     AlreadyInitialized,

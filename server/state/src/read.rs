@@ -27,6 +27,8 @@ pub struct NodeSummary {
     pub machines: BTreeMap<String, u64>,
     /// Number of imported allocations that have no machine yet.
     pub unconfirmed: u64,
+    /// Number of allocations whose addresses another plugin assigned.
+    pub imported: u64,
     /// Retired machines of the node. They get no addresses until an operator accepts them.
     pub dead_machines: Vec<String>,
     /// Whether the recovery needs the node's report; `None` if the cluster is not recovering.
@@ -79,9 +81,27 @@ impl State {
         let handovers = self
             .handovers()
             .map(|one| (Key::Handover(one.spec.key()), Record::Handover(Arc::clone(one))));
+        let enrolments =
+            self.access.enrolments.iter().map(|(key, one)| {
+                (Key::Enrolment(key.clone()), Record::Enrolment(Arc::clone(one)))
+            });
+        let revocations =
+            self.access.revocations.iter().map(|(key, one)| {
+                (Key::Revocation(key.clone()), Record::Revocation(Arc::clone(one)))
+            });
+        let registrations = self.access.registrations.iter().map(|(key, one)| {
+            (Key::Registration(key.clone()), Record::Registration(Arc::clone(one)))
+        });
+        let access = enrolments.chain(revocations).chain(registrations);
         let named = cluster.into_iter().chain(pools).chain(cursors).chain(allocations);
         Box::new(
-            named.chain(fences).chain(nodes).chain(cooling).chain(reservations).chain(handovers),
+            named
+                .chain(fences)
+                .chain(nodes)
+                .chain(cooling)
+                .chain(reservations)
+                .chain(handovers)
+                .chain(access),
         )
     }
 
@@ -342,8 +362,9 @@ impl State {
 
     fn summary(&self, key: NodeKey) -> NodeSummary {
         let mut machines: BTreeMap<String, u64> = BTreeMap::new();
-        let mut unconfirmed = 0;
+        let (mut unconfirmed, mut imported) = (0, 0);
         for allocation in self.allocations_of_node(&key, None) {
+            imported += u64::from(allocation.is_foreign());
             match machines.get_mut(&allocation.machine_id) {
                 _ if allocation.origin == Origin::Imported => unconfirmed += 1,
                 Some(count) => *count += 1,
@@ -357,6 +378,7 @@ impl State {
             epoch,
             dead_machines,
             report_status: self.report_status(&key),
+            imported,
             key,
             machines,
             unconfirmed,

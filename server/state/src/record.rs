@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
+use crate::access::{Enrolment, Registration, Revocation};
 use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
 use crate::types::{
@@ -36,6 +37,12 @@ pub enum Key {
     Reservation(AddressKey),
     /// A [`Handover`], by its first address.
     Handover(AddressKey),
+    /// The [`Enrolment`] of a node.
+    Enrolment(NodeKey),
+    /// A [`Revocation`], by its subject.
+    Revocation(String),
+    /// The [`Registration`] of a Kubernetes cluster, by its name.
+    Registration(String),
 }
 
 /// The content of a record.
@@ -59,6 +66,12 @@ pub enum Record {
     Reservation(Arc<Reservation>),
     /// Content of [`Key::Handover`].
     Handover(Arc<Handover>),
+    /// Content of [`Key::Enrolment`].
+    Enrolment(Arc<Enrolment>),
+    /// Content of [`Key::Revocation`].
+    Revocation(Arc<Revocation>),
+    /// Content of [`Key::Registration`].
+    Registration(Arc<Registration>),
 }
 
 /// Facts about the whole cluster.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::access::AccessRecords;
 use crate::allocations::Allocations;
 use crate::apply::Apply;
 use crate::command::Command;
@@ -89,6 +90,7 @@ pub struct State {
     pub(crate) allocations: Allocations,
     pub(crate) fences: Fences,
     pub(crate) nodes: BTreeMap<NodeKey, Node>,
+    pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,
     /// When cooling addresses become free.
     pub(crate) cooling_ends: BTreeSet<(ClusterTime, AddressKey)>,

@@ -3,9 +3,11 @@
 //! `apply`, its rollback, and loading from disk all change the state through this module, so that
 //! the indexes depend on nothing but the records.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::access::{Enrolment, Registration, Revocation};
 use crate::digest;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
@@ -27,6 +29,9 @@ pub(crate) enum Write {
     Cooling(AddressKey, Option<Arc<Cooling>>),
     Reservation(AddressKey, Option<Arc<Reservation>>),
     Handover(AddressKey, Option<Arc<Handover>>),
+    Enrolment(NodeKey, Option<Arc<Enrolment>>),
+    Revocation(String, Option<Arc<Revocation>>),
+    Registration(String, Option<Arc<Registration>>),
 }
 
 impl Write {
@@ -40,6 +45,11 @@ impl Write {
             Write::Cooling(key, new) => (Key::Cooling(key), new.map(Record::Cooling)),
             Write::Reservation(key, new) => (Key::Reservation(key), new.map(Record::Reservation)),
             Write::Handover(key, new) => (Key::Handover(key), new.map(Record::Handover)),
+            Write::Enrolment(key, new) => (Key::Enrolment(key), new.map(Record::Enrolment)),
+            Write::Revocation(key, new) => (Key::Revocation(key), new.map(Record::Revocation)),
+            Write::Registration(key, new) => {
+                (Key::Registration(key), new.map(Record::Registration))
+            }
         }
     }
 }
@@ -75,6 +85,14 @@ pub(crate) fn exclusions(family: Family, exclude: &[ipnet::IpNet]) -> Intervals 
     intervals
 }
 
+/// Stores or deletes a record without an index, and returns the old one.
+fn set<K: Ord + Clone, V>(map: &mut BTreeMap<K, V>, key: &K, new: Option<V>) -> Option<V> {
+    match new {
+        Some(new) => map.insert(key.clone(), new),
+        None => map.remove(key),
+    }
+}
+
 impl State {
     /// Applies one write, and returns the write that undoes it.
     pub(crate) fn write(&mut self, write: Write) -> Write {
@@ -85,10 +103,7 @@ impl State {
                 Write::Pool(key, old)
             }
             Write::Cursor(key, new) => {
-                let old = match new {
-                    Some(address) => self.cursors.insert(key.clone(), address),
-                    None => self.cursors.remove(&key),
-                };
+                let old = set(&mut self.cursors, &key, new);
                 Write::Cursor(key, old)
             }
             Write::Allocation(key, new) => {
@@ -100,10 +115,7 @@ impl State {
                 Write::Fence(key, old)
             }
             Write::Node(key, new) => {
-                let old = match new {
-                    Some(node) => self.nodes.insert(key.clone(), node),
-                    None => self.nodes.remove(&key),
-                };
+                let old = set(&mut self.nodes, &key, new);
                 Write::Node(key, old)
             }
             Write::Cooling(key, new) => {
@@ -118,6 +130,18 @@ impl State {
                 let set = |side: &mut Side| side.handovers.set(number(key.address), new);
                 let old = self.change_side(&key.space, Family::of(key.address), set);
                 Write::Handover(key, old)
+            }
+            Write::Enrolment(key, new) => {
+                let old = set(&mut self.access.enrolments, &key, new);
+                Write::Enrolment(key, old)
+            }
+            Write::Revocation(key, new) => {
+                let old = set(&mut self.access.revocations, &key, new);
+                Write::Revocation(key, old)
+            }
+            Write::Registration(key, new) => {
+                let old = set(&mut self.access.registrations, &key, new);
+                Write::Registration(key, old)
             }
         };
         self.sum = self.sum.wrapping_add(added).wrapping_sub(digest::of_write(&undo));

@@ -57,7 +57,10 @@ async fn silent_connections_do_not_delay_others() {
     let (_authority, server, otto) = certificates();
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
-    let mut incoming = TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry));
+    let mut incoming =
+        TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry), |_| {
+            std::future::pending()
+        });
     let mut silent = Vec::new();
     for _ in 0..50 {
         silent.push(TcpStream::connect(address).await.unwrap());
@@ -71,7 +74,10 @@ async fn silent_connections_do_not_delay_others() {
     let stream = TcpStream::connect(address).await.unwrap();
     let mut stream = otto.connect(stream, Expect::Peer("q0".to_owned())).await.unwrap();
     let mut connection = incoming.next().await.unwrap();
-    assert_eq!(connection.connect_info().0.to_string(), "quorate://admin/otto");
+    assert_eq!(
+        connection.connect_info().credential.unwrap().identity.to_string(),
+        "quorate://admin/otto"
+    );
     assert!(start.elapsed() < Duration::from_secs(4), "{:?}", start.elapsed());
     stream.write_all(b"hello").await.unwrap();
     stream.flush().await.unwrap();
@@ -132,7 +138,10 @@ async fn grpc_requires_a_client_certificate() {
     let (authority, server, otto) = certificates();
     let (listener, address) = listener().await;
     let mut registry = Registry::default();
-    let mut incoming = TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry));
+    let mut incoming =
+        TlsIncoming::grpc(listener, server, Handshakes::register(&mut registry), |_| {
+            std::future::pending()
+        });
     // In TLS 1.3 the client finishes its handshake before the server has checked the certificate.
     let mut stream = anonymous(&authority, "h2", address).await;
     let ended = stream.read(&mut [0]).await;
@@ -141,7 +150,10 @@ async fn grpc_requires_a_client_certificate() {
     let stream = TcpStream::connect(address).await.unwrap();
     let connected = otto.connect(stream, Expect::AnyPeer).await.unwrap();
     let first = incoming.next().await.unwrap();
-    assert_eq!(first.connect_info().0.to_string(), "quorate://admin/otto");
+    assert_eq!(
+        first.connect_info().credential.unwrap().identity.to_string(),
+        "quorate://admin/otto"
+    );
     drop(connected);
     counted(&registry, "no_certificate").await;
 }

@@ -1,6 +1,7 @@
 //! State that the parts of a running agent share.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -31,6 +32,10 @@ pub struct Agent {
     pub compare: Notify,
     /// A pass has found something that the leader waits for: send the status now.
     pub news: Notify,
+    /// The cluster has refused a call: ask it about the node's certificate now.
+    pub check_certificate: Notify,
+    /// The node cannot enrol before the cluster is initialized and knows this Kubernetes cluster.
+    pub awaits_set_up: AtomicBool,
     /// See `--deliver-interval`.
     pub deliver_interval: Duration,
     /// See `--delivery-patience`.
@@ -56,6 +61,8 @@ impl Agent {
             reached: Notify::new(),
             compare: Notify::new(),
             news: Notify::new(),
+            check_certificate: Notify::new(),
+            awaits_set_up: AtomicBool::new(false),
             deliver_interval: settings.deliver_interval,
             delivery_patience: settings.delivery_patience,
             held: Mutex::default(),

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_client::{CallError, Effect};
 use quorate_proto::v1;
 use quorate_shim::clusters::{self, Cluster};
 use quorate_shim::deliver::{self, Bounds, Delivered, Stopped};
@@ -18,6 +19,7 @@ use quorate_shim::spool;
 use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
+use tonic::Code;
 
 use crate::agent::Agent;
 use crate::health::Part;
@@ -84,13 +86,13 @@ pub async fn run(agent: Arc<Agent>, mut stop: watch::Receiver<bool>) {
 }
 
 /// Half a second after the first failure, then twice as long each time.
-fn back_off(failures: u32) -> Duration {
+pub(crate) fn back_off(failures: u32) -> Duration {
     let doubled = Duration::from_millis(250).saturating_mul(2_u32.saturating_pow(failures.min(16)));
     doubled.min(MAX_PAUSE)
 }
 
 /// Shortens a pause by up to half, so that nodes do not all retry at the same moment.
-fn jittered(pause: Duration) -> Duration {
+pub(crate) fn jittered(pause: Duration) -> Duration {
     pause.mul_f64(rand::rng().random_range(0.5..=1.0))
 }
 
@@ -163,12 +165,21 @@ async fn deliver_own(agent: &Agent, busy: &mut Option<OtherDelivery>, node: Node
     }
 }
 
+/// Whether the replicas have refused the call or its certificate, as opposed to not answering.
+pub(crate) fn is_refusal(error: &CallError) -> bool {
+    error.effect == Effect::Refused || error.code == Code::Unauthenticated
+}
+
 /// Pings the cluster. True if it answers and has the incarnation that this node has pinned.
 async fn contact(agent: &Agent, session: &mut Session) -> bool {
     let deadline = session.deadline.min(Instant::now() + CONTACT);
     let answer = session
         .call(deadline, async |client, left| client.ping(v1::PingRequest::default(), left).await)
         .await;
+    // The certificate may have ended, or a restore may have lost its record.
+    if answer.as_ref().is_err_and(is_refusal) {
+        agent.check_certificate.notify_one();
+    }
     match answer {
         Ok(answer) => {
             let found = answer.header.unwrap_or_default().incarnation;

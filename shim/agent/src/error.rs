@@ -116,12 +116,16 @@ impl Error {
             Error::NodeFile(error) => match &**error {
                 nodefile::Error::Endpoints(_)
                 | nodefile::Error::Tls(_)
+                | nodefile::Error::Name(_)
                 | nodefile::Error::Certificate { .. } => 2,
                 nodefile::Error::File(error) => match &error.problem {
                     node::Problem::Unreadable(_) | node::Problem::Unwritable(_) => 1,
                     _nonsense => 2,
                 },
-                nodefile::Error::Remove { .. } | nodefile::Error::Moved { .. } => 1,
+                nodefile::Error::NotEnrolled
+                | nodefile::Error::Own(_)
+                | nodefile::Error::Remove { .. }
+                | nodefile::Error::Moved { .. } => 1,
             },
             Error::Reconcile(error) => match **error {
                 reconcile::Error::Call(_) => 3,

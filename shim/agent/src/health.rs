@@ -21,6 +21,8 @@ pub enum Part {
     /// The node file is up to date.
     #[strum(serialize = "node file")]
     NodeFile,
+    /// With `--token-file`: the node has enrolled, and its certificate is renewed in time.
+    Certificate,
     /// The plugin can write the spool and the ledger.
     Spool,
     /// The number of known replicas matches `--replicas`.
@@ -112,6 +114,11 @@ impl Health {
     /// True if the part is working; false if it has not been checked yet.
     pub fn is_ok(&self, part: Part) -> bool {
         self.lock().parts.get(&part).is_some_and(|state| state.ok)
+    }
+
+    /// What is wrong with a part, if anything.
+    pub fn problem(&self, part: Part) -> Option<String> {
+        self.lock().parts.get(&part).filter(|state| !state.ok).map(|state| state.text.clone())
     }
 
     /// True if the part has been checked.

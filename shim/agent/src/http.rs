@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{RawQuery, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -12,6 +13,7 @@ use tokio::net::TcpListener;
 
 use crate::agent::Agent;
 use crate::error::Error;
+use crate::health::Part;
 
 /// Binds the address.
 ///
@@ -48,9 +50,17 @@ async fn metrics(State(agent): State<Arc<Agent>>) -> Response {
 
 /// 200 if the plugin, the node file and the state folder are in order. Unreachable servers are
 /// listed in the text, but do not make the agent unready.
-async fn readyz(State(agent): State<Arc<Agent>>) -> Response {
+///
+/// With `?or=uninitialized`, it is also 200 while the node cannot enrol because the cluster is not set
+/// up. `helm --wait` runs the job that does that only once all agents are ready.
+async fn readyz(State(agent): State<Arc<Agent>>, RawQuery(query): RawQuery) -> Response {
     let report = agent.health.report();
-    let code = if report.ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let only_waits = query.as_deref() == Some("or=uninitialized")
+        && agent.awaits_set_up.load(Relaxed)
+        && agent.health.is_ok(Part::Spool)
+        && !agent.health.is_known(Part::Emptiness);
+    let code =
+        if report.ready || only_waits { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (code, report.to_string()).into_response()
 }
 

@@ -7,6 +7,7 @@
 //! - [`upkeep`]: keeps the plugin ([`install`]) and the node file ([`nodefile`], [`endpoints`]) in
 //!   place, and notices [`folders`] that were replaced on the host; [`uninstall_when_empty`]:
 //!   removes them once the node holds no addresses.
+//! - [`enrolment`]: gets and renews the node's own [`certificate`].
 //! - [`delivery`]: delivers the spool and checks the connection to the cluster; [`incarnation`]:
 //!   pins the cluster's incarnation.
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
@@ -19,9 +20,11 @@
 //! ledger with the code of the plugin (`quorate-shim`), so the two cannot disagree.
 
 pub mod agent;
+pub mod certificate;
 pub mod command;
 pub mod delivery;
 pub mod endpoints;
+pub mod enrolment;
 pub mod error;
 pub mod folders;
 pub mod health;

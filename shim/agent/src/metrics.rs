@@ -76,7 +76,7 @@ pub struct Metrics {
     pub node_file_writes: Counter,
     /// 1 while the plugin is installed.
     pub plugin_installed: Gauge,
-    /// Unix time at which the node's certificate expires; 0 without a certificate.
+    /// Unix time at which the node's certificate expires; 0 without one, or if the agent renews it.
     pub certificate_expires: Gauge,
     /// Replicas in the node file.
     pub replicas_known: Gauge,
@@ -214,7 +214,7 @@ impl Metrics {
             ),
             (
                 "certificate_expires_timestamp_seconds",
-                "Time at which the node's certificate expires; 0 without a certificate",
+                "Time at which the node's certificate expires; 0 without one, or if the agent renews it",
                 &self.certificate_expires,
             ),
             (
@@ -336,6 +336,11 @@ impl Metrics {
         version.clone_into(&mut self.plugin_version.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
+    /// The version of the installed plugin; empty if unknown.
+    pub fn plugin_version(&self) -> String {
+        self.plugin_version.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// The values that the leader exports for this node. Call [`Metrics::refresh`] first.
     pub fn status(&self, dir: &StateDir) -> v1::AgentStatus {
         let value = |gauge: &Gauge| u64::try_from(gauge.get()).unwrap_or(0);
@@ -346,11 +351,7 @@ impl Metrics {
         });
         v1::AgentStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            plugin_version: self
-                .plugin_version
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone(),
+            plugin_version: self.plugin_version(),
             ready: value(&self.ready) > 0,
             plugin_installed: value(&self.plugin_installed) > 0,
             spool,

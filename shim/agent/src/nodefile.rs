@@ -10,10 +10,12 @@ use std::path::{Path, PathBuf};
 use quorate_client::Endpoint;
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_shim::node::{self, Name, NodeFile, Problem, Tls};
+use quorate_shim::statedir::StateDir;
 use quorate_shim::{durable, machine_id};
 use quorate_text::bounded;
-use quorate_tls::{Client, Identity as Certificate, Moment, Pem, Role};
+use quorate_tls::{Client, Identity as Certificate, IdentityError, Moment, Pem};
 
+use crate::certificate::{self, OwnCertificate, is_another_machine};
 use crate::endpoints;
 use crate::settings::{Identity, Paths};
 
@@ -42,6 +44,9 @@ pub fn endpoints(identity: &Identity) -> Result<Vec<Endpoint>, endpoints::Error>
 /// # Errors
 /// The setting that is invalid.
 pub fn check(identity: &Identity, paths: &Paths) -> Result<(), Error> {
+    if identity.tls.token_file.is_some() {
+        Certificate::of_node(&identity.cluster, &identity.node_name)?;
+    }
     let endpoints = endpoints(identity).unwrap_or_default();
     match of_settings(identity, &paths.state_dir, endpoints).check() {
         Ok(()) | Err(Problem::NoTls | Problem::NoEndpoint) => Ok(()),
@@ -75,6 +80,17 @@ pub enum Error {
     /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] quorate_tls::Error),
+    /// The node has no certificate yet.
+    #[error(
+        "this node has not enrolled yet, so its pods get no addresses: see the part `certificate`"
+    )]
+    NotEnrolled,
+    /// The node cannot enrol under its name.
+    #[error("--cluster and --node-name do not fit into a certificate: {0}")]
+    Name(#[from] IdentityError),
+    /// The file with the node's own certificate cannot be used.
+    #[error(transparent)]
+    Own(#[from] certificate::Error),
     /// The certificate is for another node or role.
     #[error(
         "certificate {} is for {found}, but this node needs quorate://node/{node} or the shared \
@@ -122,6 +138,7 @@ pub struct NodeFileWriter {
     path: PathBuf,
     state_dir: PathBuf,
     machine_id_is_missing: bool,
+    prefers_own: bool,
 }
 
 /// The current node file.
@@ -131,7 +148,7 @@ pub struct Refreshed {
     pub node: NodeFile,
     /// True if it had to be written.
     pub written: bool,
-    /// When its certificate expires.
+    /// When its certificate expires, unless the agent renews it.
     pub expires: Option<Moment>,
     /// Numbers of replicas.
     pub replicas: Replicas,
@@ -173,6 +190,7 @@ impl NodeFileWriter {
             path: paths.node_file.clone(),
             state_dir: paths.state_dir.clone(),
             machine_id_is_missing: false,
+            prefers_own: true,
         }
     }
 
@@ -191,12 +209,14 @@ impl NodeFileWriter {
         let machine_id = self.machine_id();
         let wanted = self.desired(&machine_id);
         if let (Err(error), Some(found)) = (&wanted, &found)
-            && is_another_machine(&found.machine_id, &machine_id)
+            && (is_another_machine(&found.machine_id, &machine_id)
+ // A copy that has kept the machine id may have to wait long for its own certificate.
+ || (matches!(error, Error::NotEnrolled) && found.node != self.identity.node_name))
         {
             let path = self.path.display();
             tracing::error!(
                 %path, %error, was = found.machine_id, is = machine_id,
-                "removing the node file, because it was written for another machine: this disk is probably a copy. With \
+                "removing the node file, because it was written for another machine or node: this disk is probably a copy. With \
                  it, this node could release addresses of the other machine"
             );
             remove(&self.path)?;
@@ -265,14 +285,14 @@ impl NodeFileWriter {
     fn desired(&self, machine_id: &str) -> Result<(NodeFile, Option<Moment>), Error> {
         let machine_id = machine_id.to_owned();
         let endpoints = endpoints(&self.identity)?;
-        let (tls, expires) = self.certificates()?.unzip();
+        let (tls, expires) = self.certificates(&machine_id)?;
         let node = of_settings(&self.identity, &self.state_dir, endpoints);
         Ok((NodeFile { machine_id, tls, ..node }, expires))
     }
 
     /// The machine id, or an empty text. Without one, this machine cannot tell its earlier boots
     /// from other machines. Warns about that once.
-    fn machine_id(&mut self) -> String {
+    pub fn machine_id(&mut self) -> String {
         let path = &self.identity.machine_id_file;
         let read = bounded::read(path, MAX_NAME_BYTES);
         let id = read.as_deref().map(String::from_utf8_lossy).unwrap_or_default();
@@ -292,37 +312,50 @@ impl NodeFileWriter {
         id.to_owned()
     }
 
+    /// Chooses between the node's own certificate and that of `--tls-cert`, if it has both. The
+    /// latter helps after the replicas have gone back to a release or a state without enrolment.
+    pub fn prefer_own_certificate(&mut self, own: bool) {
+        self.prefers_own = own;
+    }
+
+    /// Reads the certificate to use, and returns its file too.
+    fn pem(&self, ca: &Path, machine_id: &str) -> Result<(Pem, PathBuf), Error> {
+        let (tls, dir) = (&self.identity.tls, StateDir::new(&self.state_dir));
+        let mut given = tls.tls_cert.as_ref().zip(tls.tls_key.as_ref());
+        if tls.token_file.is_some() {
+            // The chart names the files even if its Secret has no shared certificate.
+            given = given.filter(|(file, _)| file.metadata().is_ok_and(|file| file.len() > 0));
+            let own = OwnCertificate::read(&dir, &self.identity, machine_id)?.signed;
+            if let Some(own) = own.filter(|_| self.prefers_own || given.is_none()) {
+                let file = certificate::path(&dir);
+                return Ok((Pem::with_ca_file(ca, &file, &own.certificate, &own.key)?, file));
+            }
+        }
+        let (certificate, key) = given.ok_or(Error::NotEnrolled)?;
+        Ok((Pem::read(ca, certificate, key)?, certificate.clone()))
+    }
+
     /// Reads and checks the certificates. Files that do not match, as while they are being
     /// replaced, are an error.
-    fn certificates(&self) -> Result<Option<(Tls, Moment)>, Error> {
-        let tls = &self.identity.tls;
-        let (Some(ca), Some(certificate), Some(key)) = (&tls.tls_ca, &tls.tls_cert, &tls.tls_key)
-        else {
-            return Ok(None);
-        };
-        let pem = Pem::read(ca, certificate, key)?;
+    fn certificates(&self, machine_id: &str) -> Result<(Option<Tls>, Option<Moment>), Error> {
+        let Some(ca) = &self.identity.tls.tls_ca else { return Ok((None, None)) };
+        let (pem, file) = self.pem(ca, machine_id)?;
         let client = Client::new(&pem)?;
-        let found = client.identity();
-        let node = &self.identity.node_name;
-        if found.role() != Role::Node || !(found.name() == "*" || found.name() == node) {
-            let (file, node) = (certificate.clone(), node.clone());
-            return Err(Error::Certificate { file, found, node });
+        let (found, Identity { cluster, node_name, .. }) = (client.identity(), &self.identity);
+        if !found.is_node(cluster, node_name) {
+            return Err(Error::Certificate { file, found, node: format!("{cluster}/{node_name}") });
         }
         let tls = Tls {
             ca: pem.ca().to_owned(),
             certificate: pem.certificate().to_owned(),
             key: pem.key().to_owned(),
         };
-        Ok(Some((tls, client.expires())))
+        Ok((Some(tls), (!client.is_enrolled()).then(|| client.expires())))
     }
 }
 
 fn is_same_node(one: &NodeFile, other: &NodeFile) -> bool {
     (&one.cluster, &one.node) == (&other.cluster, &other.node)
-}
-
-fn is_another_machine(one: &str, other: &str) -> bool {
-    !one.is_empty() && !other.is_empty() && one != other
 }
 
 /// False if the machine id is unknown.

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::agent::Agent;
+use crate::health::Part;
 
 /// Time limit of a call.
 const BUDGET: Duration = Duration::from_secs(2);
@@ -56,6 +57,12 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
             findings: agent.findings(),
             handovers_checked,
             checked_incarnation,
+            enrolled: session
+                .node
+                .tls
+                .iter()
+                .any(|tls| tls.client().is_ok_and(|own| own.is_enrolled())),
+            certificate_problem: agent.health.problem(Part::Certificate).unwrap_or_default(),
             unrecorded: agent.unrecorded(),
             ..agent.metrics.status(&agent.dir)
         }),

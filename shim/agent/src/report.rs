@@ -330,9 +330,10 @@ impl Difference {
                 address,
                 space,
                 ?attachment,
-                ?holder,
+                // The cluster does not name the pods of other nodes.
+                holder = (!holder.node.is_empty()).then_some(tracing::field::debug(holder)),
                 "DUPLICATE ADDRESS: a container on this node uses an address that the cluster has assigned to another \
-                 one. Stop one of the two"
+                 one. Stop one of the two; `quoratectl doctor` names both"
             ),
             (true, None) if *kept_back => tracing::warn!(
                 address,

@@ -18,7 +18,8 @@ use crate::notices::Listener;
 use crate::reconcile::Reconciler;
 use crate::settings::Run;
 use crate::{
-    delivery, http, lock, nodefile, publish, reconcile_loop, uninstall_when_empty, upkeep,
+    delivery, enrolment, http, lock, nodefile, publish, reconcile_loop, uninstall_when_empty,
+    upkeep,
 };
 
 /// How long to wait for another agent to exit, for example during an update.
@@ -138,9 +139,10 @@ async fn run_parts(
     ));
     parts.spawn(receive(Arc::clone(&agent), stopped.clone()));
     parts.spawn(serve(listener, Arc::clone(&agent), stopped.clone()));
-    // These three use sessions, which stay on this thread, as in the plugin. Parts that must always
+    // These use sessions, which stay on this thread, as in the plugin. Parts that must always
     // answer have others.
     let delivery = delivery::run(Arc::clone(&agent), stopped.clone());
+    let certificate = enrolment::run(&agent, &settings.identity, stopped.clone());
     let status = publish::run(&agent, settings.status_interval, stopped.clone());
     let reconciliation = reconcile_loop::run(
         Arc::clone(&agent),
@@ -159,17 +161,19 @@ async fn run_parts(
         tracing::info!(?why, "agent is stopping. Plugin, node file and spool stay in place");
         stop.send_replace(true);
     };
-    let mut stop_begun = stopped;
-    let too_long = async move {
-        drop(stop_begun.changed().await);
-        sleep(GRACE).await;
+    let all = async {
+        tokio::join!(certificate, delivery, reconciliation, status, stopping, parts.join_all())
     };
-    let all = async { tokio::join!(delivery, reconciliation, status, stopping, parts.join_all()) };
     tokio::select! {
         _ = Box::pin(all) => {}
-        () = too_long => tracing::warn!("some parts did not stop in time"),
+        () = end_of_grace(stopped) => tracing::warn!("some parts did not stop in time"),
     }
     Ok(why)
+}
+
+async fn end_of_grace(mut stop: watch::Receiver<bool>) {
+    drop(stop.changed().await);
+    sleep(GRACE).await;
 }
 
 async fn serve(

@@ -62,7 +62,7 @@ Example:
     --endpoint quorate-0=10.96.7.10:7600 \\
     --endpoint quorate-1=10.96.7.11:7600 \\
     --endpoint quorate-2=10.96.7.12:7600 \\
-    --tls-ca /tls/ca.crt --tls-cert /tls/tls.crt --tls-key /tls/tls.key";
+    --tls-ca /tls/ca.crt --token-file /etc/quorate/token";
 
 const INSTALL_EXAMPLE: &str = "\
 Example:
@@ -166,6 +166,16 @@ pub struct Identity {
     )]
     pub machine_id_file: PathBuf,
 
+    /// File with an id of the machine that is not on its disk. Where it exists, a copy of the disk
+    /// cannot renew this node's certificate
+    #[arg(
+        long,
+        env = "QUORATE_AGENT_HARDWARE_ID_FILE",
+        value_name = "FILE",
+        default_value = "/sys/class/dmi/id/product_uuid"
+    )]
+    pub hardware_id_file: PathBuf,
+
     /// A replica of Quorate; repeat the flag for each one [default: the services named by
     /// --service]
     #[arg(
@@ -209,7 +219,7 @@ pub struct Identity {
     pub del_timeout_ms: Option<u64>,
 }
 
-/// The node's certificate: all three files, or `--insecure`.
+/// The node's certificate: from enrolment or from files, or `--insecure`.
 #[derive(Clone, Debug, Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
@@ -217,13 +227,21 @@ pub struct Tls {
     #[arg(long, env = "QUORATE_AGENT_TLS_CA", value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
 
-    /// Certificate of this node (quorate://node/NAME) or of all nodes (quorate://node/*), PEM
+    /// Certificate of this node (quorate://node/CLUSTER/NAME) or of all nodes (quorate://node/*), PEM
     #[arg(long, env = "QUORATE_AGENT_TLS_CERT", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
 
     /// Private key of the certificate, PEM
     #[arg(long, env = "QUORATE_AGENT_TLS_KEY", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
+
+    /// Enrol with the token in this file, and renew the node's own certificate from then on
+    ///
+    /// The token is from `quoratectl node invite`, or a projected service account token with the
+    /// audience `quorate`. Only the enrolment needs it. Until then, the node uses --tls-cert if that
+    /// file exists.
+    #[arg(long, env = "QUORATE_AGENT_TOKEN_FILE", value_name = "FILE")]
+    pub token_file: Option<PathBuf>,
 
     /// Connect without TLS. Only for servers on this machine's loopback address
     #[arg(long, env = "QUORATE_AGENT_INSECURE")]

@@ -78,7 +78,7 @@ fn check_plugin(agent: &Agent, plugin: &mut Plugin) {
     agent.health.note(Part::Plugin, state);
 }
 
-fn check_node_file(agent: &Agent) {
+pub(crate) fn check_node_file(agent: &Agent) {
     let kept = agent.node_file_writer().refresh();
     let state = match kept {
         Ok(kept) => {

@@ -26,6 +26,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 
 use quorate_proto::reason::{DOMAIN, Reason};
+use quorate_proto::v1::certificates_server::CertificatesServer;
 use quorate_proto::v1::{self, admin_server::AdminServer, ipam_server::IpamServer};
 use tokio::sync::oneshot;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -137,6 +138,7 @@ fn serve(listener: TcpListener, service: Service, stopped: oneshot::Receiver<()>
         let listener = tokio::net::TcpListener::from_std(listener).expect("a listener");
         let serving = tonic::transport::Server::builder()
             .add_service(IpamServer::new(service.clone()))
+            .add_service(CertificatesServer::new(service.clone()))
             .add_service(AdminServer::new(service))
             .serve_with_incoming(TcpListenerStream::new(listener));
         tokio::select! {

@@ -10,13 +10,14 @@ use quorate_client::{Endpoint, Options};
 use super::Cluster;
 use crate::binaries::Binaries;
 use crate::certificates::{Authority, Files};
-use crate::plugin::Node;
+use crate::plugin::{CLUSTER, Node};
 use crate::process::output_of;
 
 /// The CA of a cluster, and the administrator's certificate.
 pub(super) struct Security {
     pub(super) authority: Arc<Authority>,
     pub(super) admin: Files,
+    for_nodes: Authority,
 }
 
 impl Security {
@@ -25,6 +26,8 @@ impl Security {
         folder: &Path,
         endpoints: &[Endpoint],
     ) -> Result<Security> {
+        let for_nodes = Authority::create(&folder.join("node-certificates"))?;
+        node_authority_files(folder).replace(&for_nodes.own())?;
         let folder = folder.join("certificates");
         let mut init = Command::new(binaries.ctl());
         init.args(["certs", "init", "--dir"]).arg(&folder);
@@ -33,11 +36,34 @@ impl Security {
         )?;
         let authority = Arc::new(Authority::open(&folder)?);
         let admin = authority.files("admin");
-        Ok(Security { authority, admin })
+        Ok(Security { authority, admin, for_nodes })
     }
 }
 
+/// Where the replicas of the cluster in that folder have their authority for nodes.
+pub fn node_authority_files(folder: &Path) -> Files {
+    Files::in_folder(folder, "ca-nodes")
+}
+
 impl Cluster {
+    /// The authority for nodes that the replicas have started with.
+    ///
+    /// # Errors
+    /// The cluster has no TLS.
+    pub fn node_authority(&self) -> Result<&Authority> {
+        Ok(&self.security.as_ref().context("a cluster without TLS has no CA")?.for_nodes)
+    }
+
+    /// Invites a node, and returns the flag with which its agent enrols.
+    ///
+    /// # Errors
+    /// The cluster refuses.
+    pub fn invite(&self, name: &str) -> Result<String> {
+        let file = self.folder().join(format!("{name}.token"));
+        std::fs::write(&file, self.ctl(&["node", "invite", &format!("{CLUSTER}/{name}")])?)?;
+        Ok(format!("--token-file={}", file.display()))
+    }
+
     /// The options of an administrator's client.
     ///
     /// # Errors

@@ -106,6 +106,10 @@ pub struct Api {
     pub writes: usize,
     /// The address to which a port-forward leads, by the name of the pod.
     pub forwards: BTreeMap<String, String>,
+    /// The uid of the namespace `kube-system`.
+    pub uid: u32,
+    /// Signs service account tokens.
+    pub tokens: super::tokens::TokenSigner,
     /// The faults.
     pub faults: Faults,
 }

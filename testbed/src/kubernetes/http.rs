@@ -43,6 +43,17 @@ async fn route(api: &Shared, request: Request) -> Result<Response> {
     if let Some(pod) = path.strip_suffix("/portforward").and_then(|pod| pod.rsplit('/').next()) {
         return upgrade(&mut api.lock(), pod, request);
     }
+    let document = match path {
+        "/api/v1/namespaces/kube-system" => {
+            Some(json!({"metadata": {"uid": api.lock().uid.to_string()}}))
+        }
+        "/.well-known/openid-configuration" => Some(json!({"issuer": super::tokens::ISSUER})),
+        "/openid/v1/jwks" => Some(api.lock().tokens.keys()),
+        _ => None,
+    };
+    if let Some(document) = document {
+        return Ok(document.to_string().into_response());
+    }
     let (kind, mut key) = locate(path).context(NOT_FOUND)?;
     let body = axum::body::to_bytes(request.into_body(), 1 << 20).await?;
     let (object, mut api) = (serde_json::from_slice::<Value>(&body), api.lock());

@@ -57,8 +57,8 @@ async fn both_sides_know_each_other_and_talk() {
         let client = client(&authority.pem, &authority.named(uri));
         let (here, there) = meet(&client, &server, peer("quorate-1")).await;
         let (mut here, mut there) = (here.unwrap(), there.unwrap());
-        assert_eq!(there.identity.to_string(), uri);
-        assert_eq!(client.identity(), there.identity);
+        assert_eq!(there.credential.clone().unwrap().identity.to_string(), uri);
+        assert_eq!(client.identity(), there.credential.clone().unwrap().identity);
         assert_eq!(here.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
         here.write_all(b"ping").await.unwrap();
         there.stream.write_all(b"pong").await.unwrap();
@@ -454,7 +454,10 @@ async fn a_ca_between_need_not_say_what_it_signs_for_but_is_bound_by_it() {
     let server = Server::new(folder.files.source()).unwrap();
     let (met, accepted) = meet(&client(&authority.pem, &node), &server, peer("a")).await;
     met.unwrap();
-    assert_eq!(accepted.unwrap().identity.to_string(), "quorate://node/n");
+    assert_eq!(
+        accepted.unwrap().credential.clone().unwrap().identity.to_string(),
+        "quorate://node/n"
+    );
 
     let load = |issued: &Issued| {
         let error = Client::new(&issued.inline(&authority.pem)).map(|_| ()).unwrap_err();

@@ -47,7 +47,7 @@ pub(crate) async fn met(
     let (here, there) = duplex(64 * 1024);
     let (here, there) = tokio::join!(client.connect(here, Expect::AnyPeer), server.accept(there));
     here?;
-    Ok((there?.identity, server.expires()))
+    Ok((there?.credential.unwrap().identity, server.expires()))
 }
 
 /// Repeats the connection until the identities are as expected. The files are read only once a

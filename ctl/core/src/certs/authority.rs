@@ -26,6 +26,7 @@ pub struct Authority {
 }
 
 /// A certificate and its private key, both in PEM.
+#[derive(Default)]
 pub struct Issued {
     /// In PEM.
     pub certificate: String,
@@ -39,6 +40,15 @@ impl Authority {
     /// All keys are ECDSA P-256, which every browser, proxy and scanner supports. A handshake takes 0.03 ms longer than
     /// with Ed25519.
     pub fn new() -> Result<(Authority, Issued), Error> {
+        Authority::named("Quorate CA")
+    }
+
+    /// Creates the authority with which replicas sign the certificates of nodes.
+    pub fn for_nodes() -> Result<Issued, Error> {
+        Ok(Authority::named("Quorate node CA")?.1)
+    }
+
+    fn named(name: &str) -> Result<(Authority, Issued), Error> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let mut params = CertificateParams::default();
         let expires = set_validity(&mut params, MAX_DAYS, None);
@@ -46,7 +56,7 @@ impl Authority {
         let public = key.subject_public_key_info();
         let mark =
             public.iter().rev().take(4).fold(0_u32, |mark, byte| mark << 8 | u32::from(*byte));
-        params.distinguished_name = subject(&format!("Quorate CA {mark:08x}"));
+        params.distinguished_name = subject(&format!("{name} {mark:08x}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key)?.pem();
@@ -100,7 +110,7 @@ impl Authority {
             Role::Peer => {
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth]
             }
-            Role::Node | Role::Admin | Role::Viewer | Role::Backup => {
+            Role::Node | Role::Admin | Role::Viewer | Role::Backup | Role::Cluster => {
                 vec![ExtendedKeyUsagePurpose::ClientAuth]
             }
         };

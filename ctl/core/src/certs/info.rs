@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use quorate_tls::{Identity, Moment};
+use quorate_tls::{Fingerprint, Identity, Moment, Subject};
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
@@ -30,6 +30,11 @@ pub struct CertificateInfo {
 }
 
 impl CertificateInfo {
+    /// The name by which its key is revoked.
+    pub fn key(&self) -> Subject {
+        Subject::Key(Fingerprint::of(&self.public_key))
+    }
+
     /// Whether it is valid at that moment.
     pub fn in_time(&self, now: Moment) -> bool {
         self.not_before <= now && now <= self.not_after

@@ -15,9 +15,12 @@ pub use authority::{Authority, Issued};
 pub use error::Error;
 pub use files::Folder;
 pub use info::{CertificateInfo, parse, read};
-pub use names::{AUTHORITY, SECRETS, certificate_file, key_file, replica, replicas, stem};
+pub use names::{
+    AUTHORITY, NODE_AUTHORITY, SECRETS, certificate_file, key_file, replica, replicas, stem,
+};
 pub use secrets::{
-    ADMIN_SECRET, BACKUP_SECRET, ExistingSecrets, NODE_SECRET, SERVER_SECRET, existing, manifests,
+    ADMIN_SECRET, BACKUP_SECRET, ExistingSecrets, NODE_AUTHORITY_SECRET, NODE_SECRET,
+    SERVER_SECRET, existing, manifests,
 };
 
 /// A result of this module.

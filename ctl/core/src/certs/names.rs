@@ -6,17 +6,20 @@ use super::error::Error;
 
 /// File name of the authority, without extension.
 pub const AUTHORITY: &str = "ca";
+/// The same of the authority for nodes. No holder has this name.
+pub const NODE_AUTHORITY: &str = "ca-nodes";
 /// File name of the Secrets.
 pub const SECRETS: &str = "secrets.yaml";
 
 /// File name of a holder's certificate and key, without extension: `quorate-0` for that replica, `node` for the shared
-/// node certificate, `admin` for an admin of that name, `admin-alice` for another one.
+/// node certificate, `admin` for an admin of that name, `admin-alice` for another one, `node-east_w1` for a node of
+/// a cluster.
 pub fn stem(holder: &Identity) -> String {
     match (holder.role(), holder.name()) {
         (Role::Peer, name) => name.to_owned(),
         (Role::Node, "*") => "node".to_owned(),
         (role, name) if role.as_str() == name && role != Role::Node => name.to_owned(),
-        (role, name) => format!("{role}-{name}"),
+        (role, name) => format!("{role}-{}", name.replace('/', "_").replace('*', "ALL")),
     }
 }
 
@@ -49,7 +52,10 @@ pub fn replica(name: &str) -> Result<Identity, Error> {
     let others = |role: &&str| {
         name.strip_prefix(*role).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     };
-    if name == AUTHORITY || roles.iter().any(others) || name.starts_with('.') {
+    if [AUTHORITY, NODE_AUTHORITY].contains(&name)
+        || roles.iter().any(others)
+        || name.starts_with('.')
+    {
         return Err(Error::ReservedName(name.to_owned()));
     }
     Ok(Identity::new(Role::Peer, name)?)
@@ -67,6 +73,7 @@ mod tests {
             ("quorate://node/*", "node"),
             ("quorate://node/node", "node-node"),
             ("quorate://node/worker-1", "node-worker-1"),
+            ("quorate://node/east/w1", "node-east_w1"),
             ("quorate://admin/admin", "admin"),
             ("quorate://admin/alice", "admin-alice"),
             ("quorate://viewer/viewer", "viewer"),

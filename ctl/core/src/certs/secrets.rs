@@ -10,12 +10,15 @@ use super::error::Error;
 
 /// Name of the Secret with the certificates of all replicas.
 pub const SERVER_SECRET: &str = "quorate-server-tls";
-/// Name of the Secret with the certificate that all nodes share.
+/// Name of the Secret with the authorities that nodes trust, and their shared certificate if there is one.
 pub const NODE_SECRET: &str = "quorate-node-tls";
 /// Name of the Secret with the admin certificate. Whoever can read it is an admin.
 pub const ADMIN_SECRET: &str = "quorate-admin-tls";
 /// Name of the Secret with the certificate of the job that makes backups.
 pub const BACKUP_SECRET: &str = "quorate-backup-tls";
+
+/// Name of the Secret with the authority for nodes. Only replicas mount it.
+pub const NODE_AUTHORITY_SECRET: &str = "quorate-node-ca";
 
 /// The fields are in the order in which manifests are usually written.
 #[derive(Serialize)]
@@ -68,7 +71,7 @@ pub fn manifests(
         Ok(())
     };
     add(SERVER_SECRET, "Opaque", server)?;
-    for name in [NODE_SECRET, ADMIN_SECRET, BACKUP_SECRET] {
+    for name in [NODE_SECRET, ADMIN_SECRET, BACKUP_SECRET, NODE_AUTHORITY_SECRET] {
         let Some(issued) = clients.get(name) else { continue };
         let data = BTreeMap::from([
             ("ca.crt".to_owned(), ca),

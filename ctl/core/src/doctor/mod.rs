@@ -3,6 +3,7 @@
 
 pub mod diagnosis;
 pub mod duplicates;
+mod enrolment;
 mod nodes;
 mod pools;
 mod replicas;
@@ -17,7 +18,7 @@ pub fn diagnose(survey: &Survey) -> Diagnosis {
         replicas::members,
         replicas::versions,
         replicas::disks,
-        replicas::certificates,
+        enrolment::certificates,
         nodes::agents,
         nodes::spools,
         nodes::ledgers,

@@ -22,6 +22,7 @@ pub(super) fn of(error: &CallError) -> Option<&'static str> {
         }
         Reason::DiskFull => Some("free space on the disks of the replicas, or enlarge them"),
         Reason::StorageFailed => Some("see the log of that replica, and check its disk"),
+        Reason::PermissionDenied if error.metadata.contains_key("certificate") => None,
         Reason::PermissionDenied => {
             Some("give a certificate with the right role as --tls-cert and --tls-key")
         }

@@ -24,11 +24,22 @@ pub async fn nodes(session: &Session) -> Result<Vec<Node>> {
 
 /// All nodes, as the cluster sends them.
 pub async fn node_infos(session: &Session) -> Result<Vec<v1::NodeInfo>> {
+    node_infos_of(session, "").await
+}
+
+/// The nodes of a Kubernetes cluster, or of all if its name is empty.
+pub async fn nodes_of(session: &Session, cluster: &str) -> Result<Vec<Node>> {
+    Ok(node_infos_of(session, cluster).await?.into_iter().map(Node::from).collect())
+}
+
+/// The same as the cluster sends them.
+pub async fn node_infos_of(session: &Session, cluster: &str) -> Result<Vec<v1::NodeInfo>> {
     let nodes = pages::all(session.budget(), |page_token, left| {
         let request = v1::ListNodesRequest {
             page_size: pages::PAGE_SIZE,
             page_token,
             consistency: session.consistency,
+            cluster: cluster.to_owned(),
         };
         async move {
             let answer = session.client.list_nodes(request, left).await;
@@ -36,7 +47,29 @@ pub async fn node_infos(session: &Session) -> Result<Vec<v1::NodeInfo>> {
             Ok((answer.nodes, answer.next_page_token))
         }
     });
-    nodes.await
+    let mut nodes = nodes.await?;
+    // Earlier releases ignore the filter.
+    nodes.retain(|info| is_in(&info.node, cluster));
+    Ok(nodes)
+}
+
+/// Whether a node is in that Kubernetes cluster. An empty name stands for all.
+pub fn is_in(node: &Option<v1::Node>, cluster: &str) -> bool {
+    cluster.is_empty() || node.iter().any(|node| node.cluster == cluster)
+}
+
+/// The registered Kubernetes clusters.
+pub async fn registrations(session: &Session) -> Result<Vec<v1::Registration>> {
+    let request = v1::ListClustersRequest { consistency: session.consistency };
+    let answer = session.client.list_clusters(request, session.budget()).await;
+    Ok(answer.map_err(Error::call("Kubernetes clusters were not listed"))?.clusters)
+}
+
+/// What the replicas refuse.
+pub async fn revocations(session: &Session) -> Result<v1::ListRevocationsResponse> {
+    let request = v1::ListRevocationsRequest { consistency: session.consistency };
+    let answer = session.client.list_revocations(request, session.budget()).await;
+    answer.map_err(Error::call("revocations were not listed"))
 }
 
 /// The agents of all nodes, or of one, with their findings.

@@ -47,12 +47,20 @@ pub struct Node {
     /// Version of the plugin or agent that called last. Null if it has not called since the leader was elected.
     pub version: Option<String>,
     last_contact: Option<String>,
+    /// The certificate of that call: `shared`, `provided` or `enrolled`. Null if it is unknown.
+    pub certificate: Option<&'static str>,
     #[serde(skip)]
     last_contact_ms: u64,
 }
 
 impl From<v1::NodeInfo> for Node {
     fn from(info: v1::NodeInfo) -> Node {
+        let certificate = match info.certificate() {
+            v1::CertificateKind::Unspecified => None,
+            v1::CertificateKind::Shared => Some("shared"),
+            v1::CertificateKind::Provided => Some("provided"),
+            v1::CertificateKind::Enrolled => Some("enrolled"),
+        };
         let node = info.node.unwrap_or_default();
         let machine = |machine: v1::NodeMachine| Machine {
             machine_id: machine.machine_id,
@@ -62,6 +70,7 @@ impl From<v1::NodeInfo> for Node {
             cluster: node.cluster,
             name: node.name,
             epoch: info.epoch,
+            certificate,
             attachments: info.attachments,
             report: match v1::ReportStanding::try_from(info.standing) {
                 Ok(v1::ReportStanding::Reported) => Some("done"),
@@ -196,6 +205,7 @@ impl Row for Node {
         Column::wide("LAST CONTACT", |node| Cell::Time(node.last_contact_ms)),
         Column::narrow("MACHINES", |node| Cell::Whole(node.machine_count())),
         Column::wide("MACHINES", |node| Cell::Whole(node.machine_lines().join(", "))),
+        Column::wide("CERTIFICATE", |node| Cell::whole(node.certificate.unwrap_or_default())),
     ];
 
     fn name(&self) -> String {

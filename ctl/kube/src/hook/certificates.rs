@@ -4,12 +4,14 @@
 //! times, and would otherwise refuse each other meanwhile.
 
 use quorate_ctl_core::certs::{
-    self, ADMIN_SECRET, Authority, BACKUP_SECRET, NODE_SECRET, SERVER_SECRET, certificate_file,
+    self, ADMIN_SECRET, Authority, BACKUP_SECRET, Issued, NODE_AUTHORITY_SECRET, NODE_SECRET,
+    SERVER_SECRET, certificate_file,
 };
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
 use quorate_tls::{Identity, Moment, Role};
 
+use super::Shared;
 use super::error::HookError;
 use crate::{Kubernetes, NAME, SecretFiles};
 
@@ -21,6 +23,7 @@ pub(super) async fn run(
     replicas: u8,
     days: u32,
     backup: bool,
+    enrolment: Option<Shared>,
 ) -> Result<()> {
     let mut own = SecretFiles::read(kubernetes, AUTHORITY_SECRET).await?;
     let mut server = SecretFiles::read(kubernetes, SERVER_SECRET).await?;
@@ -45,7 +48,18 @@ pub(super) async fn run(
         let dns = vec![name.clone(), format!("{NAME}.{}.svc", kubernetes.namespace)];
         renewal.keep_valid(&mut server, &name, (Role::Peer, &name), dns)?;
     }
-    renewal.keep_valid(&mut node, "tls", (Role::Node, "*"), Vec::new())?;
+    let has_shared = match enrolment {
+        None | Some(Shared::Always) => true,
+        Some(Shared::Auto) => !node.get("tls.crt").is_empty(),
+        Some(Shared::Refuse) => false,
+    };
+    if has_shared {
+        renewal.keep_valid(&mut node, "tls", (Role::Node, "*"), Vec::new())?;
+    } else {
+        // A Secret of the type kubernetes.io/tls must keep both files.
+        node.set_certificate("tls", &Issued::default());
+        node.set("ca.crt", renewal.trusted);
+    }
     renewal.keep_valid(&mut admin, "tls", (Role::Admin, "admin"), Vec::new())?;
     for secret in [&mut server, &mut node, &mut admin] {
         secret.save(kubernetes).await?;
@@ -56,6 +70,9 @@ pub(super) async fn run(
         renewal.keep_valid(&mut secret, "tls", (Role::Backup, "backup"), Vec::new())?;
         secret.save(kubernetes).await?;
     }
+    if enrolment.is_some() {
+        create_node_authority(kubernetes).await?;
+    }
     let trusted = certs::parse(&own.origin, renewal.trusted)?;
     let left = trusted.first().map_or(0, |signer| signer.days_left(Moment::now()));
     if renewal.is_due(left) {
@@ -64,6 +81,16 @@ pub(super) async fn run(
     let names: Vec<_> = trusted.into_iter().map(|authority| authority.common_name).collect();
     print_note(&format!("all certificates are valid, and trust {}", names.join(" and ")));
     Ok(())
+}
+
+/// It is never renewed: replicas do not check its dates.
+async fn create_node_authority(kubernetes: &Kubernetes) -> Result<()> {
+    let mut secret = SecretFiles::read(kubernetes, NODE_AUTHORITY_SECRET).await?;
+    if !secret.exists() {
+        print_note("creating the authority for nodes");
+        secret.set_certificate("tls", &Authority::for_nodes()?);
+    }
+    Ok(secret.save(kubernetes).await?)
 }
 
 struct Renewal<'a> {

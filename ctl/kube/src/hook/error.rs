@@ -67,6 +67,21 @@ pub(crate) enum HookError {
          none is, run `helm uninstall --no-hooks`"
     )]
     UseUnknown(String),
+    #[error(
+        "this namespace has replicas of its own, and server.external would delete them. The other Quorate does not \
+         know the addresses that they have assigned. Uninstall first: see docs/operate/uninstall.md in the manual"
+    )]
+    HasReplicas,
+    #[error(
+        "the agent of node {0} has not reached the replicas. Its log says why: see docs/operate/enrolment.md in the \
+         manual. Then run `helm upgrade --install` again"
+    )]
+    AgentSilent(String),
+    #[error(
+        "the upgrade was not started, because it would refuse the shared certificate, which {0}. See \
+         docs/operate/enrolment.md in the manual. To refuse it all the same, set hooks.checkReplicas=false"
+    )]
+    SharedInUse(String),
 }
 
 impl PartError for HookError {}
@@ -80,6 +95,7 @@ impl HookError {
                 | HookError::AuthorityEnds(_)
                 | HookError::OutdatedVolumes(_)
                 | HookError::MemberDropped(_)
+                | HookError::HasReplicas
                 | HookError::Recovering
                 | HookError::AddressesInUse(_)
         )

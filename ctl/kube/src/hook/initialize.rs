@@ -13,7 +13,7 @@ use quorate_ctl_core::{initialize, query};
 use quorate_proto::v1;
 
 use super::error::HookError;
-use super::{Hook, Replicas};
+use super::{Hook, Replicas, register};
 use crate::{History, Kubernetes};
 
 pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
@@ -23,6 +23,9 @@ pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
     // In an upgrade, nodes keep their plugin while their agents are replaced.
     if history != History::InUse {
         hook.retry(async || check_agents(&kubernetes).await).await?;
+        if hook.arguments.enrolment.is_some() {
+            hook.retry(async || check_calls(hook, &kubernetes, cluster).await).await?;
+        }
         print_note("the agents are ready");
     }
     Ok(())
@@ -43,6 +46,16 @@ async fn initialize(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> 
             initialize::run(&session, &[], fresh).await?;
         }
         Replicas::Led(_) => {}
+    }
+    // Before a recovery: new nodes can report only after they have enrolled.
+    if hook.arguments.enrolment.is_some() {
+        match Box::pin(register::refresh(hook, kubernetes, cluster)).await {
+            // The nodes have certificates, and the CronJob tries again.
+            Err(error) if history == History::InUse && !error.is_unreachable() => {
+                print_note(&format!("warning: new nodes cannot enrol: {error}"))
+            }
+            result => result?,
+        }
     }
     let gives_addresses = !query::is_recovering(&session).await?
         || (history != History::InUse && finish_if_empty(&session, kubernetes, cluster).await?);
@@ -83,6 +96,22 @@ async fn check_agents(kubernetes: &Kubernetes) -> Result<()> {
         return Err(HookError::AgentsNotReady { ready, wanted }.into());
     }
     Ok(())
+}
+
+/// Fails until the agent of every node that is ready has called. An agent counts as ready even while it waits to enrol.
+pub(super) async fn check_calls(
+    hook: &Hook<'_>,
+    kubernetes: &Kubernetes,
+    cluster: &str,
+) -> Result<()> {
+    let known = query::node_infos_of(&kubernetes.session(hook.options).await?, cluster).await?;
+    let known: HashSet<String> =
+        known.into_iter().filter_map(|info| Some(info.node?.name)).collect();
+    let silent = linux_nodes(kubernetes)
+        .await?
+        .into_iter()
+        .find(|(name, is_ready)| *is_ready && !known.contains(name));
+    silent.map_or(Ok(()), |(name, _)| Err(HookError::AgentSilent(name).into()))
 }
 
 /// The nodes that get an agent, and whether each one is ready.

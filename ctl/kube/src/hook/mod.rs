@@ -8,12 +8,13 @@ mod check;
 mod error;
 mod initialize;
 mod prepare;
+mod register;
 mod uninstall;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand, value_parser};
+use clap::{Args, Subcommand, ValueEnum, value_parser};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
@@ -40,8 +41,32 @@ pub struct HookArgs {
     #[arg(long, default_value = MARKER_NAMESPACE, value_name = "NAME")]
     marker_namespace: String,
 
+    /// Let nodes enrol, and say what becomes of their shared certificate
+    // The chart sets the variable, since earlier images would refuse the flag.
+    #[arg(long, env = "QUORATE_HOOK_ENROLMENT", value_enum, value_name = "SHARED")]
+    enrolment: Option<Shared>,
+
     #[command(subcommand)]
     command: HookCommand,
+}
+
+/// What becomes of the shared node certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Shared {
+    /// Make it, and renew it
+    Always,
+    /// Renew it if it exists
+    Auto,
+    /// Delete it
+    Refuse,
+}
+
+/// The Kubernetes cluster that a hook runs in.
+#[derive(Debug, Args)]
+pub(crate) struct ThisCluster {
+    /// The agents' name for this Kubernetes cluster
+    #[arg(long, value_name = "NAME")]
+    cluster: String,
 }
 
 /// In the order in which they run.
@@ -69,11 +94,7 @@ pub(crate) enum HookCommand {
     },
     /// Initialize the cluster if all replicas are empty, and wait for the agents
     #[command(after_help = "Example:\n  quoratectl hook initialize --cluster kubernetes")]
-    Initialize {
-        /// The agents' name for this Kubernetes cluster
-        #[arg(long, value_name = "NAME")]
-        cluster: String,
-    },
+    Initialize(ThisCluster),
     /// Get an address through the plugin of this node, and release it
     #[command(after_help = "Example:\n  quoratectl hook check --plugin /opt/cni/bin/quorate")]
     Check {
@@ -87,26 +108,53 @@ pub(crate) enum HookCommand {
     /// Fail while pods have addresses from Quorate
     #[command(after_help = "Example:\n  quoratectl hook uninstall")]
     Uninstall,
+    /// Give the replicas the present keys of this cluster's tokens
+    #[command(after_help = "Example:\n  quoratectl hook register --cluster east")]
+    Register(ThisCluster),
+    /// Without replicas: register this cluster; fail if another one has its name
+    #[command(after_help = "Example:\n  quoratectl hook join --cluster east")]
+    Join(ThisCluster),
+    /// Without replicas: wait until the agents have reached the other Quorate
+    #[command(after_help = "Example:\n  quoratectl hook agents --cluster east")]
+    Agents(ThisCluster),
+    /// Without replicas: fail while pods of this cluster have addresses
+    #[command(after_help = "Example:\n  quoratectl hook leave --cluster east")]
+    Leave(ThisCluster),
 }
 
 /// Runs a hook.
 pub async fn run(options: &Options, arguments: &HookArgs) -> Result<()> {
     let hook = Hook { options, arguments, started: Instant::now() };
+    let here = || Kubernetes::of_this_pod(options);
     match &arguments.command {
         HookCommand::Certificates { replicas, days, backup } => {
-            let kubernetes = Kubernetes::of_this_pod(options)?;
-            hook.retry(async || certificates::run(&kubernetes, *replicas, *days, *backup).await)
-                .await
+            let kubernetes = here()?;
+            hook.retry(async || {
+                certificates::run(&kubernetes, *replicas, *days, *backup, arguments.enrolment).await
+            })
+            .await
         }
         HookCommand::Prepare { skip_replica_check } => {
             prepare::run(&hook, *skip_replica_check).await
         }
-        HookCommand::Initialize { cluster } => initialize::run(&hook, cluster).await,
+        HookCommand::Initialize(ThisCluster { cluster }) => initialize::run(&hook, cluster).await,
         HookCommand::Check { plugin, node_file } => {
             let session = connect(options).await?;
             hook.retry(async || check::run(&session, plugin, node_file).await).await
         }
         HookCommand::Uninstall => uninstall::run(&hook).await,
+        HookCommand::Register(ThisCluster { cluster }) => {
+            hook.retry(async || register::refresh(&hook, &here()?, cluster).await).await
+        }
+        HookCommand::Join(ThisCluster { cluster }) => {
+            hook.retry(async || register::join(&hook, &here()?, cluster).await).await
+        }
+        HookCommand::Agents(ThisCluster { cluster }) => {
+            hook.retry(async || initialize::check_calls(&hook, &here()?, cluster).await).await
+        }
+        HookCommand::Leave(ThisCluster { cluster }) => {
+            hook.retry(async || register::leave(&hook, &here()?, cluster).await).await
+        }
     }
 }
 

@@ -4,11 +4,13 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
+use quorate_ctl_core::query::{self, WATCHING_VERSION};
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::findings::{OUTDATED_MS, node_of};
 use quorate_proto::v1;
 
 use super::error::HookError;
-use super::{Hook, Replicas};
+use super::{Hook, Replicas, Shared};
 use crate::{History, Kubernetes, NAME};
 
 pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()> {
@@ -39,7 +41,14 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
     if !is_upgrade || history != History::InUse {
         return Ok(());
     }
-    let check = async || check_replicas(&kubernetes.session(hook.options).await?).await;
+    let check = async || {
+        let session = kubernetes.session(hook.options).await?;
+        check_replicas(&session).await?;
+        if hook.arguments.enrolment == Some(Shared::Refuse) {
+            check_shared_is_unused(&session).await?;
+        }
+        Ok(())
+    };
     if !skip_replica_check {
         return hook.retry(check).await;
     }
@@ -49,6 +58,28 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
             Ok(())
         }
         result => result,
+    }
+}
+
+/// Nodes that are off do not count: they enrol when they are back.
+async fn check_shared_is_unused(session: &Session) -> Result<()> {
+    if matches!(Replicas::ask(session).await, Replicas::Uninitialized) {
+        return Ok(());
+    }
+    if query::standing(session).await?.1 < WATCHING_VERSION {
+        return Err(HookError::SharedInUse(
+            "nodes need until `quoratectl cluster upgrade`".to_owned(),
+        )
+        .into());
+    }
+    let uses_it = |agent: &&v1::AgentInfo| {
+        agent.certificate() == v1::CertificateKind::Shared && agent.age_ms < OUTDATED_MS
+    };
+    match query::agents(session, None).await?.iter().find(uses_it) {
+        Some(agent) => {
+            Err(HookError::SharedInUse(format!("node {} still uses", node_of(agent))).into())
+        }
+        None => Ok(()),
     }
 }
 

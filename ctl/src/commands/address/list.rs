@@ -16,6 +16,7 @@ use quorate_ctl_kube::connect;
 use quorate_proto::v1::{self, AddressOrder};
 
 use super::entries::{AddressEntry, FreeEntry, RestingEntry};
+use crate::filter::ClusterFilter;
 use crate::verb::Verb;
 
 /// `--free` needs a limit for more than 2 to the power of this many addresses: the list of a /64 would never end.
@@ -50,13 +51,15 @@ pub(crate) struct List {
     #[arg(long, value_name = "NAME", conflicts_with = "pod", value_parser = NonEmptyStringValueParser::new())]
     namespace: Option<String>,
     /// Only addresses of this node
-    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node)]
+    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node, conflicts_with = "cluster")]
     node: Option<v1::Node>,
+    #[command(flatten)]
+    only: ClusterFilter,
     /// List released addresses that are not free yet, and the identities for which they wait
     #[arg(long = "cooling", alias = "resting")]
     resting: bool,
     /// List addresses that a pool could assign now
-    #[arg(long, conflicts_with_all = ["resting", "pod", "namespace", "node", "sort"])]
+    #[arg(long, conflicts_with_all = ["resting", "pod", "namespace", "node", "cluster", "sort"])]
     free: bool,
     /// Only addresses that --pool has assigned and would no longer assign, as after a shrink
     #[arg(long, requires = "pool", conflicts_with_all = ["resting", "free"])]
@@ -124,7 +127,7 @@ impl From<List> for v1::ListAddressesRequest {
             space: list.space.unwrap_or_default(),
             pool: list.pool.unwrap_or_default(),
             cidr: list.cidr.map(|cidr| cidr.to_string()).unwrap_or_default(),
-            node: list.node,
+            node: list.node.or(list.only.nodes()),
             pod_namespace,
             pod_name,
             resting: list.resting,

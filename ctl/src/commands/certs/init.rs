@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use quorate_ctl_core::certs::{
-    self, AUTHORITY, Authority, Error as CertsError, Folder, SECRETS, certificate_file, key_file,
+    self, AUTHORITY, Authority, Error as CertsError, Folder, NODE_AUTHORITY, SECRETS,
+    certificate_file, key_file,
 };
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
@@ -29,7 +30,8 @@ A URI in the certificate says who its holder is:
   quorate://viewer/NAME  may only read
 
 Clients expect the certificate of a replica at the endpoint of its name. Host names are not checked. A holder of \
-the shared node certificate can act for every node; quoratectl certs issue makes one for a single node.
+the shared node certificate can act for every node. With --enrolment there is none: it creates ca-nodes.crt and ca-nodes.key, with \
+which the replicas give each node its own.
 
 Keep ca.key off the cluster: it signs certificates for any role, and only certs issue needs it. The folder gets \
 mode 0700, each file in it 0600.
@@ -63,6 +65,9 @@ pub(crate) struct Init {
     /// replaced
     #[arg(long)]
     force: bool,
+    /// Create an authority for nodes in place of the shared node certificate
+    #[arg(long)]
+    enrolment: bool,
     /// Write secrets.yaml too, as certs secrets does
     #[arg(long)]
     kubernetes: bool,
@@ -83,11 +88,14 @@ impl Verb for Init {
         for (role, name) in [(Role::Node, "*"), (Role::Admin, "admin"), (Role::Viewer, "viewer")] {
             holders.push(Identity::new(role, name).map_err(CertsError::from)?);
         }
+        holders.retain(|holder| !(self.enrolment && holder.is_shared()));
         check_dns(&self.dns)?;
 
         let folder = Folder::make(&self.dir)?;
         warn_if_open(&folder)?;
-        let stems = || [AUTHORITY.to_owned()].into_iter().chain(holders.iter().map(certs::stem));
+        let authorities =
+            || [AUTHORITY].into_iter().chain(self.enrolment.then_some(NODE_AUTHORITY));
+        let stems = || authorities().map(str::to_owned).chain(holders.iter().map(certs::stem));
         if !self.force {
             must_have_no_authority(&folder)?;
             let mut names: Vec<String> =
@@ -99,6 +107,9 @@ impl Verb for Init {
         }
         let (authority, made) = Authority::new()?;
         write(&folder, AUTHORITY, &made, self.force)?;
+        if self.enrolment {
+            write(&folder, NODE_AUTHORITY, &Authority::for_nodes()?, self.force)?;
+        }
         for holder in &holders {
             let issued = authority.issue(holder, &dns_of(holder, &self.dns), self.days)?;
             write(&folder, &certs::stem(holder), &issued, self.force)?;
@@ -106,7 +117,7 @@ impl Verb for Init {
         if self.kubernetes {
             write_secrets(&folder, &self.namespace, self.with_admin, self.force)?;
         }
-        next_steps(&folder, &holders[0], self.kubernetes);
+        next_steps(&folder, &holders[0], &self);
         output::write(options.output(), &list(&folder, stems())?)
     }
 }
@@ -128,10 +139,18 @@ fn warn_if_open(folder: &Folder) -> certs::Result<()> {
     Ok(())
 }
 
-fn next_steps(folder: &Folder, replica: &Identity, kubernetes: bool) {
+fn next_steps(folder: &Folder, replica: &Identity, init: &Init) {
     let dir = folder.path().display();
     let name = replica.name();
-    if kubernetes {
+    let nodes = if init.enrolment {
+        format!(
+            "Add --node-ca-cert {dir}/ca-nodes.crt --node-ca-key {dir}/ca-nodes.key there. \
+             Give each node's agent ca.crt and a token from `quoratectl node invite`."
+        )
+    } else {
+        "Give each node's agent ca.crt, node.crt and node.key.".to_owned()
+    };
+    if init.kubernetes {
         print_note(&format!("Next: kubectl apply --server-side -f {dir}/{SECRETS}"));
     } else {
         for line in [
@@ -140,7 +159,7 @@ fn next_steps(folder: &Folder, replica: &Identity, kubernetes: bool) {
                 "  quorate-server --name {name} --tls-ca {dir}/ca.crt --tls-cert {dir}/{name}.crt \
                  --tls-key {dir}/{name}.key ..."
             ),
-            "Give each node's agent ca.crt, node.crt and node.key. For quoratectl:".to_owned(),
+            format!("{nodes} For quoratectl:"),
             format!(
                 "  export QUORATE_TLS_CA={dir}/ca.crt QUORATE_TLS_CERT={dir}/admin.crt \
                  QUORATE_TLS_KEY={dir}/admin.key"

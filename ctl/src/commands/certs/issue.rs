@@ -25,7 +25,7 @@ pub(crate) struct Issue {
     /// Role of the holder
     #[arg(long, value_enum)]
     role: RoleName,
-    /// Name of the replica, node, person or tool. For nodes, * means every node
+    /// Name of the replica, person or tool, or CLUSTER/NAME of a node. For nodes, * means every node
     #[arg(long, value_name = "NAME")]
     name: String,
     /// Folder that has the authority, and to write to
@@ -79,6 +79,8 @@ pub(crate) enum RoleName {
     Viewer,
     /// A job that may only make backups
     Backup,
+    /// The jobs of the Kubernetes cluster of that name, which register it
+    Cluster,
 }
 
 impl From<RoleName> for Role {
@@ -88,6 +90,7 @@ impl From<RoleName> for Role {
             RoleName::Node => Role::Node,
             RoleName::Admin => Role::Admin,
             RoleName::Viewer => Role::Viewer,
+            RoleName::Cluster => Role::Cluster,
             RoleName::Backup => Role::Backup,
         }
     }

@@ -3,6 +3,9 @@
 mod files;
 mod init;
 mod issue;
+mod node_authority;
+mod revoke;
+mod revoked;
 mod secrets;
 mod show;
 mod view;
@@ -10,11 +13,14 @@ mod view;
 use crate::verb::verbs;
 
 verbs! {
-    /// Create and inspect certificates; needs no cluster
+    /// Create, inspect and revoke certificates
     enum Certs {
         Init(init::Init),
         Issue(issue::Issue),
+        NodeAuthority(node_authority::NodeAuthority),
         Show(show::Show),
         Secrets(secrets::Secrets),
+        Revoke(revoke::Revoke),
+        Revoked(revoked::Revoked),
     }
 }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use quorate_ctl_core::certs::{
-    self, AUTHORITY, Error as CertsError, ExistingSecrets, Folder, Issued, SECRETS,
-    certificate_file,
+    self, AUTHORITY, Error as CertsError, ExistingSecrets, Folder, Issued, NODE_AUTHORITY, SECRETS,
+    certificate_file, key_file,
 };
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
@@ -22,8 +22,9 @@ Write the certificates as Kubernetes Secrets
 Writes secrets.yaml into --dir, from the certificates that are there:
 
   quorate-server-tls  ca.crt, and NAME.crt and NAME.key of every replica
-  quorate-node-tls    ca.crt, tls.crt and tls.key of the shared node certificate
+  quorate-node-tls    ca.crt, and tls.crt and tls.key of the shared node certificate, if there is one
   quorate-admin-tls   the same of the admin certificate, only with --with-admin
+  quorate-node-ca     the authority for nodes, if there is one
 
 All replicas share one Secret because the pods of a StatefulSet share one template; each pod uses the files of its \
 own name. ca.key is in none of them.
@@ -95,8 +96,18 @@ pub(super) fn write_secrets(
                 drop(clients.insert(certs::ADMIN_SECRET, issued))
             }
             (Role::Backup, "backup") => drop(clients.insert(certs::BACKUP_SECRET, issued)),
-            (Role::Node | Role::Admin | Role::Viewer | Role::Backup, _) => {}
+            (Role::Node | Role::Admin | Role::Viewer | Role::Backup | Role::Cluster, _) => {}
         }
+    }
+    // Agents need its ca.crt even without a shared certificate.
+    clients.entry(certs::NODE_SECRET).or_default();
+    let [certificate, key] =
+        [certificate_file, key_file].map(|name| folder.file(&name(NODE_AUTHORITY)));
+    if key.exists() {
+        clients.insert(
+            certs::NODE_AUTHORITY_SECRET,
+            Issued { certificate: text(&certificate)?, key: text(&key)? },
+        );
     }
     let manifests = certs::manifests(namespace, &text(&ca)?, &replicas, &clients)?;
     folder.write(SECRETS, &manifests, replace)?;

@@ -29,6 +29,7 @@ pub(super) fn shown(
     Ok(info.map(move |info| Certificate {
         file: name.clone(),
         key_file: key.clone(),
+        key: info.key().to_string(),
         days_left: info.days_left(now),
         valid_now: info.in_time(now),
         identity: info.identity.map(|identity| identity.to_string()),
@@ -47,6 +48,8 @@ pub(crate) struct Certificate {
     file: String,
     /// The file of its key, if this command wrote one.
     key_file: Option<String>,
+    /// `sha256:` and the hash of its public key, for `certs revoke`.
+    key: String,
     /// The URI that names the holder. Null for certificates that are not Quorate's.
     identity: Option<String>,
     common_name: String,

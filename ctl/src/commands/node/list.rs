@@ -6,6 +6,7 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::{output, query};
 use quorate_ctl_kube::connect;
 
+use crate::filter::ClusterFilter;
 use crate::verb::Verb;
 
 /// List nodes that hold addresses or have called the cluster
@@ -18,7 +19,10 @@ use crate::verb::Verb;
 /// node retire.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl node list")]
-pub(crate) struct List {}
+pub(crate) struct List {
+    #[command(flatten)]
+    only: ClusterFilter,
+}
 
 impl Verb for List {
     const IS_LIST: bool = true;
@@ -26,6 +30,7 @@ impl Verb for List {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        output::List::new(session.output).write_all(&query::nodes(session).await?)
+        output::List::new(session.output)
+            .write_all(&query::nodes_of(session, self.only.name()).await?)
     }
 }

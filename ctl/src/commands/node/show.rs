@@ -83,6 +83,7 @@ impl View for NodeDetail {
             ("Epoch", self.node.epoch.into()),
             ("Version", or_dash(self.node.version.as_deref().unwrap_or_default()).into()),
             ("Last contact", or_dash(self.node.last_contact().unwrap_or_default()).into()),
+            ("Certificate", self.node.certificate.unwrap_or("-").into()),
             ("Machines", self.node.machines()),
         ];
         let list = List::inside(style).column_if("SPACE", self.spaces).column_if("NODE", false);

@@ -34,9 +34,10 @@ Example:
   kubectl get nodes -o name | sed 's|^node|east|' >nodes.txt
   quoratectl recovery finish --nodes nodes.txt")]
 pub(crate) struct Finish {
-    /// File with all nodes, one CLUSTER/NODE on each line; - for standard input
-    #[arg(long, value_name = "FILE")]
-    nodes: PathBuf,
+    /// File with all nodes, one CLUSTER/NODE on each line; - for standard input. May be repeated, such as once for
+    /// each Kubernetes cluster
+    #[arg(long, value_name = "FILE", required = true)]
+    nodes: Vec<PathBuf>,
     #[command(flatten)]
     confirmed: Confirmed,
 }
@@ -45,11 +46,11 @@ impl Verb for Finish {
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
         let Finish { nodes, confirmed } = self;
-        let nodes = read_list(&nodes)?;
+        let nodes = nodes.iter().map(|file| read_list(file)).collect::<Result<Vec<_>>>()?.concat();
         if !confirmed.yes {
             confirm::require_terminal()?;
         }
-        let gone = read(session).await?.gone(&nodes);
+        let gone = read(session, "").await?.gone(&nodes);
         if !gone.is_empty() {
             print_note(&format!(
                 "note: these nodes hold no addresses and are not in the list, so they count as gone: {gone}"

@@ -39,7 +39,7 @@ impl Verb for SkipNode {
         let session = &connect(options).await?;
         let SkipNode { node: (cluster, name), confirmed } = self;
         let full = format!("{cluster}/{name}");
-        let known = read(session).await?;
+        let known = read(session, "").await?;
         // Not an error: the cluster may have lost what it knew of the node.
         if !known.nodes.iter().any(|node| node.full_name() == full) {
             print_note(&format!(

@@ -13,6 +13,7 @@ use quorate_text::view::{Style, Value, View, grid};
 use quorate_text::words::or_dash;
 use serde::Serialize;
 
+use crate::filter::ClusterFilter;
 use crate::verb::Verb;
 
 /// Show which nodes have reported the addresses that they hold
@@ -25,18 +26,21 @@ use crate::verb::Verb;
 /// since).
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recovery status")]
-pub(crate) struct Status {}
+pub(crate) struct Status {
+    #[command(flatten)]
+    only: ClusterFilter,
+}
 
 impl Verb for Status {
     const CAN_BE_STALE: bool = true;
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        output::write(session.output, &read(session).await?)
+        output::write(session.output, &read(session, self.only.name()).await?)
     }
 }
 
-pub(super) async fn read(session: &Session) -> Result<Recovery> {
+pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
     let (recovering, version) = query::standing(session).await?;
     if recovering && (1..WATCHING_VERSION).contains(&version) {
         print_note(&format!(
@@ -45,7 +49,11 @@ pub(super) async fn read(session: &Session) -> Result<Recovery> {
              retire nodes only afterwards, since it makes the recovery wait for all of them again"
         ));
     }
-    Ok(Recovery { recovering, nodes: query::nodes(session).await? })
+    Ok(Recovery {
+        recovering,
+        nodes: query::nodes_of(session, cluster).await?,
+        is_filtered: !cluster.is_empty(),
+    })
 }
 
 /// The nodes, and which of them have reported the addresses that they hold.
@@ -55,6 +63,9 @@ pub(crate) struct Recovery {
     /// Whether the cluster is recovering, and assigns no new address.
     pub(crate) recovering: bool,
     pub(crate) nodes: Vec<Node>,
+    /// Whether these are the nodes of one Kubernetes cluster only.
+    #[serde(skip)]
+    is_filtered: bool,
 }
 
 impl Recovery {
@@ -81,7 +92,9 @@ impl View for Recovery {
         };
         let header = ["NODE", "REPORT", "ATTACHMENTS", "LAST CONTACT"];
         let nodes = grid(style, header, self.nodes.iter().map(row), "no node has reported yet");
-        let next = if self.nodes.is_empty() {
+        let next = if self.is_filtered && !self.nodes.iter().any(Node::is_awaited) {
+            "The recovery waits for the nodes of all Kubernetes clusters: leave out --cluster to see them."
+        } else if self.nodes.is_empty() {
             "Wait for the agents of all nodes that may run pods. If there are no nodes yet, run `quoratectl recovery \
              skip-node` for a node that will be added, then `quoratectl recovery finish --nodes FILE` with that node in \
              FILE."

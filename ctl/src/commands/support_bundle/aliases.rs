@@ -14,6 +14,7 @@ use serde_json::Value;
 const FIXED: &[&str] = &[
     "at",
     "because",
+    "certificate",
     "changedAt",
     "check",
     "digest",

@@ -1,13 +1,16 @@
 //! A tower layer that checks every call before its message is read.
 
 use std::task::{Context, Poll};
+use std::time::Instant;
 
 use futures::future::{Either, Ready, ready};
-use tonic::Status;
+use quorate_proto::reason::Reason;
+use tonic::{Code, Status};
 use tower::{Layer, Service};
 
 use super::rpc::Rpc;
-use super::{Access, CALLER, Caller, Roles, check_call};
+use super::{Access, CALLER, Caller, Denied, FORWARDED_BY, Roles, check_call};
+use crate::api::status;
 
 impl<S> Layer<S> for Access {
     type Service = Guarded<S>;
@@ -56,14 +59,25 @@ impl Roles {
         let Some(rpc) = Rpc::of_path(request.uri().path()) else {
             return Err(Status::unimplemented("this replica has no such method"));
         };
-        let connection = request.extensions().get::<Caller>();
-        let vouched = check_call(rpc, connection, request.headers())
-            .map_err(|denied| self.refuse(&denied, Some(rpc), connection.and_then(|it| it.1)))?;
-        request.extensions_mut().insert(rpc);
-        if let Some(caller) = vouched {
-            request.headers_mut().remove(CALLER);
-            request.extensions_mut().insert(caller);
+        let Caller { credential, address } = request.extensions_mut().remove().unwrap_or_default();
+        let refuse = |denied| self.refuse(&denied, Some(rpc), address);
+        let credential = check_call(rpc, credential, request.headers()).map_err(refuse)?;
+        if let Some(caller) = &credential {
+            let invalid = |why| refuse(Denied::Invalid { caller: caller.identity.clone(), why });
+            self.validity.check_revocation(caller).map_err(invalid)?;
+            // The leader checks this for all other calls of nodes.
+            if let Rpc::Health(_) = rpc {
+                self.validity.check_lifetime(caller).map_err(invalid)?;
+            }
         }
+        let is_limited = rpc == Rpc::Enrol && !request.headers().contains_key(FORWARDED_BY);
+        if is_limited && !self.attempts.lock().admit(address, Instant::now()) {
+            let message = "too many nodes are enrolling at this moment; try again later";
+            return Err(status::refused(Code::ResourceExhausted, Reason::Overloaded, &message));
+        }
+        request.headers_mut().remove(CALLER);
+        request.extensions_mut().insert(rpc);
+        request.extensions_mut().insert(Caller { credential, address });
         Ok(())
     }
 }

@@ -3,13 +3,12 @@
 //!
 //! - [`rpc`]: the table of RPCs and roles.
 //! - [`scope`]: the node that a request is about.
-//! - `denials`: refused calls that wait for their entry in the log of changes.
+//! - `caller`: who calls, also through another replica.
+//! - [`validity`]: certificates that were revoked or replaced, or have expired.
+//! - `rate`: the limit for callers without a certificate.
+//! - `denied`: why a call is refused; `denials`: such calls on their way to the log of changes.
 //! - [`guard`]: applies the table to every call before its message is read.
-//!
-//! A replica that forwards a call names the original caller in the header [`CALLER`]. This header is accepted from other
-//! replicas only.
 
-use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -21,53 +20,31 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
-use quorate_tls::{Identity, Role};
+use quorate_tls::{Credential, Identity, Role};
 use tonic::{Code, Status};
 
 use super::status;
 use crate::log_limit::LogLimiter;
 
+mod caller;
 pub(super) mod denials;
+mod denied;
 pub mod guard;
+mod rate;
 pub mod rpc;
 pub mod scope;
+pub mod validity;
 
+use caller::actor_of;
+pub use caller::{
+    CALLER, CALLER_ADDRESS, Caller, FORWARDED_BY, actor, address, credential, headers_of,
+};
 use denials::Denials;
+pub use denied::Denied;
+use rate::Attempts;
 use rpc::Rpc;
 use scope::{Scope, Scoped};
-
-/// Header of a forwarded call: the URI of the original caller's identity.
-pub const CALLER: &str = "quorate-caller";
-/// Header of a forwarded call: the IP address of the original caller.
-pub const CALLER_ADDRESS: &str = "quorate-caller-address";
-/// Header of a forwarded call: the name of the replica that forwarded it.
-pub const FORWARDED_BY: &str = "quorate-forwarded-by";
-
-/// The identity on whose behalf a call is made: that of the connection, or the one that a forwarding replica names. With
-/// TLS, every request has it as an extension. That of a connection comes with its IP address.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Caller(pub Arc<Identity>, pub Option<IpAddr>);
-
-/// Who makes a call, for the log of changes.
-pub fn actor<Q>(request: &tonic::Request<Q>) -> v1::Actor {
-    actor_of(request.extensions().get::<Caller>().map(|caller| &*caller.0), address(request))
-}
-
-fn actor_of(identity: Option<&Identity>, address: Option<IpAddr>) -> v1::Actor {
-    let name = identity.map(|identity| format!("{}/{}", identity.role(), identity.name()));
-    let address = address.map(|address| address.to_canonical().to_string());
-    v1::Actor { name: name.unwrap_or_default(), address: address.unwrap_or_default() }
-}
-
-/// The IP address of the original caller, if it is known.
-pub fn address<Q>(request: &tonic::Request<Q>) -> Option<IpAddr> {
-    // The guard accepts this header from replicas only.
-    if request.metadata().contains_key(FORWARDED_BY) {
-        return request.metadata().get(CALLER_ADDRESS)?.to_str().ok()?.parse().ok();
-    }
-    let with_tls = request.extensions().get::<Caller>().and_then(|caller| caller.1);
-    with_tls.or_else(|| Some(request.remote_addr()?.ip()))
-}
+use validity::{Invalid, Validity};
 
 /// How calls are authorized.
 #[derive(Clone, Debug)]
@@ -82,6 +59,8 @@ pub enum Access {
 #[derive(Debug)]
 pub struct Roles {
     own: Caller,
+    validity: Arc<Validity>,
+    attempts: Mutex<Attempts>,
     denied: Family<RoleLabel, Counter>,
     log: LogLimiter,
     pub(super) denials: Mutex<Denials>,
@@ -92,84 +71,18 @@ struct RoleLabel {
     role: String,
 }
 
-/// Why a call is refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Denied {
-    /// The caller's role may not call this RPC.
-    #[error(
-        "{caller} may not call {}; use a certificate with role {}", .rpc.name(), OneOf(.rpc.roles())
-    )]
-    Role {
-        /// The caller.
-        caller: Identity,
-        /// The RPC.
-        rpc: Rpc,
-    },
-    /// A node tried to act for another node.
-    #[error(
-        "{caller} may not act for node {node:?}; use the certificate of that node, or an admin's"
-    )]
-    OtherNode {
-        /// The caller.
-        caller: Identity,
-        /// The node in the request; empty if it names none.
-        node: String,
-    },
-    /// A header that only replicas may send.
-    #[error("{caller} may not send the header {header}, which is reserved for replicas; remove it")]
-    Header {
-        /// The caller.
-        caller: Identity,
-        /// The header.
-        header: &'static str,
-    },
-    /// A replica forwarded a call without a valid caller.
-    #[error("{caller} forwarded a call whose header {CALLER} is not exactly one identity")]
-    InvalidCaller {
-        /// The replica that forwarded it.
-        caller: Identity,
-    },
-    /// The connection has no client certificate.
-    #[error("this call needs a client certificate")]
-    NoIdentity,
-}
-
-/// Roles as an enumeration in a sentence.
-struct OneOf<'a>(&'a [Role]);
-
-impl fmt::Display for OneOf<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (position, role) in self.0.iter().enumerate() {
-            let between = if position == 0 { "" } else { " or " };
-            write!(f, "{between}{role}")?;
-        }
-        Ok(())
-    }
-}
-
-impl Denied {
-    fn caller(&self) -> Option<&Identity> {
-        match self {
-            Denied::Role { caller, .. }
-            | Denied::OtherNode { caller, .. }
-            | Denied::Header { caller, .. }
-            | Denied::InvalidCaller { caller } => Some(caller),
-            Denied::NoIdentity => None,
-        }
-    }
-}
-
 impl Access {
     /// Authorization by roles. `own` is the identity of this replica; denied calls are counted in the registry.
-    pub fn by_roles(own: Identity, registry: &mut Registry) -> Access {
+    pub fn by_roles(own: Identity, validity: Arc<Validity>, registry: &mut Registry) -> Access {
         let denied = Family::default();
         registry.register(
             "denied_calls",
             "Calls refused because of the caller's certificate",
             denied.clone(),
         );
-        let (log, denials) = Default::default();
-        Access::Roles(Arc::new(Roles { own: Caller(Arc::new(own), None), denied, log, denials }))
+        let (attempts, log, denials) = Default::default();
+        let own = Caller { credential: Some(Arc::new(own.into())), address: None };
+        Access::Roles(Arc::new(Roles { own, validity, attempts, denied, log, denials }))
     }
 
     /// Gives a call of this process to itself the identity of this replica.
@@ -179,20 +92,52 @@ impl Access {
         }
     }
 
-    /// Checks that a node acts only for itself. Returns the caller, whom a forwarded call has to name, or `None` without
-    /// TLS.
-    pub fn authorize<Q: Scoped>(
-        &self,
-        request: &tonic::Request<Q>,
-    ) -> Result<Option<Caller>, Status> {
-        let Access::Roles(roles) = self else { return Ok(None) };
-        let Some(caller) = request.extensions().get::<Caller>() else {
-            return Err(roles.refuse(&Denied::NoIdentity, None, None));
+    /// Checks that a node or a Kubernetes cluster acts only for itself.
+    pub(super) fn check_scope<Q: Scoped>(&self, request: &tonic::Request<Q>) -> Result<(), Status> {
+        let Access::Roles(roles) = self else { return Ok(()) };
+        let was_named = |cluster: &str, earlier: &str| {
+            roles.validity.replica.machine.read(|state| state.was_named(cluster, earlier))
         };
-        check_node(&caller.0, request.get_ref()).map_err(|denied| {
-            roles.refuse(&denied, request.extensions().get().copied(), address(request))
-        })?;
-        Ok(Some(caller.clone()))
+        let checked = match credential(request) {
+            Some(caller) => check_scope(&caller.identity, request.get_ref(), was_named),
+            None if request.extensions().get() == Some(&Rpc::Enrol) => Ok(()),
+            None => Err(Denied::NoIdentity),
+        };
+        checked.map_err(|denied| self.refuse(&denied, request))
+    }
+
+    /// Checks that the certificate of an enrolled node was not replaced, and has not expired.
+    pub(super) fn check_lifetime(&self, caller: &Credential) -> Result<(), Invalid> {
+        let Access::Roles(roles) = self else { return Ok(()) };
+        roles.validity.check_lifetime(caller)
+    }
+
+    /// The subjects of the setting `--refuse`.
+    pub(super) fn refused(&self) -> Vec<String> {
+        let Access::Roles(roles) = self else { return Vec::new() };
+        roles.validity.refused.iter().cloned().collect()
+    }
+
+    /// Checks that a node which has proved itself by a token is not revoked.
+    pub(super) fn check_revocation(&self, node: &Credential) -> Result<(), Status> {
+        let Access::Roles(roles) = self else { return Ok(()) };
+        roles.validity.check_revocation(node).map_err(|why| {
+            roles.refuse(
+                &Denied::Invalid { caller: node.identity.clone(), why },
+                Some(Rpc::Enrol),
+                None,
+            )
+        })
+    }
+
+    /// Counts and records a refusal, and returns its status.
+    pub(super) fn refuse<Q>(&self, denied: &Denied, request: &tonic::Request<Q>) -> Status {
+        match self {
+            Access::Roles(roles) => {
+                roles.refuse(denied, request.extensions().get().copied(), address(request))
+            }
+            Access::Open => status::denied(denied),
+        }
     }
 }
 
@@ -208,67 +153,80 @@ impl Roles {
         if let Some(suppressed) = self.log.permit() {
             tracing::warn!(%denied, suppressed, "refused a call");
         }
-        status::refused(Code::PermissionDenied, Reason::PermissionDenied, denied)
+        let facts = match denied {
+            Denied::Invalid { why, .. } => vec![("certificate", why.word().to_owned())],
+            _ => Vec::new(),
+        };
+        status::with_metadata(Code::PermissionDenied, Reason::PermissionDenied, denied, facts)
     }
 }
 
-/// Checks that the caller's role may call the RPC. For a forwarded call, the role of the original caller counts, which is
-/// returned.
+/// Checks that the caller's role may call the RPC, and returns the caller. For a forwarded call, that is the original one.
 fn check_call(
     rpc: Rpc,
-    connection: Option<&Caller>,
+    connection: Option<Arc<Credential>>,
     headers: &HeaderMap,
-) -> Result<Option<Caller>, Denied> {
-    let connection = connection.ok_or(Denied::NoIdentity)?;
-    let vouched = original_caller(&connection.0, headers)?;
-    let caller = vouched.as_ref().unwrap_or(connection);
-    if rpc.roles().contains(&caller.0.role()) {
-        return Ok(vouched);
+) -> Result<Option<Arc<Credential>>, Denied> {
+    let Some(connection) = connection else {
+        let enrols = rpc == Rpc::Enrol && forwarding_header(headers).is_none();
+        return if enrols { Ok(None) } else { Err(Denied::NoIdentity) };
+    };
+    let caller = original_caller(connection, headers)?;
+    if rpc.roles().contains(&caller.identity.role()) {
+        return Ok(Some(caller));
     }
-    Err(Denied::Role { caller: Identity::clone(&caller.0), rpc })
+    Err(Denied::Role { caller: caller.identity.clone(), rpc })
+}
+
+fn forwarding_header(headers: &HeaderMap) -> Option<&'static str> {
+    [CALLER, FORWARDED_BY].into_iter().find(|header| headers.contains_key(*header))
 }
 
 /// The original caller of a call that another replica forwarded. Other callers may not send these headers at all: whoever
 /// does so tries to act under another identity.
-fn original_caller(connection: &Identity, headers: &HeaderMap) -> Result<Option<Caller>, Denied> {
-    let caller = || connection.clone();
-    if connection.role() != Role::Peer {
-        for header in [CALLER, FORWARDED_BY] {
-            if headers.contains_key(header) {
-                return Err(Denied::Header { caller: caller(), header });
-            }
-        }
-        return Ok(None);
-    }
-    let mut named = headers.get_all(CALLER).iter();
-    match (named.next(), named.next()) {
-        (None, _) => Ok(None),
-        (Some(uri), None) => {
-            let identity = uri.to_str().ok().and_then(|uri| uri.parse().ok());
-            let identity = identity.ok_or_else(|| Denied::InvalidCaller { caller: caller() })?;
-            Ok(Some(Caller(Arc::new(identity), None)))
-        }
-        (Some(_), Some(_)) => Err(Denied::InvalidCaller { caller: caller() }),
+fn original_caller(
+    connection: Arc<Credential>,
+    headers: &HeaderMap,
+) -> Result<Arc<Credential>, Denied> {
+    let caller = || connection.identity.clone();
+    match (connection.identity.role(), forwarding_header(headers)) {
+        (Role::Peer, Some(CALLER)) => caller::from_headers(headers)
+            .map(Arc::new)
+            .ok_or_else(|| Denied::InvalidCaller { caller: caller() }),
+        (Role::Peer, _) | (_, None) => Ok(connection),
+        (_, Some(header)) => Err(Denied::Header { caller: caller(), header }),
     }
 }
 
-/// Checks that a node's certificate is used only for the node that it names.
-fn check_node(caller: &Identity, message: &impl Scoped) -> Result<(), Denied> {
+/// Checks that a certificate is used only for the node or cluster that it names. `was_named` says whether a cluster had
+/// another name before.
+fn check_scope(
+    caller: &Identity,
+    message: &impl Scoped,
+    was_named: impl Fn(&str, &str) -> bool,
+) -> Result<(), Denied> {
     match caller.role() {
         // For these roles the table of RPCs is enough.
         Role::Peer | Role::Admin | Role::Viewer | Role::Backup => return Ok(()),
-        Role::Node => {}
+        Role::Node | Role::Cluster => {}
     }
-    match message.scope(caller.name()) {
-        Scope::Any => Ok(()),
+    let is_own = |v1::Node { cluster, name }: &v1::Node| {
+        caller.is_node(cluster, name)
+            || caller
+                .cluster()
+                .is_some_and(|own| caller.is_node(own, name) && was_named(own, cluster))
+    };
+    message.scopes().try_for_each(|scope| match scope {
+        Scope::Cluster(name) if caller.role() == Role::Cluster && caller.name() == name => Ok(()),
+        Scope::Cluster(_) => Err(Denied::OtherCluster { caller: caller.clone() }),
         // A request without a node is refused here, unless the certificate is for all nodes: then the parser refuses it.
-        Scope::Node(name) if caller.is_node(name.unwrap_or_default()) => Ok(()),
-        Scope::Node(name) => {
+        Scope::Node(node) if is_own(node.unwrap_or(&v1::Node::default())) => Ok(()),
+        Scope::Node(node) => {
             // The name appears in an error and in the log, so its length is limited.
-            let node = name.unwrap_or_default().chars().take(100).collect();
-            Err(Denied::OtherNode { caller: caller.clone(), node })
+            let node = node.map(|node| format!("{:.100}/{:.100}", node.cluster, node.name));
+            Err(Denied::OtherNode { caller: caller.clone(), node: node.unwrap_or_default() })
         }
-    }
+    })
 }
 
 #[cfg(test)]

@@ -70,7 +70,8 @@ impl Rpc {
             | Rpc::ListAddresses
             | Rpc::GetAddress
             | Rpc::ListReservations
-            | Rpc::ListNodes
+            | Rpc::ListRevocations
+            | Rpc::ListClusters
             | Rpc::ListAgents
             | Rpc::GetStatus
             | Rpc::ListMembers
@@ -100,11 +101,25 @@ impl Rpc {
             | Rpc::TransferLeader
             | Rpc::ExcuseNode
             | Rpc::FinishRecovery
+            | Rpc::InviteNode
+            | Rpc::Revoke
+            | Rpc::ForgetCluster
             | Rpc::UpgradeCluster => &[Admin],
             Rpc::Backup | Rpc::RecordBackup => &[Admin, Role::Backup],
+            // The token counts, so callers without a certificate may call it too.
+            Rpc::Enrol => &Role::ALL,
+            Rpc::CheckCertificate | Rpc::RenewCertificate => &[Node],
+            // The jobs of a Kubernetes cluster may do this only for their own.
+            Rpc::RegisterCluster => &[Admin, Role::Cluster],
+            Rpc::ListNodes => &[Viewer, Admin, Role::Cluster],
             Rpc::Raft(_) => &[Peer],
             Rpc::Health(_) => &[Node, Viewer, Admin, Peer],
         }
+    }
+
+    /// Whether an enrolled node may call it with an expired certificate, in order to get a new one.
+    pub const fn accepts_expired(self) -> bool {
+        matches!(self, Rpc::Enrol | Rpc::CheckCertificate | Rpc::RenewCertificate)
     }
 
     /// The method without its service, such as `Allocate`.
@@ -136,8 +151,12 @@ mod tests {
             "Ipam" if method == "Ping" => &[Node, Admin, Peer],
             "Ipam" => &[Node, Admin],
             "Admin" if method == "Backup" => &[Admin, Backup],
-            "Admin" if reads => &[Viewer, Admin],
-            "Admin" => &[Admin],
+            "Admin" if method == "ListNodes" => &[Viewer, Admin, Role::Cluster],
+            "Certificates" if method == "Enrol" => &Role::ALL,
+            "Certificates" if method.ends_with("Certificate") => &[Node],
+            "Certificates" if method == "RegisterCluster" => &[Admin, Role::Cluster],
+            "Admin" | "Certificates" if reads => &[Viewer, Admin],
+            "Admin" | "Certificates" => &[Admin],
             "Backups" => &[Admin, Backup],
             "Raft" => &[Peer],
             "Health" => &[Node, Viewer, Admin, Peer],

@@ -1,75 +1,71 @@
-//! The node that a request is about.
+//! The nodes or the Kubernetes cluster that a request is about.
+
+use std::iter::{empty, once};
 
 use quorate_proto::v1;
 
-/// The node that a request is about.
+/// Something that a request is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope<'a> {
-    /// No particular node: only the role of the caller matters.
-    Any,
-    /// The node of this name. `None` if the request should name one but does not.
-    Node(Option<&'a str>),
+    /// This node. `None` if the request should name one but does not.
+    Node(Option<&'a v1::Node>),
+    /// The Kubernetes cluster of this name; empty for all.
+    Cluster(&'a str),
 }
 
 /// Implemented by all requests of the public services.
 pub trait Scoped {
-    /// The node that the request is about, or, if there are several, the first that is not `own`.
-    fn scope(&self, own: &str) -> Scope<'_>;
+    /// Everything that the request is about. Without any, only the role of the caller matters.
+    fn scopes(&self) -> impl Iterator<Item = Scope<'_>>;
 }
 
-fn of_node(node: Option<&v1::Node>) -> Scope<'_> {
-    Scope::Node(node.map(|node| node.name.as_str()))
-}
-
-fn of_attachment(attachment: Option<&v1::Attachment>) -> Scope<'_> {
-    of_node(attachment.and_then(|attachment| attachment.node.as_ref()))
+fn of_attachment(attachment: &Option<v1::Attachment>) -> Scope<'_> {
+    Scope::Node(attachment.as_ref().and_then(|attachment| attachment.node.as_ref()))
 }
 
 macro_rules! scoped {
-    ($of:path, $field:ident: $($request:ident)+) => {
+    ($($request:ident)+: |$it:pat_param| $scopes:expr) => {
         $(impl Scoped for v1::$request {
-            fn scope(&self, _own: &str) -> Scope<'_> {
-                $of(self.$field.as_ref())
+            fn scopes(&self) -> impl Iterator<Item = Scope<'_>> {
+                let $it = self;
+                $scopes
             }
         })+
     };
-    (any_node: $($request:ident)*) => {
-        $(impl Scoped for v1::$request {
-            fn scope(&self, _own: &str) -> Scope<'_> {
-                Scope::Any
-            }
-        })*
-    };
 }
 
-scoped! { of_attachment, attachment: AllocateRequest ReleaseRequest AbortRequest GetAttachmentRequest }
-scoped! { of_node, node: CollectRequest ListAttachmentsRequest PublishStatusRequest }
+scoped! { AllocateRequest ReleaseRequest AbortRequest GetAttachmentRequest: |it| once(of_attachment(&it.attachment)) }
+scoped! { CollectRequest ListAttachmentsRequest PublishStatusRequest: |it| once(Scope::Node(it.node.as_ref())) }
 // Its attachments are refused as malformed unless they are of this node.
-scoped! { of_node, node: ConfirmImportsRequest }
-scoped! { any_node: PingRequest }
+scoped! { ConfirmImportsRequest: |it| once(Scope::Node(it.node.as_ref())) }
+scoped! { ReportRequest: |it| {
+    let claimed = it.claims.iter().chain(&it.foreign).map(|claim| of_attachment(&claim.attachment));
+    once(Scope::Node(it.node.as_ref())).chain(claimed)
+} }
+scoped! { ListNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { RegisterClusterRequest: |it| once(Scope::Cluster(it.cluster.as_ref().map_or("", |one| &one.name))) }
+// The token or the caller's own certificate says which node is meant, if any.
+scoped! { PingRequest EnrolRequest CheckCertificateRequest RenewCertificateRequest: |_| empty() }
+scoped! { InviteNodeRequest RevokeRequest ListRevocationsRequest: |_| once(Scope::Cluster("")) }
+scoped! { ForgetClusterRequest ListClustersRequest: |_| once(Scope::Cluster("")) }
 
-/// Nodes may call no other service than `Ipam`, so the requests of the others are about no node.
-macro_rules! not_for_nodes {
+/// The other requests are about all clusters.
+macro_rules! about_all {
     ($($service:ident $_paths:tt $rpcs:tt streams $streams:tt)*) => {
-        $(not_for_nodes!(@ $service $rpcs); not_for_nodes!(@ $service $streams);)*
+        $(about_all!(@ $service $rpcs); about_all!(@ $service $streams);)*
     };
     (@ Ipam $_rpcs:tt) => {};
+    (@ Certificates $_rpcs:tt) => {};
     (@ $_service:ident {
         $($_rpc:ident $_name:literal $_method:ident($request:ident) -> $_response:ident $(as $_stream:ident)?
             { $($_details:tt)* })*
     }) => {
-        scoped! { any_node: $($request)* }
+        $(about_all!(@ $request);)*
+    };
+    (@ ListNodesRequest) => {};
+    (@ $request:ident) => {
+        scoped! { $request: |_| once(Scope::Cluster("")) }
     };
 }
 
-quorate_proto::public_rpcs!(not_for_nodes);
-
-impl Scoped for v1::ReportRequest {
-    /// The nodes of all claims count too, because the response says who holds the claimed addresses.
-    fn scope(&self, own: &str) -> Scope<'_> {
-        let claimed = self.claims.iter().map(|claim| of_attachment(claim.attachment.as_ref()));
-        let whole = of_node(self.node.as_ref());
-        let mut all = std::iter::once(whole).chain(claimed);
-        all.find(|scope| *scope != Scope::Node(Some(own))).unwrap_or(whole)
-    }
-}
+quorate_proto::public_rpcs!(about_all);

@@ -9,8 +9,8 @@ fn identity(uri: &str) -> Identity {
     uri.parse().unwrap()
 }
 
-fn caller(uri: &str) -> Caller {
-    Caller(Arc::new(identity(uri)), None)
+fn check_node(caller: &Identity, message: &impl Scoped) -> Result<(), Denied> {
+    check_scope(caller, message, |cluster, earlier| (cluster, earlier) == ("renamed", "c"))
 }
 
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
@@ -22,9 +22,8 @@ fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
 }
 
 fn judged(rpc: Rpc, connection: &str, set: &[(&'static str, &str)]) -> Result<String, Denied> {
-    let connection = caller(connection);
-    let vouched = check_call(rpc, Some(&connection), &headers(set))?;
-    Ok(vouched.unwrap_or(connection).0.to_string())
+    let caller = check_call(rpc, Some(Arc::new(identity(connection).into())), &headers(set))?;
+    Ok(caller.unwrap().identity.to_string())
 }
 
 #[test]
@@ -32,6 +31,12 @@ fn a_call_without_an_identity_is_refused() {
     for rpc in [Rpc::Ping, HEALTH_CHECK, APPEND, Rpc::ListPools] {
         assert_eq!(check_call(rpc, None, &HeaderMap::new()), Err(Denied::NoIdentity));
     }
+    assert_eq!(check_call(Rpc::Enrol, None, &HeaderMap::new()), Ok(None));
+    // Forwarded calls have no rate limit.
+    assert_eq!(
+        check_call(Rpc::Enrol, None, &headers(&[(FORWARDED_BY, "q")])),
+        Err(Denied::NoIdentity)
+    );
 }
 
 #[test]
@@ -83,7 +88,7 @@ fn a_node_acts_only_for_itself() {
     assert_eq!(check_node(&worker, &v1::PingRequest::default()), Ok(()));
     for name in [Some("worker-70"), Some("worker-"), Some("Worker-7"), Some("*"), Some(""), None] {
         let denied = check_node(&worker, &release(name)).unwrap_err();
-        let node = name.unwrap_or_default().to_owned();
+        let node = name.map(|name| format!("c/{name}")).unwrap_or_default();
         assert_eq!(denied, Denied::OtherNode { caller: worker.clone(), node }, "{name:?}");
     }
     assert!(check_node(&worker, &v1::ReleaseRequest::default()).is_err());
@@ -91,6 +96,17 @@ fn a_node_acts_only_for_itself() {
         assert_eq!(check_node(&identity(free), &release(Some("worker-9"))), Ok(()));
         // Without a node, the parser refuses the request.
         assert_eq!(check_node(&identity(free), &release(None)), Ok(()));
+    }
+}
+
+#[test]
+fn a_node_acts_only_in_its_cluster_and_under_its_earlier_names() {
+    for (caller, may) in
+        [("c/a", true), ("d/a", false), ("d/*", false), ("renamed/a", true), ("renamed/b", false)]
+    {
+        let checked =
+            check_node(&identity(&format!("quorate://node/{caller}")), &release(Some("a")));
+        assert_eq!(checked.is_ok(), may, "{caller}");
     }
 }
 
@@ -108,6 +124,10 @@ fn a_report_is_about_all_nodes_of_its_claims() {
     assert_eq!(check_node(&worker, &report(&[Some("a"), Some("a")])), Ok(()));
     assert!(check_node(&worker, &report(&[Some("a"), Some("b")])).is_err());
     assert!(check_node(&worker, &report(&[None])).is_err());
+    assert!(
+        check_node(&worker, &v1::ReportRequest { foreign: vec![claim(Some("b"))], ..report(&[]) })
+            .is_err()
+    );
 }
 
 #[test]
@@ -118,18 +138,4 @@ fn a_refusal_names_the_caller_the_rpc_and_the_allowed_roles() {
         denied.to_string(),
         "quorate://viewer/anna may not call quorate.v1.Ipam/Allocate; use a certificate with role node or admin"
     );
-    let mut registry = Registry::default();
-    let access = Access::by_roles(identity("quorate://peer/q"), &mut registry);
-    let mut request = tonic::Request::new(release(Some("b")));
-    let status = access.authorize(&request).unwrap_err();
-    assert_eq!(status.code(), Code::PermissionDenied);
-    request.extensions_mut().insert(caller("quorate://node/a"));
-    let status = access.authorize(&request).unwrap_err();
-    assert!(status.message().contains("may not act for node \"b\""), "{status}");
-    let mut text = String::new();
-    prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
-    for line in ["denied_calls_total{role=\"none\"} 1", "denied_calls_total{role=\"node\"} 1"] {
-        assert!(text.lines().any(|found| found == line), "{text}");
-    }
-    assert!(Access::Open.authorize(&request).unwrap().is_none());
 }

@@ -18,7 +18,7 @@ impl Handler for v1::ListAddressesRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let filter = filter(&self)?;
         let mut search = Search::new(&filter, order(&self)?, pages::size(self.page_size));
         loop {
@@ -50,7 +50,7 @@ impl Handler for v1::GetAddressRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         history::refuse_lost_time(edge, self.at_wall_ms)?;
         let space = parse::space("space", &self.space)?;
         let address = parse::address("address", &self.address)?;
@@ -65,7 +65,7 @@ impl Handler for v1::ReleaseAddressRequest {
         Route::change(|call| call.address(&self.space, &self.address).owner(&self.attachment))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let (header, done) = edge.write(Command::ReleaseAddress(self), call).await?;
         Ok(v1::ReleaseAddressResponse { header, released: ipam::released(done)? })
     }

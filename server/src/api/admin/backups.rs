@@ -16,7 +16,7 @@ impl Handler for v1::BackupRequest {
         Route::change(|call| call)
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         edge.linearize(call).await?;
         let export = edge.replica.machine.export(RT::wall_ms()).await;
         let export = export.map_err(status::storage_failed)?;
@@ -52,7 +52,7 @@ impl Handler for v1::RecordBackupRequest {
         Route::change(|call| call.word(&self.place))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let version = edge.replica.machine.read(|state| state.cluster().version);
         if (1..THIRD).contains(&version) {
             return Err(status::version_too_low(THIRD, version));

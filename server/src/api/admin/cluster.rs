@@ -25,7 +25,7 @@ impl Handler for v1::GetStatusRequest {
         Route::Here
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let metrics = edge.replica.raft.metrics().borrow_watched().clone();
         let phase = edge.replica.phase();
         // Index and digest are read under one lock, so that people can compare the digests of replicas at equal indexes.
@@ -86,7 +86,7 @@ impl Handler for v1::InitClusterRequest {
         Route::ChangeHere(Box::new(call))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::InitClusterRequest { members: named, fresh } = self;
         parse::bounded("members", &named, MAX_MEMBERS)?;
         let mut members = Vec::with_capacity(named.len());
@@ -131,7 +131,7 @@ impl Handler for v1::UpgradeClusterRequest {
         Route::change(|call| call.list("version", (self.version != 0).then_some(self.version)))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let prepared = upgrade::prepare(&edge.replica, self.version, call.deadline).await;
         let (command, _lock) = prepared.map_err(status::change)?;
         let (header, done) = edge.write(command, call).await?;
@@ -145,7 +145,7 @@ impl Handler for v1::FinishRecoveryRequest {
         Route::change(|call| call.nodes(&self.nodes))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let (header, _recovered) = edge.write(Command::FinishRecovery(self), call).await?;
         Ok(v1::FinishRecoveryResponse { header })
     }

@@ -20,7 +20,7 @@ impl Handler for v1::ExplainRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let mut message = self.add.unwrap_or_default();
         let add = complete_add(&edge.replica.machine, &mut message)?;
         let now = edge.replica.cluster_time();
@@ -36,7 +36,7 @@ impl Handler for v1::ExplainRequest {
                 response.addresses = addresses.iter().map(ToString::to_string).collect()
             }
             Err(refusal) => {
-                let status = not_allocated(edge, &message, &refusal);
+                let status = not_allocated(edge, call, &message, &refusal);
                 response.reason =
                     status.get_details_error_info().map(|info| info.reason).unwrap_or_default();
                 response.message = refusal.to_string();

@@ -17,7 +17,7 @@ impl Handler for v1::SetHandoverRequest {
         })
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let (header, done) = edge.write(Command::SetHandover(self), call).await?;
         let Done::Handover(new) = done else { return Err(status::unexpected(&done)) };
         let handover = new.map(|new| handover::message(&new, new.changed));
@@ -30,7 +30,7 @@ impl Handler for v1::ListHandoversRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let now = edge.replica.cluster_time();
         let (header, all) = edge.read(|state| state.handovers().cloned().collect::<Vec<_>>());
         let all = all.iter().map(|one| handover::message(one, now));
@@ -49,7 +49,7 @@ impl Handler for v1::ImportRequest {
         }
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let (header, results) = if self.dry_run {
             let all = handover::import(&self)?;
             edge.linearize(call).await?;

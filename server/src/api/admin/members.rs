@@ -16,7 +16,7 @@ impl Handler for v1::ListMembersRequest {
         Route::Read
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         Ok(list(edge))
     }
 }
@@ -26,7 +26,7 @@ impl Handler for v1::AddMemberRequest {
         Route::change(|call| call.word(&self.name).flag("learner", self.learner))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let added = members::add(&edge.replica, &self.name, self.learner, call.deadline);
         added.await.map_err(status::change)?;
         Ok(list(edge))
@@ -38,7 +38,7 @@ impl Handler for v1::RemoveMemberRequest {
         Route::change(|call| call.word(&self.name).list("id", (self.id != 0).then_some(self.id)))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let id = (self.id != 0).then_some(self.id);
         let removed = members::remove(&edge.replica, &self.name, id, call.deadline);
         removed.await.map_err(status::change)?;
@@ -51,7 +51,7 @@ impl Handler for v1::ReplaceMemberRequest {
         Route::change(|call| call.word(&self.old).field("new", &self.new))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::ReplaceMemberRequest { old, new } = self;
         let replaced = members::replace(&edge.replica, &old, &new, call.deadline);
         replaced.await.map_err(status::change)?;
@@ -64,7 +64,7 @@ impl Handler for v1::PromoteMemberRequest {
         Route::change(|call| call.word(&self.name))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let promoted = members::promote(&edge.replica, &self.name, call.deadline);
         promoted.await.map_err(status::change)?;
         Ok(list(edge))
@@ -76,7 +76,7 @@ impl Handler for v1::TransferLeaderRequest {
         Route::change(|call| call.word(&self.name))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let leader = members::transfer_leader(&edge.replica, &self.name);
         let leader = leader.await.map_err(status::change)?;
         Ok(v1::TransferLeaderResponse { header: edge.present_header(), leader })

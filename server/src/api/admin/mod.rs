@@ -2,6 +2,7 @@
 
 mod addresses;
 mod backups;
+mod certificates;
 mod cluster;
 mod explain;
 mod handovers;

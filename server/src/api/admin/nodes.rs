@@ -3,6 +3,7 @@
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::storage::v1::{AcceptNode, RetireNode};
 use quorate_proto::v1;
+use quorate_state::types::NodeKey;
 use quorate_state::{Done, NodeSummary};
 
 use crate::api::edge::{Call, Edge};
@@ -20,18 +21,27 @@ impl Handler for v1::ListNodesRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
-        let after = pages::node(&self.page_token)?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
+        let cluster = parse::optional_name("cluster", &self.cluster)?;
+        let before_all = NodeKey { cluster: cluster.clone(), name: String::new() };
+        let after = pages::node(&self.page_token)?.max(Some(before_all));
+        let is_wanted = |node: &NodeSummary| cluster.is_empty() || node.key.cluster == cluster;
         let size = pages::size(self.page_size).min(MAX_NODES);
         let (header, (recovering, (nodes, next_page_token))) = edge.read(|state| {
-            let nodes = pages::cut(state.nodes(after.as_ref()), size, |node| {
-                pages::join(&[&node.key.cluster, &node.key.name])
-            });
+            let nodes =
+                pages::cut(state.nodes(after.as_ref()).take_while(is_wanted), size, |node| {
+                    pages::join(&[&node.key.cluster, &node.key.name])
+                });
             (state.cluster().recovering.is_some(), nodes)
         });
         let view = |node: NodeSummary| {
-            let Contact { version, wall_ms } = edge.contacts.of(&node.key);
-            v1::NodeInfo { version, last_contact_wall_ms: wall_ms, ..view::node_info(&node) }
+            let Contact { version, wall_ms, .. } = edge.contacts.of(&node.key);
+            v1::NodeInfo {
+                version,
+                last_contact_wall_ms: wall_ms,
+                certificate: certificate(edge, &node.key).into(),
+                ..view::node_info(&node)
+            }
         };
         let nodes = nodes.into_iter().map(view).collect();
         Ok(v1::ListNodesResponse { header, nodes, next_page_token, recovering })
@@ -43,10 +53,26 @@ impl Handler for v1::ListAgentsRequest {
         Route::Read
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
-        let (cluster, page) = edge.agents.page(&edge.replica, &self)?;
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
+        let (cluster, mut page) = edge.agents.page(&edge.replica, &self)?;
+        for agent in &mut page.agents {
+            agent.set_certificate(certificate(edge, &parse::node("node", &agent.node)?));
+        }
         let header = Some(edge.header_of(&cluster, cluster.revision));
         Ok(v1::ListAgentsResponse { header, ..page })
+    }
+}
+
+/// The certificate that a node uses, as far as this replica knows.
+fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::CertificateKind {
+    let has_enrolled = || {
+        edge.replica
+            .machine
+            .read(|state| state.enrolment(node).is_some_and(|one| one.current.is_some()))
+    };
+    match edge.contacts.of(node).certificate {
+        v1::CertificateKind::Unspecified if has_enrolled() => v1::CertificateKind::Enrolled,
+        seen => seen,
     }
 }
 
@@ -55,7 +81,7 @@ impl Handler for v1::RetireNodeRequest {
         Route::change(|call| call.node(&self.node).field("machine-id", &self.machine_id))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::RetireNodeRequest { node, machine_id } = self;
         let key = parse::node("node", &node)?;
         let command = Command::RetireNode(RetireNode { node, machine_id });
@@ -72,7 +98,7 @@ impl Handler for v1::AcceptNodeRequest {
         Route::change(|call| call.node(&self.node).field("machine-id", &self.machine_id))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::AcceptNodeRequest { node, machine_id } = self;
         let command = Command::AcceptNode(AcceptNode { node, machine_id });
         let (header, done) = edge.write(command, call).await?;
@@ -86,7 +112,7 @@ impl Handler for v1::ExcuseNodeRequest {
         Route::change(|call| call.node(&self.node))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let command = Command::ExcuseNode(self.node.unwrap_or_default());
         let (header, _excused) = edge.write(command, call).await?;
         Ok(v1::ExcuseNodeResponse { header })

@@ -24,7 +24,7 @@ impl Handler for v1::CreatePoolRequest {
         Route::change(|call| self.spec.iter().fold(call, Description::spec))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let command = Command::CreatePool(self.spec.unwrap_or_default());
         let (header, pool) = write_pool(edge, command, call).await?;
         Ok(v1::CreatePoolResponse { header, pool })
@@ -36,7 +36,7 @@ impl Handler for v1::UpdatePoolRequest {
         Route::change(|call| self.spec.iter().fold(call, Description::spec))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let (spec, if_revision) = (self.spec, self.if_revision);
         let command = Command::UpdatePool(UpdatePool { spec, if_revision });
         let (header, pool) = write_pool(edge, command, call).await?;
@@ -47,7 +47,7 @@ impl Handler for v1::UpdatePoolRequest {
 async fn write_pool<RT: Runtime>(
     edge: &Edge<RT>,
     command: Command,
-    call: Call<RT>,
+    call: Call<'_, RT>,
 ) -> Result<(Option<v1::Header>, Option<v1::PoolStatus>), Status> {
     let (header, done) = edge.write(command, call).await?;
     let Done::Pool(pool) = done else { return Err(status::unexpected(&done)) };
@@ -60,7 +60,7 @@ impl Handler for v1::DeletePoolRequest {
         Route::change(|call| call.pool(&self.space, &self.name))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let key = PoolKey { space: self.space, name: self.name };
         let (header, _deleted) = edge.write(Command::DeletePool(key), call).await?;
         Ok(v1::DeletePoolResponse { header })
@@ -72,7 +72,7 @@ impl Handler for v1::GetPoolRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let key = command::pool_key(&self.space, &self.name)?;
         let (header, pool) =
             edge.read(|state| state.pool(&key).map(|pool| view::pool(state, pool)));
@@ -86,7 +86,7 @@ impl Handler for v1::ListPoolsRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let after = pages::pool(&self.page_token)?;
         let space = (!self.space.is_empty()).then_some(self.space.as_str());
         let (header, (pools, next_page_token)) = edge.read(|state| {
@@ -108,7 +108,7 @@ impl Handler for v1::ApplyPoolsRequest {
         if self.dry_run { Route::Leader } else { Route::change(|call| call.declaration(self)) }
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         self.reservations.iter().try_for_each(|one| check_identity(edge, one))?;
         let (header, plan) = if self.dry_run {
             let declared = declare::declaration(&self)?;

@@ -17,7 +17,7 @@ impl Handler for v1::CreateReservationRequest {
         Route::change(|call| self.reservation.iter().fold(call, Description::reservation))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let reservation = self.reservation.unwrap_or_default();
         check_identity(edge, &reservation)?;
         let command = Command::CreateReservation(reservation);
@@ -33,7 +33,7 @@ impl Handler for v1::DeleteReservationRequest {
         Route::change(|call| call.address(&self.space, &self.first).field("last", &self.last))
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::DeleteReservationRequest { space, first, last } = self;
         let command = Command::DeleteReservation(ReservationKey { space, first, last });
         let (header, _deleted) = edge.write(command, call).await?;
@@ -46,7 +46,7 @@ impl Handler for v1::ListReservationsRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let space =
             Some(self.space.as_str()).filter(|space| !space.is_empty() && !self.every_space);
         let after = pages::address(&self.page_token)?;

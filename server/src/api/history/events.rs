@@ -17,7 +17,7 @@ impl Handler for v1::ListEventsRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let filter = Filter {
             since_ms: self.since_wall_ms,
             until_ms: (self.until_wall_ms != 0).then_some(self.until_wall_ms),
@@ -64,7 +64,7 @@ impl Handler for v1::GetPoolTrendRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let pool = command::pool_key(&self.space, &self.name)?;
         let (header, version) =
             edge.read(|state| state.pool(&pool).map(|_| state.cluster().version));

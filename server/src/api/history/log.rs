@@ -49,9 +49,7 @@ pub(super) fn filter(message: Option<&v1::EventFilter>) -> Result<Filter, Malfor
         ));
     }
     if let Some(node) = &message.node {
-        let cluster = parse::optional_name("filter.node.cluster", &node.cluster)?;
-        filter.node =
-            Some(v1::Node { cluster, name: parse::name("filter.node.name", &node.name)? });
+        filter.node = Some(crate::codec::view::node(&parse::node_filter("filter.node", node)?));
     }
     if !message.pool.is_empty() {
         filter.pool = Some(command::pool_key(&message.space, &message.pool)?.name);

@@ -32,7 +32,7 @@ impl Handler for v1::MapPoolRequest {
         Route::read(self.consistency())
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let query = MapQuery::parse(&self)?;
         log::refuse_lost_time(edge, self.at_wall_ms)?;
         let at_ms = query.at_ms;

@@ -50,7 +50,7 @@ impl Handler for v1::WatchRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let filter = log::filter(self.filter.as_ref())?;
         let permit = Arc::clone(&edge.watches).try_acquire_owned().map_err(|_full| {
             let message = format!("{MAX_WATCHES} watches are already running; end one of them");

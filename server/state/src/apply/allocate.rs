@@ -30,7 +30,7 @@ impl Apply<'_> {
         let request = placed.as_ref().unwrap_or(request);
         let Allocate { attachment, stamp, pod, .. } = request;
         self.check_fences(attachment, *stamp)?;
-        self.check_machine(&attachment.node, &request.machine_id)?;
+        self.state.check_machine(&attachment.node, &request.machine_id)?;
         let sandbox = self.state.allocations.of_pod(attachment, &pod.uid);
         let other = sandbox.filter(|sandbox| sandbox.attachment != *attachment);
         if let Some(other) = &other {

@@ -23,7 +23,7 @@ use crate::write::Write;
 impl Apply<'_> {
     pub(super) fn confirm_imports(&mut self, confirm: &Confirm) -> Outcome {
         let stamp = self.place_stamp(&confirm.node, confirm.stamp, &confirm.boot_id, false)?;
-        self.check_machine(&confirm.node, &confirm.machine_id)?;
+        self.state.check_machine(&confirm.node, &confirm.machine_id)?;
         let written =
             confirm.confirmations.iter().filter_map(|one| self.confirm(confirm, stamp, one));
         Ok(Done::Confirmed(written.collect()))

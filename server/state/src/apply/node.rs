@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::apply::Apply;
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::record::{Allocation, Node, Origin};
+use crate::state::State;
 use crate::types::{NodeKey, Revision, Stamp};
 use crate::write::Write;
 
@@ -30,8 +31,9 @@ impl Apply<'_> {
         // One above the highest seen: requests of the next boot may already be in flight.
         let epoch = known.epoch.saturating_add(1);
         let mut dead_machines = known.dead_machines;
+        let enrolled = self.retire_enrolment(node, machine_id);
         let named = dead.iter().map(|dead| dead.machine_id.as_str()).chain(machine_id);
-        for machine in named.filter(|machine| !machine.is_empty()) {
+        for machine in named.chain(enrolled.as_deref()).filter(|machine| !machine.is_empty()) {
             if !dead_machines.iter().any(|dead| dead == machine) {
                 dead_machines.push(machine.to_owned());
             }
@@ -54,6 +56,20 @@ impl Apply<'_> {
         Ok(Done::Retired(dead.iter().map(|dead| dead.attachment.clone()).collect()))
     }
 
+    /// Bars the machine that has the node's certificate, if it is among the retired ones, and
+    /// returns its id. An open invitation is for a new machine, unless the whole node is retired.
+    fn retire_enrolment(&mut self, node: &NodeKey, machine_id: Option<&str>) -> Option<String> {
+        let enrolled = self.state.enrolment(node)?.machine_id.clone();
+        if machine_id.is_some_and(|id| id != enrolled) {
+            return None;
+        }
+        self.change_enrolment(node, |known| {
+            known.retired = true;
+            known.invitation.take_if(|_| machine_id.is_none());
+        });
+        Some(enrolled)
+    }
+
     /// Assigns the allocations of a node's other machines to this machine. They keep their boot
     /// ids, so that the agent can tell which ones are left from earlier boots. A retired machine
     /// gets addresses again.
@@ -65,6 +81,10 @@ impl Apply<'_> {
             // its report.
             known.reported = Revision::default();
             self.write(Write::Node(node.clone(), Some(known)));
+        }
+        if self.state.enrolment(node).is_some_and(|one| one.retired && one.machine_id == machine_id)
+        {
+            self.change_enrolment(node, |known| known.retired = false);
         }
         let others = self.state.allocations_of_node(node, None);
         let others =
@@ -84,24 +104,26 @@ impl Apply<'_> {
         Ok(Done::Accepted(accepted))
     }
 
-    /// Refuses an ADD of a retired machine. A request without a machine id is accepted.
-    pub(super) fn check_machine(&self, node: &NodeKey, machine_id: &str) -> Result<(), Refusal> {
-        let dead = self.state.nodes.get(node).map(|node| &node.dead_machines);
-        if dead.is_some_and(|dead| dead.iter().any(|dead| dead == machine_id)) {
-            return Err(Refusal::Retired { node: node.clone(), machine_id: machine_id.to_owned() });
-        }
-        Ok(())
-    }
-
-    /// The record of a node that has called or has addresses. Any other name is refused as a
+    /// The record of a node that has called, has enrolled or has addresses. Any other name is refused as a
     /// mistake.
     fn known(&self, node: &NodeKey) -> Result<Node, Refusal> {
         match self.state.node(node) {
             Some(known) => Ok(known.clone()),
-            None if self.state.allocations_of_node(node, None).next().is_some() => {
+            None if self.state.holds_any(node) || self.state.enrolment(node).is_some() => {
                 Ok(Node::default())
             }
             None => Err(Refusal::UnknownNode(node.clone())),
         }
+    }
+}
+
+impl State {
+    /// Refuses a retired machine. A request without a machine id is accepted.
+    pub(super) fn check_machine(&self, node: &NodeKey, machine_id: &str) -> Result<(), Refusal> {
+        let dead = self.nodes.get(node).map(|node| &node.dead_machines);
+        if dead.is_some_and(|dead| dead.iter().any(|dead| dead == machine_id)) {
+            return Err(Refusal::Retired { node: node.clone(), machine_id: machine_id.to_owned() });
+        }
+        Ok(())
     }
 }

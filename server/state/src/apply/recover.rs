@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use quorate_proto::limits::MAX_KEPT;
 
+use crate::access::AccessRefusal;
 use crate::apply::Apply;
 use crate::apply::allocate::add_routers;
 use crate::apply::guest::kept;
@@ -65,7 +66,7 @@ impl Apply<'_> {
         if self.state.cluster.recovering.is_none() {
             return Ok(Done::Reported { waits: false });
         }
-        self.check_machine(&report.node, &report.machine_id)?;
+        self.state.check_machine(&report.node, &report.machine_id)?;
         // If the first part went to another incarnation, this one has not seen it.
         let incarnation = &self.state.cluster.incarnation;
         let mut waits = !report.begun.is_empty() && report.begun != *incarnation;
@@ -157,6 +158,10 @@ impl Apply<'_> {
         let unlisted: Vec<&NodeKey> = all.iter().filter(is_unlisted).collect();
         if !unlisted.is_empty() {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
+        }
+        let lacks = |cluster: &&String| nodes.iter().all(|node| node.cluster != **cluster);
+        if let Some(cluster) = self.state.registrations().keys().find(lacks) {
+            return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }
         self.keep_after_recovery();
         self.state.cluster.recovering = None;

@@ -19,7 +19,7 @@ use crate::install::Plugin;
 use crate::reconcile::records::{self, Ledger};
 use crate::reconcile::{cluster, earlier_names};
 use crate::settings::Uninstall;
-use crate::{lock, nodefile, notices};
+use crate::{certificate, lock, nodefile, notices};
 
 /// Longer lists are cut off after this many lines.
 const MAX_LISTED: usize = 20;
@@ -29,7 +29,7 @@ const ASK: Duration = Duration::from_secs(10);
 /// plugin.
 const LONGEST_CALL: Duration = Duration::from_secs(600);
 
-/// Removes the plugin, the node file and the agent's socket. Ledger, spool and epoch stay: they
+/// Removes the plugin, the node file, the node's key and the agent's socket. Ledger, spool and epoch stay: they
 /// record what the node held, and a node that comes back needs them.
 ///
 /// # Errors
@@ -62,6 +62,11 @@ pub fn uninstall(settings: &Uninstall) -> Result<(), Error> {
             "node file",
             settings.paths.node_file.clone(),
             nodefile::remove(&settings.paths.node_file)?,
+        ),
+        (
+            "certificate",
+            certificate::path(&dir),
+            certificate::remove(&dir).map_err(nodefile::Error::from)?,
         ),
         ("socket", dir.path().join(quorate_shim::notice::SOCKET), notices::remove(&dir)?),
     ] {

@@ -87,7 +87,7 @@ impl EarlierAllocations {
         let (name, why) = self.refused.first_key_value()?;
         Some(format!(
             "this node was called {name} before, and the cluster does not let it release the addresses it holds under \
-             that name: {why}. Use the nodes' shared certificate (quorate://node/*). Or, once all containers from that \
+             that name: {why}. Once all containers from that \
              time have ended, run `quoratectl node retire {name}`"
         ))
     }

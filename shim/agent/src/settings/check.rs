@@ -15,7 +15,7 @@ pub enum Error {
     /// Neither certificates nor `--insecure`.
     #[error(
         "--tls-ca, --tls-cert and --tls-key are missing. Create a certificate for the node with `quoratectl certs`, \
-         or use --insecure if the servers are on this machine's loopback address"
+         enrol it with --tls-ca and --token-file, or use --insecure if the servers are on this machine's loopback address"
     )]
     NoTls,
     /// Both certificates and `--insecure`.
@@ -26,6 +26,16 @@ pub enum Error {
     /// One or two of the three files.
     #[error("--{0} is missing: --tls-ca, --tls-cert and --tls-key must be used together")]
     Incomplete(&'static str),
+    /// The agent must check the replica before it sends the token.
+    #[error(
+        "--token-file needs --tls-ca, and cannot be used with --insecure: the token goes only to a verified replica"
+    )]
+    TokenWithoutCa,
+    /// Only a running agent renews the certificate.
+    #[error(
+        "--token-file needs `quorate-agent run`, which renews the certificate. Use --tls-cert and --tls-key with `install`"
+    )]
+    TokenWithoutAgent,
     /// A relative path, which would be another file for the plugin.
     #[error("--{flag} {} is not an absolute path. The plugin needs one, since it runs in another folder", path.display())]
     Relative {
@@ -62,7 +72,7 @@ impl Paths {
 }
 
 impl Tls {
-    /// Checks that there are either all three certificate files or `--insecure`.
+    /// Checks that there are either all three certificate files, the CA and a token, or `--insecure`.
     ///
     /// # Errors
     /// If there are both, neither, or only some of the files.
@@ -71,6 +81,8 @@ impl Tls {
             [("tls-ca", &self.tls_ca), ("tls-cert", &self.tls_cert), ("tls-key", &self.tls_key)];
         let given = files.iter().filter(|(_, path)| path.is_some()).count();
         match (self.insecure, given) {
+            _ if self.token_file.is_some() && self.tls_ca.is_none() => Err(Error::TokenWithoutCa),
+            (false, 1) if self.token_file.is_some() => Ok(()),
             (true, 0) | (false, 3) => Ok(()),
             (true, _) => Err(Error::Both),
             (false, 0) => Err(Error::NoTls),
@@ -118,6 +130,9 @@ impl Install {
     /// If they do. The error names the flag, its value and what to change.
     pub fn check(&self) -> Result<(), Error> {
         self.paths.check()?;
+        if self.identity.tls.token_file.is_some() {
+            return Err(Error::TokenWithoutAgent);
+        }
         self.identity.tls.check()
     }
 }

@@ -62,7 +62,7 @@ fn renewed_certificates_are_written_only_as_a_matching_pair() {
 
     files.replace(&issue("quorate://node/worker-8")).unwrap();
     wait_for("the wrong certificate to be reported", || {
-        agent.get("/readyz").1.contains("this node needs quorate://node/worker-7")
+        agent.get("/readyz").1.contains("this node needs quorate://node/prod/worker-7")
     });
     assert_ne!(in_file("key"), Some(text(key)));
 }

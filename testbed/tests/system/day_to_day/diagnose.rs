@@ -138,6 +138,8 @@ async fn what_a_real_agent_keeps_is_listed_until_it_is_released() -> Result<()> 
     assert_eq!(list["leaks"][0]["address"], "10.1.0.1");
     assert_eq!(list["uncheckedNodes"], json!(["local/w1", "local/w2"]), "no runtime, no agent");
     assert_eq!(ok(&cluster, "leaks --node w2")["leaks"], json!([]));
+    assert_eq!(ok(&cluster, "leaks --cluster other")["leaks"], json!([]));
+    assert_eq!(ok(&cluster, "leaks --cluster local")["leaks"][0]["address"], "10.1.0.1");
     assert_eq!(run(&cluster, "leaks --node other/w1").0, 1);
 
     // The agent cannot see the containers of another machine.

@@ -18,7 +18,7 @@ fn history(site: &Site) -> Value {
     site.get(MARKER)["data"]["history"].clone()
 }
 
-fn add_node(site: &Site, name: &str, os: &str) {
+pub(super) fn add_node(site: &Site, name: &str, os: &str) {
     let node = json!({
         "metadata": {"labels": {"kubernetes.io/os": os}},
         "status": {"conditions": [{"type": "Ready", "status": "True"}]},

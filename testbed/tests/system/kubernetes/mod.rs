@@ -5,5 +5,6 @@
 
 mod certificates;
 mod connect;
+mod enrolment;
 mod hooks;
 mod site;

@@ -1,6 +1,10 @@
 //! Clusters with TLS: who is at the other end, and what each role may do.
 
+mod agents;
+pub(crate) mod applicant;
 mod certificates;
+mod enrolment;
+mod revocation;
 mod roles;
 
 use anyhow::Result;
@@ -8,6 +12,6 @@ use quorate_client::{Client, Endpoint, Options};
 use quorate_testbed::certificates::Files;
 
 /// A client with these files and a connection of its own.
-fn connect(endpoints: Vec<Endpoint>, files: &Files) -> Result<Client> {
+pub(crate) fn connect(endpoints: Vec<Endpoint>, files: &Files) -> Result<Client> {
     Ok(Client::new(Options { tls: Some(files.client()?), ..Options::new(endpoints) })?)
 }

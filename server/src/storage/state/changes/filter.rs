@@ -31,7 +31,10 @@ impl Filter {
         self.overlaps(chunk.summary.earliest_wall_ms, chunk.summary.latest_wall_ms)
             && self.address.iter().all(|address| chunk.may_have(Term::Address(address)))
             && self.pod.iter().all(|(namespace, name)| chunk.may_have(Term::Pod(namespace, name)))
-            && self.node.iter().all(|node| chunk.may_have(Term::Node(&node.name)))
+            && self
+                .node
+                .iter()
+                .all(|node| node.name.is_empty() || chunk.may_have(Term::Node(&node.name)))
             && self.pool.iter().all(|pool| chunk.may_have(Term::Pool(pool)))
             && self.wants_kind(|kind| chunk.may_have(Term::Kind(kind)))
     }
@@ -42,7 +45,7 @@ impl Filter {
         };
         let is_node = |wanted: &v1::Node| {
             node_of(event).is_some_and(|node| {
-                node.name == wanted.name
+                (wanted.name.is_empty() || node.name == wanted.name)
                     && (wanted.cluster.is_empty() || node.cluster == wanted.cluster)
             })
         };

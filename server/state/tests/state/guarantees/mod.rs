@@ -8,6 +8,7 @@ mod availability;
 mod cool_down;
 mod declared;
 mod determinism;
+mod enrolled;
 mod fenced;
 mod guest;
 mod handover;

@@ -88,6 +88,8 @@ impl From<&Done> for Expected {
             | Done::Handover(_)
             | Done::Imported(_)
             | Done::Confirmed(_)
+            | Done::Enrolled { .. }
+            | Done::AccessChanged
             | Done::Noted => {
                 unreachable!("no sequence asks for it")
             }
@@ -125,6 +127,7 @@ impl From<&Refusal> for Kind {
             Refusal::ReservationExists { .. } => Kind::ReservationExists,
             Refusal::ReservationNotFound { .. } => Kind::ReservationNotFound,
             Refusal::AlreadyInitialized => Kind::AlreadyInitialized,
+            Refusal::Access(_) => unreachable!("no sequence enrols a node"),
             Refusal::Recovering
             | Refusal::NodesSilent { .. }
             | Refusal::NodesUnchecked { .. }

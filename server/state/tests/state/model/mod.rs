@@ -239,10 +239,12 @@ impl Model {
                 Ok(Expected::Initialized)
             }
             // Recoveries are tested in `guarantees/recovering.rs`, declarations in
-            // `guarantees/declared.rs`. Handovers are tested in `guarantees/handover.rs`.
+            // `guarantees/declared.rs`. Handovers are tested in `guarantees/handover.rs`, and
+            // certificates have their own model in `guarantees/enrolled.rs`.
             Command::Report(_)
             | Command::Declare(_)
             | Command::Note
+            | Command::Access(_)
             | Command::AgentChecked { .. }
             | Command::SetHandover { .. }
             | Command::Import(_)

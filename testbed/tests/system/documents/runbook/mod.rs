@@ -43,13 +43,16 @@ pages! {
     backups
     certificates
     changes
+    clusters
     connect
     console
     day_to_day
     declare
     diagnose
     dns
+    enrolment
     find
+    host_network
     identities
     index
     install
@@ -69,6 +72,7 @@ pages! {
     spaces
     spreadsheets
     takeover
+    threat_model
     uninstall
     upgrade
     values

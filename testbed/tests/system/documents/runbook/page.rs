@@ -37,6 +37,7 @@ const PROGRAMS: &[&str] = &[
     "helm",
     "../quorate/deploy/from-whereabouts.sh",
     "export",
+    "[",
     "echo",
     "cat",
     "cp",

@@ -88,6 +88,20 @@ pub(crate) async fn the_certificate_of_nodes_ends(quorate: &mut Installation) ->
     quorate.record_two_leaders(|now| (1.0..MONTH_S).contains(&now.sum(expires))).await
 }
 
+pub(crate) async fn a_retired_node_cannot_renew(quorate: &mut Installation) -> Result<()> {
+    quorate.call("DEL", 0)?.succeeded()?;
+    quorate.token_flag = Some(quorate.cluster.invite(NODE)?);
+    quorate.start_agent(NODE, &quorate.cluster.endpoints())?;
+    quorate
+        .record(20, |now| now.sum("node_enrolled") - now.sum("node_enrolment_failing") == 1.0)
+        .await?;
+    quorate.recording.healthy_so_far();
+    quorate.cluster.ctl_line(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
+    // It would notice within ten minutes.
+    quorate.start_agent(NODE, &quorate.cluster.endpoints())?;
+    quorate.record_two_leaders(|now| now.sum("node_enrolment_failing") == 1.0).await
+}
+
 pub(crate) async fn a_node_calls_with_a_foreign_certificate(
     quorate: &mut Installation,
 ) -> Result<()> {

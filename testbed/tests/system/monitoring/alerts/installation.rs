@@ -31,6 +31,8 @@ pub(crate) struct Installation {
     pub(crate) node: Node,
     pub(crate) cluster: Cluster,
     pub(crate) recording: Recording,
+    /// Makes the agent enrol at its next start.
+    pub(crate) token_flag: Option<String>,
     plugin: Plugin,
     namespace: Namespace,
     _turn: SemaphorePermit<'static>,
@@ -45,8 +47,16 @@ impl Installation {
         let node = cluster.node(NODE)?;
         let plugin = node.plugin(cluster.binaries().plugin(), "blue", RANGE)?;
         let (recording, namespace) = (Recording::default(), Namespace::create()?);
-        let mut quorate =
-            Installation { agent: None, node, cluster, recording, plugin, namespace, _turn };
+        let mut quorate = Installation {
+            agent: None,
+            token_flag: None,
+            node,
+            cluster,
+            recording,
+            plugin,
+            namespace,
+            _turn,
+        };
         std::fs::write(quorate.file("machine-id"), MACHINE)?;
         std::fs::remove_file(quorate.node.node_file())?;
         quorate.start_agent(NODE, &quorate.cluster.endpoints())?;
@@ -75,7 +85,7 @@ impl Installation {
         agent.arg(format!("--replicas={}", self.cluster.size()));
         agent.args(["--add-timeout-ms=30000", "--del-timeout-ms=1000"]);
         agent.args(endpoints.iter().map(|endpoint| format!("--endpoint={endpoint}")));
-        agent.args(self.cluster.authority()?.files("node").arguments());
+        agent.args(self.cluster.authority()?.files("node").arguments()).args(&self.token_flag);
         for task in ["status", "refresh", "deliver", "reconcile"] {
             agent.arg(format!("--{task}-interval=250ms"));
         }

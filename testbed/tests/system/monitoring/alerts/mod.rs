@@ -38,6 +38,7 @@ faults! {
     no_backup_follows_the_last(3) => QuorateBackupTooOld;
     certificates_of_replicas_end(3) => QuorateCertificateExpiresSoon;
     the_certificate_of_nodes_ends(3) => QuorateCertificateExpiresSoon;
+    a_retired_node_cannot_renew(3) => QuorateRenewalFailing;
     a_node_calls_with_a_foreign_certificate(3) => QuorateHandshakesFailing;
     a_pool_is_nearly_full(3) => QuoratePoolNearlyFull;
     a_range_is_full(3) => QuoratePoolNearlyFull;

@@ -25,13 +25,21 @@ pub(crate) struct Connection(Channel);
 
 impl Connection {
     pub(crate) async fn open(cluster: &Cluster, i: usize, identity: &str) -> Result<Connection> {
-        let tls = cluster.files(identity)?.client()?;
+        Connection::with(cluster, i, cluster.files(identity)?.client()?).await
+    }
+
+    pub(crate) async fn with(
+        cluster: &Cluster,
+        i: usize,
+        tls: quorate_tls::Client,
+    ) -> Result<Connection> {
         let expected = Expect::Peer(cluster.endpoint(i).name.clone());
         let address = cluster.endpoint(i).address.clone();
         let connector = service_fn(move |_uri| {
             let (tls, expected, address) = (tls.clone(), expected.clone(), address.clone());
             async move {
                 let stream = tokio::net::TcpStream::connect(address).await?;
+                stream.set_nodelay(true)?;
                 let stream = tls.connect(stream, expected).await.map_err(std::io::Error::other)?;
                 Ok::<_, std::io::Error>(TokioIo::new(stream))
             }

@@ -2,6 +2,7 @@
 //! headers.
 
 mod kit;
+mod table;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -118,74 +119,6 @@ async fn the_audit_has_the_calls_that_a_follower_did_not_allow() -> Result<()> {
         Ok(())
     })
     .await
-}
-
-/// The permissions as the documents describe them. The server's table has to agree.
-fn may(role: &str, service: &str, method: &str) -> bool {
-    let reads =
-        ["Get", "List", "Map", "Explain", "Watch"].iter().any(|verb| method.starts_with(verb));
-    match service {
-        "quorate.v1.Ipam" => {
-            ["node", "admin"].contains(&role) || (role, method) == ("peer", "Ping")
-        }
-        "quorate.v1.Admin" => {
-            role == "admin" || (role == "viewer" && reads) || (role, method) == ("backup", "Backup")
-        }
-        "quorate.v1.Backups" => ["backup", "admin"].contains(&role),
-        "quorate.raft.v1.Raft" => role == "peer",
-        "grpc.health.v1.Health" => role != "backup",
-        "grpc.reflection.v1.ServerReflection" | "grpc.reflection.v1alpha.ServerReflection" => {
-            ["viewer", "admin"].contains(&role)
-        }
-        _ => false,
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_role_may_call_exactly_its_rpcs() -> Result<()> {
-    let cluster = secure(1).await?;
-    let rpcs = rpcs()?;
-    ensure!(rpcs.len() > 30, "{rpcs:?}");
-    let mut refused = 0;
-    for identity in [
-        "quorate://peer/quorate-9",
-        "quorate://node/*",
-        "quorate://viewer/anna",
-        "quorate://admin/otto",
-        "quorate://backup/backup",
-    ] {
-        let role = identity.split('/').nth(2).context("a role")?;
-        let connection = Connection::open(&cluster, 0, identity).await?;
-        for (service, method) in &rpcs {
-            let status =
-                connection.call(&format!("/{service}/{method}"), Vec::new(), &[]).await.err();
-            let status = status.unwrap_or_else(|| tonic::Status::ok(""));
-            let what = format!("{identity} {service}/{method}: {status}");
-            if may(role, service, method) {
-                ensure!(status.code() != Code::PermissionDenied, "{what}");
-                continue;
-            }
-            refused += 1;
-            denied(&status).context(what.clone())?;
-            for word in [identity, method.as_str(), "may"] {
-                ensure!(status.message().contains(word), "no {word} in {what}");
-            }
-        }
-        let status = connection.call("/quorate.v1.Admin/Nothing", Vec::new(), &[]).await;
-        let status = status.err().context("an unknown RPC was answered")?;
-        ensure!(status.code() == Code::Unimplemented, "{status}");
-    }
-    let (_, metrics) = http::get(cluster.http(0), "/metrics").await?;
-    let counted: usize = metrics
-        .lines()
-        .filter(|line| line.starts_with("quorate_denied_calls_total"))
-        .filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok())
-        .sum();
-    ensure!(counted == refused, "{counted} of {refused} refusals are counted: {metrics}");
-    let expiry =
-        metrics.lines().find(|line| line.starts_with("quorate_certificate_expiry_seconds"));
-    ensure!(expiry.is_some(), "{metrics}");
-    Ok(())
 }
 
 /// All requests that a node sends, with `node` as their subject.

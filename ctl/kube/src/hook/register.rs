@@ -1,0 +1,76 @@
+//! Keeps this Kubernetes cluster registered, with its own replicas or with those of another one.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::output::print_note;
+use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::session::Session;
+use quorate_proto::v1;
+
+use super::Hook;
+use super::error::HookError;
+use crate::{Kubernetes, NAME, registration};
+
+/// The service account of the chart's agents.
+const ACCOUNT: &str = "quorate-agent";
+
+/// Registers the cluster. Before `cluster upgrade` there is nothing to do yet.
+pub(super) async fn refresh(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<()> {
+    let session = kubernetes.session(hook.options).await?;
+    if first_page(&session, cluster).await?.header.unwrap_or_default().cluster_version
+        < WATCHING_VERSION
+    {
+        print_note("nodes can enrol after `quoratectl cluster upgrade`");
+        return Ok(());
+    }
+    register(hook, kubernetes, &session, cluster).await
+}
+
+/// Runs before a chart without replicas is installed, so that no agent starts under a name that is taken.
+pub(super) async fn join(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<()> {
+    if kubernetes.get::<StatefulSet>(NAME).await?.is_some() {
+        return Err(HookError::HasReplicas.into());
+    }
+    register(hook, kubernetes, &kubernetes.session(hook.options).await?, cluster).await
+}
+
+/// Fails while pods of this cluster have addresses from the replicas that it has joined.
+pub(super) async fn leave(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<()> {
+    let unknown = |why: Error| HookError::UseUnknown(why.to_string());
+    let session = kubernetes.session(hook.options).await.map_err(unknown)?;
+    if first_page(&session, cluster).await.map_err(unknown)?.recovering {
+        return Err(HookError::UseUnknown("the cluster is recovering".to_owned()).into());
+    }
+    let nodes = query::node_infos_of(&session, cluster).await.map_err(unknown)?;
+    match nodes.iter().map(|node| node.attachments.saturating_sub(node.imported)).sum() {
+        0 => {
+            print_note(&format!(
+                "no address is in use. Next, an admin runs `quoratectl kubernetes forget {cluster}`"
+            ));
+            Ok(())
+        }
+        count => Err(HookError::AddressesInUse(count).into()),
+    }
+}
+
+async fn register(
+    hook: &Hook<'_>,
+    kubernetes: &Kubernetes,
+    session: &Session,
+    cluster: &str,
+) -> Result<()> {
+    let account = (kubernetes.namespace.as_str(), ACCOUNT);
+    print_note(&registration::register(hook.options, session, cluster, account).await?);
+    Ok(())
+}
+
+/// The only read that the role `cluster` may make.
+async fn first_page(session: &Session, cluster: &str) -> Result<v1::ListNodesResponse> {
+    let request =
+        v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 1, ..Default::default() };
+    session
+        .client
+        .list_nodes(request, session.budget())
+        .await
+        .map_err(Error::call("nodes were not listed"))
+}

@@ -1,0 +1,139 @@
+//! Whether a certificate that passed the handshake still counts.
+//!
+//! Each replica refuses what it knows to be revoked. Only the leader knows for certain whether an
+//! enrolled node's certificate was replaced or has expired, and every call about addresses reaches it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_state::access::{AccessRefusal, CertificateId, Standing};
+use quorate_state::types::{NodeKey, Revision};
+use quorate_tls::{Credential, Moment, Role};
+use tokio::sync::watch;
+
+use crate::raft::replica::Replica;
+
+/// How soon open connections notice a revocation.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Why a certificate no longer counts.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Invalid {
+    /// An operator has revoked this subject.
+    #[error("{}", AccessRefusal::Revoked(.0.clone()))]
+    Revoked(String),
+    /// The setting `--refuse` has this subject.
+    #[error(
+        "the replicas' setting --refuse has {0}: use another certificate, or change that setting"
+    )]
+    Refused(String),
+    /// The node has a newer one.
+    #[error("{}", AccessRefusal::Replaced(.0.clone()))]
+    Replaced(NodeKey),
+    /// The node has not renewed it in time.
+    #[error(
+        "its certificate has expired. The node's agent renews it: check that it runs, and read its log"
+    )]
+    Expired,
+}
+
+impl Invalid {
+    /// The value of an error's metadata `certificate`.
+    pub(super) fn word(&self) -> &'static str {
+        match self {
+            Invalid::Revoked(_) | Invalid::Refused(_) => "revoked",
+            Invalid::Replaced(_) => "replaced",
+            Invalid::Expired => "expired",
+        }
+    }
+}
+
+/// Checks certificates against the state and the settings.
+pub struct Validity {
+    pub(super) replica: Replica,
+    pub(super) refused: BTreeSet<String>,
+    /// The revision of the newest revocation.
+    newest: watch::Sender<Option<Revision>>,
+}
+
+impl fmt::Debug for Validity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Validity").field("refused", &self.refused).finish_non_exhaustive()
+    }
+}
+
+impl Validity {
+    /// `refused` is the setting `--refuse`.
+    pub fn new(replica: Replica, refused: &[String]) -> Validity {
+        let refused = refused.iter().filter(|subject| !subject.is_empty()).cloned().collect();
+        Validity { replica, refused, newest: watch::Sender::default() }
+    }
+
+    /// Wakes the open connections after each revocation, so that they need no timers. Never ends.
+    pub async fn follow(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(LOOK_EVERY).await;
+            let now = self
+                .replica
+                .machine
+                .read(|state| state.revocations().values().map(|one| one.revision).max());
+            self.newest.send_if_modified(|before| std::mem::replace(before, now) != now);
+        }
+    }
+
+    /// Returns once the certificate is revoked.
+    pub(crate) async fn revoked(self: Arc<Self>, credential: Arc<Credential>) {
+        let mut newest = self.newest.subscribe();
+        while self.check_revocation(&credential).is_ok() && newest.changed().await.is_ok() {}
+    }
+
+    pub(super) fn check_revocation(&self, credential: &Credential) -> Result<(), Invalid> {
+        // Replication must never depend on the state that it replicates.
+        if credential.identity.role() == Role::Peer {
+            return Ok(());
+        }
+        self.replica.machine.read(|state| {
+            if self.refused.is_empty() && state.revocations().is_empty() {
+                return Ok(());
+            }
+            for subject in credential.subjects().map(|subject| subject.to_string()) {
+                if self.refused.contains(&subject) {
+                    return Err(Invalid::Refused(subject));
+                }
+                if state.revocations().contains_key(&subject) {
+                    return Err(Invalid::Revoked(subject));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Checks the certificate of an enrolled node; all others pass. Cluster time decides, and the
+    /// wall clock only if the state has lost the certificate.
+    pub(super) fn check_lifetime(&self, credential: &Credential) -> Result<(), Invalid> {
+        let Some(((node, certificate), enrolled)) = enrolled(credential).zip(credential.enrolled)
+        else {
+            return Ok(());
+        };
+        let now = self.replica.cluster_time();
+        let has_expired =
+            self.replica.machine.read(|state| match state.standing(&node, &certificate) {
+                Standing::Current(grant) | Standing::Previous(grant) => Ok(now >= grant.until),
+                Standing::Unknown => Ok(Moment::now() > enrolled.expires),
+                Standing::Ended => Err(Invalid::Replaced(node)),
+            })?;
+        if has_expired { Err(Invalid::Expired) } else { Ok(()) }
+    }
+}
+
+/// The certificate of an enrolled node, as the state names it.
+pub(in crate::api) fn enrolled(credential: &Credential) -> Option<(NodeKey, CertificateId)> {
+    let (serial, (cluster, name)) = (credential.enrolled?.serial, credential.identity.node()?);
+    let key = credential.key.map(|key| key.to_string()).unwrap_or_default();
+    Some((
+        NodeKey { cluster: cluster.to_owned(), name: name.to_owned() },
+        CertificateId { serial, key },
+    ))
+}

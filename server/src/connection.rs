@@ -1,0 +1,111 @@
+//! A gRPC connection with TLS, which the replica can close whatever calls it carries.
+
+use std::io;
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use quorate_tls::Credential;
+use quorate_tls::server::TlsStream;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+use tonic::transport::server::Connected;
+
+use crate::api::access::Caller;
+
+/// The connection ends when this is dropped. `closed` returns when it has ended by itself.
+pub(crate) type KeepOpen = oneshot::Sender<()>;
+
+/// A gRPC connection with the certificate of its client.
+#[derive(Debug)]
+pub struct Connection {
+    stream: TlsStream<TcpStream>,
+    caller: Caller,
+    /// `None` once it has to end.
+    kept: Option<oneshot::Receiver<()>>,
+    /// How many more bytes the client may send.
+    allowance: usize,
+}
+
+impl Connection {
+    pub(crate) fn new(
+        stream: TlsStream<TcpStream>,
+        credential: Option<Arc<Credential>>,
+        allowance: usize,
+    ) -> (Connection, KeepOpen) {
+        let address: Option<IpAddr> = stream.get_ref().0.peer_addr().ok().map(|peer| peer.ip());
+        let (keep, kept) = oneshot::channel();
+        (
+            Connection {
+                stream,
+                caller: Caller { credential, address },
+                kept: Some(kept),
+                allowance,
+            },
+            keep,
+        )
+    }
+
+    /// The stream, unless the connection has to end. Writes ask too: a client that does not read
+    /// must not keep its connection that way.
+    fn stream(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
+        self.kept.take_if(|kept| Pin::new(kept).poll(context).is_ready());
+        if self.kept.is_none() || self.allowance == 0 {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(Pin::new(&mut self.stream))
+    }
+}
+
+impl Connected for Connection {
+    type ConnectInfo = Caller;
+
+    fn connect_info(&self) -> Caller {
+        self.caller.clone()
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        ready!(self.stream(context)?.poll_read(context, buffer))?;
+        self.allowance = self.allowance.saturating_sub(buffer.filled().len() - before);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.stream(context)?.poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.stream(context)?.poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream(context)?.poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.stream(context)?.poll_shutdown(context)
+    }
+}

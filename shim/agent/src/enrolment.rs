@@ -1,0 +1,289 @@
+//! Gets the node's own certificate, and renews it (`docs/develop/enrolment.md`).
+//!
+//! The leader says when it is time, so the node's clock does not matter. A refused certificate is
+//! kept until there is a new one: an operator may accept it again.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use quorate_client::{CallError, Client, Options, OptionsError, Reason};
+use quorate_proto::limits::{MAX_NAME_BYTES, MAX_TOKEN_BYTES};
+use quorate_proto::v1;
+use quorate_text::{bounded, encoding};
+use quorate_tls::{IdentityError, Pem};
+use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tonic::Code;
+
+use crate::agent::Agent;
+use crate::certificate::{self, OwnCertificate, SignedKey};
+use crate::delivery::{back_off, is_refusal, jittered};
+use crate::health::Part;
+use crate::settings::Identity;
+use crate::{endpoints, nodefile, upkeep};
+
+/// Time limit of a call.
+const BUDGET: Duration = Duration::from_secs(4);
+/// Longest time between two checks. A new authority for nodes is noticed this late.
+const CHECK_EVERY: Duration = Duration::from_secs(600);
+/// Longest pause after a failure while pods get no addresses without a success.
+const URGENT_RETRY: Duration = Duration::from_secs(8);
+/// Shortest time between two rounds.
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+
+/// Why the node has no new certificate.
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(
+        "cannot read a token from {}: {}. Write the output of `quoratectl node invite` into it", .0.display(), .1
+    )]
+    Token(PathBuf, io::Error),
+    #[error(
+        "the plugin of release 0.3.0 or later is not installed, and older ones cannot use the certificate"
+    )]
+    Plugin,
+    /// Without duration and attempts: health logs every change of the text.
+    #[error("{}", .0.message)]
+    Call(Box<CallError>),
+    #[error("{0}. Enrolling again failed too: {1}")]
+    Both(Box<Error>, Box<Error>),
+    #[error("cannot make a key: {0}")]
+    Key(#[from] rcgen::Error),
+    #[error(transparent)]
+    File(#[from] certificate::Error),
+    #[error(transparent)]
+    Tls(#[from] quorate_tls::Error),
+    #[error(transparent)]
+    Name(#[from] IdentityError),
+    #[error(transparent)]
+    Endpoints(#[from] endpoints::Error),
+    #[error(transparent)]
+    Options(#[from] OptionsError),
+}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Error {
+        Error::Call(Box::new(error))
+    }
+}
+
+impl Error {
+    fn is_call(&self, test: impl Fn(&CallError) -> bool) -> bool {
+        match self {
+            Error::Call(error) => test(error),
+            Error::Both(_, last) => last.is_call(test),
+            _ => false,
+        }
+    }
+}
+
+fn is_revoked(error: &CallError) -> bool {
+    error.metadata.get("certificate").is_some_and(|why| why == "revoked")
+}
+
+/// Keeps the certificate valid until the agent stops. Does nothing without `--token-file`.
+pub async fn run(agent: &Agent, identity: &Identity, mut stop: watch::Receiver<bool>) {
+    let (Some(ca), Some(token_file)) = (&identity.tls.tls_ca, &identity.tls.token_file) else {
+        return;
+    };
+    let enrolment = Enrolment { agent, identity, ca, token_file };
+    let mut failures = 0;
+    loop {
+        let result = tokio::select! {
+            result = Box::pin(enrolment.round()) => result,
+            _ = stop.changed() => return,
+        };
+        failures = if result.is_ok() { 0 } else { failures + 1 };
+        let pause = match &result {
+            Ok(due_in) => jittered(CHECK_EVERY).min(*due_in),
+            Err(_) if agent.health.is_ok(Part::Servers) => jittered(back_off(failures)),
+            Err(_) => jittered(back_off(failures).min(URGENT_RETRY)),
+        };
+        enrolment.report(result.err());
+        tokio::select! {
+            () = async { sleep(MIN_PAUSE).await; agent.check_certificate.notified().await } => {}
+            () = sleep(pause.max(MIN_PAUSE)) => {}
+            _ = stop.changed() => return,
+        }
+    }
+}
+
+struct Enrolment<'a> {
+    agent: &'a Agent,
+    identity: &'a Identity,
+    ca: &'a Path,
+    token_file: &'a Path,
+}
+
+impl Enrolment<'_> {
+    /// Returns the time until the next round is due.
+    async fn round(&self) -> Result<Duration, Error> {
+        let machine_id = self.agent.node_file_writer().machine_id();
+        let mut own = OwnCertificate::read(&self.agent.dir, self.identity, &machine_id)?;
+        let Some(signed) = own.signed.clone() else { return self.enrol(&mut own).await };
+        match self.renew_if_due(&mut own, &signed).await {
+            Err(refused) if refused.is_call(is_refusal) => {
+                self.enrol(&mut own).await.map_err(|error| {
+                    let is_same = refused.to_string().ends_with(&error.to_string());
+                    if is_same { error } else { Error::Both(refused.into(), error.into()) }
+                })
+            }
+            other => other,
+        }
+    }
+
+    async fn renew_if_due(
+        &self,
+        own: &mut OwnCertificate,
+        signed: &SignedKey,
+    ) -> Result<Duration, Error> {
+        let client = self.client(self.tls(signed)?)?;
+        let checked = client.check_certificate(v1::CheckCertificateRequest {}, BUDGET).await;
+        let works = match &checked {
+            Ok(answer) => Some(!answer.expired),
+            // An operator's decision must not be evaded with the shared certificate.
+            Err(error) if is_revoked(error) || error.reason == Some(Reason::NodeRetired) => {
+                Some(true)
+            }
+            Err(error) => is_refusal(error).then_some(false),
+        };
+        if let Some(works) = works {
+            self.agent.node_file_writer().prefer_own_certificate(works);
+        }
+        let due_in = Duration::from_millis(checked?.renew_in_ms);
+        if !due_in.is_zero() {
+            return Ok(due_in);
+        }
+        let request = v1::RenewCertificateRequest { signing: Some(self.signing_request(own)?) };
+        self.keep(own, client.renew_certificate(request, BUDGET).await)
+    }
+
+    async fn enrol(&self, own: &mut OwnCertificate) -> Result<Duration, Error> {
+        let plugin = self.agent.metrics.plugin_version();
+        if !self.agent.health.is_ok(Part::Plugin) || ["0.1.0", "0.2.0"].contains(&plugin.as_str()) {
+            return Err(Error::Plugin);
+        }
+        let token = read_token(self.token_file)
+            .map_err(|error| Error::Token(self.token_file.to_owned(), error))?;
+        let (cluster, name) = (self.identity.cluster.clone(), self.identity.node_name.clone());
+        let wanted = quorate_tls::Identity::of_node(&cluster, &name)?;
+        // The handshake checks the replica, and the token is sent only after it.
+        let client = self.client(quorate_tls::Client::enrolling(self.ca, wanted)?)?;
+        let signing = Some(self.signing_request(own)?);
+        let request = v1::EnrolRequest { node: Some(v1::Node { cluster, name }), signing, token };
+        self.keep(own, client.enrol(request, BUDGET).await)
+    }
+
+    fn signing_request(&self, own: &mut OwnCertificate) -> Result<v1::SigningRequest, Error> {
+        let key = own
+            .next_key
+            .as_deref()
+            .map_or_else(|| KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256), KeyPair::from_pem)?;
+        if own.next_key.replace(key.serialize_pem()).is_none() {
+            own.write(&self.agent.dir)?;
+        }
+        let hardware_id =
+            bounded::read(&self.identity.hardware_id_file, MAX_NAME_BYTES).unwrap_or_default();
+        Ok(v1::SigningRequest {
+            request: CertificateParams::default().serialize_request(&key)?.der().to_vec(),
+            machine_id: self.agent.node_file_writer().machine_id(),
+            // Kernels differ in the case of its letters.
+            hardware_id: String::from_utf8_lossy(&hardware_id).trim().to_lowercase(),
+        })
+    }
+
+    /// Stores the answer to a signing request, and gives it to the plugin.
+    fn keep(
+        &self,
+        own: &mut OwnCertificate,
+        answer: Result<v1::NodeCertificate, CallError>,
+    ) -> Result<Duration, Error> {
+        // Whoever caused the revocation may have read the next key too.
+        if answer.as_ref().is_err_and(is_revoked) {
+            own.next_key = None;
+            own.write(&self.agent.dir)?;
+        }
+        let signed = SignedKey {
+            certificate: answer?.certificate,
+            key: own.next_key.take().unwrap_or_default(),
+        };
+        let expires = self.tls(&signed)?.expires();
+        own.signed = Some(signed);
+        own.write(&self.agent.dir)?;
+        self.agent.node_file_writer().prefer_own_certificate(true);
+        upkeep::check_node_file(self.agent);
+        self.agent.news.notify_one();
+        tracing::info!(%expires, "this node has a new certificate");
+        Ok(Duration::ZERO)
+    }
+
+    fn tls(&self, signed: &SignedKey) -> Result<quorate_tls::Client, quorate_tls::Error> {
+        let file = certificate::path(&self.agent.dir);
+        quorate_tls::Client::new(&Pem::with_ca_file(
+            self.ca,
+            &file,
+            &signed.certificate,
+            &signed.key,
+        )?)
+    }
+
+    fn client(&self, tls: quorate_tls::Client) -> Result<Client, Error> {
+        let endpoints = nodefile::endpoints(self.identity)?;
+        // Each replica once. Quick retries of thousands of nodes would only meet the rate limit.
+        let max_attempts = u32::try_from(endpoints.len()).ok();
+        Ok(Client::new(Options { tls: Some(tls), max_attempts, ..Options::new(endpoints) })?)
+    }
+
+    fn report(&self, error: Option<Error>) {
+        let awaits_set_up = |error: &CallError| {
+            error.reason == Some(Reason::NotInitialized) || error.code == Code::NotFound
+        };
+        self.agent
+            .awaits_set_up
+            .store(error.iter().any(|error| error.is_call(awaits_set_up)), Relaxed);
+        let health = &self.agent.health;
+        if health.problem(Part::Certificate).is_some() != error.is_some() {
+            self.agent.news.notify_one();
+        }
+        health.note(
+            Part::Certificate,
+            match error {
+                None => Ok("this node has its own".to_owned()),
+                Some(error) => Err(error.to_string()),
+            },
+        );
+    }
+}
+
+/// The token in a file, however an editor or a shell has saved it.
+fn read_token(file: &Path) -> io::Result<String> {
+    let bytes = bounded::read(file, MAX_TOKEN_BYTES)?;
+    let text = encoding::text(&bytes).map_err(io::Error::other)?;
+    match text.split_whitespace().collect::<Vec<_>>()[..] {
+        [] => Err(io::Error::other("it is empty")),
+        [token] => Ok(token.trim_matches(['"', '\'']).to_owned()),
+        _ => Err(io::Error::other("it has more than one word")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_token_is_read_as_people_save_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).unwrap();
+            super::read_token(file.path()).map_err(|error| error.to_string())
+        };
+        for saved in
+            [&b"ab"[..], b" ab\r\n\r\n", b"\xef\xbb\xbfab\n", b"\xff\xfea\0b\0\n\0", b"\"ab\"\n"]
+        {
+            assert_eq!(read(saved).as_deref(), Ok("ab"), "{saved:?}");
+        }
+        assert_eq!(read(b"\n").unwrap_err(), "it is empty");
+        assert_eq!(read(b"token: ab").unwrap_err(), "it has more than one word");
+    }
+}

@@ -1,0 +1,159 @@
+//! Real agents and plugins with certificates from enrolment.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use quorate_testbed::binaries::Release;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::kubernetes::tokens::TokenSigner;
+use quorate_testbed::plugin::Call;
+use quorate_testbed::wait::{until, until_contains, until_true};
+use quorate_testbed::worker::Worker;
+use quorate_testbed::{allocated, http};
+
+use super::applicant::{refused, start};
+
+const RANGE: &str = "10.20.0.0/16";
+
+fn flags(more: impl IntoIterator<Item = String>) -> Vec<String> {
+    let usual = ["--no-reconcile", "--refresh-interval=200ms", "--reconcile-interval=500ms"];
+    usual.map(String::from).into_iter().chain(more).collect()
+}
+
+fn token_flag(cluster: &Cluster, signer: &TokenSigner) -> Result<String> {
+    let file = cluster.folder().join("token");
+    fs::write(&file, signer.token("a"))?;
+    Ok(format!("--token-file={}", file.display()))
+}
+
+async fn says(worker: &Worker, words: &str) -> Result<()> {
+    until_contains(words, async || Ok(http::get(&worker.http, "/readyz").await?.1)).await
+}
+
+async fn gets_an_address(worker: &Worker, container: &str) -> Result<String> {
+    until("an address", PATIENCE, async || worker.plugin.add(container)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_needs_no_step_after_a_restore_old_volumes_or_the_loss_of_all() -> Result<()> {
+    let mut cluster = start(1, 3).await?;
+    let worker = Worker::start_with(&cluster, "a", RANGE, flags([cluster.invite("a")?])).await?;
+    fs::remove_file(cluster.folder().join("a.token"))?;
+    fs::write(cluster.folder().join("nodes"), "local/a")?;
+    let backup = cluster.backup()?;
+    cluster.kill(0)?;
+    let volume = cluster.copy_disk(0, "old")?;
+    cluster.restart(0)?;
+    for loss in ["volume", "backup", "all"] {
+        worker.node.next_certificate().await?;
+        match loss {
+            "volume" => cluster.restore_disk(0, &volume).and_then(|()| cluster.restart(0))?,
+            "backup" => cluster.restore_backup(&backup)?,
+            _ => {
+                cluster.wipe(0)?;
+                cluster.restart_and_wait(0).await?;
+                cluster.ctl_line("cluster init")?;
+            }
+        }
+        until("the node to report", PATIENCE, async || {
+            cluster.ctl_line("recovery finish --yes --nodes nodes")
+        })
+        .await?;
+        gets_an_address(&worker, loss).await?;
+    }
+    worker.node.next_certificate().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_whose_certificate_has_expired_comes_back_and_loses_no_release() -> Result<()> {
+    let cluster = start(1, 3).await?;
+    let mut worker =
+        Worker::start_with(&cluster, "a", RANGE, flags([cluster.invite("a")?])).await?;
+    gets_an_address(&worker, "web").await?;
+    worker.agent.kill()?;
+    until("its end", PATIENCE, async || {
+        refused(worker.plugin.add("web"), "agent must get a new certificate")
+    })
+    .await?;
+    ensure!(worker.plugin.run(Call::new("ADD", "late"))?.error_code()? == 11);
+    worker.plugin.delete("web")?;
+    ensure!(allocated::addresses(cluster.client()).await?.len() == 1);
+    worker.restart(&cluster, &cluster.endpoints()).await?;
+    until_true("the release", async || Ok(allocated::addresses(cluster.client()).await?.is_empty()))
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_waits_for_its_cluster_and_enrols_again_after_a_revocation() -> Result<()> {
+    let (cluster, signer) = (start(1, 3_600).await?, TokenSigner::default());
+    let worker = Worker::spawn(&cluster, "a", RANGE, flags([token_flag(&cluster, &signer)?]))?;
+    says(&worker, "is not registered").await?;
+    ensure!(http::get(&worker.http, "/readyz").await?.0 == 503);
+    until_true("Helm to go on", async || {
+        Ok(http::get(&worker.http, "/readyz?or=uninitialized").await?.0 == 200)
+    })
+    .await?;
+    cluster.client().register_cluster(signer.registration("local"), PATIENCE).await?;
+    gets_an_address(&worker, "web").await?;
+
+    cluster.ctl_line("certs revoke node/local/a")?;
+    refused(worker.plugin.add("db"), "certificate is revoked")?;
+    says(&worker, "certs revoke --undo node/local/a").await?;
+    cluster.ctl_line("certs revoke --undo node/local/a")?;
+    gets_an_address(&worker, "db").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_agent_on_a_copied_disk_does_not_use_the_certificate_of_its_original() -> Result<()> {
+    let cluster = start(1, 3_600).await?;
+    let token = cluster.invite("a")?;
+    let original = Worker::start_with(&cluster, "a", RANGE, flags([token.clone()])).await?;
+    let copy = Worker::spawn(&cluster, "b", RANGE, flags([token]))?;
+    says(&copy, "join token does not work").await?;
+    for file in ["state/certificate", "node.json"] {
+        fs::copy(original.node.folder().join(file), copy.node.folder().join(file))?;
+    }
+    until_true("the node file to be removed", async || Ok(!copy.node.node_file().exists())).await?;
+    original.plugin.add("web").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn a_node_moves_over_from_the_shared_certificate_without_a_failed_add() -> Result<()> {
+    let mut cluster =
+        Cluster::of_release(Release::V0_2, Config { tls: true, ..Config::default() }).await?;
+    let (signer, shared) = (TokenSigner::default(), cluster.authority()?.files("node"));
+    let both = shared.arguments().into_iter().skip(2).chain([token_flag(&cluster, &signer)?]);
+    let worker = Worker::start_with(&cluster, "a", RANGE, flags(both)).await?;
+    says(&worker, "does not enrol nodes").await?;
+    for i in 0..3 {
+        cluster.restart_gracefully(i).await?;
+        worker.plugin.add(&format!("during-{i}"))?;
+    }
+    refused(cluster.ctl_line("certs revoke viewer/anna"), "cluster upgrade")?;
+    cluster.ctl_line("cluster upgrade --yes")?;
+    let doctor =
+        || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
+    until_contains("Nodes use the shared certificate", async || doctor()).await?;
+    cluster.client().register_cluster(signer.registration("local"), PATIENCE).await?;
+    let mut adds = Vec::new();
+    until("the node to enrol", 2 * PATIENCE, async || {
+        adds.push(worker.plugin.add(&format!("web-{}", adds.len())));
+        ensure!(
+            cluster.ctl_line("node show a")?.contains("enrolled")
+                && !doctor()?.contains("shared certificate")
+        );
+        Ok(())
+    })
+    .await?;
+    adds.into_iter().try_for_each(|added| added.map(drop))?;
+    for i in 0..3 {
+        cluster.restart_with(i, "--refuse", "node/*")?;
+        cluster.ready().await?;
+    }
+    refused(
+        super::connect(cluster.endpoints(), &shared)?.ping(Default::default(), PATIENCE).await,
+        "--refuse has node/*",
+    )?;
+    worker.plugin.add("last").map(drop)
+}

@@ -1,0 +1,74 @@
+//! `quoratectl certs revoke`, and the setting `--refuse`.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_proto::v1;
+use quorate_testbed::cluster::PATIENCE;
+
+use super::applicant::{Applicant, refused, register, start};
+use super::connect;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revocation_ends_open_streams_on_every_replica() -> Result<()> {
+    let cluster = start(3, 3_600).await?;
+    let (anna, otto) =
+        (cluster.files("quorate://viewer/anna")?, cluster.files("quorate://admin/otto")?);
+    let mut streams = Vec::new();
+    for endpoint in cluster.endpoints() {
+        for files in [&anna, &otto] {
+            let client = connect(vec![endpoint.clone()], files)?;
+            streams.push((client.watch(v1::WatchRequest::default(), PATIENCE).await?, client));
+        }
+    }
+    cluster.ctl_line("certs revoke viewer/anna")?;
+    cluster.ctl_line(&format!("certs revoke --file {}", otto.certificate.display()))?;
+    for (mut stream, client) in streams {
+        let end = async { while let Ok(Some(_)) = stream.message().await {} };
+        tokio::time::timeout(Duration::from_secs(10), end).await.context("the stream goes on")?;
+        refused(client.get_status(v1::GetStatusRequest {}, PATIENCE).await, "is revoked")?;
+    }
+    // A name stays revoked, and a key does not take its name along.
+    let with_new_key = async |identity| {
+        anyhow::Ok(
+            connect(cluster.endpoints(), &cluster.files(identity)?)?
+                .list_pools(Default::default(), PATIENCE)
+                .await?,
+        )
+    };
+    with_new_key("quorate://admin/otto").await?;
+    refused(with_new_key("quorate://viewer/anna").await, "is revoked")?;
+    cluster.ctl_line("certs revoke --undo viewer/anna")?;
+    cluster.agreement().await?;
+    with_new_key("quorate://viewer/anna").await?;
+    refused(cluster.ctl_line("certs revoke admin/admin"), "lock yourself out")?;
+    refused(cluster.ctl_line("certs revoke peer/quorate-0"), "replace the authority")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_node_stays_out_although_it_has_a_token() -> Result<()> {
+    let mut cluster = start(1, 3_600).await?;
+    let (east, node) = (register(&cluster, "east").await?, Applicant::new(&cluster, "east", "a")?);
+    let stolen = node.enrol(&east.token("a")).await?;
+    for subject in ["cluster/east", "node/east/a"] {
+        node.ping(&stolen).await?;
+        cluster.ctl(&["certs", "revoke", subject])?;
+        refused(node.ping(&stolen).await, "is revoked")?;
+        refused(node.renew(&stolen).await, "is revoked")?;
+        refused(node.enrol(&east.token("a")).await, "is revoked")?;
+        refused(cluster.ctl_line("node invite east/a"), "is revoked")?;
+        cluster.ctl(&["certs", "revoke", "--undo", subject])?;
+    }
+    refused(node.renew(&stolen).await, "was replaced or revoked")?;
+    let own = node.enrol(&east.token("a")).await?;
+
+    // A backup has its revocations, and the setting outlasts the loss of later ones.
+    cluster.ctl_line("certs revoke viewer/anna")?;
+    cluster.restore_backup(&cluster.backup()?)?;
+    cluster.restart_with(0, "--refuse", " quorate://node/east/a,")?;
+    refused(node.ping(&own).await, "--refuse has node/east/a")?;
+    refused(node.enrol(&east.token("a")).await, "--refuse has node/east/a")?;
+    let listed = cluster.ctl_line("certs revoked -o name")?;
+    ensure!(listed.lines().eq(["viewer/anna", "node/east/a"]), "{listed}");
+    Ok(())
+}
