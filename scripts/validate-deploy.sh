@@ -63,9 +63,13 @@ done
 # --- Schemas and rules ----------------------------------------------------------------
 
 rendered=()
-# An overlay outside of the repository, like that of an operator.
+# Overlays outside of the repository, like those of an operator.
 here="$(realpath --relative-to="$folder/uninstall" .)"
-mkdir "$folder/uninstall"
+mkdir "$folder/enrolment" "$folder/uninstall"
+cat >"$folder/enrolment/kustomization.yaml" <<END
+resources: [$here/deploy/kustomize/base]
+components: [$here/deploy/kustomize/enrolment]
+END
 cat >"$folder/uninstall/kustomization.yaml" <<END
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -75,7 +79,7 @@ images:
   - { name: quorate-server, newName: registry.example:5000/quorate-server }
   - { name: quorate-agent, newName: registry.example:5000/quorate-agent }
 END
-for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder/uninstall"; do
+for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder/enrolment" "$folder/uninstall"; do
   file="$folder/$(basename "$overlay").yaml"
   { cat deploy/kustomize/namespace.yaml; echo ---; "$venv/bin/kubectl" kustomize "$overlay"; } >"$file"
   rendered+=("$file")

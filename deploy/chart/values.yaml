@@ -29,6 +29,33 @@ server:
   spread: true
   # -- Listen on IPv6. Needed if that is the first address family of the pod network.
   ipv6: false
+  # -- Run no replicas, and join those of another Quorate, such as `[quorate-0=10.0.0.10:30760, …]`. List all of them,
+  # with their own names and IP addresses. See `docs/operate/clusters.md`.
+  # @ {uniqueItems: true, items: {type: string, pattern: "^[A-Za-z0-9._-]+=([0-9.]+|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$"}}
+  external: []
+  # -- Run replicas and jobs on the network of their nodes. Replicas then use ports 7600 and 7601 there.
+  # @ {type: [boolean, "null"]}
+  hostNetwork: false
+  # -- One address of the service network for each replica. With them, replicas and jobs need no DNS. Kubernetes cannot
+  # change the address of an existing Service.
+  # @ {uniqueItems: true, items: {type: string, pattern: "^[0-9A-Fa-f]*[.:][0-9A-Fa-f:.]+$"}}
+  clusterIPs: []
+  expose:
+    # -- Give each replica a Service of this type, `quorate-N-external`, for callers outside the cluster.
+    # @ {type: [string, "null"], enum: [None, NodePort, LoadBalancer]}
+    type: None
+    # -- Their `externalTrafficPolicy`. With `Local`, replicas see the callers' addresses, but a node port works only on
+    # the node of its replica.
+    # @ {type: [string, "null"], enum: [Cluster, Local]}
+    trafficPolicy: Cluster
+    # -- Networks that may use the load balancers. Empty for all.
+    # @ {items: {type: string}}
+    sourceRanges: []
+    # -- Annotations of all these Services.
+    annotations: {}
+    # -- Settings of each one, in the order of the replicas, such as `[{nodePort: 30760, annotations: {…}}, …]`.
+    # @ {items: {type: object, additionalProperties: false, properties: {nodePort: {type: integer, minimum: 1, maximum: 65535}, annotations: {type: object}}}}
+    replicas: []
   storage:
     # -- StorageClass of the volumes; empty for the default one. Every allocation waits for this disk, and local disks
     # are the fastest. Cannot be changed later.
@@ -96,6 +123,25 @@ tls:
   # -- With `certManager`, your own issuer, such as `{kind: ClusterIssuer, name: ipam}`. Whoever can use it can become
   # an admin of Quorate. Empty for a new authority.
   issuerRef: {}
+  # -- Identities and keys that the replicas refuse, such as `[admin/alice]`. Unlike `quoratectl certs revoke`, this
+  # outlasts a restore.
+  # @ {items: {type: string, pattern: "^((admin|viewer|backup|cluster)/[\\w.+@~-]+|node/([\\w.+@~-]+/)?([\\w.+@~-]+|\\*)|sha256:[0-9A-Fa-f]{64})$"}}
+  refuse: []
+
+enrolment:
+  # -- Give each node its own certificate. Before Kubernetes 1.30, nodes use the shared one all the same.
+  # @ {type: [boolean, "null"]}
+  enabled: true
+  # -- The certificate that all nodes share. `auto` keeps it if it exists, `always` makes it, and `refuse` deletes and
+  # refuses it. With cert-manager under Argo CD or `helm template`, `auto` means `always`.
+  # @ {type: [string, "null"], enum: [auto, always, refuse]}
+  sharedCertificate: auto
+  # -- Lifetime of a node's certificate. Its agent renews it when a third is left.
+  # @ {type: [integer, "null"], minimum: 1, maximum: 366}
+  days: 7
+  # -- When the CronJob gives the replicas the keys with which Kubernetes signs tokens.
+  # @ {type: [string, "null"], pattern: "^(@.+|[^ ]+( +[^ ]+){4})$"}
+  schedule: "*/5 * * * *"
 
 backup:
   # -- Make backups, and keep them on this PersistentVolumeClaim of Quorate's namespace. You create the claim.
@@ -138,7 +184,7 @@ networkPolicy:
   # -- Limit the replicas' traffic to their two ports, each other and DNS.
   enabled: false
   # -- Who may reach the gRPC port besides Quorate's pods, such as `[{ipBlock: {cidr: 10.0.0.0/16}}]`. It must include
-  # all nodes. Empty for everybody; a caller needs a certificate in any case.
+  # all nodes, also those of joined clusters. Empty for everybody; a caller needs a certificate or a token in any case.
   clientsFrom: []
   # -- Who may read metrics, in the same form. Empty for everybody.
   metricsFrom: []

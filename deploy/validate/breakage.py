@@ -165,6 +165,13 @@ BREAKS = {
         lambda o: remove(agent(o)["args"], lambda a: a.startswith("--tls-ca")),
         lambda o: o.all.append({"kind": "Secret", "metadata": {"name": "k", "namespace": "quorate"}}),
     ],
+    "replicas_are_apart_from_their_nodes": [
+        lambda o: o.server.pod.update(hostNetwork=True),
+    ],
+    "agents_get_nothing_stronger_than_their_node": [
+        lambda o: o.agent.pod["volumes"].append({"name": "ca", "projected": {"sources": [{"secret": {"name": "quorate-ca"}}]}}),
+        lambda o: agent(o)["env"].append({"name": "QUORATE_AGENT_TOKEN_FILE", "value": "/token"}),
+    ],
     "nothing_may_call_the_kubernetes_api": [
         lambda o: o.all.append(another("Role")),
         lambda o: o.all.append(another("ClusterRoleBinding")),
@@ -177,7 +184,6 @@ BREAKS = {
         lambda o: o.server.pod["securityContext"].pop("fsGroup"),
         lambda o: o.agent.pod["securityContext"].pop("seccompProfile"),
         lambda o: o.agent.pod.update(hostPID=True),
-        lambda o: o.server.pod.update(hostNetwork=True),
         lambda o: agent(o)["securityContext"].update(privileged=True),
         lambda o: agent(o)["securityContext"].pop("allowPrivilegeEscalation"),
         lambda o: server(o)["securityContext"].update(readOnlyRootFilesystem=False),

@@ -9,6 +9,8 @@ from objects import Objects, parse
 
 DEPLOY = pathlib.Path(__file__).resolve().parent.parent
 CHART = DEPLOY / "chart"
+# The last Kubernetes whose tokens do not name the node.
+BEFORE_TOKENS = "--kube-version=1.29.9-eks-1"
 
 
 class Refused(Exception):
@@ -23,7 +25,7 @@ def read(name):
 def template(values, *flags):
     """The text that Helm renders for values in the form of `--set`."""
     done = subprocess.run(
-        ["helm", "template", "quorate", CHART, "--namespace=quorate", "--kube-version=1.27.0", f"--set={values}", *flags],
+        ["helm", "template", "quorate", CHART, "--namespace=quorate", "--kube-version=1.30.0", f"--set={values}", *flags],
         capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise Refused(done.stderr)

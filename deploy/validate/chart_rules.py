@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import chart
 import rules
@@ -14,10 +15,20 @@ EVERYTHING = ",".join([
     "server.replicas=5", "server.ipv6=true", "server.storage.className=fast", "server.nodeSelector.infra=true",
     "server.tolerations[0].operator=Exists", "server.podAnnotations.a=1", "agent.podAnnotations.a=1",
     "server.extraArgs[0]=--min-free-mib=128", "agent.extraArgs[0]=--min-age=7m", "hooks.checkReplicas=false",
+    "server.expose.type=LoadBalancer", "server.expose.annotations.a=1", "server.expose.sourceRanges={10.0.0.0/8}",
+    *(f"server.expose.replicas[{i}].nodePort=3076{i},server.expose.replicas[{i}].annotations.a={i}" for i in range(5)),
+    "enrolment.days=366", f"tls.refuse={{admin/a@b,node/east/*,cluster/west,sha256:{'0' * 64}}}",
     "networkPolicy.enabled=true", "networkPolicy.clientsFrom[0].ipBlock.cidr=10.0.0.0/16",
     "podMonitor.enabled=true", "podMonitor.labels.release=x", "prometheusRule.enabled=true", "grafanaDashboard.enabled=true"])
 ON_CLAIM = "backup.claimName=backups"
 IN_S3 = "backup.s3.url=s3://backups/quorate,backup.s3.secretName=s3,backup.s3.caConfigMap=ca"
+REFUSE = "enrolment.sharedCertificate=refuse"
+ON_HOST = "server.hostNetwork=true,server.clusterIPs={10.96.0.20,10.96.0.21,10.96.0.22},nodes.layout=openshift"
+JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=10.0.0.3:30762}"
+# As after `helm upgrade --reuse-values` from 0.2.0.
+REUSED = ",".join(f"{key}=null" for key in (
+    "nodes.multusCniDir", "backup", "enrolment", "tls.refuse", "server.external", "server.hostNetwork", "server.clusterIPs",
+    "server.expose"))
 # Where the container runtime of k3s looks for plugins.
 K3S_PLUGINS = {"k3s": "/var/lib/rancher/k3s/data/cni", "k3s-no-flannel": "/opt/cni/bin",
                "k3s-old": "/var/lib/rancher/k3s/data/current/bin"}
@@ -35,14 +46,17 @@ VARIANTS = {
     ON_CLAIM: set(),
     f"{IN_S3},nodes.layout=openshift": set(),
     f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},
-    # As after `helm upgrade --reuse-values` from 0.2.0.
-    "nodes.multusCniDir=null,backup=null": set(),
+    REFUSE: set(),
+    f"{REFUSE},tls.method=certManager,tls.issuerRef.name=own": {"binaries_accept_their_settings"},
+    "enrolment.enabled=false": set(),
+    ON_HOST: {"replicas_are_apart_from_their_nodes"},
     # The agent that answers the probes runs on the default port.
     "agent.port=7702": {"probes_use_existing_paths"},
     "server.spread=false,server.nodeSelector=null": {"replicas_are_on_different_nodes"},
     **{f"nodes.layout={name}": MORE_RIGHTS if "capabilities" in layout else set()
        for name, layout in chart.read("layouts.yaml").items()},
 }
+JOINED_VARIANTS = [JOINED, f"{JOINED},server.hostNetwork=true,nodes.layout=openshift,enrolment.enabled=false"]
 # Values that must be refused, with a word of the message.
 REFUSED = {
     "imgae.registry=r": "imgae", "server.storage.class=x": "class", "server.replicas=2": "replicas",
@@ -51,6 +65,13 @@ REFUSED = {
     "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
     f"{ON_CLAIM},{IN_S3}": "choose one", "backup.s3.url=s3://b": "secretName", "backup.s3.url=https://b": "url",
     "backup.keep=0": "keep", f"{ON_CLAIM},backup.schedule=@daily": "maxAgeHours",
+    f"{REFUSE},enrolment.enabled=false": "cut off", "enrolment.sharedCertificate=never": "refuse", "enrolment.days=0": "days",
+    "tls.refuse={alice}": "refuse", "tls.refuse={peer/quorate-0}": "refuse", "tls.refuse={admin/admin}": "jobs",
+    "server.external={a=ipam.example:7600}": "external",
+    "server.external={10.0.0.1:7600}": "external", f"{JOINED},{ON_CLAIM}": "backup", f"{JOINED},{REFUSE}": "has the replicas",
+    f"{ON_HOST},server.spread=false": "ports", f"{ON_HOST},networkPolicy.enabled=true": "firewall",
+    f"{ON_HOST},server.replicas=5": "clusterIPs", "server.expose.type=NodePort,server.expose.replicas[0].nodePort=1": "one entry",
+    "server.expose.type=NodePort,server.expose.sourceRanges={10.0.0.0/8}": "LoadBalancer",
     **{f"{old}=1": new for old, new in chart.read("moved.yaml").items()},
 }
 # Fields that Kubernetes refuses to change.
@@ -78,7 +99,7 @@ def jobs(objects):
 
 def without_jobs(objects):
     """The objects that `rules.py` is about."""
-    return Objects([o for o in objects.all if not events(o) and o["kind"] not in ("CronJob", "Role", "RoleBinding")])
+    return Objects([o for o in objects.all if not events(o) and not o["kind"].endswith(("CronJob", "Role", "RoleBinding"))])
 
 
 def only_jobs_have_rights(objects, facts):
@@ -87,15 +108,16 @@ def only_jobs_have_rights(objects, facts):
         if role["name"].startswith("system:openshift:scc:"):
             continue
         of_hook = "quorate-uninstall" if "pre-delete" in events(binding) else "quorate-hooks"
-        allowed = of_hook if events(binding) else "quorate-certificates"
+        of_cron_job = "quorate-register" if role["name"] == "quorate-register" else "quorate-certificates"
+        allowed = of_hook if events(binding) else of_cron_job
         if [subject["name"] for subject in binding["subjects"]] != [allowed] or not objects.named(role["kind"], role["name"]):
             yield f"{binding['metadata']['name']} must bind a role of the chart to {allowed} alone"
     for role in objects.kind("Role") + objects.kind("ClusterRole"):
         for right in role["rules"]:
-            if "secrets" in right["resources"] and "resourceNames" not in right and right["verbs"] != ["create"]:
+            if "secrets" in right.get("resources", []) and "resourceNames" not in right and right["verbs"] != ["create"]:
                 yield f"{role['metadata']['name']} has rights on other people's Secrets"
-    for workload in (objects.server, objects.agent):
-        if workload.pod["serviceAccountName"] in ("quorate-hooks", "quorate-uninstall", "quorate-certificates"):
+    for workload in without_jobs(objects).workloads():
+        if workload.pod["serviceAccountName"] in ("quorate-hooks", "quorate-uninstall", "quorate-certificates", "quorate-register"):
             yield f"{workload} has the account of the jobs"
 
 
@@ -109,7 +131,7 @@ def hooks_can_run_again_and_in_order(objects, facts):
         if not in_time and (events(account) or "pre-install" in events(job)):
             yield f"hook {job['metadata']['name']} runs before its account exists"
     after = sorted((job for job in objects.kind("Job") if "post-install" in events(job)), key=weight)
-    if after and after[-1]["metadata"]["name"] != "quorate-check":
+    if after and objects.kind("StatefulSet") and after[-1]["metadata"]["name"] != "quorate-check":
         yield "the last hook is not the one that gets an address"
 
 
@@ -158,9 +180,69 @@ def pods_get_the_certificates_of_cert_manager(objects, facts):
         for kind in ("crt", "key"):
             if files.get(f"{pod}.{kind}") != ([f"quorate://peer/{pod}"], f"tls.{kind}") or "ca.crt" not in files:
                 yield f"{pod} does not get its own {kind} and the authority"
-    for secret, holder in (("quorate-node-tls", "node/*"), ("quorate-admin-tls", "admin/admin")):
-        if holders.get(secret) != [f"quorate://{holder}"]:
-            yield f"{secret} does not get the certificate of {holder}"
+    # Without a cluster to look at, the chart must assume that nodes use the shared certificate.
+    shared = None if refuses_shared(objects) else ["quorate://node/*"]
+    for secret, uris in (("quorate-node-tls", shared), ("quorate-admin-tls", ["quorate://admin/admin"])):
+        if holders.get(secret, []) != uris:
+            yield f"{secret} does not get a certificate with the URIs {uris}"
+    if bool(shared) == ("items" in objects.agent.volumes()["tls"]["secret"]):
+        yield "agents must mount the certificate of quorate-node-tls if it has a role, and only then"
+    issuer = objects.named("Issuer", objects.named("Certificate", "quorate-node-ca")["spec"]["issuerRef"]["name"])
+    if not issuer or "selfSigned" not in issuer["spec"]:
+        yield "the authority for nodes is not self-signed"
+
+
+def refuses_shared(objects: Objects) -> bool:
+    return "node/*" in objects.server.environment("quorate-0").get("QUORATE_REFUSE", "").split(",")
+
+
+def enrolment_of(job: Workload) -> str | None:
+    return job.environment(job.name).get("QUORATE_HOOK_ENROLMENT")
+
+
+def the_shared_certificate_goes_only_after_a_check(objects: Objects, facts: object) -> Iterator[str]:
+    refusing = {str(job) for job in jobs(objects) if enrolment_of(job) == "refuse"}
+    if "Job quorate-certificates" in refusing:
+        yield "a hook deletes the shared certificate before the upgrade is accepted"
+    if refuses_shared(objects) != ("Job quorate-prepare" in refusing):
+        yield "the replicas must refuse the shared certificate if a hook checks that it is unused, and only then"
+
+
+def jobs_stay_near_the_replicas(objects: Objects, facts: object) -> Iterator[str]:
+    for job in jobs(objects):
+        affinity = job.pod.get("affinity", {}).get("podAffinity", {})
+        # A hook must also run without replicas, and a backup where its volume is.
+        kind = "required" if job.kind == "CronJob" and job.name != "quorate-backup" else "preferred"
+        terms = [term.get("podAffinityTerm", term) for term in affinity.get(f"{kind}DuringSchedulingIgnoredDuringExecution", [])]
+        if [term["labelSelector"]["matchLabels"] for term in terms] != [objects.server.labels]:
+            yield f"{job} has no {kind} affinity to the replicas, so any node may get its Secrets"
+
+
+def jobs_have_the_network_of_the_replicas(objects: Objects, facts: object) -> Iterator[str]:
+    addresses = {name: objects.named("Service", name)["spec"].get("clusterIP") for name in objects.server.pod_names()}
+    aliases = [{"ip": ip, "hostnames": [f"{name}.quorate.svc"]} for name, ip in addresses.items() if ip]
+    for workload in (objects.server, *jobs(objects)):
+        if workload.pod.get("hostAliases", []) != aliases:
+            yield f"{workload} does not know the fixed addresses of the Services"
+        if objects.server.pod.get("hostNetwork") and not workload.pod.get("hostNetwork"):
+            yield f"{workload} needs the pod network, and the replicas do not"
+
+
+def a_joined_cluster_has_only_its_own(objects: Objects, facts: SimpleNamespace) -> Iterator[str]:
+    for kind in ("StatefulSet", "Service", "PodDisruptionBudget"):
+        if objects.kind(kind):
+            yield f"there is a {kind}, but there are no replicas"
+    if any("secrets" in right.get("resources", []) for role in objects.kind("Role") for right in role["rules"]):
+        yield "a job has rights on Secrets"
+    if problem := facts.binaries.settings("agent", objects.agent, objects.agent.name)[1]:
+        yield f"{objects.agent}: {problem}"
+    if "pre-install" not in events(objects.named("Job", "quorate-join")):
+        yield "agents start before the name of their cluster is checked"
+    for job in jobs(objects):
+        if job.secrets() != {"quorate-node-tls", "quorate-cluster-tls"}:
+            yield f"{job} has the Secrets {sorted(job.secrets())}"
+        if problem := facts.binaries.misread("job", job.container["args"]):
+            yield f"{job}: {problem}"
 
 
 def the_last_release_moves_over_with_its_volumes(objects, facts):
@@ -180,21 +262,32 @@ def the_last_release_moves_over_with_its_volumes(objects, facts):
 
 
 RULES = [only_jobs_have_rights, hooks_can_run_again_and_in_order, jobs_are_commands_of_quoratectl,
-         pods_get_the_certificates_of_cert_manager, argo_cd_can_install_and_delete, the_backup_job_can_do_nothing_else]
+         pods_get_the_certificates_of_cert_manager, argo_cd_can_install_and_delete, the_backup_job_can_do_nothing_else,
+         the_shared_certificate_goes_only_after_a_check, jobs_stay_near_the_replicas, jobs_have_the_network_of_the_replicas]
+JOINED_RULES = [a_joined_cluster_has_only_its_own, only_jobs_have_rights, hooks_can_run_again_and_in_order,
+                argo_cd_can_install_and_delete, rules.mounts_have_volumes, rules.agents_get_nothing_stronger_than_their_node]
 
 
-def problems(variants, base, facts):
+def problems(variants, overlays, facts):
     """Yields a sentence for each problem of the rendered `variants`."""
     for values, objects in variants.items():
-        general = [r for r in rules.RULES if r.__name__ not in VARIANTS[values]]
-        for rule, seen in [(r, without_jobs(objects)) for r in general] + [(r, objects) for r in RULES]:
+        general, own = [], JOINED_RULES
+        if values in VARIANTS:
+            general, own = [r for r in rules.RULES if r.__name__ not in VARIANTS[values]], RULES
+        for rule, seen in [(r, without_jobs(objects)) for r in general] + [(r, objects) for r in own]:
             yield from (f"chart with {values[:40]!r}: {problem} ({rule.__name__})" for problem in rule(seen, facts))
-    for objects in (base, variants[""]):
+    for objects in (overlays["base"], variants[""]):
         yield from the_last_release_moves_over_with_its_volumes(objects, facts)
-    texts = [{json.dumps(o, sort_keys=True) for o in objects.all}
-             for objects in (base, chart.render("tls.method=provided", "--no-hooks"))]
-    if texts[0] != texts[1]:
-        yield "kustomize and the chart give different objects"
+    for name, flags in (("base", [chart.BEFORE_TOKENS]), ("enrolment", [])):
+        texts = [{json.dumps(o, sort_keys=True) for o in objects.all if o["metadata"]["name"] != "quorate-register"}
+                 for objects in (overlays[name], chart.render("tls.method=provided", "--no-hooks", *flags))]
+        if texts[0] != texts[1]:
+            yield f"the overlay {name} and the chart give different objects"
+    if chart.render(REUSED).all != variants[""].all:
+        yield "the values of 0.2.0 give other objects than the defaults"
+    old = chart.render("", chart.BEFORE_TOKENS)
+    if "token" in old.agent.volumes() or {enrolment_of(job) for job in jobs(old)} != {"always"}:
+        yield "before Kubernetes 1.30, nodes must get the shared certificate and no token"
     # Argo CD compares renderings, and knows nothing but the first install.
     if chart.render("", "--is-upgrade").all != variants[""].all:
         yield "the chart gives other objects when it is rendered again"
@@ -230,6 +323,19 @@ def _embedded(objects, facts):
 
 # A rule, the values, and a change that the rule must find.
 BREAKS = [
+    (rules.agents_get_nothing_stronger_than_their_node, "",
+     lambda o: o.agent.volumes()["token"]["projected"]["sources"][0]["serviceAccountToken"].pop("audience")),
+    (the_shared_certificate_goes_only_after_a_check, REFUSE,
+     lambda o: Workload(o.named("Job", "quorate-certificates")).container["env"][0].update(value="refuse")),
+    (the_shared_certificate_goes_only_after_a_check, REFUSE, lambda o: o.all.remove(o.named("Job", "quorate-prepare"))),
+    (jobs_stay_near_the_replicas, "", lambda o: jobs(o)[0].pod.pop("affinity")),
+    (jobs_have_the_network_of_the_replicas, ON_HOST, lambda o: jobs(o)[0].pod.pop("hostAliases")),
+    (jobs_have_the_network_of_the_replicas, ON_HOST, lambda o: jobs(o)[0].pod.pop("hostNetwork")),
+    (a_joined_cluster_has_only_its_own, JOINED,
+     lambda o: jobs(o)[0].volumes()["tls"]["projected"]["sources"][1]["secret"].update(name="quorate-admin-tls")),
+    (a_joined_cluster_has_only_its_own, JOINED, lambda o: annotations(o.named("Job", "quorate-join")).update({HOOK: "post-install"})),
+    (pods_get_the_certificates_of_cert_manager, "tls.method=certManager",
+     lambda o: o.named("Certificate", "quorate-node-ca")["spec"]["issuerRef"].update(name="quorate-ca")),
     (only_jobs_have_rights, "", lambda o: o.kind("RoleBinding")[0]["subjects"][0].update(name="quorate-agent")),
     (only_jobs_have_rights, "", lambda o: o.named("Role", "quorate-certificates")["rules"][0].pop("resourceNames")),
     (only_jobs_have_rights, "", lambda o: o.agent.pod.update(serviceAccountName="quorate-certificates")),

@@ -81,7 +81,7 @@ def files():
     yield chart.CHART / "README.md", readme()
     base = chart.DEPLOY / "kustomize/base"
     for name in yaml.safe_load((base / "kustomization.yaml").read_text())["resources"]:
-        text = chart.template("tls.method=provided", f"--show-only=templates/{name}")
+        text = chart.template("tls.method=provided", chart.BEFORE_TOKENS, f"--show-only=templates/{name}")
         # Versions of Helm differ in empty lines.
         text = re.sub(r"^(# Source: .*)?\n", "", text, flags=re.MULTILINE).removeprefix("---\n")
         yield base / name, f"# Written by `make manifests` from deploy/chart/templates/{name}.\n{text}"

@@ -32,7 +32,7 @@ def main(root, folder, released, rendered):
     members = [tomllib.loads((root / m / "Cargo.toml").read_text()) for m in cargo["workspace"]["members"]]
     overlays = {pathlib.Path(file).stem: Objects(parse(pathlib.Path(file).read_text())) for file in rendered}
     base = overlays["base"]
-    variants = {values: chart.render(values) for values in chart_rules.VARIANTS}
+    variants = {values: chart.render(values) for values in [*chart_rules.VARIANTS, *chart_rules.JOINED_VARIANTS]}
     facts = types.SimpleNamespace(
         version=cargo["workspace"]["package"]["version"],
         released=Objects(parse(pathlib.Path(released).read_text())),
@@ -44,7 +44,7 @@ def main(root, folder, released, rendered):
         for name, objects in overlays.items():
             kept = [r for r in rules.RULES if r.__name__ not in rules.EXEMPT[name]]
             wrong += [f"{name}: {problem} ({r.__name__})" for r in kept for problem in r(objects, facts)]
-        wrong += [*generate.problems(), *chart_rules.problems(variants, base, facts)]
+        wrong += [*generate.problems(), *chart_rules.problems(variants, overlays, facts)]
         wrong += schemas.problems(o for objects in [*overlays.values(), *variants.values()] for o in objects.all)
         missed = []
         if not wrong:

@@ -85,6 +85,13 @@ class Workload:
             volumes[claim["metadata"]["name"]] = {"name": claim["metadata"]["name"], "claim": claim}
         return volumes
 
+    def secrets(self) -> set[str]:
+        """Names of the Secrets in its volumes. The pod's node can read all of each, whichever items are mounted."""
+        volumes = self.volumes().values()
+        sources = [source for volume in volumes for source in volume.get("projected", {}).get("sources", [])]
+        return ({volume["secret"]["secretName"] for volume in volumes if "secret" in volume}
+                | {source["secret"]["name"] for source in sources if "secret" in source})
+
     def environment(self, pod):
         """The variables in the container's `env`, with the values that the kubelet would set for this pod."""
         fields = {

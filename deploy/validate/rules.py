@@ -5,8 +5,9 @@ A rule is a function of the rendered objects and of `facts`, which has the versi
 """
 
 import posixpath
+from collections.abc import Iterator
 
-from objects import POD_NAME, matches
+from objects import POD_NAME, Objects, matches
 
 RULES = []
 OS = "kubernetes.io/os"
@@ -14,6 +15,7 @@ OS = "kubernetes.io/os"
 EXEMPT = {
     "base": set(),
     "one-node": {"replicas_are_on_different_nodes"},
+    "enrolment": set(),
     "uninstall": set(),
 }
 
@@ -189,12 +191,13 @@ def probes_use_existing_paths(objects, facts):
                 yield f"{workload}: {kind} uses {path}, which does not exist"
             elif answers(scheme, port, "/no/such/page") != 404:
                 yield f"{workload}: the binary also answers unknown paths, so {kind} cannot be checked"
-            if workload.pod.get("hostNetwork") and get.get("host") != "127.0.0.1":
+            if component == "agent" and get.get("host") != "127.0.0.1":
                 yield f"{workload}: {kind} must use host 127.0.0.1, since HTTP is only served on loopback"
         ready = workload.container.get("readinessProbe", {}).get("httpGet", {}).get("path")
         live = workload.container.get("livenessProbe", {}).get("httpGet", {}).get("path")
         # A rolling update must reach all replicas before they can be initialized.
-        wanted = "/readyz?or=uninitialized" if component == "server" else "/readyz"
+        # Nodes can enrol only after that, and `helm --wait` initializes only when all pods are ready.
+        wanted = "/readyz?or=uninitialized" if component == "server" or "token" in workload.volumes() else "/readyz"
         if (live, ready) != ("/livez", wanted):
             yield f"{workload}: liveness uses {live} and readiness {ready}, not /livez and {wanted}"
 
@@ -318,14 +321,31 @@ def secrets_match_those_of_certs_init(objects, facts):
                 yield f"{workload}: any user in the container can read secret {name}"
             for pod in workload.pod_names():
                 prefix = mounts[volume["name"]] + "/"
-                files = [a.split("=", 1)[-1] for a in workload.arguments(pod)]
+                files = [a.split("=", 1)[-1] for a in workload.arguments(pod)] + [*workload.environment(pod).values()]
                 files = [f.removeprefix(prefix) for f in files if f.startswith(prefix)]
-                if len(files) != 3:
-                    yield f"{workload}: it uses {len(files)} files of secret {name}, not three"
+                wanted = 2 if name == "quorate-node-ca" else 3
+                if len(files) != wanted:
+                    yield f"{workload}: it uses {len(files)} files of secret {name}, not {wanted}"
                 for file in set(files) - secret["keys"]:
                     yield f"{workload}: secret {name} has no {file}"
     for o in objects.kind("Secret"):
         yield f"Secret {o['metadata']['name']}: private keys must not be in manifests"
+
+
+@rule
+def agents_get_nothing_stronger_than_their_node(objects: Objects, facts: object) -> Iterator[str]:
+    agent = objects.agent
+    if agent.secrets() != {"quorate-node-tls"}:
+        yield f"{agent}: every node can read all of the Secrets {sorted(agent.secrets())}"
+    files = []
+    for mount in agent.container["volumeMounts"]:
+        for source in agent.volumes()[mount["name"]].get("projected", {}).get("sources", []):
+            if token := source.get("serviceAccountToken"):
+                files.append(f"{mount['mountPath']}/{token['path']}")
+                if (token.get("audience"), agent.pod["serviceAccountName"]) != ("quorate", "quorate-agent"):
+                    yield f"{agent}: its token must be of the account quorate-agent, for the audience quorate"
+    if agent.environment(agent.name).get("QUORATE_AGENT_TOKEN_FILE") not in (files or [None]):
+        yield f"{agent}: QUORATE_AGENT_TOKEN_FILE does not name its token"
 
 
 @rule
@@ -371,6 +391,11 @@ def containers_have_no_more_rights_than_they_need(objects, facts):
         yield f"{server} runs as root"
     if context.get("fsGroup") != context.get("runAsGroup"):
         yield f"{server} cannot write its volume, since fsGroup is not runAsGroup"
+
+
+@rule
+def replicas_are_apart_from_their_nodes(objects: Objects, facts: object) -> Iterator[str]:
+    server = objects.server
     if server.pod.get("hostNetwork") or any("hostPath" in v for v in server.volumes().values()):
         yield f"{server} uses the network or folders of its node"
 

@@ -41,6 +41,21 @@ imagePullSecrets: {{ toJson . }}
 {{- end }}
 {{- end }}
 
+{{/* How a replica or job reaches the replicas. Takes a list: the root, and true if it needs the node's network anyway. */}}
+{{- define "quorate.network" -}}
+{{- $root := first . }}
+{{- if or $root.Values.server.hostNetwork (last .) }}
+hostNetwork: true
+dnsPolicy: {{ ternary "ClusterFirstWithHostNet" "Default" (empty $root.Values.server.external) }}
+{{- end }}
+{{- with $root.Values.server.clusterIPs }}
+hostAliases:
+  {{- range $i, $ip := . }}
+  - { ip: {{ quote $ip }}, hostnames: [quorate-{{ $i }}.{{ $root.Release.Namespace }}.svc] }
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The chosen entry of layouts.yaml, complete. */}}
 {{- define "quorate.layout" -}}
 {{- $all := .Files.Get "layouts.yaml" | fromYaml }}

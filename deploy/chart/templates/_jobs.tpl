@@ -42,9 +42,14 @@ The spec of a Job that runs `quoratectl hook`, or makes a backup. Takes a dict:
   wait      seconds for which it tries again
   onNode    true if it runs the node's plugin. It then has the node's network and files, and no API token
   backup    the values of a backup, in place of `args`. It has no API token either
+  secret    the Secret with its certificate, unless it reads that through the API. A joined cluster has only one
+  shared    replaces enrolment.sharedCertificate
+  pinned    true if it runs only on the node of a replica. Other jobs prefer these nodes
 */}}
 {{- define "quorate.job" -}}
 {{- $root := .root -}}
+{{- $external := $root.Values.server.external -}}
+{{- $enrolment := include "quorate.enrolment" $root | fromYaml -}}
 {{- if .backup -}}
 backoffLimit: 2
 {{- else -}}
@@ -62,6 +67,18 @@ template:
     automountServiceAccountToken: {{ not (or .onNode .backup) }}
     enableServiceLinks: false
     {{- include "quorate.placement" $root | nindent 4 }}
+    {{- include "quorate.network" (list $root .onNode) | trim | nindent 4 }}
+    {{- if not $external }}
+    # A node can read the Secrets and tokens of its pods. Those of the replicas must be trusted anyway.
+    {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.labels" "server" | fromYaml)) }}
+    affinity:
+      podAffinity:
+        {{- if .pinned }}
+        requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
+        {{- else }}
+        preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
+        {{- end }}
+    {{- end }}
     securityContext:
       seccompProfile: { type: RuntimeDefault }
       {{- if .onNode }}
@@ -72,7 +89,7 @@ template:
       runAsNonRoot: true
       runAsUser: 65532
       runAsGroup: 65532
-      {{- if .backup }}
+      {{- if or .secret $external }}
       fsGroup: 65532
       {{- end }}
       {{- end }}
@@ -81,10 +98,14 @@ template:
         {{- include "quorate.image" (list $root "quorate-server") | nindent 8 }}
         command: [/usr/local/bin/quoratectl]
         args:
+          {{- range $external }}
+          - {{ print "--endpoints=" . | quote }}
+          {{- else }}
           {{- range until (int $root.Values.server.replicas) }}
           - --endpoints=quorate-{{ . }}=quorate-{{ . }}.{{ $root.Release.Namespace }}.svc:7600
           {{- end }}
-          {{- if or .onNode .backup }}
+          {{- end }}
+          {{- if or .secret $external }}
           - --tls-ca=/etc/quorate/tls/ca.crt
           - --tls-cert=/etc/quorate/tls/tls.crt
           - --tls-key=/etc/quorate/tls/tls.key
@@ -101,6 +122,10 @@ template:
           - --marker-namespace={{ $root.Values.hooks.markerNamespace }}
           {{- splitList " " .args | toYaml | nindent 10 }}
           {{- end }}
+        {{- if and $enrolment.enabled (not .backup) }}
+        # A variable instead of the flag, which earlier images would refuse.
+        env: [{ name: QUORATE_HOOK_ENROLMENT, value: {{ .shared | default $enrolment.sharedCertificate }} }]
+        {{- end }}
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:
           allowPrivilegeEscalation: false
@@ -116,11 +141,21 @@ template:
           - { name: state, mountPath: /var/lib/cni/quorate }
           - { name: machine-id, mountPath: /etc/machine-id, readOnly: true }
           - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
-    hostNetwork: true
-    dnsPolicy: ClusterFirstWithHostNet
     volumes:
       {{- include "quorate.pluginVolumes" $root | nindent 6 }}
-      - { name: tls, secret: { secretName: quorate-admin-tls, defaultMode: 0400 } }
+      - { name: tls, secret: { secretName: {{ .secret }}, defaultMode: 0400 } }
+    {{- else if $external }}
+        volumeMounts: [{ name: tls, mountPath: /etc/quorate/tls, readOnly: true }]
+    volumes:
+      - name: tls
+        projected:
+          defaultMode: 0440
+          sources:
+            - secret: { name: quorate-node-tls, items: [{ key: ca.crt, path: ca.crt }] }
+            - secret: { name: quorate-cluster-tls, items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }] }
+    {{- else if and .secret (not .backup) }}
+        volumeMounts: [{ name: tls, mountPath: /etc/quorate/tls, readOnly: true }]
+    volumes: [{ name: tls, secret: { secretName: {{ .secret }}, defaultMode: 0440 } }]
     {{- end }}
     {{- with .backup }}
         {{- with .s3.secretName }}
@@ -136,7 +171,7 @@ template:
           - { name: s3-ca, mountPath: /etc/quorate/s3, readOnly: true }
           {{- end }}
     volumes:
-      - { name: tls, secret: { secretName: quorate-backup-tls, defaultMode: 0440 } }
+      - { name: tls, secret: { secretName: {{ $.secret }}, defaultMode: 0440 } }
       {{- with .claimName }}
       - { name: backups, persistentVolumeClaim: { claimName: {{ quote . }} } }
       {{- else }}

@@ -1,5 +1,6 @@
 {{- $layout := include "quorate.layout" . | fromYaml }}
 {{- $multusResults := print (.Values.nodes.multusCniDir | default "/var/lib/cni/multus") "/results" | clean }}
+{{- $enrols := (include "quorate.enrolment" . | fromYaml).tokens }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -61,8 +62,15 @@ spec:
             # Name of this Kubernetes cluster. Change it if several clusters share one Quorate: each needs its own name.
             # Best before the first pod gets an address, since running pods keep the old name until they end.
             - --cluster={{ .Values.clusterName }}
+            {{- with .Values.server.external }}
+            - --replicas={{ len . }}
+            {{- range . }}
+            - {{ print "--endpoint=" . | quote }}
+            {{- end }}
+            {{- else }}
             # Number of replicas. Must match the StatefulSet, so that agents report a missing replica.
             - --replicas={{ .Values.server.replicas }}
+            {{- end }}
             - --tls-ca=/etc/quorate/tls/ca.crt
             - --tls-cert=/etc/quorate/tls/tls.crt
             - --tls-key=/etc/quorate/tls/tls.key
@@ -84,6 +92,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            {{- if $enrols }}
+            # The node uses --tls-cert, if that exists, only until it has enrolled.
+            - { name: QUORATE_AGENT_TOKEN_FILE, value: /etc/quorate/token/token }
+            {{- end }}
           ports:
             # Metrics and probes, on the node's loopback address only. If another program uses the port, change both numbers
             # and add --http-listen=127.0.0.1:PORT to the arguments.
@@ -94,7 +106,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { host: 127.0.0.1, path: /readyz, port: http }
+            httpGet: { host: 127.0.0.1, path: {{ ternary (quote "/readyz?or=uninitialized") "/readyz" $enrols }}, port: http }
             periodSeconds: 5
             timeoutSeconds: 2
             failureThreshold: 3
@@ -129,6 +141,9 @@ spec:
             {{- range $name, $path := $layout.runtimes }}
             - { name: {{ $name }}, mountPath: {{ $path }}, readOnly: true, mountPropagation: HostToContainer }
             {{- end }}
+            {{- if $enrols }}
+            - { name: token, mountPath: /etc/quorate/token, readOnly: true }
+            {{- end }}
       volumes:
         {{- include "quorate.pluginVolumes" . | nindent 8 }}
         - { name: cni-results, hostPath: { path: /var/lib/cni/results, type: DirectoryOrCreate } }
@@ -143,3 +158,14 @@ spec:
           secret:
             secretName: quorate-node-tls
             defaultMode: 0400
+            {{- if include "quorate.trustOnly" . }}
+            items: [{ key: ca.crt, path: ca.crt }]
+            {{- end }}
+        {{- if $enrols }}
+        # It proves the node's name to the replicas. The Kubernetes API refuses this audience.
+        - name: token
+          projected:
+            defaultMode: 0400
+            sources:
+              - serviceAccountToken: { audience: quorate, expirationSeconds: 3600, path: token }
+        {{- end }}

@@ -9,7 +9,7 @@ spec:
   successfulJobsHistoryLimit: 1
   jobTemplate:
     spec:
-      {{- include "quorate.job" (dict "root" $ "backup" . "account" "quorate-backup" "wait" 3000) | nindent 6 }}
+      {{- include "quorate.job" (dict "root" $ "backup" . "account" "quorate-backup" "secret" "quorate-backup-tls" "wait" 3000) | nindent 6 }}
 ---
 # It has no permissions.
 apiVersion: v1

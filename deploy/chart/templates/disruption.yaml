@@ -1,3 +1,4 @@
+{{- if not .Values.server.external }}
 # Lets `kubectl drain` evict one replica at a time, so that the other two keep a majority. Do not raise
 # maxUnavailable. A replica that is not ready can be evicted only while the others are: without a majority none is
 # ready, and drains must not take those that are left.
@@ -11,3 +12,4 @@ spec:
   selector:
     matchLabels:
       {{- include "quorate.labels" "server" | nindent 6 }}
+{{- end }}

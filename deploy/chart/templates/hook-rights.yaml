@@ -12,6 +12,7 @@ metadata:
   {{- include "quorate.hookRights" . | nindent 2 }}
 rules:
   - { apiGroups: [apps], resources: [statefulsets], resourceNames: [quorate], verbs: [get] }
+  {{- if not .Values.server.external }}
   - { apiGroups: [apps], resources: [daemonsets], resourceNames: [quorate-agent], verbs: [get] }
   - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list] }
   {{- if eq .Values.tls.method "job" }}
@@ -21,8 +22,10 @@ rules:
     resources: [secrets]
     resourceNames: [quorate-ca, {{ include "quorate.renewed" . }}]
     verbs: [get, update]
+  - { apiGroups: [""], resources: [secrets], resourceNames: [quorate-node-ca], verbs: [get] }
   {{- else }}
   - { apiGroups: [""], resources: [secrets], resourceNames: [quorate-admin-tls], verbs: [get] }
+  {{- end }}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -31,6 +34,7 @@ metadata:
   {{- include "quorate.metadata" (list . "quorate-hooks" "job") | nindent 2 }}
   {{- include "quorate.hookRights" . | nindent 2 }}
 {{ include "quorate.binding" (list . "Role" "quorate-hooks" "quorate-hooks") }}
+{{- if not .Values.server.external }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -49,6 +53,7 @@ metadata:
   namespace: {{ .Values.hooks.markerNamespace | quote }}
   {{- include "quorate.hookRights" . | nindent 2 }}
 {{ include "quorate.binding" (list . "Role" "quorate-marker" "quorate-hooks") }}
+{{- end }}
 ---
 # Volumes show that there was a cluster before. A recovery needs the names of all nodes.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -57,7 +62,10 @@ metadata:
   name: quorate-hooks
   {{- include "quorate.hookRights" . | nindent 2 }}
 rules:
-  - { apiGroups: [""], resources: [persistentvolumes, nodes], verbs: [list] }
+  - { apiGroups: [""], resources: [{{ if not .Values.server.external }}persistentvolumes, {{ end }}nodes], verbs: [list] }
+  {{- if (include "quorate.enrolment" . | fromYaml).registers }}
+  {{- include "quorate.registerRules" . | nindent 2 }}
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

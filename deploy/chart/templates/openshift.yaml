@@ -1,8 +1,13 @@
 {{- /* OpenShift starts a pod only if its account may use a constraint that allows the pod's user and mounts. */}}
 {{- if eq .Values.nodes.layout "openshift" }}
-{{- $constraints := dict "quorate-agent" "privileged" "quorate-server" "nonroot-v2" "quorate-hooks" "nonroot-v2" "quorate-uninstall" "nonroot-v2" }}
-{{- if include "quorate.backup" . }}{{ $_ := set $constraints "quorate-backup" "nonroot-v2" }}{{ end }}
-{{- if eq .Values.tls.method "job" }}{{ $_ := set $constraints "quorate-certificates" "nonroot-v2" }}{{ end }}
+{{- $usual := ternary "nonroot-v2" "privileged" (not .Values.server.hostNetwork) }}
+{{- $constraints := dict "quorate-agent" "privileged" "quorate-hooks" $usual "quorate-uninstall" $usual }}
+{{- if (include "quorate.enrolment" . | fromYaml).registers }}{{ $_ := set $constraints "quorate-register" $usual }}{{ end }}
+{{- if not .Values.server.external }}
+{{- $_ := set $constraints "quorate-server" $usual }}
+{{- if include "quorate.backup" . }}{{ $_ := set $constraints "quorate-backup" $usual }}{{ end }}
+{{- if eq .Values.tls.method "job" }}{{ $_ := set $constraints "quorate-certificates" $usual }}{{ end }}
+{{- end }}
 {{- range $account, $constraint := $constraints }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,3 +1,7 @@
+{{- if not .Values.server.external }}
+{{- $enrolment := include "quorate.enrolment" . | fromYaml }}
+{{- $refused := .Values.tls.refuse | default list }}
+{{- if eq $enrolment.sharedCertificate "refuse" }}{{ $refused = append $refused "node/*" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -36,6 +40,7 @@ spec:
       # The time of QUORATE_STOP_WAIT_S, and some more to hand over leadership, finish running calls and write a checkpoint.
       terminationGracePeriodSeconds: {{ add .Values.server.stopWaitSeconds 30 }}
       {{- include "quorate.placement" . | nindent 6 }}
+      {{- with include "quorate.network" (list . false) }}{{ trim . | nindent 6 }}{{ end }}
       {{- if .Values.server.spread }}
       # Never run two replicas on the same node: if it fails, the majority could be lost.
       affinity:
@@ -97,6 +102,15 @@ spec:
             # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
             - name: QUORATE_STOP_WAIT_S
               value: {{ .Values.server.stopWaitSeconds | quote }}
+            {{- if $enrolment.enabled }}
+            # Nodes can enrol once these files exist.
+            - { name: QUORATE_NODE_CA_CERT, value: /etc/quorate/node-ca/tls.crt }
+            - { name: QUORATE_NODE_CA_KEY, value: /etc/quorate/node-ca/tls.key }
+            - { name: QUORATE_NODE_CERTIFICATE_S, value: {{ mul $enrolment.days 86400 | quote }} }
+            {{- end }}
+            {{- with $refused }}
+            - { name: QUORATE_REFUSE, value: {{ uniq . | join "," | quote }} }
+            {{- end }}
             {{- with include "quorate.backup" . | fromYaml }}
             - name: QUORATE_BACKUP_MAX_AGE_S
               value: {{ mul .maxAgeHours 3600 | quote }}
@@ -133,6 +147,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
+            {{- if $enrolment.enabled }}
+            - { name: node-ca, mountPath: /etc/quorate/node-ca, readOnly: true }
+            {{- end }}
       volumes:
         - name: tls
           # Readable by the pod's group (65532).
@@ -155,6 +172,16 @@ spec:
             secretName: quorate-server-tls
             defaultMode: 0440
           {{- end }}
+        {{- if $enrolment.enabled }}
+        - name: node-ca
+          secret:
+            secretName: quorate-node-ca
+            defaultMode: 0440
+            {{- if ne .Values.tls.method "certManager" }}
+            # Installations from before 0.3.0 may not have it.
+            optional: true
+            {{- end }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -168,3 +195,4 @@ spec:
         resources:
           requests:
             storage: {{ .Values.server.storage.size | quote }}
+{{- end }}

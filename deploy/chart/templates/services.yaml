@@ -1,3 +1,4 @@
+{{- if not .Values.server.external }}
 #   quorate-0, -1, -2   One for each replica, with an address that stays when the pod is replaced. Used by the plugins, the
 #                       agents and the other replicas. Agents read the addresses from their environment
 #                       (QUORATE_0_SERVICE_HOST and so on), so they need neither DNS nor the Kubernetes API.
@@ -38,10 +39,14 @@ metadata:
   {{- include "quorate.metadata" (list $ (print "quorate-" .) "server") | nindent 2 }}
 spec:
   type: ClusterIP
+  {{- if lt . (len ($.Values.server.clusterIPs | default list)) }}
+  clusterIP: {{ index $.Values.server.clusterIPs . | quote }}
+  {{- end }}
   publishNotReadyAddresses: true
   selector:
     {{- include "quorate.labels" "server" | nindent 4 }}
     statefulset.kubernetes.io/pod-name: quorate-{{ . }}
   ports:
     - { name: grpc, port: 7600, targetPort: grpc }
+{{- end }}
 {{- end }}

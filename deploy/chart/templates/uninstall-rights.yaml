@@ -5,6 +5,7 @@ metadata:
   {{- include "quorate.metadata" (list . "quorate-uninstall" "job") | nindent 2 }}
   {{- include "quorate.uninstallRights" . | nindent 2 }}
 automountServiceAccountToken: false
+{{- if not .Values.server.external }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -39,3 +40,4 @@ metadata:
   namespace: {{ quote $marker }}
   {{- include "quorate.uninstallRights" . | nindent 2 }}
 {{ include "quorate.binding" (list . "Role" "quorate-uninstall-marker" "quorate-uninstall") }}
+{{- end }}

@@ -1,5 +1,5 @@
 # Written by `make manifests` from deploy/chart/templates/accounts.yaml.
-# Replicas and agents do not use the Kubernetes API. These accounts have no permissions, and their pods get no token.
+# Replicas and agents do not use the Kubernetes API. These accounts have no permissions, and their pods get no token for it.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -98,6 +98,10 @@ spec:
             # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
             - name: QUORATE_STOP_WAIT_S
               value: "300"
+            # Nodes can enrol once these files exist.
+            - { name: QUORATE_NODE_CA_CERT, value: /etc/quorate/node-ca/tls.crt }
+            - { name: QUORATE_NODE_CA_KEY, value: /etc/quorate/node-ca/tls.key }
+            - { name: QUORATE_NODE_CERTIFICATE_S, value: "604800" }
           ports:
             - { name: grpc, containerPort: 7600 }
             - { name: http, containerPort: 7601 }
@@ -134,12 +138,19 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
+            - { name: node-ca, mountPath: /etc/quorate/node-ca, readOnly: true }
       volumes:
         - name: tls
           # Readable by the pod's group (65532).
           secret:
             secretName: quorate-server-tls
             defaultMode: 0440
+        - name: node-ca
+          secret:
+            secretName: quorate-node-ca
+            defaultMode: 0440
+            # Installations from before 0.3.0 may not have it.
+            optional: true
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,0 +1,35 @@
+{{- /* Values that contradict each other. */}}
+{{- $server := .Values.server }}
+{{- $expose := $server.expose | default dict }}
+{{- $type := $expose.type | default "None" }}
+{{- if $server.external }}
+{{- $enrolment := .Values.enrolment | default dict }}
+{{- range $name, $isSet := dict
+  "backup" (include "quorate.backup" .)
+  "enrolment.days" (ne (int ($enrolment.days | default 7)) 7)
+  "enrolment.sharedCertificate" (ne ($enrolment.sharedCertificate | default "auto") "auto")
+  "networkPolicy.enabled" .Values.networkPolicy.enabled
+  "podMonitor.enabled" .Values.podMonitor.enabled
+  "prometheusRule.enabled" .Values.prometheusRule.enabled
+  "server.clusterIPs" $server.clusterIPs
+  "server.expose" (ne $type "None")
+  "tls.method=certManager" (eq .Values.tls.method "certManager")
+  "tls.refuse" .Values.tls.refuse }}
+{{- if $isSet }}{{ fail (printf "%s cannot be used with server.external: set it in the cluster that has the replicas" $name) }}{{ end }}
+{{- end }}
+{{- else if and $server.hostNetwork (not $server.spread) }}
+{{- fail "server.hostNetwork needs server.spread=true: two replicas on one node would use the same ports" }}
+{{- else if and $server.hostNetwork .Values.networkPolicy.enabled }}
+{{- fail "networkPolicy.enabled has no effect with server.hostNetwork: use the firewall of the nodes" }}
+{{- end }}
+{{- range $name, $list := dict "server.clusterIPs" $server.clusterIPs "server.expose.replicas" $expose.replicas }}
+{{- if and $list (ne (len $list) (int $server.replicas)) }}
+{{- fail (printf "%s needs one entry for each of the %d replicas, but has %d" $name (int $server.replicas) (len $list)) }}
+{{- end }}
+{{- end }}
+{{- if and $expose.sourceRanges (eq $type "NodePort") }}
+{{- fail "server.expose.sourceRanges has no effect on node ports: use server.expose.type=LoadBalancer, or the firewall of the nodes" }}
+{{- end }}
+{{- if has "admin/admin" (.Values.tls.refuse | default list) }}
+{{- fail "tls.refuse has admin/admin, which the chart's jobs use: replace that certificate, and refuse its old key as sha256:HEX" }}
+{{- end }}
