@@ -55,6 +55,9 @@ expect "user of the replica" quorate on quorate-0 stat -c %U "/proc/$replica"
 # In a container, systemd skips protections that it cannot set up. Make sure that they are part of this test.
 quietly on quorate-0 findmnt --task "$replica" --options ro /
 
+has_enrolled() { ctl node list -o json | jq -e '[.nodes[].certificate] == ["enrolled"]'; }
+eventually has_enrolled
+
 say "  ADD and DEL"
 expect "first ADD" 10.20.0.1/24 cni ADD web
 expect "second ADD" 10.20.0.2/24 cni ADD db

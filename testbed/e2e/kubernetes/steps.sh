@@ -12,6 +12,8 @@ step() {
   printf '%5d s  %s\n' $((EPOCHSECONDS - STARTED)) "$*" >&3
 }
 
+cluster() { "$ROOT/testbed/e2e/kubernetes/cluster.sh" "$@"; }
+
 k() { kubectl --namespace quorate "$@"; }
 
 # field OBJECT PATH
@@ -19,6 +21,12 @@ field() { k get "$1" -o "jsonpath={$2}"; }
 
 # ask FILTER ARGUMENT...: applies a jq filter to the answer of quoratectl.
 ask() { quoratectl --timeout 30s --output json "${@:2}" | jq -r "$1"; }
+
+# run_job NAME CRONJOB: runs a CronJob now, and waits for it.
+run_job() {
+  k create job "$1" --from "cronjob/$2"
+  k wait --for condition=Complete --timeout 90s "job/$1" || { k logs "job/$1"; false; }
+}
 
 # chart install|upgrade [OPTION...]
 chart() { helm "$1" quorate "$DIST"/quorate-*.tgz --namespace quorate --create-namespace "${@:2}"; }
@@ -33,16 +41,20 @@ says() {
 
 not() { ! "$@"; }
 
+# has_changed TEXT COMMAND...: the command prints something else now.
+has_changed() { local now && now=$("${@:2}") && [[ -n $now && $now != "$1" ]]; }
+
 # refuses TEXT COMMAND...: the command fails, and its output contains the text.
 refuses() { says "$1" not "${@:2}"; }
 
-# manual PAGE TEXT: runs the block of commands that contains this text, from a page of docs/operate.
+# manual PAGE TEXT [N]: runs the block of commands that contains this text, from a page of docs/operate. With N, on that node.
 manual() {
-  local commands
-  commands=$(awk -v RS='```' -v text="$2" 'sub(/^sh\n/, "") && index($0, text) { print; exit }' "$ROOT/docs/operate/$1")
+  local commands place=()
+  [[ -z ${3-} ]] || place=(cluster node . "$3")
+  commands=$(awk -v RS='```' -v text="$2" 'sub(/^(ba)?sh\n/, "") && index($0, text) { print; exit }' "$ROOT/docs/operate/$1")
   [[ -n $commands ]] || fail "$1 has no commands with '$2'."
   # The images are imported here.
-  bash -euxo pipefail -c "${commands//=registry.example/=}"
+  "${place[@]}" bash -euxo pipefail -c "${commands//=registry.example/=}"
 }
 
 # manual_file PAGE NAME: writes the file that a page of docs/operate shows.
@@ -70,6 +82,18 @@ check_addresses() {
   prints '' uniq -d <(cut -d ' ' -f 1 <<<"$actual")
   prints "$actual" ask '[.addresses[] | "\(.address) \(.pod.name)"] | sort[]' address list
 }
+
+# plugin N VERB CONTAINER [NODE_FILE]: calls the plugin of node N once, without the retries of a kubelet.
+plugin() {
+  cluster node . "$1" env CNI_COMMAND="$2" CNI_CONTAINERID="$3" CNI_IFNAME=net1 CNI_NETNS="/run/netns/$3" CNI_PATH=/opt/cni/bin \
+    /opt/cni/bin/quorate <<<'{"cniVersion": "1.0.0", "name": "green", "ipam": {"type": "quorate", "range": "10.21.0.0/16",
+      "nodeFile": "'"${4-/etc/cni/net.d/quorate.d/node.json}"'"}}'
+}
+
+# nodes_use shared|enrolled: all three nodes call with a certificate of that kind.
+nodes_use() { prints "$1 $1 $1" ask '[.nodes[].certificate] | join(" ")' node list; }
+
+has_no_shared_certificate() { prints '' field secret/quorate-node-tls '.data.tls\.key'; }
 
 wait_for_rollout() {
   k rollout status --timeout 180s statefulset/quorate

@@ -1,7 +1,8 @@
 # A wrong image at the first install is mended by applying again.
 . "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
-base='resources: [../quorate/deploy/kustomize/base]'
+base='resources: [../quorate/deploy/kustomize/base]
+components: [../quorate/deploy/kustomize/enrolment]'
 
 step "kubectl apply with a wrong registry"
 cat >kustomization.yaml <<EOF
@@ -19,6 +20,9 @@ step "the manual's commands with the right one"
 echo "$base" >kustomization.yaml
 manual kustomize.md 'apply -k'
 manual kustomize.md 'cluster init'
+manual kustomize.md 'kubernetes register'
 wait_for_rollout
+within 60 nodes_use enrolled
+has_no_shared_certificate
 start_pod first 1
 check_addresses first
