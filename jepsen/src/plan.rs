@@ -39,4 +39,9 @@ impl Plan {
     pub fn option(&self, name: &str, default: u64) -> u64 {
         self.options.get(name).copied().unwrap_or(default)
     }
+
+    /// Whether any fault is injected.
+    pub fn has_faults(&self) -> bool {
+        self.nemesis.iter().any(|name| name != "none")
+    }
 }

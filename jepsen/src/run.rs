@@ -135,6 +135,9 @@ async fn execute(
     calls_and_faults(workload, setting, schedule, &mut world).await?;
     progress::note("faults have ended, replicas catch up");
     let replicas = within("settling", STEP_TIMEOUT, settle(&mut world)).await?;
+    if setting.plan.has_faults() {
+        within("renewing certificates", STEP_TIMEOUT, setting.stage.renewals()).await?;
+    }
     progress::note("last calls");
     within("the last calls", STEP_TIMEOUT, (workload.finish)(setting)).await?;
     Ok(replicas)

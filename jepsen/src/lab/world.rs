@@ -11,7 +11,8 @@ use quorate_testbed::binaries::Binaries;
 use quorate_testbed::certificates::Authority;
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config};
-use quorate_testbed::plugin::Node;
+use quorate_testbed::plugin::{CLUSTER, Node};
+use quorate_testbed::process::output_of;
 use rand::seq::SliceRandom;
 
 use super::disk::Disk;
@@ -22,6 +23,8 @@ use crate::plan::Plan;
 
 /// The size of a replica's disk, which is several thousand times what a run writes between two snapshots.
 const DISK_BYTES: u64 = 256 << 20;
+/// Renewals meet every fault. Runs without faults, which measure speed, have the usual lifetime.
+const SHORT_CERTIFICATES: &str = "--node-certificate-s=12";
 /// The size of the disk for all other files: certificates, and the state of nodes.
 const FOLDER_BYTES: u64 = 2 << 30;
 const CLIENTS: u8 = 2;
@@ -70,6 +73,7 @@ pub struct Stage {
     pub logs: PathBuf,
     authority: Arc<Authority>,
     // Kept until this is dropped, in this order.
+    nodes: parking_lot::Mutex<Vec<Node>>,
     _disk: Disk,
     _network: Network,
 }
@@ -110,7 +114,11 @@ impl World {
         }
         let cluster = Cluster::start(Config {
             replicas: plan.replicas,
-            arguments: SHORT_LOG.map(str::to_owned).to_vec(),
+            arguments: SHORT_LOG
+                .into_iter()
+                .chain(plan.has_faults().then_some(SHORT_CERTIFICATES))
+                .map(str::to_owned)
+                .collect(),
             tls: true,
             locations,
             binaries: Some(binaries.clone()),
@@ -132,6 +140,7 @@ impl World {
             folder,
             logs,
             authority: cluster.authority()?.clone(),
+            nodes: Default::default(),
             _disk: disk,
             _network: network,
         };
@@ -241,14 +250,37 @@ impl Stage {
         &self.clients[number % self.clients.len()]
     }
 
-    /// Creates a node with its own certificate.
+    /// Creates a node, and returns the variables with which its agent enrols. The token works once, so
+    /// the agent must get through all faults by renewals.
     ///
     /// # Errors
-    /// The file system refuses.
-    pub fn node(&self, name: &str) -> Result<Node> {
-        let files = self.authority.issue_named(&format!("quorate://node/{name}"))?;
-        let nodes = self.folder.join("nodes");
-        Node::create_with(&nodes, name, &self.endpoints, Some(&files))
+    /// The cluster or the file system refuses.
+    pub fn node(&self, name: &str) -> Result<(Node, [(&'static str, PathBuf); 3])> {
+        // Without a certificate, this node file is of no use until the agent has replaced it.
+        let node = Node::create(&self.folder.join("nodes"), name, &self.endpoints)?;
+        let [token, machine] = ["token", "machine-id"].map(|file| node.folder().join(file));
+        let invite = ["--timeout=30s", "node", "invite", &format!("{CLUSTER}/{name}")];
+        std::fs::write(&token, output_of(self.ctl().args(invite))?)?;
+        let file: serde_json::Value = serde_json::from_slice(&std::fs::read(node.node_file())?)?;
+        std::fs::write(&machine, file["machineId"].as_str().unwrap_or(name))?;
+        self.nodes.lock().push(node.clone());
+        Ok((
+            node,
+            [
+                ("QUORATE_AGENT_TOKEN_FILE", token),
+                ("QUORATE_AGENT_MACHINE_ID_FILE", machine),
+                ("QUORATE_AGENT_TLS_CA", self.authority.files("admin").ca),
+            ],
+        ))
+    }
+
+    /// Waits until every agent has renewed its certificate once more.
+    ///
+    /// # Errors
+    /// A node is locked out.
+    pub async fn renewals(&self) -> Result<()> {
+        let nodes = self.nodes.lock().clone();
+        futures::future::try_join_all(nodes.iter().map(Node::next_certificate)).await.map(drop)
     }
 }
 

@@ -11,7 +11,7 @@
 mod call;
 mod kubelet;
 mod netns;
-pub(super) mod node;
+mod node;
 pub mod result;
 pub mod scale;
 pub mod site;

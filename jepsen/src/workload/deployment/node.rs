@@ -64,7 +64,8 @@ pub(super) struct Shared<'a> {
 }
 
 impl Node {
-    /// Starts the agent of a node whose node file exists. `agent` is the command that starts it on the node's host.
+    /// Starts the agent of a node whose node file exists. `agent` is the command that starts it on the node's host,
+    /// with its identity.
     pub(super) async fn start(
         name: String,
         number: usize,
@@ -90,7 +91,6 @@ impl Node {
         for endpoint in shared.endpoints {
             agent.args(["--endpoint", &endpoint.to_string()]);
         }
-        agent.args(identity(&file, home)?);
         let network = json!({
             "cniVersion": "1.0.0", "name": POOL, "type": "macvlan",
             "ipam": {
@@ -127,27 +127,4 @@ impl Node {
     pub(super) async fn namespace(&self, sandbox: &str) -> Result<Netns> {
         Netns::create(self.namespaces.join(sandbox)).await
     }
-}
-
-/// Writes the node's identity and certificates to files, and returns the agent's flags for them.
-pub(in crate::workload) fn identity(file: &Path, home: &Path) -> Result<Vec<String>> {
-    let file: Value = serde_json::from_slice(&std::fs::read(file)?)?;
-    let mut arguments = Vec::new();
-    let mut put = |flag: &str, name: &str, value: &Value| {
-        let path = home.join(name);
-        let text = value.as_str().with_context(|| format!("the node file has no {name}"))?;
-        std::fs::write(&path, text)?;
-        arguments.extend([flag.to_owned(), path.display().to_string()]);
-        anyhow::Ok(())
-    };
-    put("--machine-id-file", "machine-id", &file["machineId"])?;
-    if file["insecure"] == true {
-        arguments.push("--insecure".to_owned());
-        return Ok(arguments);
-    }
-    let tls = &file["tls"];
-    put("--tls-ca", "agent-ca.crt", &tls["ca"])?;
-    put("--tls-cert", "agent.crt", &tls["certificate"])?;
-    put("--tls-key", "agent.key", &tls["key"])?;
-    Ok(arguments)
 }

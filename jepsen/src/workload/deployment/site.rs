@@ -61,9 +61,9 @@ impl Site {
         let mut nodes = Vec::new();
         for number in 0..scale.nodes {
             let name = format!("node-{number}");
-            let made = stage.node(&name)?;
+            let (made, identity) = stage.node(&name)?;
             let mut agent = stage.host_of_node(number).command(&stage.binaries.unconfined_agent());
-            agent.envs(quorate_testbed::agent::variables(made.folder())?);
+            agent.envs(quorate_testbed::agent::variables(made.folder())?).envs(identity);
             nodes.push(Node::start(name, number, &made, agent, &shared).await?);
         }
         for node in &mut nodes {

@@ -46,8 +46,10 @@ pub const WORKLOAD: Workload = Workload {
     rate: 20,
     prepare: |setting| prepare(setting).boxed(),
     drive: |setting| drive(setting).boxed(),
-    // The checker needs no last calls.
-    finish: |_| async { Ok(()) }.boxed(),
+    // The checker needs no last calls. This only ends the agents.
+    finish: |setting| {
+        async { setting.kept.take::<Site>().map(drop).context("the nodes are gone") }.boxed()
+    },
     checkers: &[checker::takeover::check],
 };
 
@@ -86,7 +88,14 @@ async fn prepare(setting: &Setting) -> Result<()> {
 }
 
 async fn drive(setting: &Setting) -> Result<()> {
-    let site = &setting.kept.take::<Site>().context("the nodes were not created")?;
+    let site = setting.kept.take::<Site>().context("the nodes were not created")?;
+    run_tasks(setting, &site).await?;
+    // The agents must still renew their certificates after the faults.
+    setting.kept.put(site);
+    Ok(())
+}
+
+async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
     let seconds = |name, default| Duration::from_secs(setting.plan.option(name, default));
     let with_quorate = async {
         sleep(seconds("delay", 0).min(setting.plan.time())).await;

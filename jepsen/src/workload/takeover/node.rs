@@ -23,7 +23,6 @@ use super::NAMESPACE;
 use super::kubelet::Sandbox;
 use crate::lab::host::Host;
 use crate::lab::world::Stage;
-use crate::workload::deployment::node::identity;
 
 /// A round takes less than a second.
 const INTERVALS: [&str; 7] = [
@@ -54,7 +53,7 @@ impl Node {
     /// Starts the agent. All its paths are in folders of the run.
     pub(super) fn start(stage: &Stage, parent: &Path, number: usize) -> Result<Node> {
         let name = format!("node-{number}");
-        let (made, folder) = (stage.node(&name)?, parent.join(&name));
+        let ((made, identity), folder) = (stage.node(&name)?, parent.join(&name));
         for part in ["netns", "results"] {
             fs::create_dir_all(folder.join(part))?;
         }
@@ -70,7 +69,7 @@ impl Node {
         let mut agent = host.command(&stage.binaries.unconfined_agent());
         agent.envs(quorate_testbed::agent::variables(made.folder())?);
         agent.args(["run", "--cluster", CLUSTER, "--node-name", &name, "--http-listen", &http]);
-        agent.args(INTERVALS).args(identity(&file, &folder)?);
+        agent.args(INTERVALS).envs(identity);
         agent.arg("--runtime-socket").arg(runtime.socket());
         agent.arg("--cni-cache-dir").arg(folder.join("results"));
         agent.arg("--plugin").arg(stage.binaries.plugin());
