@@ -5,6 +5,7 @@
 #   scripts/released.sh                       never builds
 #   scripts/released.sh --build [COMMIT]...   first builds those that are missing from git (default: all releases)
 #   scripts/released.sh --manifests           prints the manifests of 0.1.0 instead; needs kubectl
+#   scripts/released.sh --chart               prints the chart of 0.2.0 instead, as a .tgz
 #
 # The folder is QUORATE_RELEASED if that is set. Otherwise it is a cache, into which the archives in ../shared/releases are
 # unpacked if they exist.
@@ -67,10 +68,15 @@ if [ "${1:-}" = --manifests ]; then
   exit
 fi
 
+if [ "${1:-}" = --chart ]; then
+  check_history "${COMMITS[1]}"
+  exec git -C "$root" archive --format=tgz --prefix=quorate/ "${COMMITS[1]}:deploy/chart"
+fi
+
 may_build=
 wanted=("${COMMITS[@]}")
 if [ $# -gt 0 ]; then
-  [ "$1" = --build ] || fail "usage: $0 [--build [COMMIT]... | --manifests]"
+  [ "$1" = --build ] || fail "usage: $0 [--build [COMMIT]... | --manifests | --chart]"
   may_build=1
   [ $# -eq 1 ] || wanted=("${@:2}")
 fi

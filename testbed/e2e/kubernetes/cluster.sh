@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # A Kubernetes cluster of three nodes on this machine, made of the programs on PATH. Needs root.
 #
-#   cluster.sh up DIR                  Start it. DIR must be new or empty, and gets all disks and logs.
+#   cluster.sh up DIR [NODES]          Start it, with 1 to 3 nodes. DIR must be new or empty, and gets all disks and logs.
 #   cluster.sh run DIR COMMAND...      Run a command in its network, with KUBECONFIG set.
 #   cluster.sh node DIR N COMMAND...   Run a command on node 1, 2 or 3.
 #   cluster.sh import DIR ARCHIVE...   Import images on every node.
+#   cluster.sh link DIR OTHER_DIR      Put eth1 of the nodes of both clusters on one VLAN.
+#   cluster.sh stop DIR PROGRAM        End kube-apiserver or dnsmasq for good.
 #   cluster.sh down DIR                Remove its processes, mounts and control groups. DIR stays.
 #
 # It has no link to the machine's network. Every node has the image busybox:local. A pod with
@@ -38,10 +40,22 @@ run() { KUBECONFIG=$DIR/kubeconfig KUBECACHEDIR=$DIR/cache enter --net -- "$@"; 
 
 node() { enter --mount --pid -- nsenter --all --target "$(cat "$DIR/node-$1/pid")" -- "${@:2}"; }
 
+numbers() { seq "$(cat "$DIR/nodes")"; }
+
+link() {
+  local other
+  other=$(DIR=$(realpath "$1") first_process) || fail "No cluster runs in $1."
+  run ip link add trunk master switch1 up type veth peer name trunk netns "$other"
+  nsenter --target "$other" --net ip link set trunk master switch1 up
+}
+
+# The file has the id that the process has inside the cluster.
+stop() { enter --mount --pid -- kill -KILL "$(cat "$DIR/$1.pid")"; }
+
 import() {
   local archive n imports=()
   for archive; do
-    for n in 1 2 3; do
+    for n in $(numbers); do
       node "$n" ctr --namespace k8s.io images import - <"$archive" >/dev/null &
       imports+=($!)
     done
@@ -50,13 +64,14 @@ import() {
 }
 
 nodes_take_pods() {
-  run kubectl wait --for=condition=Ready --timeout=0 node/node-{1,2,3} &&
+  numbers | sed 's|^|node/node-|' | run xargs kubectl wait --for=condition=Ready --timeout=0 &&
     prints '' run kubectl get nodes -o 'jsonpath={..taints}' &&
     run kubectl get serviceaccount/default configmap/kube-root-ca.crt
 }
 
 up() {
   local program n
+  [[ ${1:-3} == [123] ]] || usage
   ((EUID == 0)) || fail "The cluster needs root."
   for program in etcd kube-{apiserver,controller-manager,scheduler,proxy} kubelet kubectl containerd ctr runc \
     /usr/lib/cni/ptp busybox dnsmasq ip iptables jq openssl pgrep; do
@@ -66,6 +81,7 @@ up() {
   [[ -z $(ls -A "$DIR") ]] || fail "$DIR is not empty. Remove it, or name another folder."
   chmod 700 "$DIR"
   mkdir "$DIR/logs"
+  echo "${1:-3}" >"$DIR/nodes"
   trap 'down; tail -n 8 "$DIR"/logs/* >&2' EXIT
   write_credentials 2>"$DIR/logs/credentials.log"
   write_busybox_image
@@ -73,7 +89,7 @@ up() {
   setsid env -i PATH="$PATH" unshare --net --mount-proc --pid --kill-child \
     bash "$PARTS/control-plane.sh" "$DIR" </dev/null &>"$DIR/logs/control-plane.log" &
   echo $! >"$DIR/pid"
-  for n in 1 2 3; do within 60 node "$n" ctr version; done
+  for n in $(numbers); do within 60 node "$n" ctr version; done
   import "$DIR/busybox.tar"
   within 120 run kubectl get --raw /readyz
   print_objects | run kubectl create --validate=false -f - >/dev/null
@@ -94,6 +110,6 @@ down() {
 (($# >= 2)) || usage
 DIR=$(realpath -m "$2")
 case $1 in
-  up | down | run | node | import) "$1" "${@:3}" ;;
+  up | down | run | node | import | link | stop) "$1" "${@:3}" ;;
   *) usage ;;
 esac

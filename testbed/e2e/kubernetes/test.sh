@@ -19,6 +19,12 @@ usage() {
 
 cluster() { "$HERE/cluster.sh" "$1" "$CLUSTER" "${@:2}"; }
 
+# A scenario may start a second cluster in the folder east.
+clusters_down() {
+  [[ ! -d $CLUSTER/east ]] || "$HERE/cluster.sh" down "$CLUSTER/east"
+  cluster down
+}
+
 # A bare environment: the caller's QUORATE_ENDPOINTS or HELM_KUBEAPISERVER must not lead a test to another cluster.
 in_cluster() {
   cluster run env -i -C "$CLUSTER" PATH="$WORK/bin:$PATH" HOME="$CLUSTER" KUBECONFIG="$CLUSTER/kubeconfig" \
@@ -31,8 +37,9 @@ finish() {
   if ((status != 0)) && [[ -d $CLUSTER ]]; then
     ((status > 128)) || in_cluster 60 report.sh >&2 || true
     echo "FAILED: $scenario. The logs of Kubernetes are in $CLUSTER/logs" >&2
+    [[ -z ${KEEP-} || ! -d $CLUSTER/east ]] || echo "End the second cluster with: $HERE/cluster.sh down $CLUSTER/east" >&2
     [[ -z ${KEEP-} ]] || fail "The cluster still runs. End it with: $HERE/cluster.sh down $CLUSTER"
-    cluster down
+    clusters_down
     rm -rf "$DIST" "${WORK:?}/bin" "$CLUSTER"/{old-*,node-?/opt}
   else
     rm -rf "$WORK"
@@ -42,15 +49,15 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups wrong-image-{helm,kustomize}
-    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption; else not_run=adoption; fi
+    set -- install life reinstall backups enrolment clusters host-network wrong-image-{helm,kustomize}
+    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate; else not_run="adoption and shared-certificate"; fi
     ;;
   --quick) set -- install ;;
 esac
 for scenario; do [[ -f $HERE/scenarios/$scenario.sh ]] || usage; done
 [[ -n ${QUORATE_BIN_DIR-} ]] || usage
 released=''
-[[ " $* " != *" adoption "* ]] || released=$("$ROOT/scripts/released.sh")
+[[ " $* " != *" adoption "* && " $* " != *" shared-certificate "* ]] || released=$("$ROOT/scripts/released.sh")
 
 # Not in TMPDIR, which may be below a folder that the nodes replace with their own.
 WORK=$(mktemp -d /tmp/quorate-kubernetes.XXXXXX)
@@ -70,8 +77,8 @@ for scenario; do
   cluster up
   cluster import "$DIST"/*.oci.tar
   in_cluster 900 "scenarios/$scenario.sh"
-  cluster down
+  clusters_down
   rm -rf "$CLUSTER"
   echo "ok: $scenario, $((EPOCHSECONDS - started)) s"
 done
-[[ -z $not_run ]] || echo "NOT RUN: $not_run, which needs the binaries of 0.1.0."
+[[ -z $not_run ]] || echo "NOT RUN: $not_run, which need the released binaries."

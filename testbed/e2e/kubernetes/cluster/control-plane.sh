@@ -11,7 +11,10 @@ PARTS=$(dirname "$0")
 # GOGC trades memory for processor time.
 export KUBECONFIG=$DIR/kubeconfig HOME=/run GOGC=200
 
-start() { "$@" &>"$DIR/logs/$1.log" & }
+start() {
+  "$@" &>"$DIR/logs/$1.log" &
+  echo $! >"$DIR/$1.pid"
+}
 
 # Keeps a hosts file for each service, and makes the dnsmasq with that process id read them again.
 publish_services() {
@@ -38,7 +41,7 @@ ip link add switch0 address 02:00:00:00:00:fe up type bridge
 ip link add switch1 up type bridge
 ip address add 10.200.0.254/24 dev switch0
 
-for n in 1 2 3; do
+for n in $(seq "$(cat nodes)"); do
   mkdir "node-$n"
   unshare --net --uts --ipc --mount-proc --pid --fork bash "$PARTS/node.sh" "$DIR" "$n" &>"logs/node-$n.log" &
   within 30 pgrep -P $!

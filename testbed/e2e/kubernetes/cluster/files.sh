@@ -55,7 +55,7 @@ metadata: { name: local, annotations: { storageclass.kubernetes.io/is-default-cl
 provisioner: kubernetes.io/no-provisioner
 volumeBindingMode: WaitForFirstConsumer
 EOF
-  for node in node-{1,2,3}; do
+  for node in $(numbers | sed 's/^/node-/'); do
     for volume in "$DIR/$node"/var/volumes/*; do
       cat <<EOF
 ---

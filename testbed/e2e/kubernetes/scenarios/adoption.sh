@@ -1,22 +1,10 @@
 # An installation of 0.1.0 moves to the chart, with its volumes and addresses.
 . "$ROOT/testbed/e2e/kubernetes/steps.sh"
-. "$ROOT/testbed/e2e/kubernetes/cluster/image.sh"
+. "$ROOT/testbed/e2e/kubernetes/released.sh"
 OLD=$QUORATE_RELEASED/3dfa2c0
 
-# old_image NAME PROGRAM...: prints an image with the Debian layer of today's, and the programs of 0.1.0.
-old_image() (
-  mkdir "old-$1"
-  cd "old-$1" || exit
-  tar -xf "$DIST/$1"-*.oci.tar
-  zcat "$(jq -r '.[0].Layers[0]' manifest.json)" >debian.tar
-  tar -C "$OLD" --transform 's|^|usr/local/bin/|' -chf programs.tar "$@"
-  pack_image "$1:0.1.0" '{"Entrypoint": ["/usr/local/bin/'"$1"'"]}' debian.tar programs.tar
-)
-
 step "install 0.1.0"
-old_image quorate-server quoratectl >old-server.tar
-old_image quorate-agent quorate >old-agent.tar
-"$ROOT/testbed/e2e/kubernetes/cluster.sh" import . old-{server,agent}.tar
+import_release "$OLD" 0.1.0
 "$OLD/quoratectl" certs init --kubernetes --namespace quorate --dns quorate.quorate.svc
 kubectl create namespace quorate
 kubectl apply --server-side -f quorate-certs/secrets.yaml

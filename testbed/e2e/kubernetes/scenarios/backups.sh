@@ -1,11 +1,7 @@
 # The CronJob's backups on a claim and in S3, and the manual's restore from one of them.
 . "$ROOT/testbed/e2e/kubernetes/steps.sh"
 
-# Runs the CronJob now, and waits for it: back_up NAME
-back_up() {
-  k create job "$1" --from cronjob/quorate-backup
-  k wait --for condition=Complete --timeout 90s "job/$1" || { k logs "job/$1"; false; }
-}
+back_up() { run_job "$1" quorate-backup; }
 
 summary() { quoratectl --timeout 30s --output json doctor | jq -r '.checks[] | select(.check == "backups") | .summary' || true; }
 

@@ -14,6 +14,10 @@ step "quoratectl and kubectl quorate need only the kubeconfig"
 check_addresses first
 says "$address" kubectl quorate address list --timeout 30s
 
+step "each node has enrolled, and there is no shared certificate"
+within 60 nodes_use enrolled
+has_no_shared_certificate
+
 step "the allocation has the boot id that its agent sees"
 agent=$(k get pods --field-selector spec.nodeName=node-3 -o name | grep quorate-agent)
 boot=$(k exec "$agent" -- cat /proc/sys/kernel/random/boot_id)

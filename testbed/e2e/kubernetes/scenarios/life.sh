@@ -15,8 +15,6 @@ take_down() {
 
 completions() { k get events --field-selector "reason=Completed,involvedObject.name=$1" -o name | wc -l; }
 
-has_changed() { local now && now=$("${@:2}") && [[ -n $now && $now != "$1" ]]; }
-
 id_of() { ask ".members[] | select(.name == \"$1\" and .role == \"voter\") | .idText" member list; }
 
 step "helm install --wait"
