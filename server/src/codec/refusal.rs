@@ -46,9 +46,9 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
             | AccessRefusal::Replaced(_)
             | AccessRefusal::Invitation(_) => (Code::PermissionDenied, Reason::PermissionDenied),
             AccessRefusal::Retired(_) => (Code::FailedPrecondition, Reason::NodeRetired),
-            AccessRefusal::Unregistered(_) | AccessRefusal::NotRevoked(_) => {
-                (Code::NotFound, Reason::InvalidArgument)
-            }
+            AccessRefusal::Unregistered(_)
+            | AccessRefusal::UnknownCluster(_)
+            | AccessRefusal::NotRevoked(_) => (Code::NotFound, Reason::InvalidArgument),
             AccessRefusal::NameTaken { .. } => (Code::AlreadyExists, Reason::InvalidArgument),
             AccessRefusal::SameKey
             | AccessRefusal::Unlisted(_)

@@ -153,8 +153,8 @@ pub struct Enrol {
     pub machine_id: String,
     /// Hash of all ids of the machine.
     pub machine_hash: String,
-    /// The new key, with the lowest serial that it may get. The leader takes that from its wall
-    /// clock, so that serials also rise across a loss of the state.
+    /// The new key, with the lowest serial that a token may get. The leader takes that from its
+    /// wall clock, so that serials also rise across a loss of the state.
     pub certificate: CertificateId,
     /// How long the certificate lasts.
     pub lifetime_ms: u64,
@@ -200,8 +200,8 @@ pub enum AccessRefusal {
     Retired(NodeKey),
     /// The certificate is not the node's newest one.
     #[error(
-        "this certificate of node {0} was replaced or revoked, so the node must enrol again. If you did not expect \
-         that, look for a copy of its disk"
+        "this certificate of node {0} was replaced or revoked, so the node must enrol again: outside Kubernetes, by \
+         `quoratectl node invite`. If you did not expect that, look for a copy of its disk"
     )]
     Replaced(NodeKey),
     /// A renewal with the old key would let a copy of that key live on.
@@ -219,6 +219,11 @@ pub enum AccessRefusal {
          every few minutes; without it, run `quoratectl kubernetes register {0}`"
     )]
     Unregistered(String),
+    /// There is no such registration to delete.
+    #[error(
+        "Kubernetes cluster {0} is not registered: `quoratectl kubernetes list` shows those that are"
+    )]
+    UnknownCluster(String),
     /// Another Kubernetes cluster has the name.
     #[error(
         "the name {name} belongs to another Kubernetes cluster (uid {uid}): give this one its own clusterName. If the \
@@ -261,7 +266,6 @@ impl State {
     /// What is known about a certificate of a node.
     pub fn standing(&self, node: &NodeKey, certificate: &CertificateId) -> Standing<'_> {
         let Some(known) = self.enrolment(node) else { return Standing::Unknown };
-        // By key: a repeated request gets a second serial, and either answer may reach the node.
         let is_it = |grant: &Grant| grant.certificate.key == certificate.key;
         match (&known.current, &known.previous) {
             (Some(grant), _) if is_it(grant) => Standing::Current(grant),

@@ -124,6 +124,8 @@ fn pin(agent: &Agent, node: &NodeFile, found: &str) -> bool {
         Ok(()) => Ok(format!("{found} is pinned")),
         Err(error) => Err(format!("cannot pin {found}: {error}")),
     };
+    // The cluster may have lost the record of this node's certificate, and so accept earlier ones.
+    agent.check_certificate.notify_one();
     agent.health.note(Part::Incarnation, state);
     pinned.is_ok()
 }

@@ -37,7 +37,7 @@ impl Apply<'_> {
             }
             AccessCommand::Forget(name) => {
                 if !self.state.registrations().contains_key(name) {
-                    return Err(AccessRefusal::Unregistered(name.clone()).into());
+                    return Err(AccessRefusal::UnknownCluster(name.clone()).into());
                 }
                 self.write(Write::Registration(name.clone(), None));
             }
@@ -64,9 +64,13 @@ impl Apply<'_> {
             }),
             Proof::ServiceAccount(_) | Proof::Invitation(_) => None,
         };
-        let highest =
-            previous.iter().map(|old| old.certificate.serial).fold(known.serial, u64::max);
-        let serial = certificate.serial.max(highest.saturating_add(1));
+        // Only a token takes its serial from the clock. If a renewal did, a replaced machine could
+        // overtake its successor after a loss of the state, and keep that from reporting.
+        let serial = match proof {
+            _ if has_key(&known, certificate) => known.serial,
+            Proof::Certificate(old) => old.serial.max(known.serial).saturating_add(1),
+            _ => certificate.serial.max(known.serial.saturating_add(1)),
+        };
         if let Some(invitation) = &mut known.invitation
             && !matches!(proof, Proof::Certificate(_))
         {

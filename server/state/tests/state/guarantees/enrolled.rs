@@ -198,6 +198,26 @@ proptest! {
             own = if is_answered { next } else { own };
         }
     }
+
+    /// Otherwise the later machine cannot report, and its addresses are assigned again.
+    #[test]
+    fn after_a_loss_a_replaced_machine_does_not_lock_out_its_successor(
+        has_backup in any::<bool>(), renewals in 1..10, is_retired_again in any::<bool>(),
+    ) {
+        let mut bench = Bench::new();
+        let mut replaced = bench.enrol(token(), "old").expect("a certificate");
+        let backup = if has_backup { bench.state.clone() } else { State::new() };
+        (bench.machine, bench.wall_ms) = ("m2", 1_000);
+        let successor = bench.enrol(token(), "new").expect("a certificate");
+        (bench.state, bench.machine, bench.wall_ms) = (backup, "m1", 2_000);
+        for i in 0..renewals {
+            replaced = bench.enrol(Proof::Certificate(replaced), &i.to_string()).expect("a renewal");
+        }
+        prop_assert!(!is_retired_again || bench.retire().is_ok());
+        bench.machine = "m2";
+        prop_assert!(bench.enrol(Proof::Certificate(successor), "newer").is_ok());
+        prop_assert_eq!(bench.state.standing(&node("east"), &replaced), Standing::Ended);
+    }
 }
 
 #[test]
