@@ -123,7 +123,7 @@ pub(crate) fn read(path: &Path) -> Result<Text, Error> {
     }
 }
 
-/// Reads a short regular file.
+/// Reads a short regular file, also with a byte-order mark, in UTF-16, or indented as in YAML.
 ///
 /// # Errors
 /// If it cannot be read, is too long, or is not a regular file. A pipe or a device never blocks.
@@ -133,12 +133,16 @@ pub fn read_text(path: &Path) -> io::Result<String> {
     if !file.metadata()?.is_file() {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "not a regular file"));
     }
-    let mut text = String::new();
-    file.take(MAX_BYTES + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > MAX_BYTES {
+    let mut bytes = Vec::new();
+    file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "longer than 256 KiB"));
     }
-    Ok(text)
+    if let [0x30, 0x81 | 0x82, ..] = bytes[..] {
+        return Err(io::Error::other("it is binary (DER): convert it to PEM with openssl"));
+    }
+    let text = quorate_text::encoding::text(&bytes).map_err(io::Error::other)?;
+    Ok(text.split_inclusive('\n').map(|line| line.trim_start_matches([' ', '\t'])).collect())
 }
 
 #[cfg(test)]
@@ -155,6 +159,18 @@ mod tests {
             let error = Pem::read(path, path, path).unwrap_err();
             assert!(matches!(&error, Error::Read { file, .. } if Path::new(file) == path));
         }
+    }
+
+    #[test]
+    fn a_file_is_read_as_people_save_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).and_then(|()| super::read_text(file.path()))
+        };
+        for saved in [&b"  a\n\tb"[..], b"\xef\xbb\xbfa\nb", b"\xff\xfea\0\n\0b\0"] {
+            assert_eq!(read(saved).unwrap(), "a\nb");
+        }
+        assert!(read(b"\x30\x82\x01").unwrap_err().to_string().contains("DER"));
     }
 
     #[test]

@@ -11,7 +11,9 @@ use rcgen::{
     CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData as _, SanType, SubjectPublicKeyInfo,
 };
-use x509_parser::prelude::{FromDer as _, X509CertificationRequest};
+use x509_parser::prelude::{
+    FromDer as _, X509Certificate, X509CertificationRequest, parse_x509_pem,
+};
 
 use crate::codec::Malformed;
 
@@ -24,9 +26,15 @@ pub enum AuthorityError {
     /// A file cannot be read.
     #[error("cannot read {}: {}", .0.display(), .1)]
     Read(PathBuf, io::Error),
-    /// A file has something else.
-    #[error("{} is not {} in PEM ({})", .0.display(), .1, .2)]
-    Content(PathBuf, &'static str, rcgen::Error),
+    /// The key file has something else.
+    #[error(
+        "{} is not an unencrypted PKCS #8 key of the type P-256, P-384, Ed25519 or RSA ({}). \
+         `openssl pkcs8 -topk8 -nocrypt` converts other formats", .0.display(), .1
+    )]
+    Key(PathBuf, rcgen::Error),
+    /// The first certificate cannot sign.
+    #[error("{} {}. `quoratectl certs node-authority` makes the files", .0.display(), .1)]
+    Certificate(PathBuf, &'static str),
     /// The certificates cannot be trusted with this key.
     #[error(transparent)]
     Trust(#[from] quorate_tls::Error),
@@ -114,15 +122,31 @@ impl NodeAuthority {
             return Ok(());
         }
         let pair = KeyPair::from_pem(&texts[1])
-            .map_err(|error| AuthorityError::Content(self.key.clone(), "a PKCS #8 key", error))?;
+            .map_err(|error| AuthorityError::Key(self.key.clone(), error))?;
         let key = Fingerprint::of(&pair.subject_public_key_info());
-        let issuer = Issuer::from_ca_cert_pem(&texts[0], pair).map_err(|error| {
-            AuthorityError::Content(self.certificate.clone(), "a CA certificate", error)
-        })?;
+        let issuer = issuer(&texts[0], pair)
+            .map_err(|why| AuthorityError::Certificate(self.certificate.clone(), why))?;
         self.server.trust_for_nodes(&self.certificate, &texts[0], key)?;
         *self.signer.write() = Ok(Arc::new(Signer { issuer, texts, key, lifetime: self.lifetime }));
         tracing::info!(file = %self.certificate.display(), "read the authority for nodes");
         Ok(())
+    }
+}
+
+/// The first certificate of the text as an issuer, or what is wrong with it.
+fn issuer(text: &str, key: KeyPair) -> Result<Issuer<'static, KeyPair>, &'static str> {
+    const NO_AUTHORITY: &str = "does not begin with the certificate of an authority in PEM";
+    let (_, pem) = parse_x509_pem(text.as_bytes()).or(Err(NO_AUTHORITY))?;
+    let own = pem.parse_x509().ok().filter(|own| own.is_ca()).ok_or(NO_AUTHORITY)?;
+    let issuer = Issuer::from_ca_cert_pem(text, key).or(Err(NO_AUTHORITY))?;
+    // rcgen cannot repeat every subject exactly, and handshakes would refuse what it then signs.
+    let trial =
+        CertificateParams::default().signed_by(issuer.key(), &issuer).or(Err(NO_AUTHORITY))?;
+    match X509Certificate::from_der(trial.der()) {
+        Ok((_, trial)) if trial.issuer().as_raw() == own.subject().as_raw() => Ok(issuer),
+        _ => Err(
+            "has a subject that replicas cannot sign with: each field, such as DC or OU, may occur only once",
+        ),
     }
 }
 
@@ -182,6 +206,21 @@ impl Signer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_authority_whose_certificates_would_work_is_taken() {
+        let refusal = |is_ca, fields: &[DnType]| {
+            let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+            params.is_ca = is_ca;
+            fields.iter().for_each(|field| params.distinguished_name.push(field.clone(), "acme"));
+            issuer(&params.self_signed(&key).unwrap().pem(), key).err()
+        };
+        let ca = || rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let twice = [DnType::OrganizationalUnitName, DnType::CustomDnType(vec![2, 5, 4, 11])];
+        assert_eq!(refusal(ca(), &twice[..1]), None);
+        assert!(refusal(ca(), &twice).unwrap().contains("only once"));
+        assert!(refusal(rcgen::IsCa::NoCa, &[]).unwrap().contains("of an authority"));
+    }
 
     #[test]
     fn no_damaged_request_yields_another_key() {

@@ -1,7 +1,7 @@
 //! `quoratectl certs secrets`
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use quorate_ctl_core::certs::{
@@ -11,6 +11,7 @@ use quorate_ctl_core::certs::{
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
+use quorate_text::bounded;
 use quorate_tls::{Identity, Role};
 
 use super::files::text;
@@ -60,7 +61,7 @@ impl Verb for Secrets {
         let folder = Folder::at(&self.dir);
         let file = folder.file(SECRETS);
         let existing =
-            if file.exists() { certs::existing(&text(&file)?) } else { ExistingSecrets::default() };
+            if file.exists() { read_existing(&file)? } else { ExistingSecrets::default() };
         let Some(namespace) = self.namespace.clone().or(existing.namespace) else {
             return Err(CertsError::NoNamespace(file).into());
         };
@@ -113,6 +114,13 @@ pub(super) fn write_secrets(
     folder.write(SECRETS, &manifests, replace)?;
     print_note(&format!("the Secrets are in {}", folder.file(SECRETS).display()));
     Ok(())
+}
+
+fn read_existing(file: &Path) -> certs::Result<ExistingSecrets> {
+    /// Kubernetes takes no larger Secret.
+    const MAX_BYTES: usize = 1 << 20;
+    let failed = |source| CertsError::Io { what: "read", path: file.to_owned(), source };
+    Ok(certs::existing(&String::from_utf8_lossy(&bounded::read(file, MAX_BYTES).map_err(failed)?)))
 }
 
 /// The certificates in the folder that have a key beside them and are in the files of their own name.
