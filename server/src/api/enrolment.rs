@@ -76,12 +76,7 @@ impl Handler for v1::RenewCertificateRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let (node, certificate, enrolled) = own_certificate(call)?;
         let signing = parse::required("signing", &self.signing)?;
-        if machine(signing) != enrolled.machine {
-            return Err(status::denied(&format!(
-                "the certificate of node {node} was issued to a machine with another machine id or hardware id. This \
-                 disk is probably a copy, and must enrol under its own name. If the ids have changed, enrol it again"
-            )));
-        }
+        check_machine(&node, signing, enrolled.machine)?;
         let proof = Proof::Renews(access::certificate_message(certificate));
         certify(edge, &*signer(edge)?, &node, signing, proof, call).await
     }
@@ -143,7 +138,8 @@ async fn certify<RT: Runtime>(
     proof: Proof,
     call: Call<'_, RT>,
 ) -> Result<v1::NodeCertificate, Status> {
-    let (key, machine) = (RequestedKey::parse(&signing.request)?, machine(signing));
+    let key = RequestedKey::parse(&signing.request)?;
+    let machine = machine(&signing.machine_id, &signing.hardware_id);
     let command = storage::Enrol {
         node: Some(view::node(node)),
         machine_id: signing.machine_id.clone(),
@@ -169,8 +165,29 @@ async fn certify<RT: Runtime>(
 }
 
 /// A certificate has only this hash, so a copy of the disk does not learn the hardware id from it.
-fn machine(signing: &v1::SigningRequest) -> Fingerprint {
-    Fingerprint::of(format!("{}\0{}", signing.machine_id, signing.hardware_id).as_bytes())
+fn machine(machine_id: &str, hardware_id: &str) -> Fingerprint {
+    Fingerprint::of(format!("{machine_id}\0{hardware_id}").as_bytes())
+}
+
+/// Refuses another machine than that of the certificate. A machine may get its first id, but not lose one.
+fn check_machine(
+    node: &NodeKey,
+    signing: &v1::SigningRequest,
+    expected: Fingerprint,
+) -> Result<(), Status> {
+    let (id, hardware) = (signing.machine_id.as_str(), signing.hardware_id.as_str());
+    if [machine(id, hardware), machine("", hardware), machine(id, "")].contains(&expected) {
+        return Ok(());
+    }
+    let lacking = if hardware.is_empty() {
+        ", unless the agent can no longer read its --hardware-id-file"
+    } else {
+        ""
+    };
+    Err(status::denied(&format!(
+        "the certificate of node {node} was issued to a machine with another machine id or hardware id. This \
+         disk is probably a copy{lacking}. A copy must enrol under its own name. If the ids have changed, enrol it again"
+    )))
 }
 
 fn own_certificate<RT: Runtime>(
@@ -183,4 +200,25 @@ fn own_certificate<RT: Runtime>(
         )
     })?;
     Ok((node, certificate, enrolled))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_may_get_its_first_id_but_not_lose_or_change_one() {
+        for (was, is, passes) in [
+            (["", "h"], ["m", "h"], true),
+            (["m", ""], ["m", "h"], true),
+            (["m", "h"], ["m", ""], false),
+            (["m", "h"], ["", "h"], false),
+            (["", "h"], ["m", "other"], false),
+        ] {
+            let [machine_id, hardware_id] = is.map(str::to_owned);
+            let signing = v1::SigningRequest { machine_id, hardware_id, request: Vec::new() };
+            let checked = check_machine(&NodeKey::default(), &signing, machine(was[0], was[1]));
+            assert_eq!(checked.is_ok(), passes, "{was:?} to {is:?}");
+        }
+    }
 }

@@ -23,6 +23,9 @@ pub struct OwnCertificate {
     /// The key of a request that may have reached the cluster. Only a request for the same key can
     /// be repeated, so it is stored before it is sent.
     pub next_key: Option<String>,
+    /// The certificate of another name or machine id. It stays until this node has enrolled, so that a
+    /// mistyped setting does not destroy it.
+    earlier: Option<Box<OwnCertificate>>,
 }
 
 /// A key with its certificate, both in PEM.
@@ -67,7 +70,7 @@ impl OwnCertificate {
         identity: &Identity,
         machine_id: &str,
     ) -> Result<OwnCertificate, Error> {
-        let found: Option<OwnCertificate> =
+        let mut found: Option<OwnCertificate> =
             match durable::read_single(dir.path(), FILE, Kind::Certificate) {
                 Err(ReadError::Io(source)) => {
                     return Err(Error { verb: "read", path: path(dir), source });
@@ -75,17 +78,25 @@ impl OwnCertificate {
                 other => other.unwrap_or_default(),
             };
         let (cluster, node) = (identity.cluster.clone(), identity.node_name.clone());
-        let ours = found.filter(|found| {
-            found.cluster == cluster
-                && found.node == node
-                && !is_another_machine(&found.machine_id, machine_id)
-        });
+        let earlier = found.as_mut().and_then(|found| found.earlier.take()).map(|one| *one);
+        let (mut ours, others): (Vec<_>, Vec<_>) =
+            found.into_iter().chain(earlier).partition(|found| {
+                found.cluster == cluster
+                    && found.node == node
+                    && !is_another_machine(&found.machine_id, machine_id)
+            });
         Ok(OwnCertificate {
             cluster,
             node,
             machine_id: machine_id.to_owned(),
-            ..ours.unwrap_or_default()
+            earlier: others.into_iter().find(|one| one.signed.is_some()).map(Box::new),
+            ..ours.pop().unwrap_or_default()
         })
+    }
+
+    /// Takes a new certificate in place of all others.
+    pub fn replace(&mut self, signed: SignedKey) {
+        (self.signed, self.earlier) = (Some(signed), None);
     }
 
     /// Writes the file durably. Only its owner can read it.

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ use crate::{endpoints, nodefile, upkeep};
 
 /// Time limit of a call.
 const BUDGET: Duration = Duration::from_secs(4);
+/// Time limit of a connection. Giving up early would waste the handshakes of a busy replica.
+const CONNECT: Duration = Duration::from_secs(2);
 /// Longest time between two checks. A new authority for nodes is noticed this late.
 const CHECK_EVERY: Duration = Duration::from_secs(600);
 /// Longest pause after a failure while pods get no addresses without a success.
@@ -99,8 +102,10 @@ pub async fn run(agent: &Agent, identity: &Identity, mut stop: watch::Receiver<b
         failures = if result.is_ok() { 0 } else { failures + 1 };
         let pause = match &result {
             Ok(due_in) => jittered(CHECK_EVERY).min(*due_in),
-            Err(_) if agent.health.is_ok(Part::Servers) => jittered(back_off(failures)),
-            Err(_) => jittered(back_off(failures).min(URGENT_RETRY)),
+            Err(error) if enrolment.should_hurry(error) => {
+                jittered(back_off(failures).min(URGENT_RETRY))
+            }
+            Err(_) => jittered(back_off(failures)),
         };
         enrolment.report(result.err());
         tokio::select! {
@@ -185,13 +190,10 @@ impl Enrolment<'_> {
         if own.next_key.replace(key.serialize_pem()).is_none() {
             own.write(&self.agent.dir)?;
         }
-        let hardware_id =
-            bounded::read(&self.identity.hardware_id_file, MAX_NAME_BYTES).unwrap_or_default();
         Ok(v1::SigningRequest {
             request: CertificateParams::default().serialize_request(&key)?.der().to_vec(),
             machine_id: self.agent.node_file_writer().machine_id(),
-            // Kernels differ in the case of its letters.
-            hardware_id: String::from_utf8_lossy(&hardware_id).trim().to_lowercase(),
+            hardware_id: hardware_id(&self.identity.hardware_id_file),
         })
     }
 
@@ -211,7 +213,7 @@ impl Enrolment<'_> {
             key: own.next_key.take().unwrap_or_default(),
         };
         let expires = self.tls(&signed)?.expires();
-        own.signed = Some(signed);
+        own.replace(signed);
         own.write(&self.agent.dir)?;
         self.agent.node_file_writer().prefer_own_certificate(true);
         upkeep::check_node_file(self.agent);
@@ -232,9 +234,25 @@ impl Enrolment<'_> {
 
     fn client(&self, tls: quorate_tls::Client) -> Result<Client, Error> {
         let endpoints = nodefile::endpoints(self.identity)?;
-        // Each replica once. Quick retries of thousands of nodes would only meet the rate limit.
-        let max_attempts = u32::try_from(endpoints.len()).ok();
-        Ok(Client::new(Options { tls: Some(tls), max_attempts, ..Options::new(endpoints) })?)
+        // Enrolment tries each replica once: quick retries of thousands of nodes would only meet
+        // the rate limit.
+        let max_attempts = u32::try_from(endpoints.len()).ok().filter(|_| !tls.is_enrolled());
+        Ok(Client::new(Options {
+            tls: Some(tls),
+            max_attempts,
+            connect_timeout: CONNECT,
+            ..Options::new(endpoints)
+        })?)
+    }
+
+    /// Whether pods get no addresses until a success. But if an enrolment got no answer, thousands
+    /// of nodes may be trying, and all get through sooner if they wait.
+    fn should_hurry(&self, error: &Error) -> bool {
+        let health = &self.agent.health;
+        let enrols = matches!(error, Error::Both(..)) || !health.is_ok(Part::NodeFile);
+        let is_busy =
+            error.is_call(|error| matches!(error.reason, None | Some(Reason::Overloaded)));
+        !(health.is_ok(Part::Servers) || (enrols && is_busy))
     }
 
     fn report(&self, error: Option<Error>) {
@@ -258,10 +276,28 @@ impl Enrolment<'_> {
     }
 }
 
+/// The id in that file, or an empty text: many machines have none.
+fn hardware_id(file: &Path) -> String {
+    static WARNING: Once = Once::new();
+    // Kernels differ in the case of its letters.
+    read_text(file, MAX_NAME_BYTES).map(|id| id.trim().to_lowercase()).unwrap_or_else(|error| {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                file = %file.display(), %error,
+                "no hardware id: only the machine id tells this node from a copy of its disk"
+            )
+        });
+        String::new()
+    })
+}
+
+fn read_text(file: &Path, most: usize) -> io::Result<String> {
+    Ok(encoding::text(&bounded::read(file, most)?).map_err(io::Error::other)?.into_owned())
+}
+
 /// The token in a file, however an editor or a shell has saved it.
 fn read_token(file: &Path) -> io::Result<String> {
-    let bytes = bounded::read(file, MAX_TOKEN_BYTES)?;
-    let text = encoding::text(&bytes).map_err(io::Error::other)?;
+    let text = read_text(file, MAX_TOKEN_BYTES)?;
     match text.split_whitespace().collect::<Vec<_>>()[..] {
         [] => Err(io::Error::other("it is empty")),
         [token] => Ok(token.trim_matches(['"', '\'']).to_owned()),
@@ -271,6 +307,15 @@ fn read_token(file: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_hardware_id_is_read_as_people_save_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for saved in [&b"AB\r\n"[..], b"\xef\xbb\xbfab", b"\xff\xfea\0b\0"] {
+            std::fs::write(&file, saved).unwrap();
+            assert_eq!(super::hardware_id(file.path()), "ab");
+        }
+    }
+
     #[test]
     fn a_token_is_read_as_people_save_it() {
         let file = tempfile::NamedTempFile::new().unwrap();

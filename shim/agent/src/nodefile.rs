@@ -208,10 +208,10 @@ impl NodeFileWriter {
         let found = self.read_existing();
         let machine_id = self.machine_id();
         let wanted = self.desired(&machine_id);
+        // A copy that has kept the machine id may have to wait long for its own certificate.
         if let (Err(error), Some(found)) = (&wanted, &found)
             && (is_another_machine(&found.machine_id, &machine_id)
- // A copy that has kept the machine id may have to wait long for its own certificate.
- || (matches!(error, Error::NotEnrolled) && found.node != self.identity.node_name))
+                || (matches!(error, Error::NotEnrolled) && found.node != self.identity.node_name))
         {
             let path = self.path.display();
             tracing::error!(

@@ -24,7 +24,9 @@ pub enum Error {
     )]
     Both,
     /// One or two of the three files.
-    #[error("--{0} is missing: --tls-ca, --tls-cert and --tls-key must be used together")]
+    #[error(
+        "--{0} is missing: --tls-ca, --tls-cert and --tls-key must be used together. To enrol, give --tls-ca and --token-file"
+    )]
     Incomplete(&'static str),
     /// The agent must check the replica before it sends the token.
     #[error(
