@@ -7,9 +7,10 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{FutureExt as _, Stream};
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -21,6 +22,7 @@ use tokio::sync::mpsc;
 
 use crate::admission::ConnectionSlot;
 use crate::connection::{Connection, KeepOpen};
+use crate::enrolment::rate::Attempts;
 use crate::handshake_limits::{Arrival, HandshakeLimits};
 use crate::log_limit::LogLimiter;
 
@@ -69,6 +71,7 @@ fn reason(error: &HandshakeError) -> &'static str {
         HandshakeError::Theirs { .. } => "certificate",
         HandshakeError::Ours { .. } | HandshakeError::Own(_) => "own_certificate",
         HandshakeError::NoCertificate | HandshakeError::NoEnrolment => "no_certificate",
+        HandshakeError::TooManyEnrolments => "crowded_out",
         HandshakeError::NotTls => "not_tls",
         HandshakeError::TooSlow(_) => "timeout",
         HandshakeError::Io(_) => "ended",
@@ -89,10 +92,13 @@ impl TlsIncoming<Connection> {
         handshakes: Handshakes,
         revoked: impl Fn(Arc<Credential>) -> F + Clone + Send + Sync + 'static,
     ) -> Self {
+        let attempts = Arc::new(Mutex::new(Attempts::default()));
         TlsIncoming::accept(listener, handshakes, move |stream| {
-            let (server, revoked) = (server.clone(), revoked.clone());
+            let (server, revoked, attempts) = (server.clone(), revoked.clone(), attempts.clone());
             async move {
-                let accepted = server.accept(stream).await?;
+                let from = stream.peer_addr().ok().map(|from| from.ip());
+                let may_enrol = || attempts.lock().admit(from, Instant::now());
+                let accepted = server.accept_limited(stream, may_enrol).await?;
                 let credential = accepted.credential.map(Arc::new);
                 let trusted =
                     credential.clone().filter(|it| revoked(it.clone()).now_or_never().is_none());

@@ -121,7 +121,7 @@ pub enum SubjectError {
     /// It has neither form.
     #[error(
         "write ROLE/NAME, such as admin/alice or node/CLUSTER/NAME, or sha256: and the 64 digits of \
-         a key from `quoratectl certs show -o json`"
+         a key from `quoratectl certs show -o json`. For a file, `certs revoke` has --file"
     )]
     Form,
     /// The name is invalid.

@@ -43,6 +43,9 @@ pub enum HandshakeError {
          (--node-ca-cert and --node-ca-key)"
     )]
     NoEnrolment,
+    /// A node asked to enrol beyond the rate limit.
+    #[error("too many nodes enrol at once; this one tries again")]
+    TooManyEnrolments,
     /// The other side does not use TLS.
     #[error("the other side does not use TLS: one of the two was started with --insecure")]
     NotTls,
@@ -103,6 +106,7 @@ impl HandshakeError {
             | HandshakeError::NoEnrolment
             | HandshakeError::NoCertificate => true,
             HandshakeError::NotTls
+            | HandshakeError::TooManyEnrolments
             | HandshakeError::TooSlow(_)
             | HandshakeError::Io(_)
             | HandshakeError::Tls(_) => false,

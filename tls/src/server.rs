@@ -100,17 +100,36 @@ impl Server {
     where
         IO: AsyncRead + AsyncWrite + Unpin,
     {
+        self.accept_limited(io, || true).await
+    }
+
+    /// The same, but a node that asks to enrol is dropped before any cryptography unless `may_enrol`
+    /// agrees. Otherwise thousands of nodes would keep the replica too busy to enrol any of them.
+    ///
+    /// # Errors
+    /// As [`Server::accept`].
+    pub async fn accept_limited<IO>(
+        &self,
+        io: IO,
+        may_enrol: impl FnOnce() -> bool,
+    ) -> Result<Accepted<IO>, HandshakeError>
+    where
+        IO: AsyncRead + AsyncWrite + Unpin,
+    {
         let material = self.files.current();
         let servers = material.servers().map_err(HandshakeError::Own)?;
         let handshake = async {
             let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
             let enrols = start.client_hello().server_name() == Some(ENROLMENT_NAME)
                 && !self.files.nodes.get().is_empty();
-            start
-                .into_stream(if enrols { &servers.enrolling } else { &servers.mutual }.clone())
-                .await
+            if enrols && !may_enrol() {
+                return Ok(None);
+            }
+            let config = if enrols { &servers.enrolling } else { &servers.mutual };
+            start.into_stream(config.clone()).await.map(Some)
         };
-        let stream = in_time(handshake, &material).await?;
+        let stream =
+            in_time(handshake, &material).await?.ok_or(HandshakeError::TooManyEnrolments)?;
         // The handshake has verified the certificate. It only has to be read again.
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let theirs = |problem| HandshakeError::Theirs { problem, ca: material.ca_file.clone() };

@@ -10,7 +10,9 @@ const FORBIDDEN: u16 = 403;
 /// Why Quorate's objects cannot be found, read or written.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum KubernetesError {
-    #[error("cannot use the kubeconfig: {0}. Check it with `kubectl version`, or give --endpoints")]
+    #[error(
+        "cannot use the kubeconfig: {0}. Check it with `kubectl version`, or give --endpoints if the command needs only Quorate"
+    )]
     Config(String),
     #[error(
         "cannot {what}: the Kubernetes API server is unreachable ({why}). Check it with `kubectl version`, or give a \

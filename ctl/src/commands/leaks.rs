@@ -112,6 +112,8 @@ impl Row for Leak {
         Column::new("ADDRESS", |leak| Cell::whole(&leak.address)),
         Column::new("HOLDER", |leak| Cell::Name(holder_name(&leak.pod, &leak.attachment))),
         Column::wide("CLUSTER", |leak| Cell::whole(&leak.attachment.node.cluster)),
+        Column::narrow("CLUSTER", |leak: &Self| Cell::Name(leak.attachment.node.cluster.clone()))
+            .if_varied(),
         Column::narrow("NODE", |leak| Cell::Node(leak.attachment.node.name.clone())),
         Column::wide("NODE", |leak| Cell::whole(&leak.attachment.node.name)),
         Column::new("AGE", |leak| Cell::age(leak.since_ms)),

@@ -10,6 +10,7 @@ use super::survey::Survey;
 use crate::view::findings::node_of;
 
 const MOVE: &str = "docs/operate/enrolment.md#move-from-the-shared-certificate";
+const REVOKE: &str = "docs/operate/certificates.md#revoke-a-certificate";
 const FAILS: &str = "docs/operate/enrolment.md#a-node-cannot-enrol-or-renew";
 
 /// The check of all certificates, with the findings about enrolment. The shared certificate is only
@@ -29,6 +30,12 @@ pub(super) fn certificates(survey: &Survey) -> Check {
     };
     replicas::certificates(survey)
         .find(Warning, "Nodes cannot renew their certificates.", FAILS, failing(true))
+        .find(
+            Warning,
+            "Nodes are revoked, so their new pods get no addresses.",
+            REVOKE,
+            users(CertificateKind::Revoked).map(node_of),
+        )
         .find(
             Note,
             "Nodes use the shared certificate, with which each can act for all.",

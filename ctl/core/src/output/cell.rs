@@ -17,6 +17,7 @@ pub struct Column<R> {
     pub(super) in_wide: bool,
     /// Whether it may be left out of a narrow table.
     pub optional: bool,
+    pub(super) if_varied: bool,
     /// Makes the cell of a row.
     pub cell: fn(&R) -> Cell,
 }
@@ -24,7 +25,15 @@ pub struct Column<R> {
 impl<R> Column<R> {
     /// A column that every format has.
     pub const fn new(title: &'static str, cell: fn(&R) -> Cell) -> Self {
-        Column { title, csv_name: None, in_table: true, in_wide: true, optional: false, cell }
+        Column {
+            title,
+            csv_name: None,
+            in_table: true,
+            in_wide: true,
+            optional: false,
+            if_varied: false,
+            cell,
+        }
     }
 
     /// Keeps the name that scripts know, for a column whose title has changed.
@@ -35,6 +44,11 @@ impl<R> Column<R> {
     /// Leaves the column out of a table that is too wide.
     pub const fn optional(self) -> Self {
         Column { optional: true, ..self }
+    }
+
+    /// Leaves the column out of a table whose first page has only one value for it.
+    pub const fn if_varied(self) -> Self {
+        Column { if_varied: true, ..self }
     }
 
     /// A column that only `wide` and `csv` have.

@@ -191,6 +191,12 @@ impl<R: Row> List<R> {
     }
 
     fn table(&mut self, rows: &[R]) -> String {
+        if !self.started {
+            self.columns.retain(|(column, _)| {
+                let shown = |row| (column.cell)(row).shown();
+                !column.if_varied || rows.windows(2).any(|pair| shown(&pair[0]) != shown(&pair[1]))
+            });
+        }
         let fitted = |cell: Cell| if self.style.must_fit { cell.narrowed() } else { cell };
         let cells = |row| self.columns.iter().map(|(it, _)| fitted((it.cell)(row))).collect();
         let lines: Vec<Vec<Cell>> = rows.iter().map(cells).collect();

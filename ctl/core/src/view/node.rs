@@ -47,7 +47,7 @@ pub struct Node {
     /// Version of the plugin or agent that called last. Null if it has not called since the leader was elected.
     pub version: Option<String>,
     last_contact: Option<String>,
-    /// The certificate of that call: `shared`, `provided` or `enrolled`. Null if it is unknown.
+    /// The certificate of that call: `shared`, `provided`, `enrolled` or `revoked`. Null if it is unknown.
     pub certificate: Option<&'static str>,
     #[serde(skip)]
     last_contact_ms: u64,
@@ -60,6 +60,7 @@ impl From<v1::NodeInfo> for Node {
             v1::CertificateKind::Shared => Some("shared"),
             v1::CertificateKind::Provided => Some("provided"),
             v1::CertificateKind::Enrolled => Some("enrolled"),
+            v1::CertificateKind::Revoked => Some("revoked"),
         };
         let node = info.node.unwrap_or_default();
         let machine = |machine: v1::NodeMachine| Machine {

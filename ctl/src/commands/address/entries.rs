@@ -61,6 +61,10 @@ impl Row for AddressEntry {
         Column::new("POOL", |row: &Self| Cell::Name(row.pool.clone().unwrap_or_default()))
             .optional(),
         Column::narrow("POD", AddressEntry::owner),
+        Column::narrow("CLUSTER", |row: &Self| {
+            Cell::Name(row.held.attachment.node.cluster.clone())
+        })
+        .if_varied(),
         Column::narrow("NODE", |row| Cell::Node(row.held.attachment.node.name.clone())),
         Column::narrow("AGE", |row| Cell::age(row.since_ms)),
         Column::wide("POD", |row| Cell::Name(row.held.pod.full_name())),

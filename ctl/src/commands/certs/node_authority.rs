@@ -36,6 +36,9 @@ impl Verb for NodeAuthority {
             folder.must_not_have(&[certificate_file(NODE_AUTHORITY), key_file(NODE_AUTHORITY)])?;
         }
         write(&folder, NODE_AUTHORITY, &Authority::for_nodes()?, self.force)?;
+        output::print_note(
+            "Next: give ca-nodes.crt and ca-nodes.key to every replica, as --node-ca-cert and --node-ca-key.",
+        );
         output::write(options.output(), &list(&folder, [NODE_AUTHORITY.to_owned()].into_iter())?)
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct Revoke {
     /// Why, for certs revoked
     #[arg(long, value_name = "TEXT", conflicts_with = "undo")]
     note: Option<String>,
-    /// Accept the subject again. A node must then enrol again: its earlier certificates stay refused
+    /// Accept the subject again. Its certificates work again, but a node that was revoked by name must enrol again
     #[arg(long)]
     undo: bool,
 }
@@ -51,7 +51,7 @@ impl Verb for Revoke {
         let Revoke { subject, file, note, undo } = self;
         let subject = subject.map_or_else(|| key_of(&file.unwrap_or_default()), Ok)?;
         let session = connect(options).await?;
-        let warning = if undo { None } else { warning(&session, &subject).await? };
+        let warning = if undo { after_undo(&subject) } else { warning(&session, &subject).await? };
         let request = v1::RevokeRequest {
             subject: subject.to_string(),
             note: note.unwrap_or_default(),
@@ -70,7 +70,14 @@ impl Verb for Revoke {
 }
 
 fn key_of(file: &Path) -> Result<Subject> {
-    let certificate = certs::read(file)?.swap_remove(0);
+    let mut all = certs::read(file)?;
+    let first_holder = all.iter().position(|one| one.identity.is_some());
+    let certificate = all.swap_remove(first_holder.unwrap_or(0));
+    if all.iter().any(|other| other.identity.is_some()) {
+        return Err(Error::Usage(
+            "--file has the certificates of several holders: revoke them one by one",
+        ));
+    }
     if certificate.identity.as_ref().is_none_or(|holder| holder.role() == Role::Peer) {
         return Err(Error::Usage(
             "--file must have the certificate of a node, a person or a tool. For a replica or an authority, replace \
@@ -80,11 +87,24 @@ fn key_of(file: &Path) -> Result<Subject> {
     Ok(certificate.key())
 }
 
+fn after_undo(subject: &Subject) -> Option<String> {
+    let Subject::Holder(holder) = subject else { return None };
+    holder.node().map(|(cluster, name)| {
+        format!("if this node came by a join token, it needs a new one: `quoratectl node invite {cluster}/{name}`")
+    })
+}
+
 /// Why revoking this subject may not stop the node that the operator means.
 async fn warning(session: &Session, subject: &Subject) -> Result<Option<String>> {
     let Subject::Holder(holder) = subject else { return Ok(None) };
+    if holder.is_shared() {
+        let cluster = holder.cluster().unwrap_or("NAME");
+        return Ok(Some(format!(
+            "this ends only the shared certificate. For all enrolled nodes, revoke cluster/{cluster}"
+        )));
+    }
     let Some((cluster, name)) = holder.node() else {
-        return Ok((holder.role() == Role::Node && !holder.is_shared()).then(|| {
+        return Ok((holder.role() == Role::Node).then(|| {
             format!("this ends only certificates that name no cluster. For an enrolled node, revoke node/CLUSTER/{}", holder.name())
         }));
     };

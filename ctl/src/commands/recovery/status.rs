@@ -49,11 +49,17 @@ pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
              retire nodes only afterwards, since it makes the recovery wait for all of them again"
         ));
     }
-    Ok(Recovery {
-        recovering,
-        nodes: query::nodes_of(session, cluster).await?,
-        is_filtered: !cluster.is_empty(),
-    })
+    let nodes = query::nodes_of(session, cluster).await?;
+    if let Some(node) =
+        nodes.iter().find(|node| node.is_awaited() && node.certificate == Some("revoked"))
+    {
+        print_note(&format!(
+            "note: revoked nodes such as {} cannot report. Check `quoratectl certs revoked`: a restore brings back the \
+             revocations of its backup",
+            node.full_name()
+        ));
+    }
+    Ok(Recovery { recovering, nodes, is_filtered: !cluster.is_empty() })
 }
 
 /// The nodes, and which of them have reported the addresses that they hold.

@@ -5,7 +5,6 @@
 //! - [`scope`]: the node that a request is about.
 //! - `caller`: who calls, also through another replica.
 //! - [`validity`]: certificates that were revoked or replaced, or have expired.
-//! - `rate`: the limit for callers without a certificate.
 //! - `denied`: why a call is refused; `denials`: such calls on their way to the log of changes.
 //! - [`guard`]: applies the table to every call before its message is read.
 
@@ -24,13 +23,13 @@ use quorate_tls::{Credential, Identity, Role};
 use tonic::{Code, Status};
 
 use super::status;
+use crate::enrolment::rate::Attempts;
 use crate::log_limit::LogLimiter;
 
 mod caller;
 pub(super) mod denials;
 mod denied;
 pub mod guard;
-mod rate;
 pub mod rpc;
 pub mod scope;
 pub mod validity;
@@ -41,7 +40,6 @@ pub use caller::{
 };
 use denials::Denials;
 pub use denied::Denied;
-use rate::Attempts;
 use rpc::Rpc;
 use scope::{Scope, Scoped};
 use validity::{Invalid, Validity};
@@ -116,6 +114,13 @@ impl Access {
     pub(super) fn refused(&self) -> Vec<String> {
         let Access::Roles(roles) = self else { return Vec::new() };
         roles.validity.refused.iter().cloned().collect()
+    }
+
+    /// Whether the certificates that name this node and its cluster are refused.
+    pub(super) fn is_revoked(&self, node: &quorate_state::types::NodeKey) -> bool {
+        let Access::Roles(roles) = self else { return false };
+        Identity::of_node(&node.cluster, &node.name)
+            .is_ok_and(|node| roles.validity.check_revocation(&node.into()).is_err())
     }
 
     /// Checks that a node which has proved itself by a token is not revoked.

@@ -22,11 +22,11 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
     /// An operator has revoked this subject.
-    #[error("{}", AccessRefusal::Revoked(.0.clone()))]
+    #[error("{}", revoked(.0))]
     Revoked(String),
     /// The setting `--refuse` has this subject.
     #[error(
-        "the replicas' setting --refuse has {0}: use another certificate, or change that setting"
+        "the replicas' setting --refuse has {0}: use another certificate, enrol the node if it has the shared one, or change that setting"
     )]
     Refused(String),
     /// The node has a newer one.
@@ -37,6 +37,16 @@ pub enum Invalid {
         "its certificate has expired. The node's agent renews it: check that it runs, and read its log"
     )]
     Expired,
+}
+
+/// Undoing is bad advice for a shared certificate: each node could act for all again.
+fn revoked(subject: &str) -> String {
+    if subject.ends_with('*') {
+        return format!(
+            "the shared certificate {subject} is revoked, so this node must enrol: see docs/operate/enrolment.md in the manual"
+        );
+    }
+    AccessRefusal::Revoked(subject.to_owned()).to_string()
 }
 
 impl Invalid {

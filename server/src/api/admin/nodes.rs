@@ -71,6 +71,11 @@ fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::CertificateK
             .read(|state| state.enrolment(node).is_some_and(|one| one.current.is_some()))
     };
     match edge.contacts.of(node).certificate {
+        v1::CertificateKind::Unspecified | v1::CertificateKind::Enrolled
+            if edge.access.is_revoked(node) =>
+        {
+            v1::CertificateKind::Revoked
+        }
         v1::CertificateKind::Unspecified if has_enrolled() => v1::CertificateKind::Enrolled,
         seen => seen,
     }

@@ -65,6 +65,16 @@ async fn a_node_needs_no_step_after_a_restore_old_volumes_or_the_loss_of_all() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_that_a_restore_has_lost_is_renewed_at_once() -> Result<()> {
+    let mut cluster = start(1, 3_600).await?;
+    let backup = cluster.backup()?;
+    let worker = Worker::start_with(&cluster, "a", RANGE, flags([cluster.invite("a")?])).await?;
+    gets_an_address(&worker, "web").await?;
+    tokio::try_join!(worker.node.next_certificate(), async { cluster.restore_backup(&backup) })
+        .map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_whose_certificate_has_expired_comes_back_and_loses_no_release() -> Result<()> {
     let cluster = start(1, 3).await?;
     let mut worker =
@@ -99,6 +109,8 @@ async fn an_agent_waits_for_its_cluster_and_enrols_again_after_a_revocation() ->
     cluster.ctl_line("certs revoke node/local/a")?;
     refused(worker.plugin.add("db"), "certificate is revoked")?;
     says(&worker, "certs revoke --undo node/local/a").await?;
+    let doctor = String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?;
+    ensure!(doctor.contains("Nodes are revoked"), "{doctor}");
     cluster.ctl_line("certs revoke --undo node/local/a")?;
     gets_an_address(&worker, "db").await.map(drop)
 }
@@ -107,14 +119,22 @@ async fn an_agent_waits_for_its_cluster_and_enrols_again_after_a_revocation() ->
 async fn the_agent_on_a_copied_disk_does_not_use_the_certificate_of_its_original() -> Result<()> {
     let cluster = start(1, 3_600).await?;
     let token = cluster.invite("a")?;
-    let original = Worker::start_with(&cluster, "a", RANGE, flags([token.clone()])).await?;
+    let mut original = Worker::start_with(&cluster, "a", RANGE, flags([token.clone()])).await?;
     let copy = Worker::spawn(&cluster, "b", RANGE, flags([token]))?;
     says(&copy, "join token does not work").await?;
     for file in ["state/certificate", "node.json"] {
         fs::copy(original.node.folder().join(file), copy.node.folder().join(file))?;
     }
     until_true("the node file to be removed", async || Ok(!copy.node.node_file().exists())).await?;
-    original.plugin.add("web").map(drop)
+    original.plugin.add("web")?;
+    // The other name may be a typing error, so the file must stay of use to the right one.
+    let [own, copied] = [&original, &copy].map(|one| one.node.folder().join("state/certificate"));
+    until_true("an attempt to enrol", async || Ok(fs::read(&copied)? != fs::read(&own)?)).await?;
+    original.agent.kill()?;
+    fs::copy(copied, own)?;
+    fs::remove_file(original.node.node_file())?;
+    original.restart(&cluster, &cluster.endpoints()).await?;
+    gets_an_address(&original, "db").await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,6 @@
 //! Enrolment and renewal at real replicas, call by call.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -14,6 +15,7 @@ use quorate_testbed::console::Console;
 use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_true};
 use tokio::io::AsyncReadExt as _;
+use tokio::sync::Semaphore;
 
 use super::applicant::{Applicant, new_key, refused, register, start};
 
@@ -211,6 +213,8 @@ async fn a_node_learns_no_names_of_others_and_lists_work_by_cluster() -> Result<
             );
         }
     }
+    ensure!(cluster.ctl_line("address list")?.contains("CLUSTER"));
+    ensure!(!cluster.ctl_line("address list --cluster east")?.contains("CLUSTER"));
     let console = Console::start(&cluster, &["--no-browser"]).await?;
     for (name, listed) in [("", true), ("local", true), ("east", false)] {
         let (status, page) = console.get(&format!("nodes?cluster={name}")).await?;
@@ -244,9 +248,15 @@ async fn callers_without_a_certificate_are_limited_in_rate_and_time() -> Result<
     Ok(())
 }
 
+/// Tries each replica once, as an agent does.
 fn one_attempt(node: &Applicant) -> Result<Client> {
     let tls = Some(node.anonymous.clone());
-    Ok(Client::new(Options { tls, max_attempts: Some(1), ..Options::new(node.endpoints.clone()) })?)
+    Ok(Client::new(Options {
+        tls,
+        max_attempts: u32::try_from(node.endpoints.len()).ok(),
+        connect_timeout: Duration::from_secs(2),
+        ..Options::new(node.endpoints.clone())
+    })?)
 }
 
 /// The hardest case: all have one address, as behind NAT. Each waits between its attempts as an agent does.
@@ -255,21 +265,28 @@ fn one_attempt(node: &Applicant) -> Result<Client> {
 async fn five_thousand_nodes_enrol_at_once() -> Result<()> {
     let cluster = start(3, WEEK_S).await?;
     let east = register(&cluster, "east").await?;
-    let (mut nodes, end) = (tokio::task::JoinSet::new(), Instant::now() + 15 * PATIENCE);
+    let (mut nodes, end) = (tokio::task::JoinSet::new(), Instant::now() + 10 * PATIENCE);
     let mut requests = Vec::new();
     for name in (0..5_000).map(|number| format!("node-{number}")) {
         let node = Applicant::new(&cluster, "east", &name)?;
         requests.push((node.request(&east.token(&name), &new_key()?)?, node));
     }
+    // One process plays all nodes. With more attempts in flight, it would answer too late for any handshake.
+    let turns = Arc::new(Semaphore::new(100));
     for (request, node) in requests {
+        let turns = turns.clone();
         nodes.spawn(async move {
+            let mut pause = Duration::from_millis(250);
             loop {
+                let turn = turns.acquire().await?;
                 let answer =
                     one_attempt(&node)?.enrol(request.clone(), Duration::from_secs(4)).await;
+                drop(turn);
                 if answer.is_ok() || Instant::now() > end {
                     return anyhow::Ok(answer.map(drop)?);
                 }
-                tokio::time::sleep(Duration::from_millis(rand::random_range(4_000..8_000))).await;
+                pause = (2 * pause).min(Duration::from_secs(30));
+                tokio::time::sleep(pause.mul_f64(rand::random_range(0.5..=1.0))).await;
             }
         });
     }

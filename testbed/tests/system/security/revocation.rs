@@ -41,6 +41,11 @@ async fn a_revocation_ends_open_streams_on_every_replica() -> Result<()> {
     cluster.ctl_line("certs revoke --undo viewer/anna")?;
     cluster.agreement().await?;
     with_new_key("quorate://viewer/anna").await?;
+    let both = [std::fs::read(&anna.certificate)?, std::fs::read(&otto.certificate)?];
+    std::fs::write(cluster.folder().join("both"), both.concat())?;
+    refused(cluster.ctl_line("certs revoke --file both"), "several holders")?;
+    let said = cluster.ctl_command().args(["certs", "revoke", "node/east/*"]).output()?.stderr;
+    assert!(String::from_utf8(said)?.contains("revoke cluster/east"));
     refused(cluster.ctl_line("certs revoke admin/admin"), "lock yourself out")?;
     refused(cluster.ctl_line("certs revoke peer/quorate-0"), "replace the authority")
 }

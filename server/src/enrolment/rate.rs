@@ -13,7 +13,7 @@ const PER_SOURCE: u32 = 50;
 
 /// The attempts that were admitted in the present second.
 #[derive(Debug, Default)]
-pub(super) struct Attempts {
+pub(crate) struct Attempts {
     since: Option<Instant>,
     in_all: u32,
     by_source: HashMap<Option<IpAddr>, u32>,
@@ -21,7 +21,7 @@ pub(super) struct Attempts {
 
 impl Attempts {
     /// Refused attempts do not count, so that one source cannot use up the share of the others.
-    pub(super) fn admit(&mut self, from: Option<IpAddr>, now: Instant) -> bool {
+    pub(crate) fn admit(&mut self, from: Option<IpAddr>, now: Instant) -> bool {
         if self.since.is_none_or(|since| now >= since + Duration::from_secs(1)) {
             *self = Attempts { since: Some(now), ..Attempts::default() };
         }
