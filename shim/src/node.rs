@@ -187,9 +187,7 @@ impl Problem {
     /// What to do about it.
     pub fn remedy(&self) -> &'static str {
         match self {
-            Problem::Unreadable(_) => {
-                "is the quorate agent running on this node? `quorate-agent status` says what it waits for"
-            }
+            Problem::Unreadable(_) => "is the quorate agent running on this node?",
             Problem::Unwritable(_) => "make its folder writable",
             Problem::NotLoopback(_) | Problem::NoTls | Problem::Both => {
                 "set \"tls\" in the node file, or for loopback \"insecure\""
