@@ -48,3 +48,17 @@ impl<'a> Privacy<'a> {
         difference
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_certificate_without_a_cluster_is_told_about_silent_nodes_of_others() {
+        let silent = NodeKey { cluster: "east".into(), name: "a".into() };
+        for (name, shown) in [("east/a", true), ("east/b", false), ("west/a", false), ("b", true)] {
+            let caller = Credential::from(Identity::new(quorate_tls::Role::Node, name).unwrap());
+            assert_eq!(Privacy::of(Some(&caller)).shows(&silent), shown, "{name}");
+        }
+    }
+}
