@@ -219,7 +219,7 @@ pub enum AccessRefusal {
          every few minutes; without it, run `quoratectl kubernetes register {0}`"
     )]
     Unregistered(String),
-    /// There is no such registration to delete.
+    /// The cluster to forget is not registered.
     #[error(
         "Kubernetes cluster {0} is not registered: `quoratectl kubernetes list` shows those that are"
     )]

@@ -203,7 +203,7 @@ impl Enrolment<'_> {
         own: &mut OwnCertificate,
         answer: Result<v1::NodeCertificate, CallError>,
     ) -> Result<Duration, Error> {
-        // Whoever caused the revocation may have read the next key too.
+        // If the key was stolen, the thief may have the next one too.
         if answer.as_ref().is_err_and(is_revoked) {
             own.next_key = None;
             own.write(&self.agent.dir)?;

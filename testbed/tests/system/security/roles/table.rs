@@ -200,8 +200,8 @@ async fn a_refusal_is_explained_and_counted() -> Result<()> {
     )?;
     let unknown = viewer.call("/quorate.v1.Admin/Nothing", Vec::new(), &[]).await;
     ensure!(unknown.is_err_and(|status| status.code() == Code::Unimplemented));
-    let nobody = Connection::with(&cluster, 0, certificate(&cluster, "none").await?).await?;
-    refused(nobody.call(path, Vec::new(), &[]).await, "needs a client certificate")?;
+    let unproved = Connection::with(&cluster, 0, certificate(&cluster, "none").await?).await?;
+    refused(unproved.call(path, Vec::new(), &[]).await, "needs a client certificate")?;
     let (_, metrics) = http::get(cluster.http(0), "/metrics").await?;
     for series in [
         "denied_calls_total{role=\"viewer\"} 1\n",
