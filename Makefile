@@ -5,7 +5,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup run console test build plugin verify fix bench bench-million bench-shim burst e2e validate-deploy check-all
+.PHONY: help setup run console test build plugin verify fix bench bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
 .PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover test-long
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
@@ -74,6 +74,10 @@ bench: setup ## Measure fdatasync, single allocations and throughput (ARGS="--se
 bench-million: setup ## Measure memory, restarts and snapshots with a million allocations (ARGS="--allocations 100000")
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) $(BUILT)/release/quorate-bench million $(ARGS)
+
+bench-enrol: setup ## Measure how long 5,000 nodes take to enrol at once (ARGS="--nodes 500")
+	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
+	@$(ENV) ulimit -n "$$(ulimit -Hn)"; $(BUILT)/release/quorate-bench enrol $(ARGS)
 
 # Uses the static plugin of a release. The other binaries are release builds too, because every ADD uses them.
 bench-shim: plugin ## Measure time and memory of plugin calls, compared with host-local

@@ -10,6 +10,7 @@
 //! - [`kubernetes`]: a fake Kubernetes API, with whereabouts.
 //! - [`checker`]: stands in for the agent that a handover waits for.
 //! - [`requests`]: the requests of a plugin, for tests that call the service directly.
+//! - [`applicant`]: the calls of an agent that enrols.
 //! - [`allocated`]: the addresses that are allocated.
 //! - [`console`]: a running console; [`demo`]: a cluster to show in it, whose past is played with a [`clock`].
 //! - [`http`]: what a probe or a scraper asks.
@@ -18,6 +19,7 @@
 
 pub mod agent;
 pub mod allocated;
+pub mod applicant;
 pub mod binaries;
 pub mod certificates;
 pub mod checker;

@@ -1,5 +1,5 @@
-//! `quorate-bench` measures the real binaries on this machine. `make bench`, `make bench-million`, `make bench-shim`
-//! and `make burst` run it.
+//! `quorate-bench` measures the real binaries on this machine. `make bench`, `make bench-million`, `make bench-shim`,
+//! `make bench-enrol` and `make burst` run it.
 //!
 //! - [`allocation`]: the latency of one allocation and the throughput of many, compared with the disk.
 //! - [`million`]: memory, restarts and snapshots with a million allocations.
@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::{Parser, Subcommand};
+use quorate_testbed::applicant::enrol_at_once;
+use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::program::{Output, print};
 
 mod allocation;
@@ -67,6 +69,14 @@ enum Load {
     ///
     /// Exits with 1 unless every call succeeds, no address is assigned twice, and none is left.
     Burst(burst::Plan),
+    /// Many nodes that enrol at the same moment, from one address.
+    ///
+    /// Exits with 1 unless each gets its certificate. It needs three open files for each node.
+    Enrol {
+        /// The number of nodes.
+        #[arg(long, default_value_t = 5_000, value_parser = Count::new().range(1..=5_000))]
+        nodes: usize,
+    },
 }
 
 #[tokio::main]
@@ -96,6 +106,17 @@ async fn main() -> Result<ExitCode> {
             let report = plugin::run(&plan).await?;
             print(output, &report, &report.table())?;
             report.clean()
+        }
+        Load::Enrol { nodes } => {
+            let cluster = Cluster::start(Config { tls: true, ..Config::as_deployed() }).await?;
+            let seconds = enrol_at_once(&cluster, nodes, nodes).await?.as_secs();
+            let report = serde_json::json!({"nodes": nodes, "seconds": seconds});
+            print(
+                output,
+                &report,
+                &format!("all {nodes} nodes have enrolled after {seconds} s\n"),
+            )?;
+            true
         }
         Load::Burst(plan) => {
             let report = burst::run(plan).await?;

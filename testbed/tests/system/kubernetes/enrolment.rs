@@ -1,13 +1,14 @@
 //! The hooks that let nodes enrol, with replicas in this Kubernetes cluster or in another one.
 
 use anyhow::Result;
+use quorate_testbed::applicant::Applicant;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::requests::{allocate, attachment};
 use serde_json::json;
 
 use super::hooks::add_node;
 use super::site::{REPLICAS, Site};
-use crate::security::applicant::{Applicant, refused};
+use crate::security::support::refused;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_an_installation_that_has_or_wants_the_shared_certificate_gets_it() -> Result<()> {

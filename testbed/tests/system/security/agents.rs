@@ -11,7 +11,7 @@ use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::Worker;
 use quorate_testbed::{allocated, http};
 
-use super::applicant::{refused, start};
+use super::support::{refused, start};
 
 const RANGE: &str = "10.20.0.0/16";
 

@@ -1,11 +1,9 @@
 //! Enrolment and renewal at real replicas, call by call.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-
 use anyhow::{Context, Result, ensure};
-use quorate_client::{Client, Options, Reason};
+use quorate_client::Reason;
 use quorate_proto::v1;
+use quorate_testbed::applicant::{Applicant, enrol_at_once};
 use quorate_testbed::certificates::{Authority, Issued};
 use quorate_testbed::clock::Clock;
 use quorate_testbed::cluster::identities::node_authority_files;
@@ -15,9 +13,8 @@ use quorate_testbed::console::Console;
 use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_true};
 use tokio::io::AsyncReadExt as _;
-use tokio::sync::Semaphore;
 
-use super::applicant::{Applicant, new_key, refused, register, start};
+use super::support::{refused, register, start};
 
 const WEEK_S: u64 = 7 * 86_400;
 
@@ -232,7 +229,7 @@ async fn callers_without_a_certificate_are_limited_in_rate_and_time() -> Result<
     let socket = tokio::net::TcpStream::connect(&cluster.endpoint(0).address).await?;
     let mut idle = node.anonymous.connect(socket, quorate_tls::Expect::AnyPeer).await?;
     until_true("the rate limit", async || {
-        let client = one_attempt(&node)?;
+        let client = node.one_attempt()?;
         let calls = (0..200).map(|_| client.enrol(v1::EnrolRequest::default(), PATIENCE));
         let answers = futures::future::join_all(calls).await;
         Ok(answers
@@ -248,48 +245,11 @@ async fn callers_without_a_certificate_are_limited_in_rate_and_time() -> Result<
     Ok(())
 }
 
-/// Tries each replica once, as an agent does.
-fn one_attempt(node: &Applicant) -> Result<Client> {
-    let tls = Some(node.anonymous.clone());
-    Ok(Client::new(Options {
-        tls,
-        max_attempts: u32::try_from(node.endpoints.len()).ok(),
-        connect_timeout: Duration::from_secs(2),
-        ..Options::new(node.endpoints.clone())
-    })?)
-}
-
-/// The hardest case: all have one address, as behind NAT. Each waits between its attempts as an agent does.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes long"]
 async fn five_thousand_nodes_enrol_at_once() -> Result<()> {
     let cluster = start(3, WEEK_S).await?;
-    let east = register(&cluster, "east").await?;
-    let (mut nodes, end) = (tokio::task::JoinSet::new(), Instant::now() + 10 * PATIENCE);
-    let mut requests = Vec::new();
-    for name in (0..5_000).map(|number| format!("node-{number}")) {
-        let node = Applicant::new(&cluster, "east", &name)?;
-        requests.push((node.request(&east.token(&name), &new_key()?)?, node));
-    }
-    // One process plays all nodes. With more attempts in flight, it would answer too late for any handshake.
-    let turns = Arc::new(Semaphore::new(100));
-    for (request, node) in requests {
-        let turns = turns.clone();
-        nodes.spawn(async move {
-            let mut pause = Duration::from_millis(250);
-            loop {
-                let turn = turns.acquire().await?;
-                let answer =
-                    one_attempt(&node)?.enrol(request.clone(), Duration::from_secs(4)).await;
-                drop(turn);
-                if answer.is_ok() || Instant::now() > end {
-                    return anyhow::Ok(answer.map(drop)?);
-                }
-                pause = (2 * pause).min(Duration::from_secs(30));
-                tokio::time::sleep(pause.mul_f64(rand::random_range(0.5..=1.0))).await;
-            }
-        });
-    }
-    nodes.join_all().await.into_iter().collect::<Result<()>>()?;
+    // With more attempts in flight, a debug build answers too late for any handshake. `make bench-enrol` has no limit.
+    enrol_at_once(&cluster, 5_000, 100).await?;
     cluster.agreement().await.map(drop)
 }

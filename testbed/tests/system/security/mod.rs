@@ -1,11 +1,11 @@
 //! Clusters with TLS: who is at the other end, and what each role may do.
 
 mod agents;
-pub(crate) mod applicant;
 mod certificates;
 mod enrolment;
 mod revocation;
 mod roles;
+pub(crate) mod support;
 
 use anyhow::Result;
 use quorate_client::{Client, Endpoint, Options};

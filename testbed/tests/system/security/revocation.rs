@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_proto::v1;
+use quorate_testbed::applicant::Applicant;
 use quorate_testbed::cluster::PATIENCE;
 
-use super::applicant::{Applicant, refused, register, start};
 use super::connect;
+use super::support::{refused, register, start};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_ends_open_streams_on_every_replica() -> Result<()> {

@@ -4,6 +4,7 @@
 use anyhow::{Context, Result, ensure};
 use prost::Message as _;
 use quorate_proto::v1;
+use quorate_testbed::applicant::Applicant;
 use quorate_testbed::certificates::{Authority, DAY, Leaf, replace};
 use quorate_testbed::clock::Clock;
 use quorate_testbed::cluster::Cluster;
@@ -15,7 +16,7 @@ use tonic::Code;
 
 use super::about;
 use super::kit::{Connection, denied, rpcs};
-use crate::security::applicant::{Applicant, refused, register, start};
+use crate::security::support::{refused, register, start};
 
 /// The groups of RPCs, as the manual describes them.
 fn group(service: &str, method: &str) -> &'static str {
