@@ -77,8 +77,9 @@ pub(super) fn not_allocated<RT: Runtime>(
     let now_ms = RT::wall_ms();
     let leads = matches!(edge.replica.leading(), Leading::Here);
     let led = if leads { edge.replica.tenure().elapsed } else { Duration::ZERO };
-    let is_silent =
-        |node: &NodeKey| privacy.shows(node) && edge.contacts.of(node).is_silent(now_ms, led);
+    let is_silent = |node: &NodeKey| {
+        privacy.shows(&node.cluster, &node.name) && edge.contacts.of(node).is_silent(now_ms, led)
+    };
     let shortage = edge.replica.machine.read(|state| state.shortage(&request, *slot, is_silent));
     match shortage {
         Some(shortage) => status::exhausted(refusal, &privacy.shortage(shortage)),

@@ -1,7 +1,6 @@
 //! What a node does not learn about others: their names, their containers, and the notes of operators.
 
 use quorate_proto::v1;
-use quorate_state::types::NodeKey;
 use quorate_state::{Refusal, Shortage};
 use quorate_tls::{Credential, Identity};
 
@@ -15,15 +14,15 @@ impl<'a> Privacy<'a> {
         Privacy(caller.map(|caller| &caller.identity).filter(|caller| caller.cluster().is_some()))
     }
 
-    pub(super) fn shows(self, node: &NodeKey) -> bool {
-        self.0.is_none_or(|caller| caller.is_node(&node.cluster, &node.name))
+    pub(super) fn shows(self, cluster: &str, node: &str) -> bool {
+        self.0.is_none_or(|caller| caller.is_node(cluster, node))
     }
 
     pub(super) fn refusal(self, mut refusal: Refusal) -> Refusal {
-        if let Some(caller) = self.0
+        if self.0.is_some()
             && let Refusal::AddressTaken { address, holder }
             | Refusal::GatewayInUse { address, holder } = &mut refusal
-            && !holder.starts_with(&format!("{}/", caller.name()))
+            && !matches!(Vec::from_iter(holder.splitn(3, '/'))[..], [cluster, node, _] if self.shows(cluster, node))
         {
             *holder = format!("another owner (`quoratectl address show {address}`)");
         }
@@ -40,8 +39,8 @@ impl<'a> Privacy<'a> {
     }
 
     pub(super) fn difference(self, mut difference: v1::Difference) -> v1::Difference {
-        if let Some((caller, holder)) = self.0.zip(difference.holder.as_mut())
-            && !holder.node.iter().any(|node| caller.is_node(&node.cluster, &node.name))
+        if let Some(holder) = &mut difference.holder
+            && !holder.node.iter().any(|node| self.shows(&node.cluster, &node.name))
         {
             *holder = v1::Attachment::default();
         }
@@ -54,11 +53,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_certificate_without_a_cluster_is_told_about_silent_nodes_of_others() {
-        let silent = NodeKey { cluster: "east".into(), name: "a".into() };
+    fn a_node_is_named_only_to_itself_and_to_certificates_without_a_cluster() {
+        let taken = Refusal::AddressTaken {
+            address: [10, 0, 0, 1].into(),
+            holder: "east/a/blue/web/eth0".into(),
+        };
+        let node = Some(v1::Node { cluster: "east".into(), name: "a".into() });
+        let holder = Some(v1::Attachment { node, ..Default::default() });
+        let difference = v1::Difference { holder, ..Default::default() };
         for (name, shown) in [("east/a", true), ("east/b", false), ("west/a", false), ("b", true)] {
             let caller = Credential::from(Identity::new(quorate_tls::Role::Node, name).unwrap());
-            assert_eq!(Privacy::of(Some(&caller)).shows(&silent), shown, "{name}");
+            let privacy = Privacy::of(Some(&caller));
+            assert_eq!(privacy.shows("east", "a"), shown, "{name}");
+            assert_eq!(privacy.refusal(taken.clone()) == taken, shown, "{name}");
+            assert_eq!(privacy.difference(difference.clone()) == difference, shown, "{name}");
         }
     }
 }
