@@ -254,7 +254,15 @@ impl Handler for v1::ReportRequest {
         });
         // If the incarnation has changed meanwhile, the node must report again.
         waits |= header.as_ref().is_some_and(|header| header.incarnation != known.incarnation);
-        Ok(v1::ReportResponse { header, differences, waits, wants_foreign })
+        let machine = edge
+            .replica
+            .machine
+            .read(|state| state.check_machine(&report.node, &report.machine_id));
+        let retired = known
+            .recovering
+            .is_none()
+            .then(|| machine.is_err() || check_not_retired(edge, call).is_err());
+        Ok(v1::ReportResponse { header, differences, waits, wants_foreign, retired })
     }
 }
 

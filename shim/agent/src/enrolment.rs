@@ -24,7 +24,7 @@ use crate::certificate::{self, OwnCertificate, SignedKey};
 use crate::delivery::{back_off, is_refusal, jittered};
 use crate::health::Part;
 use crate::settings::Identity;
-use crate::{endpoints, nodefile, upkeep};
+use crate::{endpoints, nodefile, retirement, upkeep};
 
 /// Time limit of a call.
 const BUDGET: Duration = Duration::from_secs(4);
@@ -87,6 +87,10 @@ fn is_revoked(error: &CallError) -> bool {
     error.metadata.get("certificate").is_some_and(|why| why == "revoked")
 }
 
+fn is_replaced(error: &CallError) -> bool {
+    error.metadata.get("certificate").is_some_and(|why| why == "replaced")
+}
+
 /// Keeps the certificate valid until the agent stops. Does nothing without `--token-file`.
 pub async fn run(agent: &Agent, identity: &Identity, mut stop: watch::Receiver<bool>) {
     let (Some(ca), Some(token_file)) = (&identity.tls.tls_ca, &identity.tls.token_file) else {
@@ -147,6 +151,9 @@ impl Enrolment<'_> {
     ) -> Result<Duration, Error> {
         let client = self.client(self.tls(signed)?)?;
         let checked = client.check_certificate(v1::CheckCertificateRequest {}, BUDGET).await;
+        if checked.as_ref().is_err_and(is_replaced) {
+            retirement::mark(&self.agent.dir, true);
+        }
         let works = match &checked {
             Ok(answer) => Some(!answer.expired),
             // An operator's decision must not be evaded with the shared certificate.

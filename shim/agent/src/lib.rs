@@ -11,7 +11,7 @@
 //! - [`delivery`]: delivers the spool and checks the connection to the cluster; [`incarnation`]:
 //!   pins the cluster's incarnation.
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
-//!   (releases the addresses of containers that no longer exist).
+//!   (releases the addresses of containers that no longer exist). `retirement`: remembers that this machine was retired.
 //! - [`notices`]: notifications from the plugin; [`metrics`], [`health`], [`http`]: the agent's own
 //!   status; [`publish`]: sends it to the leader.
 //! - [`command`]: the other subcommands.
@@ -39,6 +39,7 @@ pub mod publish;
 pub mod reconcile;
 pub mod reconcile_loop;
 pub mod report;
+mod retirement;
 pub mod run;
 pub mod settings;
 pub mod uninstall_when_empty;

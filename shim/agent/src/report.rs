@@ -20,6 +20,7 @@ use quorate_shim::session::Session;
 use crate::reconcile::findings::MAX_FINDINGS;
 use crate::reconcile::rules::{self, Candidate};
 use crate::reconcile::{Reconciler, Visibility, records};
+use crate::retirement;
 
 /// Why the comparison failed.
 #[derive(Debug, thiserror::Error)]
@@ -156,6 +157,7 @@ async fn once(
         ..v1::ReportRequest::default()
     };
     let answer = send(session, &opening).await?;
+    let was_retired = was_retired(session, &answer);
     let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
     let (found, has_all) = if answer.wants_foreign {
         reconciler.foreign_claims(session).await
@@ -186,7 +188,7 @@ async fn once(
     let parts = records.len().max(found.len()).div_ceil(MAX_CLAIMS).max(1);
     // Some addresses cannot be reported. During a recovery the cluster then waits for an operator
     // before it assigns new addresses.
-    let unclear = !report.damaged.is_empty() || report.foreign > 0 || !has_all;
+    let unclear = !report.damaged.is_empty() || report.foreign > 0 || !has_all || was_retired;
     let mut waits = false;
     for part in 0..parts {
         let claim = |record| claim(record, !may_be_alive(record, &boot_id, visibility));
@@ -216,6 +218,22 @@ async fn once(
         report.incarnation = begun;
     }
     Ok((report, waits && !found.is_empty()))
+}
+
+/// Whether this machine was retired, which the cluster may have forgotten.
+fn was_retired(session: &Session, answer: &v1::ReportResponse) -> bool {
+    if let Some(is_retired) = answer.retired {
+        retirement::mark(&session.dir, is_retired);
+        return is_retired;
+    }
+    let is_marked = retirement::is_marked(&session.dir);
+    if is_marked {
+        tracing::warn!(
+            "this machine was retired or replaced, so a recovery waits for its successor. If no other machine has \
+             this node's name, run `quoratectl recovery skip-node`"
+        );
+    }
+    is_marked
 }
 
 /// Removes a record whose attachment this node has ended at `ended_ns`, and returns whether it is
@@ -259,7 +277,8 @@ async fn send(
     let deadline = session.deadline;
     let answer = session
         .call(deadline, async |client, left| client.report(request.clone(), left).await)
-        .await?;
+        .await
+        .inspect_err(|error| retirement::on_refused_report(&session.dir, error))?;
     Ok(answer)
 }
 

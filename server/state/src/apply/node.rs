@@ -119,7 +119,10 @@ impl Apply<'_> {
 
 impl State {
     /// Refuses a retired machine. A request without a machine id is accepted.
-    pub(super) fn check_machine(&self, node: &NodeKey, machine_id: &str) -> Result<(), Refusal> {
+    ///
+    /// # Errors
+    /// The refusal, which says how to accept the machine again.
+    pub fn check_machine(&self, node: &NodeKey, machine_id: &str) -> Result<(), Refusal> {
         let dead = self.nodes.get(node).map(|node| &node.dead_machines);
         if dead.is_some_and(|dead| dead.iter().any(|dead| dead == machine_id)) {
             return Err(Refusal::Retired { node: node.clone(), machine_id: machine_id.to_owned() });

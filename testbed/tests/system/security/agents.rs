@@ -3,6 +3,8 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use quorate_proto::v1;
+use quorate_testbed::applicant::Applicant;
 use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::kubernetes::tokens::TokenSigner;
@@ -14,6 +16,7 @@ use quorate_testbed::{allocated, http};
 use super::support::{refused, start};
 
 const RANGE: &str = "10.20.0.0/16";
+const MACHINE: &str = "9a41c6b2d7e84a31b0c5e6f7a8b9c007";
 
 fn flags(more: impl IntoIterator<Item = String>) -> Vec<String> {
     let usual = ["--no-reconcile", "--refresh-interval=200ms", "--reconcile-interval=500ms"];
@@ -24,6 +27,12 @@ fn token_flag(cluster: &Cluster, signer: &TokenSigner) -> Result<String> {
     let file = cluster.folder().join("token");
     fs::write(&file, signer.token("a"))?;
     Ok(format!("--token-file={}", file.display()))
+}
+
+fn machine_flag(cluster: &Cluster) -> Result<String> {
+    let file = cluster.folder().join("machine-id");
+    fs::write(&file, MACHINE)?;
+    Ok(format!("--machine-id-file={}", file.display()))
 }
 
 async fn says(worker: &Worker, words: &str) -> Result<()> {
@@ -71,6 +80,73 @@ async fn a_certificate_that_a_restore_has_lost_is_renewed_at_once() -> Result<()
     let worker = Worker::start_with(&cluster, "a", RANGE, flags([cluster.invite("a")?])).await?;
     gets_an_address(&worker, "web").await?;
     tokio::try_join!(worker.node.next_certificate(), async { cluster.restore_backup(&backup) })
+        .map(drop)
+}
+
+async fn is_marked_retired(worker: &Worker, expected: bool) -> Result<()> {
+    let file = worker.node.folder().join("state/retired");
+    until_true("the mark to change", async || Ok(file.exists() == expected)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_report_of_a_retired_or_replaced_machine_does_not_count_for_its_successor() -> Result<()>
+{
+    for is_enrolled in [false, true] {
+        let mut cluster = start(1, 3_600).await?;
+        let backup = cluster.backup()?;
+        let token = is_enrolled.then(|| cluster.invite("a")).transpose()?;
+        let old = Worker::start_with(
+            &cluster,
+            "a",
+            RANGE,
+            flags(token.into_iter().chain([machine_flag(&cluster)?])),
+        )
+        .await?;
+        gets_an_address(&old, "web").await?;
+        if !is_enrolled {
+            cluster.ctl_line("node retire local/a --yes")?;
+        }
+        let new = Applicant::new(&cluster, "local", "a")?;
+        let own = new.enrol(&cluster.ctl_line("node invite local/a")?).await?;
+        is_marked_retired(&old, true).await?;
+
+        let pinned = old.pinned()?;
+        cluster.restore_backup(&backup)?;
+        until_true("the old machine to report", async || Ok(old.pinned()? != pinned)).await?;
+        fs::write(cluster.folder().join("nodes"), "local/a")?;
+        let finish = || cluster.ctl_line("recovery finish --yes --nodes nodes");
+        refused(finish(), "not finished reporting")?;
+        let report = v1::ReportRequest { node: Some(new.node.clone()), ..Default::default() };
+        new.client(&own)?.report(report, PATIENCE).await?;
+        finish()?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retired_machine_that_is_accepted_again_needs_no_other_step_in_a_recovery() -> Result<()>
+{
+    let mut cluster = start(1, 3_600).await?;
+    let worker = Worker::start_with(
+        &cluster,
+        "a",
+        RANGE,
+        flags([cluster.invite("a")?, machine_flag(&cluster)?]),
+    )
+    .await?;
+    for restores in [false, true] {
+        cluster.ctl_line("node retire local/a --yes")?;
+        is_marked_retired(&worker, true).await?;
+        if restores {
+            cluster.restore_backup(&cluster.backup()?)?;
+            is_marked_retired(&worker, false).await?;
+        }
+        cluster.ctl_line(&format!("node accept local/a --machine-id {MACHINE} --yes"))?;
+        is_marked_retired(&worker, false).await?;
+    }
+    fs::write(cluster.folder().join("nodes"), "local/a")?;
+    until("its report", PATIENCE, async || cluster.ctl_line("recovery finish --yes --nodes nodes"))
+        .await
         .map(drop)
 }
 

@@ -210,7 +210,7 @@ impl State {
         }
         let header = Some(v1::Header { incarnation, ..Default::default() });
         let wants_foreign = self.recovering;
-        answer(v1::ReportResponse { header, differences, waits: false, wants_foreign })
+        answer(v1::ReportResponse { header, differences, wants_foreign, ..Default::default() })
     }
 
     fn list(&self, request: &v1::ListAttachmentsRequest) -> Result<Answer, Status> {
