@@ -22,8 +22,8 @@ pub struct Contact {
     pub version: String,
     /// Wall clock, in milliseconds since 1970.
     pub wall_ms: u64,
-    /// The kind of certificate with which the node itself called last.
-    pub certificate: v1::CertificateKind,
+    /// The certificate with which the node itself called last.
+    pub certificate: Option<Credential>,
 }
 
 impl Contact {
@@ -72,12 +72,11 @@ impl Contacts {
         }
         let contact = contacts.entry(node).or_default();
         change(contact);
-        contact.certificate = match credential.filter(|it| it.identity.role() == Role::Node) {
-            None => contact.certificate,
-            Some(it) if it.enrolled.is_some() => v1::CertificateKind::Enrolled,
-            Some(it) if it.identity.is_shared() => v1::CertificateKind::Shared,
-            Some(_) => v1::CertificateKind::Provided,
-        };
+        if let Some(own) = credential.filter(|it| it.identity.role() == Role::Node)
+            && contact.certificate.as_ref() != Some(own)
+        {
+            contact.certificate = Some(own.clone());
+        }
     }
 
     /// The last call of that node; all fields are empty if there was none.

@@ -116,11 +116,9 @@ impl Access {
         roles.validity.refused.iter().cloned().collect()
     }
 
-    /// Whether the certificates that name this node and its cluster are refused.
-    pub(super) fn is_revoked(&self, node: &quorate_state::types::NodeKey) -> bool {
-        let Access::Roles(roles) = self else { return false };
-        Identity::of_node(&node.cluster, &node.name)
-            .is_ok_and(|node| roles.validity.check_revocation(&node.into()).is_err())
+    /// Whether that certificate is revoked.
+    pub(super) fn is_revoked(&self, certificate: &Credential) -> bool {
+        matches!(self, Access::Roles(roles) if roles.validity.check_revocation(certificate).is_err())
     }
 
     /// Checks that a node which has proved itself by a token is not revoked.

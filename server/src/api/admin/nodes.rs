@@ -5,6 +5,7 @@ use quorate_proto::storage::v1::{AcceptNode, RetireNode};
 use quorate_proto::v1;
 use quorate_state::types::NodeKey;
 use quorate_state::{Done, NodeSummary};
+use quorate_tls::{Credential, Identity};
 
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
@@ -70,14 +71,17 @@ fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::CertificateK
             .machine
             .read(|state| state.enrolment(node).is_some_and(|one| one.current.is_some()))
     };
-    match edge.contacts.of(node).certificate {
-        v1::CertificateKind::Unspecified | v1::CertificateKind::Enrolled
-            if edge.access.is_revoked(node) =>
-        {
-            v1::CertificateKind::Revoked
-        }
-        v1::CertificateKind::Unspecified if has_enrolled() => v1::CertificateKind::Enrolled,
-        seen => seen,
+    let seen = edge.contacts.of(node).certificate;
+    let by_name = || Identity::of_node(&node.cluster, &node.name).ok().map(Credential::from);
+    if seen.clone().or_else(by_name).is_some_and(|it| edge.access.is_revoked(&it)) {
+        return v1::CertificateKind::Revoked;
+    }
+    match seen {
+        Some(it) if it.enrolled.is_some() => v1::CertificateKind::Enrolled,
+        Some(it) if it.identity.is_shared() => v1::CertificateKind::Shared,
+        Some(_) => v1::CertificateKind::Provided,
+        None if has_enrolled() => v1::CertificateKind::Enrolled,
+        None => v1::CertificateKind::Unspecified,
     }
 }
 

@@ -78,3 +78,20 @@ async fn a_revoked_node_stays_out_although_it_has_a_token() -> Result<()> {
     ensure!(listed.lines().eq(["viewer/anna", "node/east/a"]), "{listed}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_names_a_node_whatever_certificate_of_it_is_revoked() -> Result<()> {
+    let cluster = start(1, 3_600).await?;
+    let node = Applicant::new(&cluster, "east", "a")?;
+    let doctor =
+        || anyhow::Ok(String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?);
+    for (holder, by_key) in [("node/*", false), ("node/a", false), ("node/east/*", true)] {
+        let files = cluster.files(&format!("quorate://{holder}"))?;
+        connect(cluster.endpoints(), &files)?.allocate(node.add("web"), PATIENCE).await?;
+        ensure!(!doctor()?.contains("Nodes are revoked"), "{holder}");
+        let file = format!("--file={}", files.certificate.display());
+        cluster.ctl(&["certs", "revoke", if by_key { &file } else { holder }])?;
+        ensure!(doctor()?.contains("Nodes are revoked"), "{holder}");
+    }
+    Ok(())
+}
