@@ -1,8 +1,15 @@
 //! Options that several lists share.
 
+use std::time::Duration;
+
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use quorate_ctl_core::output::print_note;
+use quorate_ctl_core::session::Session;
 use quorate_proto::v1;
+
+/// Longest time that checking a name adds to a command.
+const CHECK: Duration = Duration::from_secs(1);
 
 /// Limits a list to one Kubernetes cluster.
 #[derive(Debug, Args)]
@@ -16,6 +23,29 @@ impl ClusterFilter {
     /// Empty for all clusters.
     pub(crate) fn name(&self) -> &str {
         self.cluster.as_deref().unwrap_or_default()
+    }
+
+    /// Prints a note if the cluster has no nodes, since the empty list for a mistyped name looks like an answer.
+    /// Errors are left to the list itself.
+    pub(crate) async fn check(&self, session: &Session) {
+        let Some(cluster) = self.cluster.clone() else { return };
+        let request = v1::ListNodesRequest {
+            cluster,
+            page_size: 1,
+            consistency: session.consistency,
+            ..Default::default()
+        };
+        if session
+            .client
+            .list_nodes(request, session.budget().min(CHECK))
+            .await
+            .is_ok_and(|page| page.nodes.is_empty())
+        {
+            print_note(&format!(
+                "note: no node of Kubernetes cluster {} is known: check the name with `quoratectl kubernetes list`",
+                self.name()
+            ));
+        }
     }
 
     /// For requests that filter by node: one without a name stands for all of its cluster.

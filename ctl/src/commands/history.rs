@@ -35,6 +35,7 @@ impl Verb for History {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
+        self.filter.only.check(session).await;
         list(session, self.filter.into(), self.period, Event::all).await
     }
 }
@@ -127,7 +128,7 @@ pub(crate) struct ChangeFilter {
     #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node, conflicts_with = "cluster")]
     node: Option<v1::Node>,
     #[command(flatten)]
-    only: ClusterFilter,
+    pub(super) only: ClusterFilter,
     /// Only changes of this pool
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,

@@ -36,6 +36,7 @@ impl Verb for Leaks {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
+        self.only.check(session).await;
         let mut agents = query::agents(session, self.node.as_ref()).await?;
         agents.retain(|agent| query::is_in(&agent.node, self.only.name()));
         if let (Some(node), []) = (self.node, agents.as_slice()) {

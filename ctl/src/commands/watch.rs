@@ -47,6 +47,7 @@ impl Verb for Watch {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
+        self.filter.only.check(session).await;
         let mut list = List::new(session.output).column_if("TIME", false).endless();
         let request = v1::WatchRequest {
             filter: Some(self.filter.into()),

@@ -78,6 +78,7 @@ impl Verb for List {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
+        self.only.check(session).await;
         let (limit, request) = (self.limit, v1::ListAddressesRequest::from(self));
         let mut finder = Finder::new(session, request.clone(), limit).await?;
         if request.free {

@@ -30,6 +30,7 @@ impl Verb for List {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
+        self.only.check(session).await;
         output::List::new(session.output)
             .write_all(&query::nodes_of(session, self.only.name()).await?)
     }

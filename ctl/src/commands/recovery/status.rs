@@ -36,6 +36,7 @@ impl Verb for Status {
 
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
+        self.only.check(session).await;
         output::write(session.output, &read(session, self.only.name()).await?)
     }
 }

@@ -211,6 +211,20 @@ async fn a_node_learns_no_names_of_others_and_lists_work_by_cluster() -> Result<
         }
     }
     ensure!(cluster.ctl_line("address list")?.contains("CLUSTER"));
+    for list in ["address list", "node list", "history", "leaks", "recovery status"] {
+        for name in ["east", "eats"] {
+            let said = cluster
+                .ctl_command()
+                .args(list.split(' '))
+                .args(["--cluster", name])
+                .output()?
+                .stderr;
+            ensure!(
+                String::from_utf8(said)?.contains("check the name") == (name == "eats"),
+                "{list}"
+            );
+        }
+    }
     ensure!(!cluster.ctl_line("address list --cluster east")?.contains("CLUSTER"));
     let console = Console::start(&cluster, &["--no-browser"]).await?;
     for (name, listed) in [("", true), ("local", true), ("east", false)] {
