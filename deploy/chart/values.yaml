@@ -31,7 +31,7 @@ server:
   ipv6: false
   # -- Run no replicas, and join those of another Quorate, such as `[quorate-0=10.0.0.10:30760, …]`. List all of them,
   # with their own names and IP addresses. See `docs/operate/clusters.md`.
-  # @ {uniqueItems: true, items: {type: string, pattern: "^[A-Za-z0-9._-]+=([0-9.]+|\\[[0-9A-Fa-f:.]+\\]):[0-9]{1,5}$"}}
+  # @ {uniqueItems: true, items: {type: string}}
   external: []
   # -- Run replicas and jobs on the network of their nodes. Replicas then use ports 7600 and 7601 there.
   # @ {type: [boolean, "null"]}

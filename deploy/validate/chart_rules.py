@@ -67,7 +67,7 @@ REFUSED = {
     "backup.keep=0": "keep", f"{ON_CLAIM},backup.schedule=@daily": "maxAgeHours",
     f"{REFUSE},enrolment.enabled=false": "cut off", "enrolment.sharedCertificate=never": "refuse", "enrolment.days=0": "days",
     "tls.refuse={alice}": "refuse", "tls.refuse={peer/quorate-0}": "refuse", "tls.refuse={admin/admin}": "jobs",
-    "server.external={a=ipam.example:7600}": "external",
+    "server.external={a=ipam.example:7600}": "host names",
     "server.external={10.0.0.1:7600}": "external", f"{JOINED},{ON_CLAIM}": "backup", f"{JOINED},{REFUSE}": "has the replicas",
     f"{ON_HOST},server.spread=false": "ports", f"{ON_HOST},networkPolicy.enabled=true": "firewall",
     f"{ON_HOST},server.replicas=5": "clusterIPs", "server.expose.type=NodePort,server.expose.replicas[0].nodePort=1": "one entry",

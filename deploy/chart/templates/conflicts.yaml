@@ -1,8 +1,13 @@
-{{- /* Values that contradict each other. */}}
+{{- /* Values that contradict each other, or for which the message of the schema would not help. */}}
 {{- $server := .Values.server }}
 {{- $expose := $server.expose | default dict }}
 {{- $type := $expose.type | default "None" }}
 {{- if $server.external }}
+{{- range $server.external }}
+{{- if not (regexMatch `^[A-Za-z0-9._-]+=([0-9.]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$` .) }}
+{{- fail (printf "server.external has %q: write NAME=IP:PORT, such as quorate-0=10.0.0.10:30760. The plugin does not resolve host names" .) }}
+{{- end }}
+{{- end }}
 {{- $enrolment := .Values.enrolment | default dict }}
 {{- range $name, $isSet := dict
   "backup" (include "quorate.backup" .)
