@@ -129,7 +129,13 @@ pub const PLANTED: [Planted; 11] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 5] = [
+pub const PLANTED_SLOW: [Planted; 7] = [
+    Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
+    Planted {
+        bug: "omits-cluster",
+        breaks: &["G1"],
+        item: Item::new("takeover", &["restore-backup"], 15),
+    },
     Planted {
         bug: "watches-handovers-only",
         breaks: &["G13"],

@@ -101,6 +101,22 @@ pub enum RunEvent {
         /// Those that Quorate has given to another kind of pod.
         of_others: BTreeSet<IpAddr>,
     },
+    /// A node has asked to renew its certificate, and has an answer.
+    RenewalAnswered {
+        /// Its name.
+        node: String,
+        /// It got a new one.
+        is_granted: bool,
+    },
+    /// The cluster has revoked or retired a node, or has renewed its certificate for a copy of its disk.
+    CertificateEnded {
+        /// The node's name.
+        node: String,
+        /// When that was first asked for.
+        began: Moment,
+    },
+    /// A recovery has ended, although its list of nodes lacked a registered Kubernetes cluster.
+    ClusterOmitted,
     /// A node boots, with a new boot id.
     NodeBooted {
         /// Its name.

@@ -41,6 +41,9 @@ pub struct Plan {
     /// since the backup lose these in a conflict.
     #[serde(default)]
     pub skips_dead_nodes: bool,
+    /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
+    #[serde(default)]
+    pub enrols: bool,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.
@@ -196,6 +199,7 @@ impl Plan {
             renames: false,
             changes_launchers: false,
             skips_dead_nodes: false,
+            enrols: false,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -231,6 +235,7 @@ impl Plan {
         if plan.vms > 0 && plan.whereabouts.is_none() && rng.random_bool(0.3) {
             plan.change_launchers(rng);
         }
+        plan.enrols = rng.random_bool(0.3);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
         plan

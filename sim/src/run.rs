@@ -115,6 +115,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.record_leader();
     crate::client::start(&cluster);
     cluster.start_takeovers();
+    cluster.start_enrolments();
     let disaster = cluster.plan().disaster;
     let ((), saved) = futures::future::join(load(&cluster), cluster.save(disaster)).await;
     if disaster.is_some() {

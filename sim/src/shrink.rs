@@ -62,6 +62,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     });
     add(&|plan| plan.changes_launchers = false);
     add(&|plan| plan.skips_dead_nodes = false);
+    add(&|plan| plan.enrols = false);
     add(&|plan| plan.addresses_v6 = 0);
     add(&|plan| plan.services /= 2);
     add(&|plan| plan.vms /= 2);
@@ -82,7 +83,7 @@ mod tests {
         let weight = |plan: &Plan| {
             let lasts: u64 = plan.faults.iter().map(|fault| fault.lasts_ms).sum();
             let drifts = plan.drift_ppm.iter().filter(|drift| **drift != 0).count();
-            let has = [plan.disaster.is_some(), plan.whereabouts.is_some()];
+            let has = [plan.disaster.is_some(), plan.whereabouts.is_some(), plan.enrols];
             let all = has.into_iter().chain([plan.changes_launchers, plan.skips_dead_nodes]);
             let parts = all.filter(|has| *has).count();
             (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + parts) as u64

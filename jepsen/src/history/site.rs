@@ -27,11 +27,16 @@ pub enum Act {
     },
     /// Asks whether the cluster is recovering, and then lists the addresses in use.
     Survey,
+    /// Asks to renew a certificate, until the cluster grants or refuses that.
+    Renew {
+        /// The certificate's node.
+        node: String,
+    },
     /// Does an operator's job.
     Operate {
         /// The job.
         job: Job,
-        /// The network or address that it is about; may be empty.
+        /// The network, address or node that it is about; may be empty.
         target: String,
     },
 }
@@ -65,6 +70,14 @@ pub enum Job {
     Apply,
     /// `quoratectl recovery finish`
     FinishRecovery,
+    /// The same with a list that lacks a registered Kubernetes cluster.
+    OmitCluster,
+    /// `quoratectl certs revoke`, for a node.
+    Revoke,
+    /// `quoratectl node retire`, for an enrolled node.
+    Retire,
+    /// Renews the certificate of a node with a copy of its disk.
+    Replace,
 }
 
 impl Act {
@@ -75,6 +88,7 @@ impl Act {
             Act::Start { plugin: Ipam::Whereabouts, .. } => "start-with-whereabouts",
             Act::Stop { .. } => "stop",
             Act::Round { .. } => "round",
+            Act::Renew { .. } => "renew",
             Act::Survey => "survey",
             Act::Operate { job: Job::Release, .. } => "address-release",
             Act::Operate { job, .. } => job.into(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
+use quorate_testbed::applicant::Applicant;
 use quorate_testbed::binaries::Binaries;
 use quorate_testbed::certificates::Authority;
 use quorate_testbed::cluster::location::Location;
@@ -272,6 +273,14 @@ impl Stage {
                 ("QUORATE_AGENT_TLS_CA", self.authority.files("admin").ca),
             ],
         ))
+    }
+
+    /// A node of a Kubernetes cluster that enrols without an agent.
+    ///
+    /// # Errors
+    /// A name is invalid.
+    pub fn applicant(&self, cluster: &str, name: &str) -> Result<Applicant> {
+        Applicant::of(&self.authority, self.endpoints.clone(), cluster, name)
     }
 
     /// Waits until every agent has renewed its certificate once more.

@@ -55,6 +55,10 @@ pub enum Bug {
     LostImportsStartNothing,
     /// A recovery ignores the record of a launcher pod that has ended while the cluster was lost.
     IgnoresGoneLaunchers,
+    /// A retired machine can still renew its certificate.
+    RenewsRetired,
+    /// A recovery ends although its list of nodes lacks a whole Kubernetes cluster.
+    OmitsCluster,
 }
 
 impl Bug {

@@ -21,6 +21,7 @@ use quorate_server::storage::{Disk, parse_record};
 use quorate_state::record::{Allocation, Record};
 
 use super::Cluster;
+use super::enrolment::{NORTH, OMISSION_REFUSED};
 use super::operator::{GaveUp, timed};
 use crate::client::controller::LAUNCHER;
 use crate::client::node_to_wire;
@@ -245,12 +246,25 @@ impl Cluster {
             self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
         let nodes: Vec<v1::Node> = listed.map(|node| node_to_wire(&node.name())).collect();
         let mut last = String::new();
+        // After old volumes, a second operator may finish the recovery with a whole list.
+        let mut with_north = matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));
         for at in 0..TRIES {
             self.admit_waiting().await;
             self.record_leader();
-            let request = timed(v1::FinishRecoveryRequest { nodes: nodes.clone() }, PATIENCE);
+            let nodes = [nodes.clone(), self.skip_other_clusters(with_north).await].concat();
+            let must_fail = !with_north && self.awaits_north();
+            let request = timed(v1::FinishRecoveryRequest { nodes }, PATIENCE);
             match self.admin(at % self.size()).finish_recovery(request).await {
-                Ok(_) => return Ok(()),
+                Ok(_) => {
+                    if must_fail {
+                        self.record(RunEvent::ClusterOmitted);
+                    }
+                    return Ok(());
+                }
+                Err(status) if !with_north && status.message().contains(NORTH) => {
+                    self.record_step(OMISSION_REFUSED);
+                    with_north = true;
+                }
                 Err(status) => status.message().clone_into(&mut last),
             }
             // The state may be from before an upgrade. Nodes with migrated VMs then wait until that is repeated.

@@ -5,6 +5,7 @@
 //! - `members`: changes of the membership; `operator`: everything else that an operator does.
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
+//! - `enrolment`: other Kubernetes clusters, whose nodes enrol.
 //! - `holdings`: the state of the replicas, for the judge.
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use crate::whereabouts::Objects;
 
 mod dial;
 pub mod disaster;
+pub(crate) mod enrolment;
 mod holdings;
 mod members;
 pub mod operator;

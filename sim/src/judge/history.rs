@@ -185,6 +185,9 @@ impl RunHistory {
             | RunEvent::Fault { .. }
             | RunEvent::Controller { .. }
             | RunEvent::ClaimIgnored { .. }
+            | RunEvent::RenewalAnswered { .. }
+            | RunEvent::CertificateEnded { .. }
+            | RunEvent::ClusterOmitted
             | RunEvent::Refilled { .. } => {}
         }
         // The range was given back.

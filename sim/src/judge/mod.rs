@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_unique` to `g14_guest`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_unique` to `g15_enrolled`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -32,6 +32,7 @@ mod g10_bounded;
 mod g12_steady;
 mod g13_watchful;
 mod g14_guest;
+mod g15_enrolled;
 mod guests;
 mod history;
 mod liveness;
@@ -46,7 +47,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G14`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G15`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -74,6 +75,7 @@ pub fn promise(guarantee: &str) -> &'static str {
             "the cluster learns the addresses that whereabouts has assigned, and assigns them to no new pod"
         }
         "G14" => "no other pod gets an address that a running virtual machine has had",
+        "G15" => "a node can renew its certificate, unless that was revoked, retired or replaced",
         "cool-down" => "a released address cools down for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
@@ -88,6 +90,7 @@ pub fn promise(guarantee: &str) -> &'static str {
 #[derive(Debug, Default)]
 pub struct Judge {
     history: RunHistory,
+    enrolments: g15_enrolled::Enrolments,
     /// Findings for [`Judge::finish`]: `observe` returns at most one for each event.
     more: Vec<Finding>,
 }
@@ -111,6 +114,7 @@ impl Judge {
             g14_guest::on_event,
             liveness::on_event,
         ];
+        self.more.extend(self.enrolments.observe(event));
         if event.kind == RunEvent::AllDisksLost {
             // The revisions of the next cluster start again at 0, so the answers of the lost one are checked now.
             let lost = self.history.end_of_cluster();
@@ -133,7 +137,7 @@ impl Judge {
 
     /// All other findings of the run, the earliest first.
     pub fn finish(self) -> Vec<Finding> {
-        let Judge { history, more: mut found } = self;
+        let Judge { history, more: mut found, .. } = self;
         found.extend(in_revision_order(&history));
         found.extend(g06_no_leak::at_end(&history));
         found.extend(g09_durable::at_end(&history));

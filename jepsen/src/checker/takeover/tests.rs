@@ -1,6 +1,6 @@
 //! Histories written by hand. Times are in seconds, and each operation takes half a second unless it says otherwise.
 
-use super::{OLD_VOLUMES, RESTORE, check};
+use super::{OLD_VOLUMES, RESTORE, check, enrolment};
 use crate::checker::Outcome;
 use crate::checker::tests::history::History;
 use crate::history::call::{Answer, Call, Owner};
@@ -212,4 +212,32 @@ fn a_restore_gives_no_guest_the_address_of_a_running_pod() {
     assert_eq!(later(replugged().lose(7, RESTORE)), ["G7"]);
     assert_eq!(later(replugged().lose(7, RESTORE).stop(9, "c/new")), NONE);
     assert_eq!(later(replugged().lose(7, OLD_VOLUMES)), NONE);
+}
+
+#[test]
+fn a_certificate_is_renewed_until_it_ends_and_a_loss_may_undo_the_end() {
+    let renewal = || Call::Site(Act::Renew { node: "net".to_owned() });
+    let granted = |site: Site| {
+        site.0.ok((9_000, 9_500), renewal(), Answer::Done).guarantees(enrolment::check)
+    };
+    let refused =
+        |site: Site| site.0.fail((9_000, 9_500), renewal(), "").guarantees(enrolment::check);
+    assert_eq!(refused(site().lose(2, RESTORE)), ["G15"]);
+    for job in [Job::Revoke, Job::Retire, Job::Replace] {
+        let ended = || site().lose(1, RESTORE).job((3, 4), job);
+        assert_eq!(refused(ended()), NONE);
+        assert_eq!(granted(ended()), ["G15"]);
+        assert_eq!(granted(ended().lose(6, OLD_VOLUMES)), NONE);
+    }
+}
+
+#[test]
+fn a_recovery_does_not_end_without_a_registered_cluster() {
+    let finish = |site: Site, time, job| {
+        site.act(Act::Operate { job, target: String::new() }, (time, time), Answer::Done)
+    };
+    let omit = |site| finish(site, 5, Job::OmitCluster).0.guarantees(enrolment::check);
+    assert_eq!(omit(site().lose(1, RESTORE)), ["G1"]);
+    assert_eq!(omit(finish(site().lose(1, RESTORE), 3, Job::FinishRecovery)), NONE);
+    assert_eq!(omit(site().lose(1, OLD_VOLUMES)), NONE);
 }

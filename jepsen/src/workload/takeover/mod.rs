@@ -17,7 +17,9 @@
 //! - `site`: all that the tasks share; `node`: one node. The other programs are models of the testbed.
 //! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
+//! - `enrolment`: other Kubernetes clusters, whose nodes enrol.
 
+mod enrolment;
 mod kubelet;
 mod machines;
 mod node;
@@ -50,7 +52,7 @@ pub const WORKLOAD: Workload = Workload {
     finish: |setting| {
         async { setting.kept.take::<Site>().map(drop).context("the nodes are gone") }.boxed()
     },
-    checkers: &[checker::takeover::check],
+    checkers: &[checker::takeover::check, checker::takeover::enrolment::check],
 };
 
 /// The namespace of all pods and definitions.
@@ -81,6 +83,7 @@ impl Network {
 async fn prepare(setting: &Setting) -> Result<()> {
     let site = Site::create(setting).await?;
     operator::declare_pools(&site).await?;
+    enrolment::register(&site).await?;
     site.last_node().pause()?;
     pods::start_lasting(&site).await?;
     setting.kept.put(site);
@@ -118,6 +121,8 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
         pods::churn(site, GREEN).boxed(),
         site.silence_last_node(seconds("silence", 4)).boxed(),
         observer::survey(site).boxed(),
+        enrolment::run(site, 0).boxed(),
+        enrolment::run(site, 1).boxed(),
     ];
     tasks.extend(site.nodes.iter().map(|node| observer::rounds(site, node).boxed()));
     try_join_all(tasks).await.map(drop)

@@ -12,6 +12,7 @@ use quorate_testbed::plugin::CLUSTER;
 use rand::Rng;
 use serde_json::json;
 
+use super::enrolment::{NORTH, WEST, skip_idle_node};
 use super::outdated::SILENT_NODE;
 use super::site::{Site, Task, config};
 use super::{AMBER, BLUE, GREEN, TEAL, VMS, WAIT};
@@ -53,18 +54,19 @@ async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
 }
 
 /// Runs a command once, and records it.
-async fn operate(
+pub(super) async fn operate(
     site: &Site,
     task: &mut Task,
     (job, target): (Job, &str),
     arguments: &[&str],
-) -> Result<()> {
+) -> Result<Ended> {
     task.begin(Act::Operate { job, target: target.to_owned() });
-    match ctl(site, arguments).await? {
+    let ended = ctl(site, arguments).await?;
+    match &ended {
         Ok(()) => task.succeed(Answer::Done),
-        Err(message) => task.give_up(message),
+        Err(message) => task.give_up(message.clone()),
     }
-    Ok(())
+    Ok(ended)
 }
 
 /// Writes the file with the pools. The variants differ in exclusions and cool-downs.
@@ -152,7 +154,7 @@ pub(super) async fn switch_and_import(site: &Site) -> Result<()> {
         task.succeed(Answer::Done);
         if plugin == "quorate" && task.rng.random_bool(0.4) {
             let arguments = ["import", &network, "--cluster", CLUSTER, "--yes"];
-            operate(site, &mut task, (Job::Import, GREEN.name), &arguments).await?;
+            drop(operate(site, &mut task, (Job::Import, GREEN.name), &arguments).await?);
         }
     }
     Ok(())
@@ -167,17 +169,17 @@ pub(super) async fn release_and_apply(site: &Site) -> Result<()> {
             let address = address.to_string();
             let mut arguments = vec!["address", "release", &address, "--owner", &pod];
             arguments.extend(task.rng.random_bool(0.5).then_some("--force"));
-            operate(site, &mut task, (Job::Release, &address), &arguments).await?;
+            drop(operate(site, &mut task, (Job::Release, &address), &arguments).await?);
         }
         if task.rng.random_bool(0.5) {
             write_pools(site, task.rng.random_range(1..=14))?;
-            operate(site, &mut task, (Job::Apply, ""), &["apply", "-f", "pools.json"]).await?;
+            drop(operate(site, &mut task, (Job::Apply, ""), &["apply", "-f", "pools.json"]).await?);
         }
     }
     Ok(())
 }
 
-/// Tries to end a recovery. That is refused until all nodes have reported.
+/// Tries to end a recovery. That is refused until all nodes have reported. The first list lacks a cluster.
 pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> {
     let mut nodes: Vec<_> =
         site.nodes.iter().map(|node| format!("{CLUSTER}/{}", node.name)).collect();
@@ -186,7 +188,15 @@ pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> 
         drop(ctl(site, &["recovery", "skip-node", "--yes", &silent]).await?);
         nodes.push(silent);
     }
-    fs::write(site.folder.path().join("nodes.txt"), nodes.join("\n"))?;
-    let arguments = ["recovery", "finish", "--yes", "--nodes", "nodes.txt"];
-    operate(site, task, (Job::FinishRecovery, ""), &arguments).await
+    let (west, north) = (skip_idle_node(site, WEST).await?, skip_idle_node(site, NORTH).await?);
+    for (job, more) in [(Job::OmitCluster, west), (Job::FinishRecovery, north)] {
+        nodes.push(more);
+        fs::write(site.folder.path().join("nodes.txt"), nodes.join("\n"))?;
+        let arguments = ["recovery", "finish", "--yes", "--nodes", "nodes.txt"];
+        if !operate(site, task, (job, ""), &arguments).await?.is_err_and(|why| why.contains(NORTH))
+        {
+            break;
+        }
+    }
+    Ok(())
 }

@@ -160,7 +160,9 @@ impl Apply<'_> {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
         }
         let lacks = |cluster: &&String| nodes.iter().all(|node| node.cluster != **cluster);
-        if let Some(cluster) = self.state.registrations().keys().find(lacks) {
+        let omitted = self.state.registrations().keys().find(lacks);
+        crate::planted!(OmitsCluster => let omitted = None);
+        if let Some(cluster) = omitted {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }
         self.keep_after_recovery();
