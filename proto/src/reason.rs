@@ -80,7 +80,7 @@ reasons! {
     /// seen.
     StaleEpoch = "STALE_EPOCH", Refused;
     /// The node's machine was retired and has not been accepted since; metadata `node`,
-    /// `machine_id`.
+    /// `machine_id`, and for a report `incarnation`.
     NodeRetired = "NODE_RETIRED", Refused;
     /// The cluster is recovering: it assigns no new address until every node has reported.
     Recovering = "RECOVERING", Refused;

@@ -242,7 +242,9 @@ impl Handler for v1::ReportRequest {
             edge.replica.machine.read(|state| (state.cluster().clone(), state.wants_foreign()));
         let mut waits = false;
         if known.recovering.is_some() {
-            let (_header, done) = edge.write(Command::Report(self), call).await?;
+            let (_header, outcome) = edge.decide(Command::Report(self), call).await?;
+            let done =
+                outcome.map_err(|refusal| status::refusal_by(&known.incarnation, &refusal))?;
             waits = done == Done::Reported { waits: true };
         }
         let (header, differences) = edge.read(|state| {
@@ -258,10 +260,8 @@ impl Handler for v1::ReportRequest {
             .replica
             .machine
             .read(|state| state.check_machine(&report.node, &report.machine_id));
-        let retired = known
-            .recovering
-            .is_none()
-            .then(|| machine.is_err() || check_not_retired(edge, call).is_err());
+        let is_retired = machine.is_err() || check_not_retired(edge, call).is_err();
+        let retired = (is_retired || known.recovering.is_none()).then_some(is_retired);
         Ok(v1::ReportResponse { header, differences, waits, wants_foreign, retired })
     }
 }

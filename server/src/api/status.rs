@@ -155,6 +155,14 @@ pub fn refusal(refusal: &Refusal) -> Status {
     with_metadata(code, reason, refusal, facts(refusal))
 }
 
+/// The same with the incarnation that has refused.
+pub(super) fn refusal_by(incarnation: &str, refusal: &Refusal) -> Status {
+    let (code, reason) = kind(refusal);
+    let mut facts = facts(refusal);
+    facts.push(("incarnation", incarnation.to_owned()));
+    with_metadata(code, reason, refusal, facts)
+}
+
 /// The pool does not exist.
 pub(super) fn no_pool(key: &PoolKey) -> Status {
     refusal(&Refusal::PoolNotFound(key.clone()))

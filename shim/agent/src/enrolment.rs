@@ -87,10 +87,6 @@ fn is_revoked(error: &CallError) -> bool {
     error.metadata.get("certificate").is_some_and(|why| why == "revoked")
 }
 
-fn is_replaced(error: &CallError) -> bool {
-    error.metadata.get("certificate").is_some_and(|why| why == "replaced")
-}
-
 /// Keeps the certificate valid until the agent stops. Does nothing without `--token-file`.
 pub async fn run(agent: &Agent, identity: &Identity, mut stop: watch::Receiver<bool>) {
     let (Some(ca), Some(token_file)) = (&identity.tls.tls_ca, &identity.tls.token_file) else {
@@ -151,8 +147,8 @@ impl Enrolment<'_> {
     ) -> Result<Duration, Error> {
         let client = self.client(self.tls(signed)?)?;
         let checked = client.check_certificate(v1::CheckCertificateRequest {}, BUDGET).await;
-        if checked.as_ref().is_err_and(is_replaced) {
-            retirement::mark(&self.agent.dir, true);
+        if let Err(error) = &checked {
+            retirement::on_refusal(&self.agent.dir, error);
         }
         let works = match &checked {
             Ok(answer) => Some(!answer.expired),

@@ -82,7 +82,7 @@ pub enum Error {
     Tls(#[from] quorate_tls::Error),
     /// The node has no certificate yet.
     #[error(
-        "this node has not enrolled yet, so its pods get no addresses: see the part `certificate`"
+        "this node has not enrolled yet with this --cluster and --node-name: see the part `certificate`"
     )]
     NotEnrolled,
     /// The node cannot enrol under its name.

@@ -13,10 +13,10 @@ use tokio::time::sleep;
 use crate::agent::Agent;
 use crate::error::Error;
 use crate::health::Part;
-use crate::incarnation;
 use crate::reconcile::{self, Deletions, Keep, Outcome, Reconciler, Sockets};
 use crate::report::{self, Difference, LedgerReport};
 use crate::settings::Runtime;
+use crate::{incarnation, retirement};
 
 /// Time limit of a pass: enough for two listings of a slow runtime, and some pages of the cluster's
 /// list.
@@ -111,6 +111,10 @@ async fn once(
                 return;
             }
         }
+    }
+    // The part `certificate` then shows the retirement.
+    if retirement::is_marked(&agent.dir) {
+        agent.check_certificate.notify_one();
     }
     // Open a new session, since the report may have pinned a new incarnation.
     let Some(mut session) = open(agent) else { return };

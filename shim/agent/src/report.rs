@@ -157,7 +157,7 @@ async fn once(
         ..v1::ReportRequest::default()
     };
     let answer = send(session, &opening).await?;
-    let was_retired = was_retired(session, &answer);
+    let was_retired = retirement::on_answer(&session.dir, &answer);
     let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
     let (found, has_all) = if answer.wants_foreign {
         reconciler.foreign_claims(session).await
@@ -220,22 +220,6 @@ async fn once(
     Ok((report, waits && !found.is_empty()))
 }
 
-/// Whether this machine was retired, which the cluster may have forgotten.
-fn was_retired(session: &Session, answer: &v1::ReportResponse) -> bool {
-    if let Some(is_retired) = answer.retired {
-        retirement::mark(&session.dir, is_retired);
-        return is_retired;
-    }
-    let is_marked = retirement::is_marked(&session.dir);
-    if is_marked {
-        tracing::warn!(
-            "this machine was retired or replaced, so a recovery waits for its successor. If no other machine has \
-             this node's name, run `quoratectl recovery skip-node`"
-        );
-    }
-    is_marked
-}
-
 /// Removes a record whose attachment this node has ended at `ended_ns`, and returns whether it is
 /// one. A DEL leaves such a record if it meets its ADD or is killed, and without a container runtime
 /// nothing else proves that the container is gone.
@@ -278,7 +262,7 @@ async fn send(
     let answer = session
         .call(deadline, async |client, left| client.report(request.clone(), left).await)
         .await
-        .inspect_err(|error| retirement::on_refused_report(&session.dir, error))?;
+        .inspect_err(|error| retirement::on_refusal(&session.dir, error))?;
     Ok(answer)
 }
 

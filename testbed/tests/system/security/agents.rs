@@ -83,6 +83,13 @@ async fn a_certificate_that_a_restore_has_lost_is_renewed_at_once() -> Result<()
         .map(drop)
 }
 
+async fn restore_while_retired(cluster: &mut Cluster, worker: &Worker) -> Result<()> {
+    let mark = || fs::read(worker.node.folder().join("state/retired"));
+    let before = mark()?;
+    cluster.restore_backup(&cluster.backup()?)?;
+    until_true("a refused report", async || Ok(mark()? != before)).await
+}
+
 async fn is_marked_retired(worker: &Worker, expected: bool) -> Result<()> {
     let file = worker.node.folder().join("state/retired");
     until_true("the mark to change", async || Ok(file.exists() == expected)).await
@@ -93,7 +100,8 @@ async fn the_report_of_a_retired_or_replaced_machine_does_not_count_for_its_succ
 {
     for is_enrolled in [false, true] {
         let mut cluster = start(1, 3_600).await?;
-        let backup = cluster.backup()?;
+        let backup = cluster.folder().join("early").display().to_string();
+        fs::rename(cluster.backup()?, &backup)?;
         let token = is_enrolled.then(|| cluster.invite("a")).transpose()?;
         let old = Worker::start_with(
             &cluster,
@@ -111,6 +119,10 @@ async fn the_report_of_a_retired_or_replaced_machine_does_not_count_for_its_succ
         is_marked_retired(&old, true).await?;
 
         let pinned = old.pinned()?;
+        if !is_enrolled {
+            // The operator first restores a backup that has the retirement.
+            restore_while_retired(&mut cluster, &old).await?;
+        }
         cluster.restore_backup(&backup)?;
         until_true("the old machine to report", async || Ok(old.pinned()? != pinned)).await?;
         fs::write(cluster.folder().join("nodes"), "local/a")?;
@@ -137,12 +149,12 @@ async fn a_retired_machine_that_is_accepted_again_needs_no_other_step_in_a_recov
     for restores in [false, true] {
         cluster.ctl_line("node retire local/a --yes")?;
         is_marked_retired(&worker, true).await?;
+        says(&worker, "node accept").await?;
         if restores {
-            cluster.restore_backup(&cluster.backup()?)?;
-            is_marked_retired(&worker, false).await?;
+            restore_while_retired(&mut cluster, &worker).await?;
         }
         cluster.ctl_line(&format!("node accept local/a --machine-id {MACHINE} --yes"))?;
-        is_marked_retired(&worker, false).await?;
+        is_marked_retired(&worker, restores).await?;
     }
     fs::write(cluster.folder().join("nodes"), "local/a")?;
     until("its report", PATIENCE, async || cluster.ctl_line("recovery finish --yes --nodes nodes"))
