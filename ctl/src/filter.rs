@@ -41,10 +41,7 @@ impl ClusterFilter {
             .await
             .is_ok_and(|page| page.nodes.is_empty())
         {
-            print_note(&format!(
-                "note: no node of Kubernetes cluster {} is known: check the name with `quoratectl kubernetes list`",
-                self.name()
-            ));
+            note_unknown_cluster(self.name());
         }
     }
 
@@ -52,4 +49,11 @@ impl ClusterFilter {
     pub(crate) fn nodes(self) -> Option<v1::Node> {
         self.cluster.map(|cluster| v1::Node { cluster, name: String::new() })
     }
+}
+
+/// Says that the name of a Kubernetes cluster may be mistyped.
+pub(crate) fn note_unknown_cluster(name: &str) {
+    print_note(&format!(
+        "note: no node of Kubernetes cluster {name} is known: check the name with `quoratectl kubernetes list`"
+    ));
 }

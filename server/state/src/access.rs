@@ -200,8 +200,8 @@ pub enum AccessRefusal {
     Retired(NodeKey),
     /// The certificate is not the node's newest one.
     #[error(
-        "this certificate of node {0} was replaced or revoked, so the node must enrol again: outside Kubernetes, by \
-         `quoratectl node invite`. If you did not expect that, look for a copy of its disk"
+        "this certificate of node {0} was replaced or revoked, so the node must enrol again, unless another machine has \
+         taken its name: outside Kubernetes, by `quoratectl node invite`. If you did not expect that, look for a copy of its disk"
     )]
     Replaced(NodeKey),
     /// A renewal with the old key would let a copy of that key live on.
@@ -210,7 +210,7 @@ pub enum AccessRefusal {
     /// The join token does not work.
     #[error(
         "the join token does not work for node {0}: it is for another node, used, older than an hour, or from before \
-         a recovery. Make a new one with `quoratectl node invite {0}`"
+         a recovery. Check the agent's --cluster and --node-name, or make a new one with `quoratectl node invite {0}`"
     )]
     Invitation(NodeKey),
     /// The Kubernetes cluster has no registration.

@@ -13,6 +13,7 @@ use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 use quorate_tls::{Role, Subject};
 
+use crate::filter::note_unknown_cluster;
 use crate::verb::Verb;
 
 const REVOKE_HELP: &str = "\
@@ -97,6 +98,9 @@ fn after_undo(subject: &Subject) -> Option<String> {
 /// Why revoking this subject may not stop the node that the operator means.
 async fn warning(session: &Session, subject: &Subject) -> Result<Option<String>> {
     let Subject::Holder(holder) = subject else { return Ok(None) };
+    if holder.role() == Role::Cluster && query::nodes_of(session, holder.name()).await?.is_empty() {
+        note_unknown_cluster(holder.name());
+    }
     if holder.is_shared() {
         let cluster = holder.cluster().unwrap_or("NAME");
         return Ok(Some(format!(

@@ -94,6 +94,12 @@ async fn to_retire(
     let full = format!("{cluster}/{name}");
     let nodes = query::nodes(session).await?;
     let node = nodes.iter().find(|node| node.is(cluster, name));
+    if machine_id.is_none() && node.is_some_and(|node| node.is_awaited()) {
+        output::print_note(&format!(
+            "warning: this also ends the recovery's wait for a new machine named {full}. If there is one, do not finish \
+             the recovery before `quoratectl node show` lists its addresses. With --machine-id, the recovery keeps waiting"
+        ));
+    }
     match (node, machine_id) {
         (None, _) => Err(RetireError::NothingToRetire(full).into()),
         (Some(node), Some(machine)) if !force && !node.names(machine) => {

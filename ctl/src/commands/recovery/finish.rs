@@ -1,5 +1,6 @@
 //! `quoratectl recovery finish`
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +17,7 @@ use quorate_proto::v1;
 use quorate_text::file::{self, Limited};
 
 use super::status::read;
+use crate::filter::note_unknown_cluster;
 use crate::verb::Verb;
 
 /// Largest list of nodes in MiB.
@@ -50,7 +52,12 @@ impl Verb for Finish {
         if !confirmed.yes {
             confirm::require_terminal()?;
         }
-        let gone = read(session, "").await?.gone(&nodes);
+        let recovery = read(session, "").await?;
+        let known: BTreeSet<_> = recovery.nodes.iter().map(|node| node.cluster()).collect();
+        if let Some(node) = nodes.iter().find(|node| !known.contains(node.cluster.as_str())) {
+            note_unknown_cluster(&node.cluster);
+        }
+        let gone = recovery.gone(&nodes);
         if !gone.is_empty() {
             print_note(&format!(
                 "note: these nodes hold no addresses and are not in the list, so they count as gone: {gone}"

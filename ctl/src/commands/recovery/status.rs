@@ -22,8 +22,8 @@ use crate::verb::Verb;
 /// the list until it reports.
 ///
 /// REPORT is one of: done; missing (the node has not reported); waits (the node holds an address that may
-/// belong to another node, which has not reported); nothing (the node was retired, and has not called
-/// since).
+/// belong to another node, which has not reported; or its agent logs another reason, such as that its
+/// machine was retired); nothing (the node was retired, and has not called since).
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recovery status")]
 pub(crate) struct Status {
@@ -107,7 +107,8 @@ impl View for Recovery {
              FILE."
         } else if self.nodes.iter().any(Node::is_awaited) {
             "Wait for the nodes that are missing or waiting. For a node that cannot report, run `quoratectl recovery \
-             skip-node`; for one that is dead, `quoratectl node retire`."
+             skip-node`; for one that is dead, `quoratectl node retire`. Do neither if a new machine has taken its name: \
+             a node also waits if only its retired machine has reported."
         } else {
             "All nodes that the cluster knows have reported. If there are no others, end the recovery with `quoratectl \
              recovery finish --nodes FILE`."

@@ -47,6 +47,8 @@ async fn a_revocation_ends_open_streams_on_every_replica() -> Result<()> {
     refused(cluster.ctl_line("certs revoke --file both"), "several holders")?;
     let said = cluster.ctl_command().args(["certs", "revoke", "node/east/*"]).output()?.stderr;
     assert!(String::from_utf8(said)?.contains("revoke cluster/east"));
+    let said = cluster.ctl_command().args(["certs", "revoke", "cluster/wset"]).output()?.stderr;
+    assert!(String::from_utf8(said)?.contains("check the name"));
     refused(cluster.ctl_line("certs revoke admin/admin"), "lock yourself out")?;
     refused(cluster.ctl_line("certs revoke peer/quorate-0"), "replace the authority")
 }
@@ -93,5 +95,18 @@ async fn doctor_names_a_node_whatever_certificate_of_it_is_revoked() -> Result<(
         cluster.ctl(&["certs", "revoke", if by_key { &file } else { holder }])?;
         ensure!(doctor()?.contains("Nodes are revoked"), "{holder}");
     }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_warns_of_a_mistyped_cluster_and_of_retiring_a_successor_too() -> Result<()> {
+    let mut cluster = start(1, 3_600).await?;
+    Applicant::new(&cluster, "east", "a")?.enrol(&cluster.ctl_line("node invite east/a")?).await?;
+    cluster.restore_backup(&cluster.backup()?)?;
+    cluster.ready().await?;
+    std::fs::write(cluster.folder().join("nodes"), "eats/a")?;
+    refused(cluster.ctl_line("recovery finish --yes --nodes nodes"), "check the name")?;
+    let said = cluster.ctl_command().args(["node", "retire", "east/a", "--yes"]).output()?.stderr;
+    ensure!(String::from_utf8(said)?.contains("With --machine-id"));
     Ok(())
 }
