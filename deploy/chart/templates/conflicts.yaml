@@ -3,9 +3,14 @@
 {{- $expose := $server.expose | default dict }}
 {{- $type := $expose.type | default "None" }}
 {{- if $server.external }}
+{{- $seen := list }}
 {{- range $server.external }}
-{{- if not (regexMatch `^[A-Za-z0-9._-]+=([0-9.]+|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$` .) }}
+{{- if not (regexMatch `^[A-Za-z0-9._-]+=(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])\.){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$` .) }}
 {{- fail (printf "server.external has %q: write NAME=IP:PORT, such as quorate-0=10.0.0.10:30760. The plugin does not resolve host names" .) }}
+{{- end }}
+{{- range splitList "=" . }}
+{{- if has . $seen }}{{ fail (printf "server.external has %s twice: each replica has its own name and address" .) }}{{ end }}
+{{- $seen = append $seen . }}
 {{- end }}
 {{- end }}
 {{- $enrolment := .Values.enrolment | default dict }}
