@@ -26,9 +26,9 @@ pub(super) fn of(error: &CallError) -> Option<&'static str> {
         Reason::PermissionDenied => {
             Some("give a certificate with the right role as --tls-cert and --tls-key")
         }
-        Reason::NodesSilent => {
-            Some("`quoratectl recovery status` shows which nodes have not reported")
-        }
+        Reason::NodesSilent => Some(
+            "`quoratectl recovery status` shows which nodes have not reported. If a new machine has taken a name, wait for it",
+        ),
         Reason::VersionUnsupported => {
             Some("`quoratectl cluster version` shows what each replica supports")
         }

@@ -119,6 +119,11 @@ impl Node {
         }
     }
 
+    /// Whether it was retired, so that a recovery waits for it only if the operator lists it.
+    pub fn is_retired(&self) -> bool {
+        self.report == Some("nothing")
+    }
+
     /// Whether a recovery waits for it.
     pub fn is_awaited(&self) -> bool {
         matches!(self.report, Some("missing" | "waits"))

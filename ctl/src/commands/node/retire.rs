@@ -102,7 +102,9 @@ async fn to_retire(
     }
     match (node, machine_id) {
         (None, _) => Err(RetireError::NothingToRetire(full).into()),
-        (Some(node), Some(machine)) if !force && !node.names(machine) => {
+        (Some(node), Some(machine))
+            if !force && !node.names(machine) && !node.has_retired(machine) =>
+        {
             let named = node.machines_in_words();
             Err(RetireError::NotItsMachine { node: full, machine: machine.to_owned(), named }
                 .into())
@@ -144,7 +146,9 @@ impl View for NodeRetired {
     fn table(&self, style: Style) -> String {
         let count = counted(self.released.len(), "attachment");
         let node = full_name(&self.cluster, &self.name);
-        let summary = format!("node {node} retired, {count} released");
+        let machine = self.machine_id.as_ref().map(|id| format!("machine {} of ", escape(id)));
+        let summary =
+            format!("{}node {node} retired, {count} released", machine.unwrap_or_default());
         if self.released.is_empty() {
             return summary;
         }

@@ -23,7 +23,7 @@ use crate::verb::Verb;
 ///
 /// REPORT is one of: done; missing (the node has not reported); waits (the node holds an address that may
 /// belong to another node, which has not reported; or its agent logs another reason, such as that its
-/// machine was retired); nothing (the node was retired, and has not called since).
+/// machine was retired); nothing (the node was retired, and has got no address since).
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recovery status")]
 pub(crate) struct Status {
@@ -109,6 +109,9 @@ impl View for Recovery {
             "Wait for the nodes that are missing or waiting. For a node that cannot report, run `quoratectl recovery \
              skip-node`; for one that is dead, `quoratectl node retire`. Do neither if a new machine has taken its name: \
              a node also waits if only its retired machine has reported."
+        } else if self.nodes.iter().any(Node::is_retired) {
+            "Only retired nodes have not reported. If a new machine has taken such a name, wait for it. If there are no \
+             other nodes, end the recovery with `quoratectl recovery finish --nodes FILE`."
         } else {
             "All nodes that the cluster knows have reported. If there are no others, end the recovery with `quoratectl \
              recovery finish --nodes FILE`."

@@ -108,5 +108,11 @@ async fn a_recovery_warns_of_a_mistyped_cluster_and_of_retiring_a_successor_too(
     refused(cluster.ctl_line("recovery finish --yes --nodes nodes"), "check the name")?;
     let said = cluster.ctl_command().args(["node", "retire", "east/a", "--yes"]).output()?.stderr;
     ensure!(String::from_utf8(said)?.contains("With --machine-id"));
+    std::fs::remove_file(cluster.folder().join("quorate.backup"))?;
+    cluster.restore_backup(&cluster.backup()?)?;
+    cluster.ready().await?;
+    let again = cluster.ctl_line("node retire east/a --machine-id m1 --yes")?;
+    ensure!(again.starts_with("machine m1 of node east/a retired"), "{again}");
+    ensure!(cluster.ctl_line("recovery status")?.contains("Only retired nodes"));
     Ok(())
 }
