@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::handshake_limits::group;
 
-/// Most attempts in a second at one replica. Three replicas take 5,000 nodes in six seconds.
+/// Most attempts in a second at one replica.
 const IN_ALL: u32 = 300;
 /// The same from one address, which a whole cluster may share behind NAT.
 const PER_SOURCE: u32 = 50;
