@@ -157,10 +157,14 @@ pub fn refusal(refusal: &Refusal) -> Status {
 
 /// The same with the incarnation that has refused.
 pub(super) fn refusal_by(incarnation: &str, refusal: &Refusal) -> Status {
+    refusal_with(refusal, refusal, ("incarnation", incarnation.to_owned()))
+}
+
+fn refusal_with(refusal: &Refusal, text: &dyn Display, fact: (&'static str, String)) -> Status {
     let (code, reason) = kind(refusal);
     let mut facts = facts(refusal);
-    facts.push(("incarnation", incarnation.to_owned()));
-    with_metadata(code, reason, refusal, facts)
+    facts.push(fact);
+    with_metadata(code, reason, text, facts)
 }
 
 /// The pool does not exist.
@@ -170,10 +174,8 @@ pub(super) fn no_pool(key: &PoolKey) -> Status {
 
 /// No address was free. The status says what fills the pools, and what to do.
 pub fn exhausted(refusal: &Refusal, shortage: &Shortage) -> Status {
-    let (code, reason) = kind(refusal);
-    let mut facts = facts(refusal);
-    facts.push(("remedy", shortage.remedy().to_owned()));
-    with_metadata(code, reason, &format_args!("{refusal}; {shortage}"), facts)
+    let remedy = ("remedy", shortage.remedy().to_owned());
+    refusal_with(refusal, &format_args!("{refusal}; {shortage}"), remedy)
 }
 
 #[cfg(test)]
