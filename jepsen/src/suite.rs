@@ -129,10 +129,15 @@ pub const PLANTED: [Planted; 11] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 7] = [
+pub const PLANTED_SLOW: [Planted; 8] = [
     Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
     Planted {
         bug: "omits-cluster",
+        breaks: &["G1"],
+        item: Item::new("takeover", &["restore-backup"], 15),
+    },
+    Planted {
+        bug: "trusts-retired-machine",
         breaks: &["G1"],
         item: Item::new("takeover", &["restore-backup"], 15),
     },

@@ -117,6 +117,12 @@ pub enum RunEvent {
     },
     /// A recovery has ended, although its list of nodes lacked a registered Kubernetes cluster.
     ClusterOmitted,
+    /// The operator has finished the recovery after the loss of all disks.
+    RecoveryFinished,
+    /// A machine that was retired has got its first answer to a report since then.
+    RetirementHeard,
+    /// The machine that has taken its name begins a report.
+    SuccessorReports,
     /// A node boots, with a new boot id.
     NodeBooted {
         /// Its name.

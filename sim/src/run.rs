@@ -116,6 +116,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     crate::client::start(&cluster);
     cluster.start_takeovers();
     cluster.start_enrolments();
+    cluster.start_succession();
     let disaster = cluster.plan().disaster;
     let ((), saved) = futures::future::join(load(&cluster), cluster.save(disaster)).await;
     if disaster.is_some() {

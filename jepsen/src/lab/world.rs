@@ -41,6 +41,9 @@ const SHORT_LOG: [&str; 8] = [
     "50000",
 ];
 
+/// The files of a node, and the variables with which its agent enrols.
+pub type Machine = (Node, [(&'static str, PathBuf); 3]);
+
 /// The cluster, for faults.
 pub struct World {
     // Dropped first, since it has open files on the disks.
@@ -251,20 +254,28 @@ impl Stage {
         &self.clients[number % self.clients.len()]
     }
 
-    /// Creates a node, and returns the variables with which its agent enrols. The token works once, so
-    /// the agent must get through all faults by renewals.
+    /// Creates a node. Its token works once, so the agent must get through all faults by renewals.
     ///
     /// # Errors
     /// The cluster or the file system refuses.
-    pub fn node(&self, name: &str) -> Result<(Node, [(&'static str, PathBuf); 3])> {
+    pub fn node(&self, name: &str) -> Result<Machine> {
+        let invite = ["--timeout=30s", "node", "invite", &format!("{CLUSTER}/{name}")];
+        let (node, variables) = self.machine(name, &output_of(self.ctl().args(invite))?)?;
+        self.nodes.lock().push(node.clone());
+        Ok((node, variables))
+    }
+
+    /// The same with a given join token, for a machine that need not last until the end of the run.
+    ///
+    /// # Errors
+    /// The file system refuses.
+    pub fn machine(&self, name: &str, invitation: &str) -> Result<Machine> {
         // Without a certificate, this node file is of no use until the agent has replaced it.
         let node = Node::create(&self.folder.join("nodes"), name, &self.endpoints)?;
         let [token, machine] = ["token", "machine-id"].map(|file| node.folder().join(file));
-        let invite = ["--timeout=30s", "node", "invite", &format!("{CLUSTER}/{name}")];
-        std::fs::write(&token, output_of(self.ctl().args(invite))?)?;
+        std::fs::write(&token, invitation)?;
         let file: serde_json::Value = serde_json::from_slice(&std::fs::read(node.node_file())?)?;
         std::fs::write(&machine, file["machineId"].as_str().unwrap_or(name))?;
-        self.nodes.lock().push(node.clone());
         Ok((
             node,
             [

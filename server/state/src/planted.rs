@@ -59,6 +59,8 @@ pub enum Bug {
     RenewsRetired,
     /// A recovery ends although its list of nodes lacks a whole Kubernetes cluster.
     OmitsCluster,
+    /// In a recovery, the report of a retired machine counts for its successor.
+    TrustsRetiredMachine,
 }
 
 impl Bug {

@@ -25,7 +25,7 @@ const BACK_OFF: Duration = Duration::from_millis(10);
 
 /// Why a call failed.
 #[derive(Clone, Debug)]
-pub(super) struct CallError {
+pub(crate) struct CallError {
     pub reason: Option<Reason>,
     pub effect: Effect,
     pub message: String,
@@ -125,7 +125,7 @@ fn worst(failed: CallError, unknown: bool) -> CallError {
     CallError { effect, ..failed }
 }
 
-fn classify(status: &Status) -> CallError {
+pub(crate) fn classify(status: &Status) -> CallError {
     let info = status.get_details_error_info().filter(|info| info.domain == DOMAIN);
     let reason = info.as_ref().and_then(|info| Reason::parse(&info.reason));
     let effect = match reason {

@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 
 mod agent;
 pub(crate) mod blue;
-mod call;
+pub(crate) mod call;
 pub mod controller;
 mod files;
 mod kubelet;

@@ -136,6 +136,7 @@ impl Cluster {
             }
         }
         self.finish_recovery().await?;
+        self.record(RunEvent::RecoveryFinished);
         self.set_recovering(false);
         for node in self.dead_nodes().iter().filter(|_| self.plan().skips_dead_nodes) {
             self.retire(node).await?;
@@ -244,7 +245,8 @@ impl Cluster {
         // Retired nodes must not be on this list: the cluster would wait for their reports.
         let listed =
             self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
-        let nodes: Vec<v1::Node> = listed.map(|node| node_to_wire(&node.name())).collect();
+        let nodes: Vec<v1::Node> =
+            listed.map(|node| node_to_wire(&node.name())).chain(self.reused_node()).collect();
         let mut last = String::new();
         // After old volumes, a second operator may finish the recovery with a whole list.
         let mut with_north = matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));

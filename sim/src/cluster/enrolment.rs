@@ -21,7 +21,7 @@ use crate::event::RunEvent;
 use crate::runtime::{SimRuntime, world};
 
 /// The cluster whose nodes enrol.
-const WEST: &str = "west";
+pub(super) const WEST: &str = "west";
 /// The cluster whose nodes have never called.
 pub(super) const NORTH: &str = "north";
 /// Deadline of a command.
@@ -90,7 +90,7 @@ impl Cluster {
         Some(())
     }
 
-    async fn enrol(&self, name: &str) -> Option<storage::CertificateId> {
+    pub(super) async fn enrol(&self, name: &str) -> Option<storage::CertificateId> {
         for cluster in [WEST, NORTH] {
             let [name, uid, issuer, account, keys] = [cluster; 5].map(str::to_owned);
             let cluster = Some(v1::KubernetesCluster { name, uid, issuer, account, keys });
@@ -146,7 +146,7 @@ impl Cluster {
     }
 
     /// Repeats a command until it is decided. `None` if the run ends first.
-    async fn decide(&self, command: Command) -> Option<Outcome> {
+    pub(super) async fn decide(&self, command: Command) -> Option<Outcome> {
         while !self.is_winding_down() {
             // Answers get lost too, which the network would do to a call.
             if let Some(outcome) = self.propose(command.clone()).await.filter(|_| chance(85)) {
@@ -170,7 +170,7 @@ impl Cluster {
     }
 }
 
-fn node(cluster: &str, name: &str) -> v1::Node {
+pub(super) fn node(cluster: &str, name: &str) -> v1::Node {
     v1::Node { cluster: cluster.to_owned(), name: name.to_owned() }
 }
 

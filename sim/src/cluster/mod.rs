@@ -35,6 +35,7 @@ mod members;
 pub mod operator;
 mod rollback;
 mod seat;
+pub(crate) mod successor;
 pub(crate) mod takeover;
 pub(crate) mod upkeep;
 

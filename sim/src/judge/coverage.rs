@@ -6,7 +6,7 @@ use std::fmt;
 use strum::VariantArray;
 
 use crate::client::{blue, controller, watch};
-use crate::cluster::{disaster, enrolment, takeover, upkeep};
+use crate::cluster::{disaster, enrolment, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
 
@@ -79,6 +79,7 @@ impl Coverage {
             .chain(takeover::STEPS)
             .chain(upkeep::STEPS)
             .chain(enrolment::STEPS)
+            .chain([successor::REMEMBERED])
             .chain([blue::DELETED_BY_FORCE, disaster::NOTICED])
             .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()

@@ -1,5 +1,6 @@
 //! G15: a node can renew its certificate until that is revoked, retired or replaced, also after the loss of all disks. Such
-//! a loss may undo the end. And for G1, a recovery needs the nodes of every registered Kubernetes cluster.
+//! a loss may undo the end. And for G1, a recovery needs the nodes of every registered Kubernetes cluster, and the report of a
+//! retired machine does not count for its successor.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,8 @@ pub(super) struct Enrolments {
     /// When the end of each node's certificate was asked for.
     ended: BTreeMap<String, Moment>,
     last_loss: Option<Moment>,
+    is_retirement_heard: bool,
+    awaits_successor: bool,
 }
 
 impl Enrolments {
@@ -20,7 +23,18 @@ impl Enrolments {
             Some(Finding { guarantee, at: event.at, calls: Vec::new(), message })
         };
         match &event.kind {
-            RunEvent::AllDisksLost => self.last_loss = Some(event.at),
+            RunEvent::AllDisksLost => {
+                self.last_loss = Some(event.at);
+                self.awaits_successor = self.is_retirement_heard;
+            }
+            RunEvent::RetirementHeard => self.is_retirement_heard = true,
+            RunEvent::SuccessorReports => self.awaits_successor = false,
+            RunEvent::RecoveryFinished if self.awaits_successor => {
+                return finding(
+                    "G1",
+                    "a recovery ended without the successor of a retired machine".to_owned(),
+                );
+            }
             RunEvent::CertificateEnded { node, began } => {
                 self.ended.insert(node.clone(), *began);
             }
@@ -50,6 +64,13 @@ impl Enrolments {
 mod tests {
     use super::*;
 
+    fn has_finding(events: &[RunEvent]) -> bool {
+        let mut judge = Enrolments::default();
+        (0..)
+            .zip(events)
+            .any(|(at, kind)| judge.observe(&Event { at, kind: kind.clone() }).is_some())
+    }
+
     #[test]
     fn only_a_loss_after_the_end_of_a_certificate_excuses_its_renewal() {
         let renews = |is_granted| RunEvent::RenewalAnswered { node: "a".into(), is_granted };
@@ -62,10 +83,15 @@ mod tests {
             ([ends(0), loss(), renews(true)], false),
             ([loss(), ends(1), renews(true)], true),
         ] {
-            let mut judge = Enrolments::default();
-            let found =
-                (0..).zip(events.clone()).find_map(|(at, kind)| judge.observe(&Event { at, kind }));
-            assert_eq!(found.is_some(), is_broken, "{events:?}");
+            assert_eq!(has_finding(&events), is_broken, "{events:?}");
         }
+    }
+
+    #[test]
+    fn a_recovery_waits_for_a_successor_if_the_old_machine_knows_of_its_retirement() {
+        use RunEvent::{AllDisksLost, RecoveryFinished, RetirementHeard, SuccessorReports};
+        assert!(has_finding(&[RetirementHeard, SuccessorReports, AllDisksLost, RecoveryFinished]));
+        assert!(!has_finding(&[RetirementHeard, AllDisksLost, SuccessorReports, RecoveryFinished]));
+        assert!(!has_finding(&[AllDisksLost, RetirementHeard, RecoveryFinished]));
     }
 }

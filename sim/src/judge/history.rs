@@ -188,6 +188,9 @@ impl RunHistory {
             | RunEvent::RenewalAnswered { .. }
             | RunEvent::CertificateEnded { .. }
             | RunEvent::ClusterOmitted
+            | RunEvent::RecoveryFinished
+            | RunEvent::RetirementHeard
+            | RunEvent::SuccessorReports
             | RunEvent::Refilled { .. } => {}
         }
         // The range was given back.

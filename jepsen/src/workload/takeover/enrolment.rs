@@ -33,11 +33,11 @@ pub(super) async fn register(site: &Site) -> Result<()> {
     Ok(())
 }
 
-/// Tries to skip a node of that cluster in a recovery, and returns its line for the list.
-pub(super) async fn skip_idle_node(site: &Site, cluster: &str) -> Result<String> {
-    let node = Some(v1::Node { cluster: cluster.to_owned(), name: "idle".to_owned() });
+/// Tries to skip a node in a recovery, and returns its line for the list.
+pub(super) async fn skip_node(site: &Site, cluster: &str, name: &str) -> Result<String> {
+    let node = Some(v1::Node { cluster: cluster.to_owned(), name: name.to_owned() });
     drop(site.stage.client()?.excuse_node(v1::ExcuseNodeRequest { node }, CALL).await);
-    Ok(format!("{cluster}/idle"))
+    Ok(format!("{cluster}/{name}"))
 }
 
 /// Runs one node after the other. Their certificates end in three ways in turn, from number `first`.

@@ -17,7 +17,7 @@
 //! - `site`: all that the tasks share; `node`: one node. The other programs are models of the testbed.
 //! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
-//! - `enrolment`: other Kubernetes clusters, whose nodes enrol.
+//! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 
 mod enrolment;
 mod kubelet;
@@ -28,6 +28,7 @@ mod operator;
 mod outdated;
 mod pods;
 mod site;
+mod successor;
 
 use std::time::Duration;
 
@@ -108,6 +109,7 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
             operator::release_and_apply(site).boxed(),
             machines::fill_pool(site).boxed(),
             outdated::run(site).boxed(),
+            successor::run(site).boxed(),
         ];
         let vms = (0..).zip(machines::NETWORKS);
         tasks.extend(vms.map(|(vm, network)| machines::migrate(site, vm, network).boxed()));

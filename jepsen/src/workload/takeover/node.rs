@@ -1,7 +1,7 @@
 //! A node: the real agent and plugin, and what a container runtime and Multus show them.
 
 use std::fs;
-use std::io::{Seek, Write};
+use std::io::{ErrorKind, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use super::NAMESPACE;
 use super::kubelet::Sandbox;
 use crate::lab::host::Host;
-use crate::lab::world::Stage;
+use crate::lab::world::{Machine, Stage};
 
 /// A round takes less than a second.
 const INTERVALS: [&str; 7] = [
@@ -53,7 +53,18 @@ impl Node {
     /// Starts the agent. All its paths are in folders of the run.
     pub(super) fn start(stage: &Stage, parent: &Path, number: usize) -> Result<Node> {
         let name = format!("node-{number}");
-        let ((made, identity), folder) = (stage.node(&name)?, parent.join(&name));
+        Node::start_as(stage, parent, number, (CLUSTER, &name), stage.node(&name)?)
+    }
+
+    /// The same for a node of any cluster and name. Each machine needs a number of its own.
+    pub(super) fn start_as(
+        stage: &Stage,
+        parent: &Path,
+        number: usize,
+        (cluster, name): (&str, &str),
+        (made, identity): Machine,
+    ) -> Result<Node> {
+        let (name, folder) = (name.to_owned(), parent.join(number.to_string()));
         for part in ["netns", "results"] {
             fs::create_dir_all(folder.join(part))?;
         }
@@ -68,7 +79,7 @@ impl Node {
         let (file, http) = (made.node_file(), format!("127.0.0.1:{}", HTTP_PORTS_FROM + number));
         let mut agent = host.command(&stage.binaries.unconfined_agent());
         agent.envs(quorate_testbed::agent::variables(made.folder())?);
-        agent.args(["run", "--cluster", CLUSTER, "--node-name", &name, "--http-listen", &http]);
+        agent.args(["run", "--cluster", cluster, "--node-name", &name, "--http-listen", &http]);
         agent.args(INTERVALS).envs(identity);
         agent.arg("--runtime-socket").arg(runtime.socket());
         agent.arg("--cni-cache-dir").arg(folder.join("results"));
@@ -76,7 +87,8 @@ impl Node {
         for endpoint in &stage.endpoints {
             agent.args(["--endpoint", &endpoint.to_string()]);
         }
-        let agent = Mutex::new(Process::start(agent, &stage.logs.join(format!("{name}.log")))?);
+        let agent =
+            Mutex::new(Process::start(agent, &stage.logs.join(format!("node-{number}.log")))?);
         Ok(Node { agent, name, http, runtime, host, file, folder, namespace })
     }
 
@@ -85,15 +97,24 @@ impl Node {
         let (start, client) = (Instant::now(), stage.client()?);
         loop {
             self.check_agent()?;
-            let file: Value = serde_json::from_slice(&fs::read(&self.file)?)?;
             let agents = client.list_agents(ListAgentsRequest::default(), PATIENCE).await?.agents;
             let mut heard = agents.into_iter().filter_map(|one| one.status.and(one.node));
-            if file["incarnation"] != "" && heard.any(|node| node.name == self.name) {
+            if self.pinned()?.is_some() && heard.any(|node| node.name == self.name) {
                 return Ok(());
             }
             ensure!(start.elapsed() < PATIENCE * 2, "the agent of {} is not ready", self.name);
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
+    }
+
+    /// The incarnation in the node file.
+    pub(super) fn pinned(&self) -> Result<Option<String>> {
+        let file: Value = match fs::read(&self.file) {
+            // The agent has not enrolled yet.
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => serde_json::from_slice(&read?)?,
+        };
+        Ok(file["incarnation"].as_str().filter(|it| !it.is_empty()).map(str::to_owned))
     }
 
     /// Fails if the agent has exited.

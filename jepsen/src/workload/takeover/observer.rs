@@ -45,7 +45,7 @@ pub(super) async fn rounds(site: &Site, node: &Node) -> Result<()> {
 }
 
 /// The number of passes that the agent has ended.
-async fn passes(node: &Node) -> Result<u64> {
+pub(super) async fn passes(node: &Node) -> Result<u64> {
     let text = node.get("/metrics").await?;
     let lines = text.lines().filter(|line| line.starts_with("quorate_agent_reconciliations_total"));
     lines.map(|line| anyhow::Ok(line.rsplit(' ').next().context("no value")?.parse::<u64>()?)).sum()

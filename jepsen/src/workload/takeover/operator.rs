@@ -12,10 +12,10 @@ use quorate_testbed::plugin::CLUSTER;
 use rand::Rng;
 use serde_json::json;
 
-use super::enrolment::{NORTH, WEST, skip_idle_node};
+use super::enrolment::{NORTH, WEST, skip_node};
 use super::outdated::SILENT_NODE;
 use super::site::{Site, Task, config};
-use super::{AMBER, BLUE, GREEN, TEAL, VMS, WAIT};
+use super::{AMBER, BLUE, GREEN, TEAL, VMS, WAIT, successor};
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};
 
@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// How long the last move is repeated after the run's time is over.
 const OVERTIME: Duration = Duration::from_secs(70);
 
-/// Whether a command succeeded, or its last message.
+/// Whether a command succeeded, or its error.
 type Ended = Result<(), String>;
 
 async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
@@ -48,7 +48,7 @@ async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
     writeln!(log, "$ quoratectl {}\n{text}", arguments.join(" "))?;
     Ok(match status {
         Some(status) if status.success() => Ok(()),
-        Some(_) => Err(text.lines().last().unwrap_or_default().to_owned()),
+        Some(_) => Err(text.rsplit("\nerror: ").next().unwrap_or_default().trim_end().to_owned()),
         None => Err("interrupted".to_owned()),
     })
 }
@@ -186,15 +186,17 @@ pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> 
     if site.has_silent_node {
         let silent = format!("{}/{}", SILENT_NODE.0, SILENT_NODE.1);
         drop(ctl(site, &["recovery", "skip-node", "--yes", &silent]).await?);
-        nodes.push(silent);
+        nodes.extend([silent, successor::line(site).await?]);
     }
-    let (west, north) = (skip_idle_node(site, WEST).await?, skip_idle_node(site, NORTH).await?);
+    let (west, north) =
+        (skip_node(site, WEST, "idle").await?, skip_node(site, NORTH, "idle").await?);
     for (job, more) in [(Job::OmitCluster, west), (Job::FinishRecovery, north)] {
         nodes.push(more);
         fs::write(site.folder.path().join("nodes.txt"), nodes.join("\n"))?;
         let arguments = ["recovery", "finish", "--yes", "--nodes", "nodes.txt"];
-        if !operate(site, task, (job, ""), &arguments).await?.is_err_and(|why| why.contains(NORTH))
-        {
+        let Err(why) = operate(site, task, (job, ""), &arguments).await? else { break };
+        site.succession.on_refusal(&why);
+        if !why.contains(NORTH) {
             break;
         }
     }

@@ -17,10 +17,10 @@ use serde_json::json;
 
 use super::TEAL;
 use super::kubelet::{Del, Running, Sandbox};
+use super::node::Node;
 use super::site::{Site, Task};
 use crate::history::call::{Answer, Owner};
 use crate::history::site::{Act, Ipam};
-use crate::nemesis::loss::BACKUP;
 
 /// The cluster and name of a node without an agent. It is of another cluster, so no takeover waits for it.
 pub(super) const SILENT_NODE: (&str, &str) = ("other", "silent");
@@ -41,7 +41,12 @@ fn address(last: u8) -> String {
 /// A pod that asks for one address.
 fn pod(site: &Site, vm: Option<u8>, last: u8) -> Sandbox<'_> {
     // The agent of the last node may be paused.
-    let (node, (id, name)) = (&site.nodes[usize::from(last % 2)], site.names(vm));
+    pod_on(site, &site.nodes[usize::from(last % 2)], vm, last)
+}
+
+/// The same on a given node.
+pub(super) fn pod_on<'a>(site: &Site, node: &'a Node, vm: Option<u8>, last: u8) -> Sandbox<'a> {
+    let (id, name) = site.names(vm);
     let config = json!({
         "cniVersion": "1.0.0", "name": TEAL.name, "type": "bridge",
         "ipam": {"type": "quorate", "pools": [TEAL.name]}, "runtimeConfig": {"ips": [address(last)]},
@@ -73,10 +78,8 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     let launcher = start(site, &mut first, pod(site, Some(7), 72)).await?;
     site.stop(&mut first, source, Del::Runs).await?;
     let silent = SilentPod::start(site, &mut second).await?;
-    while !site.stage.folder.join(BACKUP).exists() {
-        if !site.wait(Duration::from_millis(20)).await {
-            return Ok(());
-        }
+    if !site.until_backup().await {
+        return Ok(());
     }
     let replug = async {
         let again = launcher.sandbox.clone();

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::node::Node;
+use super::successor::Succession;
 use super::{BLUE, GREEN, Network};
 use crate::checker::takeover::RESTORE;
 use crate::client::STRIDE;
@@ -25,6 +26,7 @@ use crate::history::event::{Process, What};
 use crate::history::record::Recorder;
 use crate::history::site::Act;
 use crate::lab::world::Stage;
+use crate::nemesis::loss::BACKUP;
 use crate::stop::wait_until;
 use crate::workload::Setting;
 
@@ -45,8 +47,9 @@ pub(super) struct Site {
     pub(super) done: AtomicBool,
     /// Whether new pods may use the last node. Until then, nothing tells an operator that it has addresses.
     all_nodes: AtomicBool,
-    /// Whether [`outdated`](super::outdated) runs, with its node that never reports.
+    /// Whether [`outdated`](super::outdated) and [`successor`](super::successor) run, with their silent nodes.
     pub(super) has_silent_node: bool,
+    pub(super) succession: Succession,
     tasks: AtomicU32,
     serial: AtomicU32,
     seed: u64,
@@ -97,6 +100,7 @@ impl Site {
             done: AtomicBool::new(false),
             all_nodes: AtomicBool::new(false),
             has_silent_node: setting.plan.nemesis == [RESTORE],
+            succession: Succession::default(),
             tasks: AtomicU32::new(0),
             serial: AtomicU32::new(0),
             seed: setting.plan.seed,
@@ -139,6 +143,16 @@ impl Site {
     /// Waits for a time. False if the tasks have to end.
     pub(super) async fn wait(&self, time: Duration) -> bool {
         wait_until(Instant::now() + time, &self.done).await
+    }
+
+    /// Waits for the first backup. False if the tasks have to end.
+    pub(super) async fn until_backup(&self) -> bool {
+        while !self.stage.folder.join(BACKUP).exists() {
+            if !self.wait(Duration::from_millis(20)).await {
+                return false;
+            }
+        }
+        true
     }
 
     /// Resumes the agent of the last node after `first`, and then pauses it from time to time.

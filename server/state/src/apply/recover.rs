@@ -85,6 +85,7 @@ impl Apply<'_> {
             // If an operator has already settled this node's report, unclear claims need no second
             // look.
             let is_settled = self.state.report_status(&report.node) == Some(ReportStatus::Done);
+            crate::planted!(TrustsRetiredMachine => let is_settled = is_settled || report.claims.is_empty());
             let known = self.state.nodes.get(&report.node).cloned().unwrap_or_default();
             let waits = waits || report.waits || report.unclear && !is_settled;
             let (reported, opened) = (self.at.revision, report.opened);
