@@ -148,7 +148,7 @@ impl Enrolment<'_> {
         let client = self.client(self.tls(signed)?)?;
         let checked = client.check_certificate(v1::CheckCertificateRequest {}, BUDGET).await;
         if let Err(error) = &checked {
-            retirement::on_refusal(&self.agent.dir, error);
+            retirement::on_refused_certificate(&self.agent.dir, error);
         }
         let works = match &checked {
             Ok(answer) => Some(!answer.expired),

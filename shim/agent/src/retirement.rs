@@ -43,11 +43,19 @@ pub(crate) fn on_answer(dir: &StateDir, answer: &v1::ReportResponse) -> bool {
     answer.retired == Some(true)
 }
 
-/// Handles a refused report, or a refused check of the certificate.
-pub(crate) fn on_refusal(dir: &StateDir, error: &CallError) {
+/// Handles a refused check of the node's newest certificate. Only that shows a successor: during
+/// any other call, this agent itself may have got a new one.
+pub(crate) fn on_refused_certificate(dir: &StateDir, error: &CallError) {
     if error.metadata.get("certificate").is_some_and(|why| why == "replaced") {
         mark(dir, "");
-    } else if error.reason == Some(Reason::NodeRetired)
+    } else {
+        on_refusal(dir, error);
+    }
+}
+
+/// Handles a refused report.
+pub(crate) fn on_refusal(dir: &StateDir, error: &CallError) {
+    if error.reason == Some(Reason::NodeRetired)
         && let Some(incarnation) = error.metadata.get("incarnation")
     {
         mark(dir, incarnation);

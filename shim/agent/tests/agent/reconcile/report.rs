@@ -226,3 +226,16 @@ async fn an_unreadable_record_prevents_pinning() {
     assert_eq!((found.claims, &found.damaged[..]), (1, &["torn".to_owned()][..]));
     assert!(!found.may_pin());
 }
+
+#[tokio::test]
+async fn a_new_certificate_during_a_report_does_not_hold_up_a_recovery() {
+    let node = Node::new();
+    node.cluster.state().has_newer_certificate = true;
+    let mut reconciler = node.reconciler(Sockets::IfThere(Vec::new()));
+    report_twice(&mut node.session(), &mut reconciler, &Visibility::default(), Duration::ZERO)
+        .await
+        .unwrap_err();
+    node.cluster.state().has_newer_certificate = false;
+    report(&node).await;
+    assert!(!node.cluster.state().reports.last().unwrap().unclear);
+}

@@ -50,6 +50,8 @@ pub(crate) struct State {
     pub(crate) refuses: bool,
     /// A node name whose listings are refused.
     pub(crate) forbidden: Option<v1::Node>,
+    /// It refuses reports, because it knows a newer certificate of the node.
+    pub(crate) has_newer_certificate: bool,
     /// Differences for the next reports with claims, one answer each.
     pub(crate) next_differences: Vec<Vec<v1::Difference>>,
     /// Differences for all other reports.
@@ -199,6 +201,15 @@ impl State {
     }
 
     fn report(&mut self, request: v1::ReportRequest) -> Result<Answer, Status> {
+        if self.has_newer_certificate {
+            let metadata = [("certificate", "replaced")];
+            return Err(refusal(
+                Code::PermissionDenied,
+                Reason::PermissionDenied,
+                "replaced",
+                &metadata,
+            ));
+        }
         let is_next = !self.next_differences.is_empty() && !request.claims.is_empty();
         let differences =
             if is_next { self.next_differences.remove(0) } else { self.differences.clone() };
