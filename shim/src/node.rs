@@ -279,6 +279,11 @@ impl NodeFile {
         Ok(())
     }
 
+    /// Whether its certificate is the node's own, from an enrolment.
+    pub fn is_enrolled(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.client().is_ok_and(|own| own.is_enrolled()))
+    }
+
     fn check_tls(&self) -> Result<(), Problem> {
         match (&self.tls, self.insecure) {
             (None, false) => Err(Problem::NoTls),

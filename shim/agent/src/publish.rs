@@ -57,11 +57,7 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
             findings: agent.findings(),
             handovers_checked,
             checked_incarnation,
-            enrolled: session
-                .node
-                .tls
-                .iter()
-                .any(|tls| tls.client().is_ok_and(|own| own.is_enrolled())),
+            enrolled: session.node.is_enrolled(),
             certificate_problem: agent.health.problem(Part::Certificate).unwrap_or_default(),
             unrecorded: agent.unrecorded(),
             ..agent.metrics.status(&agent.dir)

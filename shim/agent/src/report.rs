@@ -157,7 +157,7 @@ async fn once(
         ..v1::ReportRequest::default()
     };
     let answer = send(session, &opening).await?;
-    let was_retired = retirement::on_answer(&session.dir, &answer);
+    let was_retired = retirement::on_answer(session, &answer);
     let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
     let (found, has_all) = if answer.wants_foreign {
         reconciler.foreign_claims(session).await

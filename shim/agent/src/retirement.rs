@@ -5,7 +5,8 @@
 //! machine's report would count for its successor, whose addresses could then be assigned again.
 //!
 //! The file has the incarnation that knew of the retirement. If that one no longer refuses the
-//! machine, an operator has accepted it. For a replaced certificate, the file is empty.
+//! machine, an operator has accepted it. For a replaced certificate, the file is empty, and stays
+//! so until the node's own certificate works again: the shared one works for a replaced machine too.
 
 use std::io;
 
@@ -13,10 +14,13 @@ use quorate_client::{CallError, Reason};
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
 use quorate_shim::durable;
+use quorate_shim::session::Session;
 use quorate_shim::statedir::StateDir;
 use quorate_text::bounded;
 
 const FILE: &str = "retired";
+/// The content for a replaced certificate.
+const REPLACED: &str = "";
 
 /// True unless the file is certainly missing.
 pub(crate) fn is_marked(dir: &StateDir) -> bool {
@@ -24,10 +28,12 @@ pub(crate) fn is_marked(dir: &StateDir) -> bool {
 }
 
 /// Handles the first answer to a report. True if the report must not count for the node's name.
-pub(crate) fn on_answer(dir: &StateDir, answer: &v1::ReportResponse) -> bool {
+pub(crate) fn on_answer(session: &Session, answer: &v1::ReportResponse) -> bool {
+    let dir = &session.dir;
     let incarnation = answer.header.as_ref().map_or("", |header| &header.incarnation);
     match answer.retired {
         Some(true) => mark(dir, incarnation),
+        Some(false) if is_marked_by(dir, REPLACED) && !session.node.is_enrolled() => return true,
         Some(false) if is_marked(dir) => {
             log_failure(durable::remove(&dir.path().join(FILE)).map(drop))
         }
@@ -47,7 +53,7 @@ pub(crate) fn on_answer(dir: &StateDir, answer: &v1::ReportResponse) -> bool {
 /// any other call, this agent itself may have got a new one.
 pub(crate) fn on_refused_certificate(dir: &StateDir, error: &CallError) {
     if error.metadata.get("certificate").is_some_and(|why| why == "replaced") {
-        mark(dir, "");
+        mark(dir, REPLACED);
     } else {
         on_refusal(dir, error);
     }
@@ -68,7 +74,7 @@ fn is_marked_by(dir: &StateDir, incarnation: &str) -> bool {
 }
 
 fn mark(dir: &StateDir, incarnation: &str) {
-    if !is_marked_by(dir, incarnation) {
+    if !is_marked_by(dir, incarnation) && !is_marked_by(dir, REPLACED) {
         log_failure(durable::write_bytes(dir.path(), FILE.as_ref(), incarnation.as_bytes()));
     }
 }

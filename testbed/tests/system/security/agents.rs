@@ -136,6 +136,18 @@ async fn the_report_of_a_retired_or_replaced_machine_does_not_count_for_its_succ
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_machine_loses_its_mark_when_it_enrols_again() -> Result<()> {
+    let cluster = start(1, 3_600).await?;
+    let worker = Worker::start_with(&cluster, "a", RANGE, flags([cluster.invite("a")?])).await?;
+    Applicant::new(&cluster, "local", "a")?
+        .enrol(&cluster.ctl_line("node invite local/a")?)
+        .await?;
+    is_marked_retired(&worker, true).await?;
+    cluster.invite("a")?;
+    is_marked_retired(&worker, false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_retired_machine_that_is_accepted_again_needs_no_other_step_in_a_recovery() -> Result<()>
 {
     let mut cluster = start(1, 3_600).await?;

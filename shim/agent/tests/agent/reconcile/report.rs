@@ -239,3 +239,16 @@ async fn a_new_certificate_during_a_report_does_not_hold_up_a_recovery() {
     report(&node).await;
     assert!(!node.cluster.state().reports.last().unwrap().unclear);
 }
+
+#[tokio::test]
+async fn a_replaced_machine_keeps_its_mark_while_it_reports_without_its_own_certificate() {
+    let node = Node::new();
+    let dir = node.session().dir;
+    fs::create_dir_all(dir.path()).unwrap();
+    fs::write(dir.path().join("retired"), "").unwrap();
+    for retired in [Some(false), Some(true), Some(false), None] {
+        node.cluster.state().retired = retired;
+        report(&node).await;
+    }
+    assert!(node.cluster.state().reports.last().unwrap().unclear);
+}

@@ -52,6 +52,8 @@ pub(crate) struct State {
     pub(crate) forbidden: Option<v1::Node>,
     /// It refuses reports, because it knows a newer certificate of the node.
     pub(crate) has_newer_certificate: bool,
+    /// What it answers to reports about the machine.
+    pub(crate) retired: Option<bool>,
     /// Differences for the next reports with claims, one answer each.
     pub(crate) next_differences: Vec<Vec<v1::Difference>>,
     /// Differences for all other reports.
@@ -221,7 +223,14 @@ impl State {
         }
         let header = Some(v1::Header { incarnation, ..Default::default() });
         let wants_foreign = self.recovering;
-        answer(v1::ReportResponse { header, differences, wants_foreign, ..Default::default() })
+        let retired = self.retired;
+        answer(v1::ReportResponse {
+            header,
+            differences,
+            wants_foreign,
+            retired,
+            ..Default::default()
+        })
     }
 
     fn list(&self, request: &v1::ListAttachmentsRequest) -> Result<Answer, Status> {
