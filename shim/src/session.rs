@@ -295,7 +295,7 @@ impl Session {
     fn raise(&self, highest: u64, policy: EpochPolicy) -> Result<u64, epoch::Error> {
         tracing::warn!(
             highest,
-            "the node's epoch file was lost; continuing with an epoch above the highest one that the cluster knows"
+            "the node's epoch file was lost, or a machine of this node was retired; continuing with an epoch above the highest one that the cluster knows"
         );
         match (epoch::raise(&self.dir, &self.boot_id, highest, self.left()), policy) {
             (Err(error), EpochPolicy::BestEffort) => {

@@ -200,8 +200,9 @@ pub enum AccessRefusal {
     Retired(NodeKey),
     /// The certificate is not the node's newest one.
     #[error(
-        "this certificate of node {0} was replaced or revoked, so the node must enrol again, unless another machine has \
-         taken its name: outside Kubernetes, by `quoratectl node invite`. If you did not expect that, look for a copy of its disk"
+        "this certificate of node {0} was replaced or revoked. If another machine has taken the name, stop this one. Otherwise \
+         the node must enrol again: outside Kubernetes, by `quoratectl node invite`. If you did not expect that, look for a copy \
+         of its disk"
     )]
     Replaced(NodeKey),
     /// A renewal with the old key would let a copy of that key live on.
