@@ -6,7 +6,8 @@
 //!
 //! The file has the incarnation that knew of the retirement. If that one no longer refuses the
 //! machine, an operator has accepted it. For a replaced certificate, the file is empty, and stays
-//! so until the node's own certificate works again: the shared one works for a replaced machine too.
+//! so until the node's own certificate works outside a recovery: the shared one works for a replaced
+//! machine too.
 
 use std::io;
 
