@@ -5,7 +5,7 @@
 //! - `members`: changes of the membership; `operator`: everything else that an operator does.
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
-//! - `enrolment`: other Kubernetes clusters, whose nodes enrol.
+//! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `holdings`: the state of the replicas, for the judge.
 
 use std::collections::BTreeMap;
