@@ -5,7 +5,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup run console test build plugin verify fix bench bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
+.PHONY: help setup run console test build plugin verify fix bench bench-fleet bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
 .PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover test-long
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
@@ -67,9 +67,14 @@ fix: ## Fix the format, and lints that can be fixed automatically
 	@$(ENV) cargo clippy --workspace --all-targets --locked --fix --allow-dirty --allow-staged
 	@$(ENV) cargo fmt --all
 
-bench: setup ## Measure fdatasync, single allocations and throughput (ARGS="--seconds 5")
+bench: ## Measure single allocations and throughput, compared with etcd (ARGS="--rounds 3 --before FOLDER")
+	@scripts/setup.sh bench
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) $(BUILT)/release/quorate-bench allocation $(ARGS)
+
+bench-fleet: setup ## Measure what 500 and 5,000 nodes cost the replicas, at rest and in faults (ARGS="--nodes 50")
+	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
+	@$(ENV) ulimit -n "$$(ulimit -Hn)"; $(BUILT)/release/quorate-bench fleet $(ARGS)
 
 bench-million: setup ## Measure memory, restarts and snapshots with a million allocations (ARGS="--allocations 100000")
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the packages that Quorate needs for building and testing, on Debian 12 or later.
 #
-#   scripts/setup.sh           for `make run`, `make bench` and `make burst`
+#   scripts/setup.sh           for `make run`, `make bench-fleet` and `make burst`
 #   scripts/setup.sh test      also Prometheus, cargo-nextest and the tools of `jepsen`, for `make test`
 #   scripts/setup.sh browser   also Chromium, for `make test-long`
 #   scripts/setup.sh console   also libfaketime, for `make console`
@@ -12,7 +12,7 @@
 #   scripts/setup.sh arm64     also compilers for arm64 and qemu-user, for `make test-arm64`
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
-#   scripts/setup.sh bench     also GNU time, for `make bench-shim`
+#   scripts/setup.sh bench     also etcd and GNU time, for `make bench` and `make bench-shim`
 #   scripts/setup.sh lint      also rustfmt, clippy, shellcheck and actionlint
 #   scripts/setup.sh python    also ruff and mypy
 #   scripts/setup.sh verify    also cargo-deny, for `make verify`
@@ -135,7 +135,7 @@ missing_faults() {
 missing_clocks() { any_file '/usr/lib/*/faketime/libfaketimeMT.so.1' || echo libfaketime; }
 
 # GNU time measures the peak memory of a child process.
-missing_meters() { [ -x /usr/bin/time ] || echo time; }
+missing_meters() { [ -x /usr/bin/time ] || echo time; have etcd || echo etcd-server; }
 
 # Prints the package name for this release of Debian.
 resolve() {
@@ -214,9 +214,9 @@ if [ -n "$packages" ]; then
   for package in $packages; do resolved="$resolved $(resolve "$package")"; done
   # shellcheck disable=SC2086
   apt_install $resolved
-  # Debian has just started these on all interfaces. The tests start their own.
-  for service in prometheus docker-registry; do
-    if grep -qx "$service" <<<"$packages" && [ -d /run/systemd/system ]; then systemctl disable --quiet --now "$service"; fi
+  # Debian has just started these, some on all interfaces. The tests start their own.
+  for service in prometheus docker-registry etcd-server; do
+    if grep -qx "$service" <<<"$packages" && [ -d /run/systemd/system ]; then systemctl disable --quiet --now "${service%-server}"; fi
   done
 fi
 [ -z "$rust_is_missing" ] || install_rust

@@ -74,7 +74,11 @@ impl Binaries {
         }
     }
 
-    fn in_folder(folder: &Path) -> Result<Binaries> {
+    /// The binaries in that folder.
+    ///
+    /// # Errors
+    /// As [`Binaries::find`].
+    pub fn in_folder(folder: &Path) -> Result<Binaries> {
         for (binary, package) in [
             ("quorate-server", "quorate-server"),
             ("quorate", "quorate-shim"),

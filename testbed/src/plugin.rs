@@ -45,6 +45,19 @@ impl<'a> Call<'a> {
     pub fn new(command: &'a str, container: &'a str) -> Call<'a> {
         Call { command, container, ifname: "eth0", netns: "/run/netns/of-a-test", args: "" }
     }
+
+    /// The environment of the plugin.
+    pub fn variables(self, cni_path: &'a str) -> [(&'a str, &'a str); 7] {
+        [
+            ("CNI_COMMAND", self.command),
+            ("CNI_CONTAINERID", self.container),
+            ("CNI_IFNAME", self.ifname),
+            ("CNI_NETNS", self.netns),
+            ("CNI_ARGS", self.args),
+            ("CNI_PATH", cni_path),
+            ("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
+        ]
+    }
 }
 
 /// The outcome of a call.
@@ -122,15 +135,7 @@ impl Plugin {
         execute(
             command,
             File::open(&self.config)?,
-            [
-                ("CNI_COMMAND", call.command),
-                ("CNI_CONTAINERID", call.container),
-                ("CNI_IFNAME", call.ifname),
-                ("CNI_NETNS", call.netns),
-                ("CNI_ARGS", call.args),
-                ("CNI_PATH", &self.cni_path.to_string_lossy()),
-                ("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
-            ],
+            call.variables(&self.cni_path.to_string_lossy()),
         )
     }
 }

@@ -139,18 +139,7 @@ async fn run_parts(
     ));
     parts.spawn(receive(Arc::clone(&agent), stopped.clone()));
     parts.spawn(serve(listener, Arc::clone(&agent), stopped.clone()));
-    // These use sessions, which stay on this thread, as in the plugin. Parts that must always
-    // answer have others.
-    let delivery = delivery::run(Arc::clone(&agent), stopped.clone());
-    let certificate = enrolment::run(&agent, &settings.identity, stopped.clone());
-    let status = publish::run(&agent, settings.status_interval, stopped.clone());
-    let reconciliation = reconcile_loop::run(
-        Arc::clone(&agent),
-        reconciler,
-        !settings.no_reconcile,
-        settings.reconcile_interval,
-        stopped.clone(),
-    );
+    let calls = call_cluster(&agent, settings, reconciler, stopped.clone());
     tracing::info!(http = %address, state = %dir.path().display(), "agent runs");
     let mut why = StopReason::Stopped;
     let stopping = async {
@@ -161,14 +150,29 @@ async fn run_parts(
         tracing::info!(?why, "agent is stopping. Plugin, node file and spool stay in place");
         stop.send_replace(true);
     };
-    let all = async {
-        tokio::join!(certificate, delivery, reconciliation, status, stopping, parts.join_all())
-    };
+    let all = async { tokio::join!(calls, stopping, parts.join_all()) };
     tokio::select! {
         _ = Box::pin(all) => {}
         () = end_of_grace(stopped) => tracing::warn!("some parts did not stop in time"),
     }
     Ok(why)
+}
+
+/// Runs the parts that call the cluster, until the agent stops. They use sessions, which stay on
+/// this thread, as in the plugin. Parts that must always answer have other threads.
+pub async fn call_cluster(
+    agent: &Arc<Agent>,
+    settings: &Run,
+    reconciler: &mut Reconciler,
+    stop: watch::Receiver<bool>,
+) {
+    let (releases, every) = (!settings.no_reconcile, settings.reconcile_interval);
+    tokio::join!(
+        enrolment::run(agent, &settings.identity, stop.clone()),
+        delivery::run(Arc::clone(agent), stop.clone()),
+        reconcile_loop::run(Arc::clone(agent), reconciler, releases, every, stop.clone()),
+        publish::run(agent, settings.status_interval, stop),
+    );
 }
 
 async fn end_of_grace(mut stop: watch::Receiver<bool>) {

@@ -46,6 +46,22 @@ pub struct Invocation {
 }
 
 impl Invocation {
+    /// Runs the verb on this thread. `Ok(None)` prints nothing.
+    ///
+    /// # Errors
+    /// The CNI error to print.
+    pub fn run(mut self) -> Result<Option<Value>, Failure> {
+        // Many runs share a log file, so each line names its attachment.
+        let Env { verb, container_id: container, ifname, .. } = &self.env;
+        let (verb, network) = (verb.as_str(), &self.network.name);
+        let _run = tracing::error_span!("run", verb, network, container, ifname).entered();
+        log::warnings(&mut self.network);
+        let mut summary = CallSummary::default();
+        let outcome = carry_out(&mut self, &mut summary);
+        summary.report(&self, outcome.as_ref().err());
+        outcome
+    }
+
     /// The attachment that the environment names. Its node is not filled in.
     pub fn attachment(&self) -> Attachment {
         Attachment {
@@ -110,7 +126,7 @@ impl Invocation {
     }
 }
 
-/// Runs the verb. `Ok(None)` prints nothing.
+/// Reads the configuration, and runs the verb. `Ok(None)` prints nothing.
 ///
 /// # Errors
 /// The CNI error to print.
@@ -142,19 +158,7 @@ pub fn run(env: Env, started: Instant) -> Result<Option<Value>, Failure> {
         }
     };
     log::open(&network);
-    let mut invocation = Invocation { started, boot_ns, env, network };
-    // Many runs share a log file, so each line names its attachment.
-    let env = &invocation.env;
-    let (network, container) = (&invocation.network.name, &env.container_id);
-    let run =
-        tracing::error_span!("run", verb = verb.as_str(), network, container, ifname = env.ifname)
-            .entered();
-    log::warnings(&mut invocation.network);
-    let mut summary = CallSummary::default();
-    let outcome = carry_out(&mut invocation, &mut summary);
-    summary.report(&invocation, outcome.as_ref().err());
-    drop(run);
-    outcome
+    Invocation { started, boot_ns, env, network }.run()
 }
 
 fn carry_out(

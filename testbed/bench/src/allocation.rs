@@ -1,20 +1,28 @@
-//! The latency of one allocation and the throughput of many, compared with `fdatasync` on the same disk. Three replicas
-//! and the clients run on this machine, and the clients keep their connections.
+//! The latency of one allocation and the throughput of many, compared with [`etcd`]. Three replicas and the clients run
+//! on this machine. The clients keep their connections, which go straight to the leader, without TLS.
 //!
-//! Absolute numbers depend on the machine and its disk. The ratios to `fdatasync` can be compared between runs.
+//! Absolute numbers depend on the machine and the moment. So the stores take turns, each time with a new cluster, and a
+//! ratio is always between two turns of one round.
 
-use std::fs::File;
 use std::io::Write;
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures::future::try_join_all;
 use quorate_client::Client;
+use quorate_proto::v1::Attachment;
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::requests;
-use serde::Serialize;
+
+use self::etcd::Etcd;
+use self::report::{Report, Step, Store, Turn};
+use crate::Count;
+
+mod etcd;
+mod report;
 
 const POOL: &str = "bench";
 const RANGE: &str = "10.0.0.0/8";
@@ -23,52 +31,84 @@ const ENTRY_BYTES: usize = 256;
 /// The number of tasks that share a connection.
 const TASKS_A_CONNECTION: usize = 32;
 const CALL: Duration = Duration::from_secs(20);
+/// The load before each measurement, during which connections are made.
+const WARM_UP: Duration = Duration::from_millis(300);
 
-/// The results of `make bench`.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Report {
-    /// The time to append 256 bytes and call `fdatasync`, on the file system of the replicas.
-    pub(crate) fdatasync: Summary,
-    /// The results for each number of clients.
-    pub(crate) steps: Vec<Step>,
+/// What to measure.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Plan {
+    /// How long each turn is measured.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
+    seconds: u64,
+    /// The numbers of clients to measure.
+    #[arg(long, value_delimiter = ',', default_value = "1,64,256", value_parser = Count::new().range(1..=4_096))]
+    clients: Vec<usize>,
+    /// How often each store gets a turn with each number of clients.
+    #[arg(long, default_value_t = 5, value_parser = Count::new().range(1..=100))]
+    rounds: usize,
+    /// A folder with the binaries of another build, which takes turns too.
+    #[arg(long, value_name = "FOLDER")]
+    before: Option<PathBuf>,
 }
 
-/// The results of some seconds during which each client allocates and releases in turn.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Step {
-    /// The number of clients.
-    pub(crate) clients: usize,
-    /// Allocations and releases a second.
-    pub(crate) ops_per_s: f64,
-    /// The latency of an allocation.
-    pub(crate) allocate: Summary,
-    /// The latency of a release.
-    pub(crate) release: Summary,
-    /// The median latency of an allocation, divided by that of `fdatasync`.
-    pub(crate) allocate_in_fdatasyncs: f64,
-    /// The number of operations in the median time of one `fdatasync`.
-    pub(crate) ops_per_fdatasync: f64,
+/// A connection to a store of addresses.
+pub(crate) trait Connection: Clone + Send + Sync + 'static {
+    /// What it takes to give an address back.
+    type Held: Send;
+
+    /// Takes an address from the pool that has the name of the owner's network.
+    fn take(&self, owner: Attachment) -> impl Future<Output = Result<Self::Held>> + Send;
+
+    fn give_back(&self, held: Self::Held) -> impl Future<Output = Result<()>> + Send;
 }
 
-/// Measures the disk, and then each number of clients, for `step` each.
+impl Connection for Client {
+    type Held = Attachment;
+
+    async fn take(&self, owner: Attachment) -> Result<Attachment> {
+        self.allocate(requests::allocate(&owner, &owner.network), CALL).await?;
+        Ok(owner)
+    }
+
+    async fn give_back(&self, owner: Attachment) -> Result<()> {
+        Ok(self.release(requests::release(&owner), CALL).await.map(drop)?)
+    }
+}
+
+/// Measures the disk, and then the stores with each number of clients.
 ///
 /// # Errors
-/// The cluster does not start, or a call fails, which must not happen under load.
-pub(crate) async fn run(step: Duration, clients: &[usize]) -> Result<Report> {
-    let cluster = Cluster::start(Config::as_deployed()).await?;
-    cluster.create_pool(POOL, RANGE).await?;
-    let fdatasync = fdatasync(cluster.folder(), step)?;
-    let mut steps = Vec::new();
-    for clients in clients {
-        steps.push(measure(&cluster, *clients, step, &fdatasync).await?);
+/// A cluster does not start, or a call fails, which must not happen under load.
+pub(crate) async fn run(plan: &Plan) -> Result<Report> {
+    let (version, time) = (etcd::version()?, Duration::from_secs(plan.seconds));
+    let mut stores = vec![(Store::Quorate, Some(Binaries::find()?)), (Store::Etcd, None)];
+    if let Some(folder) = &plan.before {
+        stores.push((Store::Before, Some(Binaries::in_folder(folder)?)));
     }
-    Ok(Report { fdatasync, steps })
+    let (disk, mut steps) = (fdatasync()?, Vec::new());
+    for &clients in &plan.clients {
+        let mut step = Step { clients, ..Step::default() };
+        for _round in 0..plan.rounds {
+            for (store, binaries) in &stores {
+                let turn = match binaries {
+                    Some(binaries) => turn_of_quorate(binaries, clients, time).await?,
+                    None => {
+                        let etcd = Etcd::start()?;
+                        measure(async || etcd.connect().await, clients, time).await?
+                    }
+                };
+                step.turns.entry(*store).or_default().push(turn);
+            }
+            stores.rotate_left(1);
+        }
+        steps.push(step);
+    }
+    Ok(Report::new(version, disk, steps))
 }
 
-fn fdatasync(folder: &Path, time: Duration) -> Result<Summary> {
-    let mut file = File::options().create_new(true).append(true).open(folder.join("fdatasync"))?;
-    let mut durations = Vec::new();
-    let end = Instant::now() + time;
+fn fdatasync() -> Result<Summary> {
+    let (mut file, mut durations) = (tempfile::tempfile()?, Vec::new());
+    let end = Instant::now() + Duration::from_secs(1);
     while Instant::now() < end {
         let start = Instant::now();
         file.write_all(&[0x5a; ENTRY_BYTES])?;
@@ -78,100 +118,51 @@ fn fdatasync(folder: &Path, time: Duration) -> Result<Summary> {
     Ok(summary(durations))
 }
 
-async fn measure(
-    cluster: &Cluster,
-    clients: usize,
-    time: Duration,
-    fdatasync: &Summary,
-) -> Result<Step> {
-    let connections = (0..clients.div_ceil(TASKS_A_CONNECTION))
-        .map(|_| cluster.new_client())
-        .collect::<Result<Vec<Client>>>()?;
-    let start = Instant::now();
-    let end = start + time;
-    let tasks = (0..clients).map(|task| {
-        let client = connections[task % connections.len()].clone();
-        let name = format!("bench-{clients}-{task}");
-        tokio::spawn(churn(client, name, POOL, move || Instant::now() >= end))
-    });
-    let mut allocate = Vec::new();
-    let mut release = Vec::new();
-    for durations in try_join_all(tasks).await? {
-        let (allocated, released) = durations?;
-        allocate.extend(allocated);
-        release.extend(released);
-    }
-    let elapsed = start.elapsed().as_secs_f64();
-    let (allocate, release) = (summary(allocate), summary(release));
-    let operations = u32::try_from(allocate.count + release.count).unwrap_or(u32::MAX);
-    let ops_per_s = f64::from(operations) / elapsed;
-    Ok(Step {
-        clients,
-        ops_per_s,
-        allocate,
-        release,
-        allocate_in_fdatasyncs: allocate.p50_ms / fdatasync.p50_ms,
-        ops_per_fdatasync: ops_per_s * fdatasync.p50_ms / 1e3,
-    })
+async fn turn_of_quorate(binaries: &Binaries, clients: usize, time: Duration) -> Result<Turn> {
+    let binaries = Some(binaries.clone());
+    let cluster = Cluster::start(Config { binaries, ..Config::as_deployed() }).await?;
+    cluster.create_pool(POOL, RANGE).await?;
+    measure(async || cluster.new_client(), clients, time).await
 }
 
-/// Creates and deletes one pod after another on a node, until it `is_done`. Returns the times of allocations and of
-/// releases.
+async fn measure<C: Connection>(
+    connect: impl AsyncFn() -> Result<C>,
+    clients: usize,
+    time: Duration,
+) -> Result<Turn> {
+    let connections =
+        try_join_all((0..clients.div_ceil(TASKS_A_CONNECTION)).map(|_| connect())).await?;
+    let load = async |name: &str, time: Duration| {
+        let end = Instant::now() + time;
+        let tasks = (0..clients).zip(connections.iter().cycle()).map(|(task, connection)| {
+            let node = format!("{name}-{clients}-{task}");
+            tokio::spawn(churn(connection.clone(), node, POOL, move || Instant::now() >= end))
+        });
+        Ok::<_, anyhow::Error>(
+            try_join_all(tasks).await?.into_iter().collect::<Result<Vec<_>>>()?.concat(),
+        )
+    };
+    load("warm", WARM_UP).await?;
+    let start = Instant::now();
+    let times = load("bench", time).await?;
+    let ops_per_s = 2.0 * times.len() as f64 / start.elapsed().as_secs_f64();
+    Ok(Turn { ops_per_s, allocate: summary(times) })
+}
+
+/// Creates and deletes one pod after another on a node, until it `is_done`. Returns the times of the allocations.
 pub(crate) async fn churn(
-    client: Client,
+    connection: impl Connection,
     node: String,
     pool: &str,
     is_done: impl Fn() -> bool,
-) -> Result<(Vec<Duration>, Vec<Duration>)> {
-    let (mut allocated, mut released) = (Vec::new(), Vec::new());
+) -> Result<Vec<Duration>> {
+    let mut times = Vec::new();
     while !is_done() {
-        let attachment =
-            requests::attachment(&node, pool, &format!("container-{}", allocated.len()));
-        let (request, start) = (requests::allocate(&attachment, pool), Instant::now());
-        client.allocate(request, CALL).await?;
-        allocated.push(start.elapsed());
-        let (request, start) = (requests::release(&attachment), Instant::now());
-        client.release(request, CALL).await?;
-        released.push(start.elapsed());
+        let owner = requests::attachment(&node, pool, &format!("container-{}", times.len()));
+        let start = Instant::now();
+        let held = connection.take(owner).await?;
+        times.push(start.elapsed());
+        connection.give_back(held).await?;
     }
-    Ok((allocated, released))
-}
-
-impl Report {
-    /// A table for people.
-    pub(crate) fn table(&self) -> String {
-        let disk = &self.fdatasync;
-        let mut text = format!(
-            "fdatasync of {ENTRY_BYTES} bytes: p50 {:.3} ms, p99 {:.3} ms, {} times\n\n\
-             {:>8}{:>10}{:>19}{:>19}{:>15}{:>15}\n{:>8}{:>10}{:>19}{:>19}{:>15}{:>15}\n",
-            disk.p50_ms,
-            disk.p99_ms,
-            disk.count,
-            "clients",
-            "ops/s",
-            "allocate p50, p99",
-            "release p50, p99",
-            "allocate p50",
-            "ops",
-            "",
-            "",
-            "ms",
-            "ms",
-            "in fdatasyncs",
-            "per fdatasync"
-        );
-        for step in &self.steps {
-            let pair = |of: &Summary| format!("{:.2} {:>8.2}", of.p50_ms, of.p99_ms);
-            text += &format!(
-                "{:>8}{:>10.0}{:>19}{:>19}{:>15.1}{:>15.2}\n",
-                step.clients,
-                step.ops_per_s,
-                pair(&step.allocate),
-                pair(&step.release),
-                step.allocate_in_fdatasyncs,
-                step.ops_per_fdatasync
-            );
-        }
-        text
-    }
+    Ok(times)
 }

@@ -1,7 +1,8 @@
 //! `quorate-bench` measures the real binaries on this machine. `make bench`, `make bench-million`, `make bench-shim`,
-//! `make bench-enrol` and `make burst` run it.
+//! `make bench-fleet`, `make bench-enrol` and `make burst` run it.
 //!
-//! - [`allocation`]: the latency of one allocation and the throughput of many, compared with the disk.
+//! - [`allocation`]: the latency of one allocation and the throughput of many, compared with etcd.
+//! - [`fleet`]: what thousands of nodes cost the replicas.
 //! - [`million`]: memory, restarts and snapshots with a million allocations.
 //! - [`plugin`]: one call of the plugin, compared with host-local, and many in a small [`cgroup`].
 //! - [`burst`]: many pods that are created at once, and then deleted, compared with [`host_local`].
@@ -13,14 +14,17 @@ use anyhow::{Result, ensure};
 use clap::{Parser, Subcommand};
 use quorate_testbed::applicant::enrol_at_once;
 use quorate_testbed::cluster::{Cluster, Config};
-use quorate_testbed::program::{Output, print};
+use quorate_testbed::program::{Output, print, until_interrupted};
 
 mod allocation;
 mod burst;
 mod cgroup;
+mod fleet;
+mod goal;
 mod host_local;
 mod million;
 mod plugin;
+mod usage;
 
 /// Parses a number within a range.
 type Count = clap::builder::RangedU64ValueParser<usize>;
@@ -38,15 +42,13 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Load {
-    /// The latency of one allocation and the throughput of many, compared with fdatasync.
-    Allocation {
-        /// How long to measure each number of clients.
-        #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
-        seconds: u64,
-        /// The numbers of clients to measure.
-        #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
-        clients: Vec<usize>,
-    },
+    /// The latency of one allocation and the throughput of many, compared with etcd.
+    Allocation(allocation::Plan),
+    /// What thousands of nodes cost the replicas: at rest, in a cold start, a fail-over, a rolling restart and a recovery.
+    ///
+    /// Exits with 1 if an ADD fails, an address is assigned twice or lost, or a phase takes more than 15 minutes. It
+    /// needs three open files for each node, and 5 KB in /dev/shm for each pod.
+    Fleet(fleet::Plan),
     /// Memory, restarts, and ADDs during a snapshot, with a million allocations.
     ///
     /// Exits with 1 unless a replica uses at most 500 MB, serves within 5 s after its start, and ADDs take at
@@ -81,16 +83,20 @@ enum Load {
 
 #[tokio::main]
 async fn main() -> Result<ExitCode> {
-    let Arguments { load, output } = Arguments::parse();
+    until_interrupted(Box::pin(run(Arguments::parse()))).await
+}
+
+async fn run(Arguments { load, output }: Arguments) -> Result<ExitCode> {
     let good = match load {
-        Load::Allocation { seconds, clients } => {
-            ensure!(
-                clients.iter().all(|n| (1..=4_096).contains(n)),
-                "--clients must be from 1 to 4096"
-            );
-            let report = allocation::run(Duration::from_secs(seconds), &clients).await?;
+        Load::Allocation(plan) => {
+            let report = allocation::run(&plan).await?;
             print(output, &report, &report.table())?;
             true
+        }
+        Load::Fleet(plan) => {
+            let report = fleet::run(&plan, output).await?;
+            print(output, &report, &report.table())?;
+            report.clean()
         }
         Load::Million { allocations, seconds } => {
             let report = million::run(allocations as usize, Duration::from_secs(seconds)).await?;

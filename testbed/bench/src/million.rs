@@ -23,6 +23,7 @@ use serde::Serialize;
 use self::commands::Commands;
 use self::screens::Screens;
 use crate::allocation::churn;
+use crate::usage::memory_of;
 
 const POOL: &str = "storage";
 const RANGE: &str = "10.0.0.0/8";
@@ -189,15 +190,6 @@ fn memory(cluster: &Cluster, i: usize) -> Result<f64> {
     memory_of(cluster.pid(i).context("it does not run")?, "VmRSS:")
 }
 
-/// A field of the status of a process, in MB.
-fn memory_of(pid: u32, field: &str) -> Result<f64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field));
-    let kib: f64 =
-        line.and_then(|line| line.split_whitespace().next()).context("it has ended")?.parse()?;
-    Ok(kib * 1.024 / 1_000.0)
-}
-
 /// Starts a replica, and returns the time until it has applied all acknowledged writes.
 async fn restart(cluster: &mut Cluster, i: usize) -> Result<Duration> {
     let leader = cluster.leader().await?;
@@ -227,7 +219,7 @@ async fn measure_adds<T>(
     let result = meanwhile().await;
     done.store(true, Relaxed);
     let durations = try_join_all(clients).await?.into_iter().collect::<Result<Vec<_>>>()?;
-    Ok((summary(durations.into_iter().flat_map(|(adds, _)| adds)), result?))
+    Ok((summary(durations.concat()), result?))
 }
 
 impl Report {

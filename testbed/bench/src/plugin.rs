@@ -8,13 +8,15 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_testbed::cluster::{Cluster, Config};
-use quorate_testbed::latency::{Summary, summary};
+use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::cgroup::Cgroup;
+use crate::goal::{Goal, Limit, verdicts};
 use crate::host_local::{HostLocal, NETWORK, RANGE};
+use crate::usage::time_of_children;
 use crate::{Count, burst};
 
 /// The number of calls at a time while the pool is filled.
@@ -27,8 +29,6 @@ const TIME: &str = "/usr/bin/time";
 const TURN: usize = 20;
 /// Medians of the same run differ by so much without a cause, since the machine also does other things.
 const NOISE: f64 = 0.05;
-/// Clock ticks a second in /proc, on all supported architectures.
-const USER_HZ: u64 = 100;
 /// The default limits of thick Multus' container.
 const MULTUS_CPUS: f64 = 0.1;
 const MULTUS_MEMORY: u64 = 50 << 20;
@@ -72,6 +72,8 @@ pub(crate) struct Report {
     pub(crate) cpu_ms_host_local: Option<f64>,
     /// The results in the small control group; `None` if this system does not allow one.
     pub(crate) confined: Option<burst::Phase>,
+    /// The verdicts.
+    goals: Vec<Goal>,
 }
 
 /// The latency of ADDs at one level.
@@ -116,6 +118,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         cpu_ms: 0.0,
         cpu_ms_host_local: None,
         confined: None,
+        goals: Vec::new(),
     };
     let mut taken = 0;
     for level in &plan.taken {
@@ -126,6 +129,10 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         taken = *level;
         report.levels.push(measure(plan.calls, taken, &ours, peer.as_ref())?);
     }
+    let ratio =
+        report.levels.iter().find(|level| level.taken == 100).and_then(|level| level.p50_ratio);
+    let name = "an ADD with 100 taken, p50 as a multiple of host-local's";
+    report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.6))));
     report.cpu_ms = cpu_of(plan.calls, &ours)?;
     if let Some(fresh) = HostLocal::find(&cluster.folder().join("nodes"))? {
         fresh.fill(0, plan.taken.first().copied().unwrap_or_default())?;
@@ -187,29 +194,15 @@ fn timed(outcomes: &[Outcome]) -> Result<Summary> {
 /// The processor time of an ADD in milliseconds, from the kernel's account of child processes that have exited.
 fn cpu_of(calls: usize, plugin: &Plugin) -> Result<f64> {
     let containers: Vec<String> = (0..calls).map(|i| format!("cpu-{i}")).collect();
-    let before = children_ticks()?;
+    let before = time_of_children()?;
     for container in &containers {
         plugin.run(Call::new("ADD", container))?.succeeded()?;
     }
-    let ticks = children_ticks()? - before;
+    let time = time_of_children()? - before;
     for container in &containers {
         plugin.delete(container)?;
     }
-    let milliseconds = ticks * 1000 / USER_HZ;
-    let calls = u32::try_from(calls)?;
-    Ok(f64::from(u32::try_from(milliseconds)?) / f64::from(calls))
-}
-
-/// The processor time of all child processes that have exited: `cutime` and `cstime` of proc(5).
-fn children_ticks() -> Result<u64> {
-    let stat = std::fs::read_to_string("/proc/self/stat")?;
-    let (_name, fields) = stat.rsplit_once(") ").context("no name in /proc/self/stat")?;
-    let fields: Vec<&str> = fields.split(' ').collect();
-    let field = |number: usize| -> Result<u64> {
-        // Fields are numbered from 1, and the first two were removed.
-        Ok(fields.get(number - 3).context("/proc/self/stat is short")?.parse()?)
-    };
-    Ok(field(16)? + field(17)?)
+    Ok(ms(time) / calls as f64)
 }
 
 fn peak_rss(plugin: &Plugin) -> Result<Option<u64>> {
@@ -317,6 +310,7 @@ impl Report {
                     .to_owned()
             }
         };
+        text += &verdicts(&self.goals);
         for fault in self.faults() {
             text += &format!("FAULT: {fault}\n");
         }

@@ -1,0 +1,222 @@
+//! What thousands of nodes cost the replicas, in the phases of [`Kind`].
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_proto::v1;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::latency::summary;
+use quorate_testbed::program::{Output, print};
+use quorate_testbed::{allocated, requests};
+use tokio::time::{sleep, timeout};
+
+use self::meter::Meter;
+use self::nodes::{Nodes, Pod};
+use self::pods::Add;
+use self::report::{Kind, Phase, Report};
+use crate::Count;
+
+mod meter;
+mod nodes;
+mod pods;
+mod report;
+
+/// The time limit of each phase.
+const LONGEST: Duration = Duration::from_secs(900);
+/// The number of ADDs by the plugin as a program.
+const SINGLE_ADDS: usize = 1_000;
+/// After this time the last checkpoint is written.
+const SETTLE: Duration = Duration::from_secs(3);
+
+/// What to measure.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Plan {
+    /// The sizes of the fleets.
+    #[arg(long, value_delimiter = ',', default_value = "500,5000", value_parser = Count::new().range(1..=5_000))]
+    nodes: Vec<usize>,
+    /// The number of pods on each node.
+    #[arg(long, default_value_t = 30, value_parser = Count::new().range(1..=110))]
+    pods: usize,
+    /// How long to measure at rest. An agent makes all its usual calls once in 60 s.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=600))]
+    seconds: u64,
+}
+
+/// Measures a cluster with no or one node, and then a new one with each fleet.
+///
+/// # Errors
+/// A phase does not end in time, or an address is assigned twice or lost.
+pub(crate) async fn run(plan: &Plan, output: Output) -> Result<Report> {
+    show(output, report::HEAD)?;
+    let time = Duration::from_secs(plan.seconds);
+    let mut phases = Stage::new(0, output).await?.alone(time).await?;
+    for &nodes in &plan.nodes {
+        phases
+            .extend(Box::pin(Stage::new(nodes, output).await?.with_fleet(plan.pods, time)).await?);
+    }
+    Ok(Report::new(phases))
+}
+
+fn show(output: Output, line: &str) -> Result<()> {
+    if output == Output::Table { print(output, &(), &format!("{line}\n")) } else { Ok(()) }
+}
+
+/// A cluster, and what was measured on it.
+struct Stage {
+    cluster: Cluster,
+    nodes: usize,
+    output: Output,
+    phases: Vec<Phase>,
+    /// The addresses that pods have got.
+    given: BTreeSet<String>,
+}
+
+impl Stage {
+    async fn new(nodes: usize, output: Output) -> Result<Stage> {
+        let cluster = Cluster::start(Config { tls: true, ..Config::as_deployed() }).await?;
+        Ok(Stage { cluster, nodes, output, phases: Vec::new(), given: BTreeSet::new() })
+    }
+
+    async fn alone(mut self, time: Duration) -> Result<Vec<Phase>> {
+        self.rest(Kind::Idle, time / 2).await?;
+        self.nodes = 1;
+        let nodes = Nodes::start(&self.cluster, 1, Duration::ZERO).await?;
+        timeout(PATIENCE, until_pinned(&self.cluster, &nodes))
+            .await
+            .context("the node has not enrolled")??;
+        let plugin = nodes.all[0].plugin(self.cluster.binaries().plugin())?;
+        self.phase(Kind::SingleAdds, async |_, _| {
+            let mut adds = Vec::new();
+            for _ in 0..SINGLE_ADDS {
+                let outcome = plugin.run(Pod::random().add())?;
+                adds.push(Add {
+                    time: outcome.elapsed,
+                    address: Ok(outcome.addresses()?.concat()),
+                });
+            }
+            Ok(adds)
+        })
+        .await?;
+        Ok(self.phases)
+    }
+
+    async fn with_fleet(mut self, pods: usize, time: Duration) -> Result<Vec<Phase>> {
+        let nodes = &Arc::new(Nodes::start(&self.cluster, self.nodes, time).await?);
+        self.phase(Kind::Enrolment, async |cluster, _| {
+            sleep(time).await;
+            until_pinned(cluster, nodes).await.map(|()| Vec::new())
+        })
+        .await?;
+        self.phase(Kind::ColdStart, async |_, _| pods::cold_start(nodes, pods).await).await?;
+        self.rest(Kind::AtRest, time).await?;
+        // By default, every agent calls within this time.
+        let pause = time / 4;
+        self.phase(Kind::FailOver, async |cluster, meter| {
+            pods::around(nodes, fail_over(cluster, meter, pause)).await
+        })
+        .await?;
+        self.phase(Kind::RollingRestart, async |cluster, meter| {
+            pods::around(nodes, restart_in_turn(cluster, meter, pause)).await
+        })
+        .await?;
+        self.cluster.for_all(Cluster::wipe)?;
+        self.cluster.restart_all().await?;
+        self.cluster.ctl_line("cluster init")?;
+        self.phase(Kind::Recovery, async |cluster, _| {
+            recover(cluster, nodes).await.map(|()| Vec::new())
+        })
+        .await?;
+        let known = allocated::addresses(self.cluster.client()).await?;
+        let known = BTreeSet::from_iter(known.into_iter().map(|info| info.address));
+        let lost = self.given.difference(&known).count();
+        ensure!(lost == 0, "the recovery has lost {lost} of {} addresses", self.given.len());
+        Ok(self.phases)
+    }
+
+    async fn rest(&mut self, kind: Kind, time: Duration) -> Result<()> {
+        sleep(SETTLE).await;
+        self.phase(kind, async |_, _| {
+            sleep(time).await;
+            Ok(Vec::new())
+        })
+        .await
+    }
+
+    async fn phase(
+        &mut self,
+        kind: Kind,
+        act: impl AsyncFnOnce(&mut Cluster, &mut Meter) -> Result<Vec<Add>>,
+    ) -> Result<()> {
+        let cluster = &mut self.cluster;
+        let first_term = cluster.status(cluster.leader().await?).await?.term;
+        let mut meter = Meter::start(cluster)?;
+        let adds = timeout(LONGEST, Box::pin(act(cluster, &mut meter))).await;
+        let adds =
+            adds.with_context(|| format!("the phase {kind} has not ended within {LONGEST:?}"))??;
+        let (seconds, mut replicas) =
+            (meter.started.elapsed().as_secs_f64(), meter.finish(cluster)?);
+        let leader = cluster.leader().await?;
+        replicas.rotate_left(leader);
+        for address in adds.iter().flat_map(|add| &add.address) {
+            ensure!(self.given.insert(address.clone()), "{address} was assigned twice");
+        }
+        let failures = || adds.iter().filter_map(|add| add.address.as_ref().err());
+        let phase = Phase {
+            kind,
+            nodes: self.nodes,
+            seconds,
+            replicas,
+            elections: cluster.status(leader).await?.term - first_term,
+            adds: summary(adds.iter().map(|add| add.time)),
+            failed_adds: failures().count(),
+            first_failure: failures().next().map(ToString::to_string),
+        };
+        show(self.output, &phase.line())?;
+        self.phases.push(phase);
+        Ok(())
+    }
+}
+
+/// Waits until the plugin of each node can call the cluster.
+async fn until_pinned(cluster: &Cluster, nodes: &Nodes) -> Result<()> {
+    let answer = cluster.client().ping(v1::PingRequest::default(), LONGEST).await?;
+    let incarnation = answer.header.unwrap_or_default().incarnation;
+    for node in &nodes.all {
+        while !node.has_pinned(&incarnation) {
+            sleep(Duration::from_millis(200)).await;
+        }
+    }
+    Ok(())
+}
+
+async fn fail_over(cluster: &mut Cluster, meter: &mut Meter, pause: Duration) -> Result<()> {
+    let leader = cluster.leader().await?;
+    meter.count(cluster, leader)?;
+    cluster.kill(leader)?;
+    sleep(pause).await;
+    cluster.restart(leader)?;
+    cluster.ready().await
+}
+
+async fn restart_in_turn(cluster: &mut Cluster, meter: &mut Meter, pause: Duration) -> Result<()> {
+    for i in (0..cluster.size()).rev() {
+        meter.count(cluster, i)?;
+        cluster.restart_gracefully(i).await?;
+        cluster.ready().await?;
+        sleep(pause / 2).await;
+    }
+    Ok(())
+}
+
+async fn recover(cluster: &Cluster, nodes: &Nodes) -> Result<()> {
+    nodes.report_at_once();
+    until_pinned(cluster, nodes).await?;
+    let nodes = nodes.all.iter().map(|node| requests::node(&node.name)).collect();
+    Ok(cluster
+        .client()
+        .finish_recovery(v1::FinishRecoveryRequest { nodes }, PATIENCE)
+        .await
+        .map(drop)?)
+}

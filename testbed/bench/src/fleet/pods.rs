@@ -1,0 +1,59 @@
+//! Starts pods on the nodes.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use super::nodes::Nodes;
+
+/// The number of ADDs at a time in a cold start.
+const AT_A_TIME: usize = 32;
+/// The time between two pods otherwise: about what the scheduler of Kubernetes can do.
+const APART: Duration = Duration::from_millis(10);
+/// How long pods start before and after an event.
+const MARGIN: Duration = Duration::from_secs(2);
+
+/// One ADD.
+pub(super) struct Add {
+    /// From the moment at which it was due.
+    pub(super) time: Duration,
+    pub(super) address: Result<String>,
+}
+
+fn start(nodes: &Arc<Nodes>, number: usize, due: Instant) -> JoinHandle<Add> {
+    let nodes = nodes.clone();
+    spawn_blocking(move || {
+        let address = nodes.all[number % nodes.all.len()].add();
+        Add { time: due.elapsed(), address }
+    })
+}
+
+/// Starts that many pods on each node, as fast as they get addresses.
+pub(super) async fn cold_start(nodes: &Arc<Nodes>, each: usize) -> Result<Vec<Add>> {
+    let pods = stream::iter(0..each * nodes.all.len()).map(|pod| start(nodes, pod, Instant::now()));
+    Ok(pods.buffer_unordered(AT_A_TIME).try_collect().await?)
+}
+
+/// Starts pods at a steady rate, whether earlier ones have their addresses or not, around an event.
+pub(super) async fn around(
+    nodes: &Arc<Nodes>,
+    event: impl Future<Output = Result<()>>,
+) -> Result<Vec<Add>> {
+    let mut event = Box::pin(async {
+        tokio::time::sleep(MARGIN).await;
+        event.await?;
+        tokio::time::sleep(MARGIN).await;
+        anyhow::Ok(())
+    });
+    let (mut ticks, mut adds) = (tokio::time::interval(APART), Vec::new());
+    loop {
+        tokio::select! {
+            ended = &mut event => break ended?,
+            due = ticks.tick() => adds.push(start(nodes, rand::random_range(..nodes.all.len()), due.into_std())),
+        }
+    }
+    Ok(futures::future::try_join_all(adds).await?)
+}

@@ -1,0 +1,125 @@
+//! The results of `make bench-fleet`.
+
+use quorate_testbed::latency::Summary;
+use serde::Serialize;
+
+use super::meter::Used;
+use crate::goal::Limit::AtMost;
+use crate::goal::{Goal, verdicts};
+
+/// What happens during a phase.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Kind {
+    /// There is no node.
+    Idle,
+    /// The plugin runs as a program, one ADD after the other.
+    SingleAdds,
+    /// The agents start and enrol.
+    Enrolment,
+    /// All pods start.
+    ColdStart,
+    /// Only the agents call.
+    AtRest,
+    /// The leader is killed while pods start.
+    FailOver,
+    /// One replica after the other restarts while pods start.
+    RollingRestart,
+    /// All volumes are lost, and all agents report at once.
+    Recovery,
+}
+
+/// The results of one phase.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Phase {
+    pub(super) kind: Kind,
+    pub(super) nodes: usize,
+    pub(super) seconds: f64,
+    /// The first one led at the end.
+    pub(super) replicas: Vec<Used>,
+    /// The number of terms that began.
+    pub(super) elections: u64,
+    pub(super) adds: Summary,
+    pub(super) failed_adds: usize,
+    pub(super) first_failure: Option<String>,
+}
+
+/// The head of the table.
+pub(super) const HEAD: &str = "\
+nodes phase              s         % of a core         peak MB  elections    ADDs failed     p50     p99 most ms
+                          leader        others leader   others";
+
+impl Phase {
+    fn percent(&self, used: &Used) -> f64 {
+        100.0 * used.processor_s / self.seconds
+    }
+
+    pub(super) fn line(&self) -> String {
+        let Phase { kind, nodes, seconds, elections, failed_adds, .. } = self;
+        let mut line = format!("{nodes:>5} {kind:<16}{seconds:>4.0}");
+        line.extend(self.replicas.iter().map(|used| format!("{:>7.1}", self.percent(used))));
+        line.extend(self.replicas.iter().map(|used| format!("{:>5.0}", used.peak_memory_mb)));
+        line += &format!("{elections:>11}");
+        let Summary { count, p50_ms, p99_ms, max_ms } = self.adds;
+        if count > 0 {
+            line += &format!("{count:>8}{failed_adds:>7}{p50_ms:>8.1}{p99_ms:>8.1}{max_ms:>8.0}");
+        }
+        line.extend(self.first_failure.iter().map(|failure| format!("\nFAULT: {failure}")));
+        line
+    }
+
+    fn goals(&self) -> Vec<Goal> {
+        let most = |of: &dyn Fn(&Used) -> f64| self.replicas.iter().map(of).fold(0.0, f64::max);
+        let leader = self.replicas.first().copied().unwrap_or_default();
+        let goal = |name: &str, value: f64, limit| Goal::new(name, value, AtMost(limit));
+        let sized =
+            |name: &str, value, limit| goal(&format!("{} nodes, {name}", self.nodes), value, limit);
+        match self.kind {
+            Kind::Idle => vec![
+                goal(
+                    "the busiest idle replica, % of a core",
+                    most(&|used| self.percent(used)),
+                    0.5,
+                ),
+                goal("an idle replica, bytes written", most(&|used| used.written_bytes), 0.0),
+            ],
+            Kind::SingleAdds => {
+                let each = 1e3 * leader.processor_s / self.adds.count as f64;
+                vec![goal("the leader's processor time for a single ADD, ms", each, 0.6)]
+            }
+            Kind::AtRest => {
+                vec![sized("the leader at rest, % of a core", self.percent(&leader), 10.0)]
+            }
+            Kind::FailOver => vec![
+                sized("elections in a fail-over", self.elections as f64, 1.0),
+                sized("failed ADDs in a fail-over", self.failed_adds as f64, 0.0),
+                sized("the slowest ADD in a fail-over, s", self.adds.max_ms / 1e3, 2.0),
+            ],
+            Kind::Enrolment | Kind::ColdStart | Kind::RollingRestart | Kind::Recovery => Vec::new(),
+        }
+    }
+}
+
+/// All phases, and the verdicts.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Report {
+    phases: Vec<Phase>,
+    goals: Vec<Goal>,
+}
+
+impl Report {
+    pub(super) fn new(phases: Vec<Phase>) -> Report {
+        Report { goals: phases.iter().flat_map(Phase::goals).collect(), phases }
+    }
+
+    /// Whether every ADD has succeeded.
+    pub(crate) fn clean(&self) -> bool {
+        self.phases.iter().all(|phase| phase.failed_adds == 0)
+    }
+
+    /// The end of the table for people. The lines of the phases were printed as they ended.
+    pub(crate) fn table(&self) -> String {
+        verdicts(&self.goals)
+    }
+}
