@@ -5,6 +5,7 @@ use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::kx_group::X25519;
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -180,7 +181,10 @@ impl Material {
 }
 
 fn client(roots: &Roots, key: Option<&Arc<SingleCertAndKey>>) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(PROVIDER.clone());
+    // A replica would choose P-384 if it were offered, which takes longer than all the rest of a
+    // call. X25519 is as strong as the keys of the certificates, and every release has it.
+    let provider = CryptoProvider { kx_groups: vec![X25519], ..CryptoProvider::clone(&PROVIDER) };
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_protocol_versions(&[&TLS13]).map_err(Error::Provider)?;
     let verifier =
         FromServer { roots: roots.clone(), expected: Expect::AnyPeer, enrolled_at: None };

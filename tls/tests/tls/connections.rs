@@ -50,6 +50,16 @@ async fn meet(client: &Client, server: &Server, expected: Expect) -> Both {
     tokio::join!(client.connect(here, expected), server.accept(there))
 }
 
+/// An update of rustls once chose P-384, which doubled the cost of an ADD.
+#[tokio::test]
+async fn keys_are_exchanged_by_x25519_at_the_first_attempt() {
+    let (authority, server) = replica();
+    let client = client(&authority.pem, &authority.named("quorate://node/*"));
+    let (_, session) = meet(&client, &server, peer("quorate-1")).await.0.unwrap().into_inner();
+    assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), rustls::NamedGroup::X25519);
+    assert_eq!(session.handshake_kind(), Some(rustls::HandshakeKind::Full));
+}
+
 #[tokio::test]
 async fn both_sides_know_each_other_and_talk() {
     let (authority, server) = replica();
