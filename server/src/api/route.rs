@@ -48,6 +48,11 @@ pub(super) trait Handler: PublicRpc {
         false
     }
 
+    /// Whether agents make this call again and again, and no pod waits for it.
+    fn is_routine(&self) -> bool {
+        false
+    }
+
     /// Makes the response, on the replica that the route leads to.
     fn handle<RT: Runtime>(
         self,
@@ -107,10 +112,13 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
         Moment::<RT>::now() + LOCAL_TIMEOUT
     } else {
         let deadline = deadline::<RT>(request.metadata())?;
+        if request.get_ref().is_routine() {
+            edge.replica.pulse.gather(deadline).await;
+        }
         match edge.replica.leading() {
             Leading::Here => deadline,
             Leading::There(leader) if !request.metadata().contains_key(FORWARDED_BY) => {
-                return forward(edge, &leader, request, deadline).await;
+                return Box::pin(forward(edge, &leader, request, deadline)).await;
             }
             Leading::There(_) | Leading::Unknown => return Err(no_leader(edge.replica.phase())),
         }
@@ -130,7 +138,14 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
     let answer = match route {
         Route::Change(description) | Route::ChangeHere(description) => {
             let (actor, event) = (access::actor(&request), description.finish(Q::RPC.method()));
-            audit::record(&edge.replica, actor, event, deadline, Box::pin(handler(request))).await
+            Box::pin(audit::record(
+                &edge.replica,
+                actor,
+                event,
+                deadline,
+                Box::pin(handler(request)),
+            ))
+            .await
         }
         Route::Leader if is_admin => {
             audit::on_behalf_of(access::actor(&request), handler(request)).await

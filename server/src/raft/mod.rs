@@ -23,7 +23,7 @@ pub mod upkeep;
 
 use membership::{bootstrap, join, members, trust};
 use replica::Replica;
-use upkeep::{compaction, disk_space, divergence, leadership};
+use upkeep::{compaction, disk_space, divergence, leadership, pulse};
 
 use crate::runtime::Runtime;
 
@@ -33,6 +33,7 @@ pub fn spawn_tasks<RT: Runtime>(replica: &Replica<RT>, snapshot_after: u64) {
     drop(RT::spawn(bootstrap::write_first_entry(replica.clone())));
     drop(RT::spawn(trust::run(replica.clone())));
     drop(RT::spawn(leadership::run(replica.clone())));
+    drop(RT::spawn(pulse::run(replica.clone())));
     drop(RT::spawn(join::run(replica.clone())));
     drop(RT::spawn(members::clean_up(replica.clone())));
     drop(RT::spawn(divergence::run(replica.clone())));

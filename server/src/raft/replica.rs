@@ -24,6 +24,7 @@ use super::transport::peers::Peers;
 use super::upkeep::disk_space::DiskSpace;
 use super::upkeep::divergence::DISPUTED;
 use super::upkeep::leadership::Elections;
+use super::upkeep::pulse::Pulse;
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
 use crate::storage::{Disk, LogStore, StateMachine, StopReason};
@@ -68,6 +69,8 @@ pub struct Replica<RT: Runtime = TokioRuntime> {
     pub supports: u32,
     /// The membership that was on the disk at the start.
     pub(super) members_at_start: Arc<StoredMembership>,
+    /// When it sends heartbeats.
+    pub pulse: Pulse<RT>,
     pub(super) batcher: Batcher<RT>,
     pub(super) election_max: Duration,
 }
@@ -92,6 +95,7 @@ impl<RT: Runtime> Clone for Replica<RT> {
             elections: self.elections.clone(),
             supports: self.supports,
             members_at_start: self.members_at_start.clone(),
+            pulse: self.pulse,
             batcher: self.batcher.clone(),
             election_max: self.election_max,
         }
@@ -206,24 +210,21 @@ impl<RT: Runtime> Replica<RT> {
     /// Waits until log, state or Raft has failed, and returns the reason.
     pub async fn failed(&self) -> Arc<StopReason> {
         let mut storage = self.machine.failed();
-        let mut raft = self.raft.metrics();
-        loop {
-            if let Some(failure) = storage.borrow_and_update().clone() {
-                return failure;
-            }
-            if let Err(fatal) = raft.borrow_watched().running_state.clone() {
-                tracing::error!(%fatal, "raft has stopped");
-                return Arc::new(StopReason::Closed);
-            }
-            let changed = tokio::select! {
-                biased;
-                changed = storage.changed() => changed.is_ok(),
-                changed = raft.changed() => changed.is_ok(),
-            };
-            if !changed {
-                return Arc::new(StopReason::Closed);
-            }
+        // The full metrics change with every message, and would wake another thread each time.
+        let mut raft = self.raft.server_metrics();
+        let stopped = async { while raft.changed().await.is_ok() {} };
+        tokio::select! {
+            biased;
+            _ = storage.wait_for(Option::is_some) => {}
+            () = stopped => {}
         }
+        let failure = storage.borrow().clone();
+        failure.unwrap_or_else(|| {
+            if let Err(fatal) = &self.raft.metrics().borrow_watched().running_state {
+                tracing::error!(%fatal, "raft has stopped");
+            }
+            Arc::new(StopReason::Closed)
+        })
     }
 
     /// Whether that member has responded to this leader lately.

@@ -21,6 +21,7 @@ use super::transport::network::Network;
 use super::transport::peer_progress::PeerProgress;
 use super::transport::peers::Peers;
 use super::upkeep::disk_space::DiskSpace;
+use super::upkeep::pulse::Pulse;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
 use crate::storage::volume::Volume;
@@ -129,6 +130,7 @@ impl<RT: Runtime> Replica<RT> {
             elections: Arc::default(),
             supports: settings.supports(),
             members_at_start: Arc::new(members),
+            pulse: Pulse::new(settings),
             batcher,
             election_max: settings.election_max(),
         })

@@ -17,12 +17,15 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
+use parking_lot::Mutex;
 use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::append_response;
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_state::planted;
+use tokio::sync::mpsc;
 
 use super::append_acks::PendingAppends;
+use super::commit_delay::delay_commits;
 use super::peer_progress::PeerProgress;
 use super::peers::{BadAddress, Peers, Purpose, Wire};
 use super::snapshot;
@@ -63,7 +66,8 @@ impl<RT: Runtime> Network<RT> {
 
     fn peer(&self, target: u64, member: &Member, bulk: Purpose) -> Peer<RT> {
         Peer {
-            runtime: PhantomData,
+            purpose: bulk,
+            heartbeats: None,
             identity: self.identity.clone(),
             peers: self.peers.clone(),
             progress: self.progress.clone(),
@@ -93,11 +97,14 @@ impl<RT: Runtime> RaftNetworkFactory<TypeConfig<RT>> for Network<RT> {
 }
 
 type Client = RaftClient<Wire>;
+type Append<RT> = AppendEntriesRequest<TypeConfig<RT>>;
+type Answers<RT> = BoxStream<'static, AppendResult<RT>>;
 
 /// openraft's client for one other replica.
-#[derive(Debug)]
-pub struct Peer<RT> {
-    runtime: PhantomData<fn() -> RT>,
+pub struct Peer<RT: Runtime> {
+    /// [`Purpose::Control`] for the client that sends heartbeats.
+    purpose: Purpose,
+    heartbeats: Option<Heartbeats<RT>>,
     identity: Arc<Identity>,
     peers: Peers,
     progress: PeerProgress,
@@ -173,40 +180,92 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
         S: Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
+            let (votes, entries) = (self.log.clone(), self.log.clone());
+            let input = until_superseded(input, move || votes.position().0);
+            let mut input = delay_commits(input, move |last| {
+                let log = entries.clone();
+                async move { log.grown_past(last).await }
+            });
             // openraft pauses inside the input stream while a peer is down. Connecting before the first request arrives
             // would skip that pause.
-            let log = self.log.clone();
-            let mut input = until_superseded(input, move || log.position().0);
             let Some(first) = input.next().await else {
-                return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
+                return Ok(futures::stream::empty().boxed());
             };
-            let envelope = self.envelope();
-            let pending = PendingAppends::default();
-            let sent = pending.clone();
-            let synced = self.log.synced();
-            let (seen, target) = (self.progress.clone(), self.target);
-            let (peers, sent_progress) = (self.peers.clone(), self.progress.clone());
-            // All requests of a stream come from one leader in one term.
-            let term = first.vote.leader_id.term;
-            let (input, session) = guard(futures::stream::iter([first]).chain(input));
-            let requests = input.map(move |request| {
-                sent.sent(request.entries.last().map(|e| e.log_id).or(request.prev_log_id));
-                let seen = sent_progress.of(target).unwrap_or_default();
-                peer::append_request(&request, envelope.clone(), *synced.borrow(), seen)
-            });
-            let answer = self.bulk()?.append(requests).await;
-            let results = self.response(answer)?.filter_map(move |answer| {
-                // Keeps the session open for as long as openraft reads the responses.
-                let _open = &session;
-                note(&seen, target, term, &answer);
-                let answer = answer.and_then(|answer| {
-                    let answer = check_conflict(&seen, target, term, answer);
-                    answer.inspect_err(|lost| peers.report_lost_entries(target, lost))
-                });
-                std::future::ready(result(answer, &pending))
-            });
-            Ok(Box::pin(results) as BoxStream<'s, _>)
+            if self.purpose == Purpose::Control {
+                let answer = self.heartbeat(first).await?;
+                return Ok(futures::stream::iter(answer).boxed());
+            }
+            Box::pin(self.open_session(first, input)).await
         })
+    }
+}
+
+/// The open stream for heartbeats. It has no unanswered request.
+struct Heartbeats<RT: Runtime> {
+    vote: Vote,
+    requests: mpsc::Sender<Append<RT>>,
+    /// Never locked: openraft needs a `Sync` client.
+    answers: Mutex<Answers<RT>>,
+}
+
+impl<RT: Runtime> Peer<RT> {
+    /// Sends a heartbeat on the stream of the last one, which costs half as much as a new call. The stream is kept only
+    /// after a good answer. So if openraft gives up waiting, the late answer cannot count for the next heartbeat.
+    async fn heartbeat(
+        &mut self,
+        request: Append<RT>,
+    ) -> Result<Option<AppendResult<RT>>, RPCError<TypeConfig<RT>>> {
+        let vote = request.vote;
+        let mut open = match self.heartbeats.take() {
+            Some(open) if open.vote == vote && open.requests.try_send(request.clone()).is_ok() => {
+                open
+            }
+            _ => {
+                let (requests, mut later) = mpsc::channel(1);
+                let later = futures::stream::poll_fn(move |context| later.poll_recv(context));
+                Heartbeats {
+                    vote,
+                    requests,
+                    answers: Box::pin(self.open_session(request, later)).await?.into(),
+                }
+            }
+        };
+        let answer = open.answers.get_mut().next().await;
+        self.heartbeats = matches!(answer, Some(Ok(Ok(_)))).then_some(open);
+        Ok(answer)
+    }
+
+    /// Opens a stream of appends, which all come from one leader in one term.
+    async fn open_session(
+        &self,
+        first: Append<RT>,
+        later: impl Stream<Item = Append<RT>> + Send + Unpin + 'static,
+    ) -> Result<Answers<RT>, RPCError<TypeConfig<RT>>> {
+        let envelope = self.envelope();
+        let pending = PendingAppends::default();
+        let sent = pending.clone();
+        let synced = self.log.synced();
+        let (seen, target) = (self.progress.clone(), self.target);
+        let (peers, sent_progress) = (self.peers.clone(), self.progress.clone());
+        let term = first.vote.leader_id.term;
+        let (input, session) = guard(futures::stream::iter([first]).chain(later));
+        let requests = input.map(move |request| {
+            sent.sent(request.entries.last().map(|e| e.log_id).or(request.prev_log_id));
+            let seen = sent_progress.of(target).unwrap_or_default();
+            peer::append_request(&request, envelope.clone(), *synced.borrow(), seen)
+        });
+        let answer = self.bulk()?.append(requests).await;
+        let results = self.response(answer)?.filter_map(move |answer| {
+            // Keeps the session open for as long as openraft reads the responses.
+            let _open = &session;
+            note(&seen, target, term, &answer);
+            let answer = answer.and_then(|answer| {
+                let answer = check_conflict(&seen, target, term, answer);
+                answer.inspect_err(|lost| peers.report_lost_entries(target, lost))
+            });
+            std::future::ready(result(answer, &pending))
+        });
+        Ok(results.boxed())
     }
 }
 

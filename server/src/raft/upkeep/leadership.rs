@@ -49,15 +49,15 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) {
     let mut raft = replica.raft.metrics();
     let mut logged = (0, String::new());
     while raft.changed().await.is_ok() {
+        let (term, vote, state, applied) = {
+            let now = raft.borrow_watched();
+            (now.current_term, now.vote, now.state, now.last_applied)
+        };
         // Reading the clock starts it, if this replica has just become the leader. Left to the first write, it would
         // start too late: the cool-down of released addresses would not progress while nobody writes.
         replica.cluster_time();
-        let (term, leads) = {
-            let metrics = raft.borrow_watched();
-            (metrics.current_term, metrics.state.is_leader())
-        };
         let leader = match replica.leading() {
-            Leading::Here if leads => replica.identity.name.clone(),
+            Leading::Here if state.is_leader() => replica.identity.name.clone(),
             Leading::There(member) => member.name,
             // After a restart the disk may still name this replica as the leader.
             Leading::Here | Leading::Unknown => continue,
@@ -69,6 +69,16 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) {
             let mut last = replica.elections.lock();
             let earlier = last.as_ref().map_or(0, |last| last.earlier + 1);
             *last = Some(Election { term, at: Moment::<RT>::now(), earlier });
+        }
+        // The clock is set for good once an entry of this term is applied. The full metrics change with every message.
+        if applied.is_some_and(|applied| applied.leader_id.term == term) {
+            drop(
+                replica
+                    .raft
+                    .server_metrics()
+                    .wait_until(|now| (now.vote, now.state) != (vote, state))
+                    .await,
+            );
         }
     }
 }

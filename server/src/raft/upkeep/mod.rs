@@ -4,8 +4,10 @@
 //! - [`disk_space`]: a leader whose disk fills up hands over.
 //! - [`divergence`]: compares the state of the replicas.
 //! - [`leadership`]: starts the cluster clock of each term, and logs who leads.
+//! - [`pulse`]: sends heartbeats, and lets a quiet replica sleep.
 
 pub mod compaction;
 pub mod disk_space;
 pub mod divergence;
 pub mod leadership;
+pub mod pulse;

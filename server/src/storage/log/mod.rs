@@ -33,7 +33,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use prost::Message;
 use quorate_proto::raft::v1 as pb;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use super::Options;
 use super::keys;
@@ -74,6 +74,8 @@ struct Shared {
     options: Options,
     tail: Mutex<Tail>,
     queue: Queue,
+    /// Notified after each append.
+    appended: Notify,
     /// Bytes that may still be queued.
     free_bytes: Arc<Semaphore>,
     /// The last log id that is durable on this disk.
@@ -121,6 +123,14 @@ impl LogStore {
     /// Follows the last log id that is durable on this disk.
     pub fn synced(&self) -> watch::Receiver<Option<LogId>> {
         self.shared.synced.subscribe()
+    }
+
+    /// Returns once the log has another last entry than this one, durable or not.
+    pub async fn grown_past(&self, last: Option<LogId>) {
+        let appended = self.shared.appended.notified();
+        if self.position().1 == last {
+            appended.await;
+        }
     }
 
     /// Follows the failure state of log and state machine. After the first failure the replica has to stop.

@@ -278,6 +278,7 @@ pub(in crate::storage) fn start<RT: Runtime>(
         options: options.clone(),
         tail: Mutex::new(tail),
         queue: Queue::default(),
+        appended: tokio::sync::Notify::new(),
         free_bytes: Arc::new(Semaphore::new(free_bytes)),
         synced: Watermark::new(last),
         checkpoint,

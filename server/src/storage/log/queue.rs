@@ -37,6 +37,8 @@ pub(super) enum Command {
 #[derive(Default)]
 struct Waiting {
     commands: Vec<Command>,
+    /// Whether one of the commands cannot wait.
+    is_due: bool,
     closed: bool,
 }
 
@@ -55,10 +57,16 @@ impl Queue {
         if waiting.closed {
             return Err(command);
         }
-        waiting.commands.push(command);
-        if waiting.commands.len() == 1 {
-            self.ready.notify_one();
+        // A commit index alone is not worth waking the writer. It is written with the next command, or at the end.
+        if matches!(command, Command::Committed { .. }) {
+            waiting.commands.pop_if(|last| matches!(last, Command::Committed { .. }));
+            waiting.commands.push(command);
+            return Ok(());
         }
+        waiting.commands.push(command);
+        waiting.is_due = true;
+        drop(waiting);
+        self.ready.notify_one();
         Ok(())
     }
 
@@ -67,11 +75,9 @@ impl Queue {
         loop {
             {
                 let mut waiting = self.waiting.lock();
-                if !waiting.commands.is_empty() {
-                    return Some(std::mem::take(&mut waiting.commands));
-                }
-                if waiting.closed {
-                    return None;
+                if std::mem::take(&mut waiting.is_due) || waiting.closed {
+                    return Some(std::mem::take(&mut waiting.commands))
+                        .filter(|all| !all.is_empty());
                 }
             }
             // A command that was added since has left a wake-up, so this returns at once.
@@ -91,7 +97,29 @@ mod tests {
     use super::*;
 
     fn command() -> Command {
-        Command::Committed { committed: None }
+        Command::Truncate { after: None }
+    }
+
+    #[test]
+    fn only_the_last_commit_index_is_written_and_it_waits_for_another_command_or_the_end() {
+        let queue = Queue::default();
+        let taken = || futures::FutureExt::now_or_never(queue.take()).flatten();
+        let commit = |index| {
+            assert!(
+                queue
+                    .push(Command::Committed { committed: Some(LogId::new_term_index(1, index)) })
+                    .is_ok()
+            )
+        };
+        (1..=3).for_each(commit);
+        assert!(taken().is_none());
+        assert!(queue.push(command()).is_ok());
+        assert!(
+            matches!(taken().unwrap()[..], [Command::Committed { committed: Some(id) }, _] if id.index == 3)
+        );
+        commit(4);
+        queue.close();
+        assert_eq!(taken().unwrap().len(), 1);
     }
 
     #[tokio::test]

@@ -130,7 +130,10 @@ impl<RT: Runtime> RaftLogStorage<TypeConfig<RT>> for LogStore {
             tail.push(entry.clone());
         }
         let flushed = Box::new(|done| flushed.io_completed(done));
-        self.push(Command::Append { entries, flushed, permits }).map_err(io_error)
+        self.push(Command::Append { entries, flushed, permits }).map_err(io_error)?;
+        drop(tail);
+        self.shared.appended.notify_waiters();
+        Ok(())
     }
 
     async fn truncate_after(&mut self, after: Option<LogId>) -> io::Result<()> {
