@@ -1,4 +1,4 @@
-//! A gRPC connection with TLS, which the replica can close whatever calls it carries.
+//! A gRPC connection, which the replica can close whatever calls it carries.
 
 use std::io;
 use std::net::IpAddr;
@@ -20,10 +20,10 @@ pub(crate) type KeepOpen = oneshot::Sender<()>;
 
 /// A gRPC connection with the certificate of its client.
 #[derive(Debug)]
-pub struct Connection {
-    stream: TlsStream<TcpStream>,
+pub struct Connection<S = TlsStream<TcpStream>> {
+    stream: S,
     caller: Caller,
-    /// `None` once it has to end.
+    /// Ready once it has to end.
     kept: Option<oneshot::Receiver<()>>,
     /// How many more bytes the client may send.
     allowance: usize,
@@ -47,19 +47,32 @@ impl Connection {
             keep,
         )
     }
+}
 
+impl Connection<TcpStream> {
+    /// A connection without TLS, and so without limits.
+    pub(crate) fn plain(stream: TcpStream) -> Self {
+        let caller =
+            Caller { credential: None, address: stream.peer_addr().ok().map(|peer| peer.ip()) };
+        Connection { stream, caller, kept: None, allowance: usize::MAX }
+    }
+}
+
+impl<S: Unpin> Connection<S> {
     /// The stream, unless the connection has to end. Writes ask too: a client that does not read
     /// must not keep its connection that way.
-    fn stream(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut TlsStream<TcpStream>>> {
-        self.kept.take_if(|kept| Pin::new(kept).poll(context).is_ready());
-        if self.kept.is_none() || self.allowance == 0 {
+    fn stream(&mut self, context: &mut Context<'_>) -> io::Result<Pin<&mut S>> {
+        if self.kept.take_if(|kept| Pin::new(kept).poll(context).is_ready()).is_some() {
+            self.allowance = 0;
+        }
+        if self.allowance == 0 {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
         Ok(Pin::new(&mut self.stream))
     }
 }
 
-impl Connected for Connection {
+impl<S> Connected for Connection<S> {
     type ConnectInfo = Caller;
 
     fn connect_info(&self) -> Caller {
@@ -67,7 +80,7 @@ impl Connected for Connection {
     }
 }
 
-impl AsyncRead for Connection {
+impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -80,25 +93,14 @@ impl AsyncRead for Connection {
     }
 }
 
-impl AsyncWrite for Connection {
+/// Without vectored writes: with them, HTTP/2 makes a system call for each response of 256 bytes or more.
+impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.stream(context)?.poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.stream(context)?.poll_write_vectored(context, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

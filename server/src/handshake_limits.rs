@@ -13,7 +13,7 @@ use rustix::process::{Resource, getrlimit};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::admission::{ConnectionSlot, ConnectionSlots, acquire};
 
@@ -50,6 +50,8 @@ pub(crate) struct HandshakeLimits<F> {
     serve: Arc<F>,
     queues: HashMap<Source, mpsc::Sender<Arrival>>,
     total: Arc<Semaphore>,
+    /// When the queues that have ended were last removed.
+    swept: Instant,
 }
 
 impl<F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static> HandshakeLimits<F> {
@@ -59,7 +61,12 @@ impl<F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static> HandshakeLimits<F> 
         // Authenticated connections and the database need files, too.
         let most = usize::try_from(files / 4).unwrap_or(MAX_TOTAL).clamp(MAX_PER_SOURCE, MAX_TOTAL);
         let total = Arc::new(Semaphore::new(most));
-        HandshakeLimits { serve: Arc::new(serve), queues: HashMap::new(), total }
+        HandshakeLimits {
+            serve: Arc::new(serve),
+            queues: HashMap::new(),
+            total,
+            swept: Instant::now(),
+        }
     }
 
     /// Waits until another connection may be accepted.
@@ -91,7 +98,11 @@ impl<F: Fn(Arrival, ConnectionSlot) + Send + Sync + 'static> HandshakeLimits<F> 
     fn source(&mut self, address: IpAddr) -> Source {
         let source = Some(group(address));
         if self.queues.len() >= MAX_QUEUES && !self.queues.contains_key(&source) {
-            self.queues.retain(|_, queue| !queue.is_closed());
+            // Not each time: with thousands of nodes, most connections get here.
+            if self.swept.elapsed() >= IDLE / 10 {
+                self.swept = Instant::now();
+                self.queues.retain(|_, queue| !queue.is_closed());
+            }
             if self.queues.len() >= MAX_QUEUES {
                 return None;
             }

@@ -5,14 +5,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, TryStreamExt as _};
 use prometheus_client::registry::Registry;
 use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::backups_server::BackupsServer;
 use quorate_proto::v1::certificates_server::CertificatesServer;
 use quorate_proto::v1::ipam_server::IpamServer;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
 use tonic::transport::Server;
@@ -25,6 +25,7 @@ use crate::api::access::Access;
 use crate::api::access::validity::Validity;
 use crate::api::peer::PeerService;
 use crate::api::{Edge, record_denials, status};
+use crate::connection::Connection;
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
@@ -43,6 +44,8 @@ const MAX_REQUEST: usize = 4 << 20;
 const MAX_SMALL_REQUEST: usize = 48 << 10;
 /// Most calls of one connection at the same time.
 const MAX_STREAMS: u32 = 4096;
+/// Most connections in the kernel's queue. The usual 128 overflow after a fail-over, and a dropped one waits a second.
+const BACKLOG: u32 = 4096;
 /// How long running calls may take to finish after the replica is asked to stop.
 const DRAIN: Duration = Duration::from_secs(3);
 
@@ -96,8 +99,8 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     settings.check()?;
     let tls = tls::open(&settings)?;
     let node_authority = tls::node_authority(&settings, tls.as_ref())?;
-    let grpc = listen(settings.listen).await?;
-    let web = listen(settings.http_listen).await?;
+    let grpc = listen(settings.listen)?;
+    let web = listen(settings.http_listen)?;
     let bound = |listener: &TcpListener, asked| listener.local_addr().unwrap_or(asked);
     let address = match &settings.advertise {
         Some(address) => address.clone(),
@@ -189,8 +192,14 @@ impl Secured {
     }
 }
 
-async fn listen(address: std::net::SocketAddr) -> Result<TcpListener, ServeError> {
-    TcpListener::bind(address).await.map_err(|source| ServeError::Listen { address, source })
+fn listen(address: std::net::SocketAddr) -> Result<TcpListener, ServeError> {
+    let open = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG)
+    };
+    open().map_err(|source| ServeError::Listen { address, source })
 }
 
 async fn until(mut drained: watch::Receiver<bool>) {
@@ -227,7 +236,8 @@ async fn serve_grpc(
         // After a loss of the majority, many callers cancel at once. With the default of 20, h2 would take that for an
         // attack and close the connection.
         .http2_max_pending_accept_reset_streams(Some(MAX_STREAMS as usize))
-        .http2_keepalive_interval(Some(Duration::from_secs(10)))
+        // Longer than the time between two calls of an agent, so that thousands of them need no pings.
+        .http2_keepalive_interval(Some(Duration::from_secs(20)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
         .layer(calls)
         .layer(edge.access.clone())
@@ -248,7 +258,8 @@ async fn serve_grpc(
         .add_service(v1alpha);
     let served = match secured {
         None => {
-            let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
+            let incoming =
+                TcpIncoming::from(listener).with_nodelay(Some(true)).map_ok(Connection::plain);
             router.serve_with_incoming_shutdown(incoming, stop).await
         }
         Some(secured) => {

@@ -51,8 +51,7 @@ pub fn address<Q>(request: &tonic::Request<Q>) -> Option<IpAddr> {
     if request.metadata().contains_key(FORWARDED_BY) {
         return request.metadata().get(CALLER_ADDRESS)?.to_str().ok()?.parse().ok();
     }
-    let with_tls = request.extensions().get::<Caller>().and_then(|caller| caller.address);
-    with_tls.or_else(|| Some(request.remote_addr()?.ip()))
+    request.extensions().get::<Caller>()?.address
 }
 
 /// The headers with which a replica names the original caller.
