@@ -49,7 +49,9 @@ fn printable(field: impl Display, value: &str, most: usize) -> Result<String, Ma
         let problem = format!("has {} bytes; at most {most} are allowed", value.len());
         return Err(Malformed::new(field, value, problem));
     }
-    if value.chars().any(|c| c.is_control() || c.is_whitespace()) {
+    // Without an early end, the compiler checks many bytes at once.
+    let is_plain = value.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic());
+    if !is_plain && value.chars().any(|c| c.is_control() || c.is_whitespace()) {
         return Err(Malformed::new(field, value, "contains white space or control characters"));
     }
     Ok(value.to_owned())

@@ -87,7 +87,12 @@ pub(super) const RECORDS_END: &[u8] = &[RECORD + 1];
 
 /// Key of a record.
 pub(super) fn record(key: &Key) -> Vec<u8> {
-    let mut out = Out(vec![RECORD]);
+    let mut out = Out(Vec::with_capacity(if matches!(key, Key::Allocation(_) | Key::Fence(_)) {
+        128
+    } else {
+        32
+    }));
+    out.byte(RECORD);
     match key {
         Key::Cluster => out.byte(0),
         Key::Pool(pool) => out.byte(1).pool(pool),

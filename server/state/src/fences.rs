@@ -1,8 +1,9 @@
 //! Indexes of the fences, by attachment and by expiry.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::hashed::Hashed;
 use crate::record::Fence;
 use crate::types::{AttachmentKey, ClusterTime, NodeKey};
 
@@ -12,9 +13,9 @@ type Folding = (ClusterTime, Arc<AttachmentKey>);
 /// All fences. The maps share their keys, since a busy cluster has many fences.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fences {
-    stamps: BTreeMap<Arc<AttachmentKey>, Fence>,
+    stamps: Hashed<Arc<AttachmentKey>, Fence>,
     folding: BTreeSet<Folding>,
-    of_node: BTreeMap<NodeKey, BTreeSet<Folding>>,
+    of_node: Hashed<NodeKey, BTreeSet<Folding>>,
 }
 
 impl Fences {
@@ -23,7 +24,7 @@ impl Fences {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&AttachmentKey, &Fence)> {
-        self.stamps.iter().map(|(attachment, fence)| (&**attachment, fence))
+        self.stamps.sorted().into_iter().map(|(attachment, fence)| (&**attachment, fence))
     }
 
     /// The next fence that has expired.
@@ -43,22 +44,21 @@ impl Fences {
 
     /// Sets or removes a fence, and returns the old one.
     pub(crate) fn set(&mut self, attachment: &AttachmentKey, new: Option<Fence>) -> Option<Fence> {
-        let old = self.stamps.remove_entry(attachment).map(|(shared, fence)| {
+        let old = self.stamps.remove(attachment).map(|(shared, fence)| {
             self.folding.remove(&(fence.until, Arc::clone(&shared)));
-            if let Some(of_node) = self.of_node.get_mut(&shared.node) {
-                of_node.remove(&(fence.until, shared));
-                if of_node.is_empty() {
-                    self.of_node.remove(&attachment.node);
-                }
+            let of_node = self.of_node.get_or_insert(&shared.node, BTreeSet::new());
+            of_node.remove(&(fence.until, shared));
+            if of_node.is_empty() {
+                self.of_node.remove(&attachment.node);
             }
             fence
         });
         if let Some(fence) = new {
             let shared = Arc::new(attachment.clone());
             self.folding.insert((fence.until, Arc::clone(&shared)));
-            let of_node = self.of_node.entry(shared.node.clone()).or_default();
+            let of_node = self.of_node.get_or_insert(&shared.node, BTreeSet::new());
             of_node.insert((fence.until, Arc::clone(&shared)));
-            self.stamps.insert(shared, fence);
+            self.stamps.get_or_insert(&shared, fence);
         }
         old
     }

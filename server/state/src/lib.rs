@@ -15,7 +15,7 @@
 //! - [`access`]: the certificates of nodes, and revocations.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
-//!   `allocations`, `fences`.
+//!   `allocations`, `fences`, `hashed`.
 //! - `read`, `usage`, `duplicates`, `load`, `digest`, [`invariants`].
 
 pub mod access;
@@ -27,6 +27,7 @@ mod digest;
 mod duplicates;
 mod fences;
 mod handover;
+mod hashed;
 mod identity;
 mod intervals;
 pub mod invariants;

@@ -284,7 +284,7 @@ pub(crate) fn key(attachment: &AttachmentKey) -> Vec<u8> {
 
 fn plain(out: &mut Vec<u8>, text: &str) {
     out.push(PLAIN);
-    for part in text.as_bytes().split_inclusive(|byte| *byte == 0) {
+    for part in text.split_inclusive('\0').map(str::as_bytes) {
         out.extend_from_slice(part);
         if part.ends_with(&[0]) {
             out.push(ESCAPED);
@@ -339,6 +339,7 @@ fn attachment(mut key: &[u8]) -> Option<AttachmentKey> {
         let (field, rest) = key.split_at(field_length(key));
         key = rest;
         match field {
+            [PLAIN, text @ .., 0, 1] if !text.contains(&0) => String::from_utf8(text.to_vec()).ok(),
             [PLAIN, text @ .., 0, 1] => {
                 let mut bytes = Vec::with_capacity(text.len());
                 let mut text = text.iter();

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::allocations::ByAttachment;
 use crate::cidrs::Cidrs;
 use crate::handover::Handovers;
+use crate::hashed::hash;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::owners::Owners;
@@ -120,9 +121,9 @@ pub(crate) struct Side {
     /// All owners of the addresses that have several.
     pub(crate) shared: BTreeMap<u128, BTreeSet<ByAttachment>>,
     pub(crate) cooling: BTreeMap<u128, Arc<Cooling>>,
-    /// Cooling addresses, by the attachment that released them, and by its pod uid or identity
-    /// and its interface name.
-    by_attachment: BTreeMap<AttachmentKey, BTreeSet<u128>>,
+    /// Cooling addresses, by the hash of the attachment that released them, and by its pod uid or
+    /// identity and its interface name.
+    by_attachment: BTreeSet<(u64, u128)>,
     by_pod: BTreeMap<(String, String), BTreeSet<NewestFirst>>,
     /// Gateways that must not be handed out, with the number of pools that have them.
     pub(crate) gateways: BTreeMap<u128, u32>,
@@ -148,7 +149,7 @@ impl Side {
             owners: Owners::default(),
             shared: BTreeMap::new(),
             cooling: BTreeMap::new(),
-            by_attachment: BTreeMap::new(),
+            by_attachment: BTreeSet::new(),
             by_pod: BTreeMap::new(),
             gateways: BTreeMap::new(),
             next_hops: BTreeMap::new(),
@@ -192,7 +193,13 @@ impl Side {
 
     /// Cooling addresses that this attachment or pod interface has released, in order.
     pub(crate) fn released_by(&self, attachment: &AttachmentKey, pod_uid: &str) -> BTreeSet<u128> {
-        let mut numbers = self.by_attachment.get(attachment).cloned().unwrap_or_default();
+        let hash = hash(attachment);
+        let alike =
+            self.by_attachment.range((hash, 0)..=(hash, u128::MAX)).map(|(_, number)| *number);
+        let is_own = |number: &u128| {
+            self.cooling.get(number).is_some_and(|rest| rest.attachment == *attachment)
+        };
+        let mut numbers: BTreeSet<u128> = alike.filter(is_own).collect();
         numbers.extend(self.resting_for(pod_uid, &attachment.ifname).map(|(_, number)| number));
         numbers
     }
@@ -288,7 +295,7 @@ impl Side {
             self.cidrs.change_over(self.family, number, |cidr| {
                 cidr.cooling.remove(&(old.rank, old.released, number));
             });
-            remove_from(&mut self.by_attachment, &old.attachment, &number);
+            self.by_attachment.remove(&(hash(&old.attachment), number));
             if let Some(pod) = pod_interface(&old) {
                 remove_from(&mut self.by_pod, &pod, &(Reverse(old.released), number));
             }
@@ -299,7 +306,7 @@ impl Side {
             self.cidrs.change_over(self.family, number, |cidr| {
                 cidr.cooling.insert((new.rank, new.released, number));
             });
-            self.by_attachment.entry(new.attachment.clone()).or_default().insert(number);
+            self.by_attachment.insert((hash(&new.attachment), number));
             if let Some(pod) = pod_interface(new) {
                 self.by_pod.entry(pod).or_default().insert((Reverse(new.released), number));
             }

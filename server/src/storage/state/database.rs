@@ -132,10 +132,13 @@ impl Database {
     pub(super) fn write(&self, delta: &Delta) -> Result<(), DatabaseError> {
         let mut batch = Batch::default();
         batch.put(keys::META_FORMAT, keys::FORMAT.to_be_bytes());
-        for (key, value) in &delta.records {
+        // RocksDB inserts sorted keys much faster.
+        let mut records = Vec::from_iter(&delta.records);
+        records.sort_unstable_by_key(|(key, _)| *key);
+        for (key, value) in records {
             match value {
-                Some(value) => batch.put(keys::record(key), record::encode(value)),
-                None => batch.delete(keys::record(key)),
+                Some(value) => batch.put(key, record::encode(value)),
+                None => batch.delete(key),
             }
         }
         for log in delta.calls.iter().chain([&delta.changes]) {

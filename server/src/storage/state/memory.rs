@@ -1,12 +1,12 @@
 //! The state in memory, with its changes since the last checkpoint.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 
 use quorate_proto::storage::v1 as storage;
-use quorate_state::{At, Command, Key, Outcome, Record};
+use quorate_state::{At, Command, Outcome, Record};
 
-use super::super::Options;
 use super::super::volume::Batch;
+use super::super::{Options, keys};
 use super::changes::{CallLog, ChangeLog, Hours, Unsaved};
 use crate::codec::change;
 use crate::types::{LogId, StoredMembership};
@@ -32,7 +32,8 @@ pub(super) struct Memory {
     pub applied: Option<LogId>,
     pub membership: StoredMembership,
     marks: VecDeque<Mark>,
-    dirty: BTreeMap<Key, Option<Record>>,
+    /// Changed records, by their keys in the database.
+    dirty: HashMap<Vec<u8>, Option<Record>>,
     pub changes: ChangeLog,
     pub calls: CallLog,
     pub hours: Hours,
@@ -44,7 +45,7 @@ pub(super) struct Delta {
     pub applied: Option<LogId>,
     pub membership: StoredMembership,
     pub digest: u128,
-    pub records: BTreeMap<Key, Option<Record>>,
+    pub records: HashMap<Vec<u8>, Option<Record>>,
     pub changes: Unsaved,
     pub calls: Option<Unsaved>,
     pub hours: Batch,
@@ -90,7 +91,8 @@ impl Memory {
             self.calls.append(call, (version, state), options);
             self.changes.append(events, state, options);
         }
-        self.dirty.extend(changes.records);
+        self.dirty
+            .extend(changes.records.into_iter().map(|(key, record)| (keys::record(&key), record)));
         outcome
     }
 

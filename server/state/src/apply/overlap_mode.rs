@@ -35,6 +35,11 @@ pub(super) fn conflict(
     choice: &Choice,
     slots: &[Vec<Choice>],
 ) -> Option<Refusal> {
+    // Most clusters have one space, and writing the names of the others takes long.
+    let spaces = slots.iter().flatten().map(|other| &other.pool.space);
+    if state.spaces.keys().chain(spaces).all(|space| *space == choice.pool.space) {
+        return None;
+    }
     let cidr = choice.cidr;
     let others = other_spaces(base, choice);
     let asked = |other: &Choice| others.contains(&other.pool.space) && other.cidr == cidr;

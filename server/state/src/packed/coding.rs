@@ -293,6 +293,7 @@ impl<'a> Reader<'a> {
                 RAW => text.extend_from_slice(bytes),
                 RUN => write_hex(&mut text, bytes),
                 _ => {
+                    text.reserve(UUID_LENGTH);
                     for (at, byte) in bytes.iter().enumerate() {
                         if [4, 6, 8, 10].contains(&at) {
                             text.push(b'-');
