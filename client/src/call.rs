@@ -26,6 +26,8 @@ use crate::rpc::{Repeat, Rpc};
 const BACK_OFF_START: Duration = Duration::from_millis(10);
 /// Longest back-off. Shorter than a fail-over (0.5 to 0.7 s), so that the new leader is found soon.
 const BACK_OFF_CAP: Duration = Duration::from_millis(250);
+/// The same for long-lived clients. Thousands of them could otherwise keep a busy replica from recovering.
+const PATIENT_BACK_OFF_CAP: Duration = Duration::from_secs(2);
 /// Least time for another attempt. With less, an answer is unlikely, and the attempt would only
 /// make the outcome unknown.
 const LEAST_TIME: Duration = Duration::from_millis(5);
@@ -46,21 +48,32 @@ pub(crate) async fn any<R: Rpc>(
     budget: Duration,
 ) -> Result<R::Response, CallError> {
     let options = &shared.options;
-    let route = Route::new(&options.endpoints, shared.hint.leader());
+    let home = shared.home.as_ref().and_then(|home| home.get(&options.endpoints));
+    let route = Route::new(&options.endpoints, home.or_else(|| shared.hint.leader()));
     let policy = Policy { max_attempts: options.max_attempts, hedge_after: options.hedge_after };
-    let response = run(shared, request, budget, route, policy).await?;
-    shared.hint.learn(R::header(&response), &options.endpoints);
-    Ok(response)
+    let answer = run(shared, request, budget, route, policy).await;
+    if let Ok((_, response)) = &answer {
+        shared.hint.learn(R::header(response), &options.endpoints);
+    }
+    if let Some(home) = &shared.home {
+        shared.connections.keep_only(match &answer {
+            Ok((by, response)) => {
+                home.answered(by.clone(), R::header(response), shared.hint.leader())
+            }
+            Err(error) => home.failed(error),
+        });
+    }
+    answer.map(|(_, response)| response)
 }
 
-/// Calls the replicas of a route.
+/// Calls the replicas of a route. Returns the response with the replica that sent it.
 pub(crate) async fn run<R: Rpc>(
     shared: &Shared,
     mut request: R,
     budget: Duration,
     route: Route,
     policy: Policy,
-) -> Result<R::Response, CallError> {
+) -> Result<(Endpoint, R::Response), CallError> {
     sign(&mut request, &shared.options.incarnation);
     // A budget that overflows the clock is cut to a day.
     let now = Instant::now();
@@ -131,7 +144,7 @@ struct Call<'a> {
 
 impl<'a> Call<'a> {
     /// Starts attempts until one decides the call, or no more are allowed.
-    async fn drive<R: Rpc>(&mut self, request: &R) -> Result<R::Response, CallError> {
+    async fn drive<R: Rpc>(&mut self, request: &R) -> Result<(Endpoint, R::Response), CallError> {
         let mut flights = FuturesUnordered::new();
         flights.push(self.launch(request));
         let mut next = self.hedge_at::<R>();
@@ -140,7 +153,7 @@ impl<'a> Call<'a> {
             tokio::select! {
                 Some((endpoint, result)) = flights.next() => {
                     let failure = match result {
-                        Ok(Some(response)) => return Ok(response),
+                        Ok(Some(response)) => return Ok((endpoint, response)),
                         // The connection was made, but another replica has got the request
                         // meanwhile.
                         Ok(None) => {
@@ -225,7 +238,8 @@ impl<'a> Call<'a> {
             now
         } else {
             self.waits = self.waits.saturating_add(1);
-            now + back_off(self.waits)
+            let cap = if self.shared.home.is_some() { PATIENT_BACK_OFF_CAP } else { BACK_OFF_CAP };
+            now + back_off(self.waits, cap)
         };
         if at + LEAST_TIME > self.deadline {
             return planned;
@@ -325,9 +339,9 @@ fn ends<R: Rpc>(effect: Effect) -> bool {
 }
 
 /// Exponential back-off with full jitter, so that calls that failed together do not retry together.
-fn back_off(waits: u32) -> Duration {
+fn back_off(waits: u32, cap: Duration) -> Duration {
     let doubled = BACK_OFF_START.saturating_mul(1 << waits.saturating_sub(1).min(16));
-    rand::rng().random_range(Duration::ZERO..=doubled.min(BACK_OFF_CAP))
+    rand::rng().random_range(Duration::ZERO..=doubled.min(cap))
 }
 
 /// Sends the request to one replica. `None` if it was not sent, because other attempts have sent it
@@ -446,7 +460,7 @@ mod tests {
 
     #[test]
     fn back_off_doubles_up_to_its_cap_with_full_jitter() {
-        let longest = |waits| (0..2_000).map(|_| back_off(waits)).max().unwrap();
+        let longest = |waits| (0..2_000).map(|_| back_off(waits, BACK_OFF_CAP)).max().unwrap();
         for (waits, most) in
             [(1, BACK_OFF_START), (2, BACK_OFF_START * 2), (5, BACK_OFF_START * 16)]
         {

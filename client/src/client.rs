@@ -12,6 +12,7 @@ use crate::connect::Connect;
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::hint::Hint;
+use crate::home::Home;
 use crate::options::{Options, OptionsError};
 use crate::route::Route;
 use crate::transport::Connections;
@@ -28,8 +29,9 @@ pub struct Client {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) options: Options,
-    pub(crate) hint: Hint,
-    pub(crate) connections: Connections,
+    pub(crate) hint: Arc<Hint>,
+    pub(crate) home: Option<Arc<Home>>,
+    pub(crate) connections: Arc<Connections>,
     pub(crate) attempts: AtomicU32,
 }
 
@@ -39,12 +41,39 @@ impl Client {
     /// # Errors
     /// If the options are invalid.
     pub fn new(options: Options) -> Result<Client, OptionsError> {
+        Client::with(options, None)
+    }
+
+    /// A client for a program that runs long and on many machines. It keeps one connection, to any
+    /// replica that answers, so that the leader does not have the connections of all. In a long
+    /// outage, it waits longer between its attempts.
+    ///
+    /// # Errors
+    /// If the options are invalid.
+    pub fn long_lived(options: Options) -> Result<Client, OptionsError> {
+        Client::with(options, Some(Arc::default()))
+    }
+
+    fn with(options: Options, home: Option<Arc<Home>>) -> Result<Client, OptionsError> {
         options.check()?;
         let hint = Hint::load(options.hint_file.clone(), &options.endpoints, options.tls.is_some());
         let (tls, timeout) = (options.tls.clone(), options.connect_timeout);
-        let connections = Connections::new(Connect { tls, timeout });
-        let attempts = AtomicU32::new(0);
-        Ok(Client { shared: Arc::new(Shared { options, hint, connections, attempts }) })
+        let connections = Arc::new(Connections::new(Connect { tls, timeout }));
+        let (hint, attempts) = (Arc::new(hint), AtomicU32::new(0));
+        Ok(Client { shared: Arc::new(Shared { options, hint, home, connections, attempts }) })
+    }
+
+    /// A client with the same connections that has pinned another incarnation.
+    pub fn with_incarnation(&self, incarnation: String) -> Client {
+        let Shared { options, hint, home, connections, .. } = &*self.shared;
+        let shared = Shared {
+            options: Options { incarnation, ..options.clone() },
+            hint: hint.clone(),
+            home: home.clone(),
+            connections: connections.clone(),
+            attempts: AtomicU32::new(0),
+        };
+        Client { shared: Arc::new(shared) }
     }
 
     /// Number of attempts that this client and its clones have started, including those without a
@@ -66,7 +95,9 @@ impl Client {
     ) -> Result<v1::GetStatusResponse, CallError> {
         let route = Route::only(endpoint.clone());
         let policy = call::Policy { max_attempts: Some(1), hedge_after: None };
-        call::run(&self.shared, v1::GetStatusRequest {}, budget, route, policy).await
+        call::run(&self.shared, v1::GetStatusRequest {}, budget, route, policy)
+            .await
+            .map(|(_, status)| status)
     }
 
     /// Receives a backup, part by part. `budget` limits the time until the first part; the others

@@ -11,7 +11,7 @@
 //! - `route`: the order in which replicas are called.
 //! - [`classify`]: whether a failed attempt may have had an effect.
 //! - [`mod@error`]: the error of a failed call.
-//! - `hint`: the last known leader.
+//! - `hint`: the last known leader; `home`: the replica with which a long-lived client stays.
 //! - `transport`: a pool of connections; `connect` opens them, `stream` is one with or without TLS,
 //!   and `protocol` finds out which protocol a port uses.
 //!
@@ -25,6 +25,7 @@ mod connect;
 pub mod endpoint;
 pub mod error;
 mod hint;
+mod home;
 pub mod options;
 mod protocol;
 mod route;

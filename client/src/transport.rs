@@ -64,6 +64,11 @@ impl Connections {
         drop(self.lock().remove(endpoint));
     }
 
+    /// Removes the connections to all other endpoints, as [`Connections::forget`] does.
+    pub(crate) fn keep_only(&self, kept: Option<Endpoint>) {
+        self.lock().retain(|endpoint, _| Some(endpoint) == kept.as_ref());
+    }
+
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<Endpoint, Cell>> {
         // No code panics while it holds the lock, so the value is always complete.
         self.by_endpoint.lock().unwrap_or_else(PoisonError::into_inner)

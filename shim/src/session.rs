@@ -116,20 +116,24 @@ impl Session {
     /// # Errors
     /// If endpoints or certificates of the node file cannot be used, or `/proc` is missing.
     pub fn open(node: NodeFile, context: CallContext) -> Result<Session, Error> {
+        let Trace { parent: traceparent, state: tracestate, baggage } = context.trace.clone();
+        let client =
+            Client::new(Options { traceparent, tracestate, baggage, ..client_options(&node)? })?;
+        Session::with_client(node, &context, client)
+    }
+
+    /// Opens a session that shares a client with others. The client must have the [`client_options`] of the node.
+    ///
+    /// # Errors
+    /// If `/proc` is missing.
+    pub fn with_client(
+        node: NodeFile,
+        context: &CallContext,
+        client: Client,
+    ) -> Result<Session, Error> {
         let dir = node.state();
         let boot_id = kernel::boot_id()?;
         let breaker = Breaker::load(&dir, &boot_id);
-        let mut options = Options::new(node.endpoints.clone());
-        options.hint_file = Some(dir.leader_hint()).filter(|path| can_be_a_file(path));
-        // The node file pins the incarnation of the node's own cluster only.
-        if !dir.is_of_another_cluster() {
-            options.incarnation.clone_from(&node.incarnation);
-        }
-        options.tls = node.tls.as_ref().map(Tls::client).transpose()?;
-        options.traceparent = context.trace.parent;
-        options.tracestate = context.trace.state;
-        options.baggage = context.trace.baggage;
-        let client = Client::new(options)?;
         Ok(Session {
             has_full_time: !breaker.is_open(),
             records_outages: true,
@@ -332,6 +336,21 @@ impl Session {
             Reached::NoMajority | Reached::Unclear => {}
         }
     }
+}
+
+/// The options with which a node calls its cluster.
+///
+/// # Errors
+/// If the certificates of the node file cannot be used.
+pub fn client_options(node: &NodeFile) -> Result<Options, Error> {
+    let (dir, mut options) = (node.state(), Options::new(node.endpoints.clone()));
+    options.hint_file = Some(dir.leader_hint()).filter(|path| can_be_a_file(path));
+    // The node file pins the incarnation of the node's own cluster only.
+    if !dir.is_of_another_cluster() {
+        options.incarnation.clone_from(&node.incarnation);
+    }
+    options.tls = node.tls.as_ref().map(Tls::client).transpose()?;
+    Ok(options)
 }
 
 /// The client would block for ever on a hint file that is a pipe.

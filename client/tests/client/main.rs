@@ -4,4 +4,5 @@
 
 mod certificates;
 mod fake;
+mod long_lived;
 mod policy;

@@ -9,6 +9,7 @@ use quorate_proto::v1;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
+use crate::connection::Connection;
 use crate::folders::FolderGone;
 use crate::health::Health;
 use crate::metrics::Metrics;
@@ -20,6 +21,8 @@ use crate::settings::Run;
 pub struct Agent {
     /// The state folder, shared with the plugin.
     pub dir: StateDir,
+    /// The connection to the cluster.
+    pub connection: Connection,
     /// Status of each part.
     pub health: Health,
     /// Metrics.
@@ -57,6 +60,7 @@ impl Agent {
         Agent {
             metrics: Metrics::new(&dir),
             health: Health::default(),
+            connection: Connection::default(),
             spooled: Notify::new(),
             reached: Notify::new(),
             compare: Notify::new(),

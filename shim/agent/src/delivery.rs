@@ -70,7 +70,7 @@ pub async fn run(agent: Arc<Agent>, mut stop: watch::Receiver<bool>) {
         };
         failures = if end == RoundEnd::Failed { failures + 1 } else { 0 };
         let pause = match end {
-            RoundEnd::Idle => jittered(agent.deliver_interval),
+            RoundEnd::Idle => nearly(agent.deliver_interval),
             RoundEnd::OutOfTime => MIN_PAUSE,
             RoundEnd::Failed => jittered(back_off(failures)),
         };
@@ -94,6 +94,11 @@ pub(crate) fn back_off(failures: u32) -> Duration {
 /// Shortens a pause by up to half, so that nodes do not all retry at the same moment.
 pub(crate) fn jittered(pause: Duration) -> Duration {
     pause.mul_f64(rand::rng().random_range(0.5..=1.0))
+}
+
+/// Shortens a pause a little, so that nodes which started together do not keep calling together.
+pub(crate) fn nearly(pause: Duration) -> Duration {
+    pause.mul_f64(rand::rng().random_range(0.9..=1.0))
 }
 
 async fn round(agent: &Agent, busy: &mut Option<OtherDelivery>) -> RoundEnd {
@@ -138,7 +143,7 @@ async fn deliver_elsewhere(agent: &Agent, node: &NodeFile) {
 }
 
 async fn deliver_own(agent: &Agent, busy: &mut Option<OtherDelivery>, node: NodeFile) -> RoundEnd {
-    let mut session = match Session::open(node, CallContext::begin(ROUND)) {
+    let mut session = match agent.connection.session(node, ROUND) {
         Ok(session) => session,
         Err(error) => {
             let text = format!("cannot contact the cluster: {error}");
@@ -146,8 +151,6 @@ async fn deliver_own(agent: &Agent, busy: &mut Option<OtherDelivery>, node: Node
             return RoundEnd::Failed;
         }
     };
-    // A failed ping of the agent must not open the breaker for the plugin.
-    session.has_full_time = false;
     if !contact(agent, &mut session).await {
         return RoundEnd::Failed;
     }

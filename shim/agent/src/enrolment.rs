@@ -12,6 +12,7 @@ use std::time::Duration;
 use quorate_client::{CallError, Client, Options, OptionsError, Reason};
 use quorate_proto::limits::{MAX_NAME_BYTES, MAX_TOKEN_BYTES};
 use quorate_proto::v1;
+use quorate_shim::node::NodeFile;
 use quorate_text::{bounded, encoding};
 use quorate_tls::{IdentityError, Pem};
 use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
@@ -21,6 +22,7 @@ use tonic::Code;
 
 use crate::agent::Agent;
 use crate::certificate::{self, OwnCertificate, SignedKey};
+use crate::connection::CONNECT;
 use crate::delivery::{back_off, is_refusal, jittered};
 use crate::health::Part;
 use crate::settings::Identity;
@@ -28,8 +30,6 @@ use crate::{endpoints, nodefile, retirement, upkeep};
 
 /// Time limit of a call.
 const BUDGET: Duration = Duration::from_secs(4);
-/// Time limit of a connection. Giving up early would waste the handshakes of a busy replica.
-const CONNECT: Duration = Duration::from_secs(2);
 /// Longest time between two checks. A new authority for nodes is noticed this late.
 const CHECK_EVERY: Duration = Duration::from_secs(600);
 /// Longest pause after a failure while pods get no addresses without a success.
@@ -145,7 +145,7 @@ impl Enrolment<'_> {
         own: &mut OwnCertificate,
         signed: &SignedKey,
     ) -> Result<Duration, Error> {
-        let client = self.client(self.tls(signed)?)?;
+        let client = self.client_with(signed)?;
         let checked = client.check_certificate(v1::CheckCertificateRequest {}, BUDGET).await;
         if let Err(error) = &checked {
             retirement::on_refused_certificate(&self.agent.dir, error);
@@ -233,6 +233,18 @@ impl Enrolment<'_> {
             &signed.certificate,
             &signed.key,
         )?)
+    }
+
+    /// The agent's usual client, if the node file has this certificate.
+    fn client_with(&self, signed: &SignedKey) -> Result<Client, Error> {
+        let has_it = |node: &NodeFile| {
+            node.tls.as_ref().is_some_and(|tls| tls.certificate == signed.certificate)
+        };
+        let node = NodeFile::read(self.agent.node_file()).ok().filter(has_it);
+        match node.map(|node| self.agent.connection.client(&node)) {
+            Some(Ok(client)) => Ok(client),
+            _ => self.client(self.tls(signed)?),
+        }
     }
 
     fn client(&self, tls: quorate_tls::Client) -> Result<Client, Error> {

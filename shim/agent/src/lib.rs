@@ -8,7 +8,7 @@
 //!   place, and notices [`folders`] that were replaced on the host; [`uninstall_when_empty`]:
 //!   removes them once the node holds no addresses.
 //! - [`enrolment`]: gets and renews the node's own [`certificate`].
-//! - [`delivery`]: delivers the spool and checks the connection to the cluster; [`incarnation`]:
+//! - [`delivery`]: delivers the spool and checks the [`connection`] to the cluster; [`incarnation`]:
 //!   pins the cluster's incarnation.
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
 //!   (releases the addresses of containers that no longer exist). `retirement`: remembers that this machine was retired.
@@ -22,6 +22,7 @@
 pub mod agent;
 pub mod certificate;
 pub mod command;
+pub mod connection;
 pub mod delivery;
 pub mod endpoints;
 pub mod enrolment;

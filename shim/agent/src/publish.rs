@@ -7,12 +7,11 @@ use std::time::Duration;
 use quorate_client::Effect;
 use quorate_proto::v1;
 use quorate_shim::node::NodeFile;
-use quorate_shim::session::{CallContext, Session};
-use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::agent::Agent;
+use crate::delivery::nearly;
 use crate::health::Part;
 
 /// Time limit of a call.
@@ -32,10 +31,8 @@ pub async fn run(agent: &Agent, every: Duration, mut stop: watch::Receiver<bool>
                     every.min(RETRY)
                 }
             };
-            // Nodes that started together must not keep calling together.
-            let pause = pause.mul_f64(rand::rng().random_range(0.9..=1.0));
             tokio::select! {
-                () = sleep(pause) => {}
+                () = sleep(nearly(pause)) => {}
                 () = agent.news.notified() => {}
             }
         }
@@ -48,7 +45,7 @@ pub async fn run(agent: &Agent, every: Duration, mut stop: watch::Receiver<bool>
 
 /// Fails if an early retry may help.
 async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
-    let session = Session::open(NodeFile::read(agent.node_file())?, CallContext::begin(BUDGET))?;
+    let session = agent.connection.session(NodeFile::read(agent.node_file())?, BUDGET)?;
     agent.metrics.refresh(&agent.health, agent.node_file());
     let (handovers_checked, checked_incarnation) = agent.handovers_checked();
     let request = v1::PublishStatusRequest {

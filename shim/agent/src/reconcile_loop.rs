@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_client::Effect;
 use quorate_shim::node::NodeFile;
-use quorate_shim::session::{CallContext, Session};
+use quorate_shim::session::Session;
 use rand::RngExt as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -151,10 +151,7 @@ fn open(agent: &Agent) -> Option<Session> {
 }
 
 fn session(agent: &Agent) -> Result<Session, Error> {
-    let node = NodeFile::read(agent.node_file())?;
-    let mut session = Session::open(node, CallContext::begin(BUDGET))?;
-    session.has_full_time = false;
-    Ok(session)
+    Ok(agent.connection.session(NodeFile::read(agent.node_file())?, BUDGET)?)
 }
 
 async fn compare(

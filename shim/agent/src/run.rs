@@ -223,6 +223,9 @@ async fn receive_from(agent: &Agent, listener: &Listener) {
             Err(_quiet) => return,
             Ok(Ok(Some(notice))) => {
                 agent.metrics.count_call(&notice);
+                if notice.spooled || notice.code != 0 {
+                    agent.connection.replace();
+                }
                 if notice.spooled {
                     agent.spooled.notify_one();
                 } else if notice.code == 0 && notice.attempts > 0 {

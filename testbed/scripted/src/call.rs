@@ -51,8 +51,7 @@ macro_rules! services {
         $(#[tonic::async_trait]
         impl $server for Service {
             $(async fn $method(&self, request: Request<v1::$request>) -> Result<Response<v1::$response>, Status> {
-                let (metadata, _, request) = request.into_parts();
-                let response = match self.ask(&metadata, Call::$rpc(Box::new(request))).await? {
+                let response = match self.ask(request.map(Box::new).map(Call::$rpc)).await? {
                     Content::Header(header) => v1::$response { header: Some(header), ..v1::$response::default() },
                     Content::Response(response) => {
                         *response.downcast().map_err(|_other| mistaken(stringify!($response)))?
@@ -64,8 +63,7 @@ macro_rules! services {
             $(type $stream = Parts<v1::$part>;
 
             async fn $s_method(&self, request: Request<v1::$s_request>) -> Result<Response<Self::$stream>, Status> {
-                let (metadata, _, request) = request.into_parts();
-                parts(self.ask(&metadata, Call::$s_rpc(Box::new(request))).await?)
+                parts(self.ask(request.map(Box::new).map(Call::$s_rpc)).await?)
             })*
         })*
     };

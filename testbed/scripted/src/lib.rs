@@ -56,6 +56,8 @@ pub struct Arrived {
     pub call: Call,
     /// Its metadata, such as `grpc-timeout`.
     pub metadata: MetadataMap,
+    /// The other end of its connection.
+    pub from: Option<SocketAddr>,
 }
 
 /// A running server. Stops when dropped; calls without an answer fail then.
@@ -149,8 +151,9 @@ fn serve(listener: TcpListener, service: Service, stopped: oneshot::Receiver<()>
 }
 
 impl Service {
-    async fn ask(&self, metadata: &MetadataMap, call: Call) -> Result<Content, Status> {
-        let arrived = Arrived { call: call.clone(), metadata: metadata.clone() };
+    async fn ask(&self, request: tonic::Request<Call>) -> Result<Content, Status> {
+        let (from, (metadata, _, call)) = (request.remote_addr(), request.into_parts());
+        let arrived = Arrived { call: call.clone(), metadata, from };
         lock(&self.arrived).push(arrived);
         Ok((self.script)(call).await?.0)
     }

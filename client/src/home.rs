@@ -1,0 +1,51 @@
+//! The one replica to which a long-lived client keeps a connection.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use quorate_proto::reason::Reason;
+use quorate_proto::v1::Header;
+use rand::seq::IndexedRandom as _;
+
+use crate::endpoint::Endpoint;
+use crate::error::CallError;
+
+/// The cluster version from which all replicas know every field of this build. An older one would drop
+/// fields of the calls that it forwards.
+const FORWARDS_ALL: u32 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct Home(Mutex<Option<Endpoint>>);
+
+impl Home {
+    /// The replica to ask first. If there is none yet, it is drawn, so that many clients spread evenly.
+    pub(crate) fn get(&self, endpoints: &[Endpoint]) -> Option<Endpoint> {
+        let mut home = self.lock();
+        if home.is_none() {
+            *home = endpoints.choose(&mut rand::rng()).cloned();
+        }
+        home.clone()
+    }
+
+    /// Moves to the replica that has answered, and returns the new home.
+    pub(crate) fn answered(
+        &self,
+        by: Endpoint,
+        header: Option<&Header>,
+        leader: Option<Endpoint>,
+    ) -> Option<Endpoint> {
+        let needs_leader = header.is_some_and(|header| header.cluster_version < FORWARDS_ALL);
+        Some(self.lock().insert(leader.filter(|_| needs_leader).unwrap_or(by)).clone())
+    }
+
+    /// Gives up the home if it may be the cause: its connection can be dead without a sign, and a
+    /// replica that is cut off does not learn that a revocation has ended. Returns the home if it stays.
+    pub(crate) fn failed(&self, error: &CallError) -> Option<Endpoint> {
+        let mut home = self.lock();
+        home.take_if(|_| matches!(error.reason, None | Some(Reason::PermissionDenied)));
+        home.clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Endpoint>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

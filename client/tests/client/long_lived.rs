@@ -1,0 +1,96 @@
+//! A client that keeps one connection.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use quorate_client::{CallError, Client, Options, Reason};
+use quorate_proto::v1;
+use quorate_scripted::{Call, Server, header, refusal};
+use tonic::Code;
+
+/// Three replicas, of which the first leads. The space of a ping says how they answer.
+fn replicas(cluster_version: u32) -> Vec<Server> {
+    let script = move |call| async move {
+        let Call::Ping(ping) = call else { unreachable!() };
+        match ping.space.as_str() {
+            "hang" => std::future::pending().await,
+            "deny" => Err(refusal(Code::PermissionDenied, Reason::PermissionDenied, "no", &[])),
+            "restored" => {
+                Err(refusal(Code::FailedPrecondition, Reason::WrongIncarnation, "no", &[]))
+            }
+            _ => header(v1::Header { leader: "q0".into(), cluster_version, ..Default::default() }),
+        }
+    };
+    (0..3).map(|_| Server::start(script)).collect()
+}
+
+fn client(replicas: &[Server]) -> Client {
+    let endpoints = replicas
+        .iter()
+        .enumerate()
+        .map(|(i, it)| format!("q{i}={}", it.address()).parse().unwrap());
+    Client::long_lived(Options { hedge_after: None, ..Options::new(endpoints.collect()) }).unwrap()
+}
+
+async fn ping(client: &Client, space: &str) -> Result<v1::PingResponse, CallError> {
+    let budget = Duration::from_millis(if space == "hang" { 100 } else { 30_000 });
+    client.ping(v1::PingRequest { space: space.into(), ..Default::default() }, budget).await
+}
+
+fn connections(replica: &Server) -> usize {
+    BTreeSet::from_iter(replica.arrived().iter().map(|call| call.from.unwrap())).len()
+}
+
+#[tokio::test]
+async fn clients_spread_over_the_replicas_and_stay_there() {
+    let replicas = replicas(3);
+    let clients = Vec::from_iter((0..50).map(|_| client(&replicas)));
+    for client in clients.iter().chain(&clients) {
+        ping(client, "").await.unwrap();
+    }
+    for replica in &replicas {
+        // The probability that one gets no client is 3 * (2/3)^50.
+        assert!(connections(replica) > 0);
+        assert_eq!(replica.calls().len(), 2 * connections(replica));
+    }
+}
+
+#[tokio::test]
+async fn it_goes_to_the_leader_while_a_follower_could_drop_fields() {
+    let replicas = replicas(2);
+    for _ in 0..20 {
+        let client = client(&replicas);
+        ping(&client, "").await.unwrap();
+        let before = replicas[0].calls().len();
+        ping(&client, "").await.unwrap();
+        assert_eq!(replicas[0].calls().len(), before + 1);
+    }
+}
+
+#[tokio::test]
+async fn it_moves_once_when_its_replica_is_gone() {
+    let mut replicas = replicas(3);
+    let client = client(&replicas);
+    ping(&client, "").await.unwrap();
+    replicas.retain(|replica| replica.calls().is_empty());
+    ping(&client, "").await.unwrap();
+    let attempts = client.attempts();
+    for _ in 0..20 {
+        ping(&client, "").await.unwrap();
+    }
+    assert_eq!((client.attempts() - attempts, replicas.iter().map(connections).sum()), (20, 1));
+}
+
+#[tokio::test]
+async fn it_connects_again_only_after_a_failure_that_the_connection_may_cause() {
+    for (space, is_kept) in [("hang", false), ("deny", false), ("restored", true)] {
+        let replicas = replicas(3);
+        let client = client(&replicas[..1]);
+        ping(&client, "").await.unwrap();
+        ping(&client, space).await.unwrap_err();
+        ping(&client.with_incarnation("new".into()), "").await.unwrap();
+        assert_eq!(connections(&replicas[0]) == 1, is_kept, "{space}");
+        let Some(Call::Ping(last)) = replicas[0].calls().pop() else { unreachable!() };
+        assert_eq!(last.caller.unwrap().incarnation, "new");
+    }
+}
