@@ -130,6 +130,10 @@ impl Handler for v1::ListAttachmentsRequest {
         Route::Leader
     }
 
+    fn is_routine(&self) -> bool {
+        self.network.is_empty() && self.page_token.is_empty()
+    }
+
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         check_caller(edge, call, &self.caller, &self.node)?;
         let node = parse::node("node", &self.node)?;
@@ -137,15 +141,25 @@ impl Handler for v1::ListAttachmentsRequest {
         let foreign = handover::foreign_addresses(&self.foreign)?;
         edge.linearize(call).await?;
         let (header, ((page, next_page_token), rest)) = edge.read(|state| {
-            let found = state.allocations_in_network(&node, &self.network, after.as_ref());
-            let page = pages::cut(found, pages::size(self.page_size), |allocation| {
-                let key = &allocation.attachment;
-                pages::join(&[&key.container_id, &key.ifname, &key.network])
-            });
+            let is_whole = self.network.is_empty() && after.is_none();
+            let fingerprint = is_whole.then(|| state.fingerprint(&node));
+            let unchanged = is_whole && self.known == bytes_of(fingerprint);
+            let found = (!unchanged)
+                .then(|| state.allocations_in_network(&node, &self.network, after.as_ref()));
+            let page = pages::cut(
+                found.into_iter().flatten(),
+                pages::size(self.page_size),
+                |allocation| {
+                    let key = &allocation.attachment;
+                    pages::join(&[&key.container_id, &key.ifname, &key.network])
+                },
+            );
             let service = foreign.iter().map(|one| handover::service(state.service(one)));
             let rest = v1::ListAttachmentsResponse {
                 handovers: state.open_handovers().map(|one| handover::brief(one)).collect(),
                 service: service.collect(),
+                fingerprint: bytes_of(fingerprint.filter(|_| page.1.is_empty())),
+                unchanged,
                 recovering: state.cluster().recovering.is_some(),
                 ..v1::ListAttachmentsResponse::default()
             };
@@ -174,6 +188,10 @@ impl Handler for v1::GetAttachmentRequest {
 impl Handler for v1::PingRequest {
     fn route(&self) -> Route {
         Route::Leader
+    }
+
+    fn is_routine(&self) -> bool {
+        self.slots.is_empty()
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
@@ -206,6 +224,10 @@ impl Handler for v1::PublishStatusRequest {
         Route::Leader
     }
 
+    fn is_routine(&self) -> bool {
+        true
+    }
+
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let node = parse::node("node", &self.node)?;
         edge.contacts.note_certificate(&node, call.caller);
@@ -233,6 +255,10 @@ impl Handler for v1::ReportRequest {
         Route::Leader
     }
 
+    fn is_routine(&self) -> bool {
+        true
+    }
+
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let report = command::report(&self)?;
         edge.contacts.note(&self.node, self.caller.as_ref(), call.caller, RT::wall_ms());
@@ -247,12 +273,12 @@ impl Handler for v1::ReportRequest {
                 outcome.map_err(|refusal| status::refusal_by(&known.incarnation, &refusal))?;
             waits = done == Done::Reported { waits: true };
         }
-        let (header, differences) = edge.read(|state| {
-            let differences = state.differences(&report.claims);
-            differences
-                .iter()
-                .map(|one| Privacy::of(call.caller).difference(view::difference(state, one)))
-                .collect()
+        let (header, (differences, fingerprint)) = edge.read(|state| {
+            let agreement = state.agreement(&report);
+            let differences =
+                state.differences(report.claims.iter().filter(|_| agreement.is_none()));
+            let shown = |one| Privacy::of(call.caller).difference(view::difference(state, one));
+            (differences.iter().map(shown).collect(), bytes_of(agreement))
         });
         // If the incarnation has changed meanwhile, the node must report again.
         waits |= header.as_ref().is_some_and(|header| header.incarnation != known.incarnation);
@@ -262,7 +288,7 @@ impl Handler for v1::ReportRequest {
             .read(|state| state.check_machine(&report.node, &report.machine_id));
         let is_retired = machine.is_err() || check_not_retired(edge, call).is_err();
         let retired = (is_retired || known.recovering.is_none()).then_some(is_retired);
-        Ok(v1::ReportResponse { header, differences, waits, wants_foreign, retired })
+        Ok(v1::ReportResponse { header, differences, waits, wants_foreign, retired, fingerprint })
     }
 }
 
@@ -307,6 +333,12 @@ fn check_caller<RT: Runtime>(
         return Ok(());
     }
     Err(status::wrong_incarnation(own, given.chars().take(100).collect()))
+}
+
+/// A fingerprint on the wire. It names the release, since another one may show more of an allocation.
+fn bytes_of(fingerprint: Option<u128>) -> Vec<u8> {
+    let release = env!("CARGO_PKG_VERSION").as_bytes();
+    fingerprint.map(|it| [&it.to_be_bytes(), release].concat()).unwrap_or_default()
 }
 
 /// The node of an attachment, if the request names one.

@@ -12,7 +12,7 @@ use crate::identity::Vm;
 use crate::packed::{self, Fields, Packed, PoolAddress};
 use crate::record::Allocation;
 use crate::space::remove_from;
-use crate::types::{AttachmentKey, PoolKey, Revision};
+use crate::types::{AttachmentKey, NodeKey, PoolKey, Revision};
 
 /// All allocations, packed. The sets share the bytes and order them by parts of themselves: copies
 /// of the keys of a million allocations would double the memory.
@@ -85,6 +85,16 @@ impl Allocations {
         let from = from.as_ref().map(Vec::as_slice);
         let entries = self.by_attachment.range::<[u8], _>((from, Bound::Unbounded));
         entries.map(|entry| entry.0.unpack())
+    }
+
+    /// The allocations of a node, in order.
+    pub(crate) fn of_node(&self, node: &NodeKey) -> impl Iterator<Item = &Packed> {
+        let mut prefix =
+            packed::key(&AttachmentKey { node: node.clone(), ..AttachmentKey::default() });
+        prefix.truncate(Fields::of(&prefix).node.len());
+        let from =
+            self.by_attachment.range::<[u8], _>((Bound::Included(&prefix[..]), Bound::Unbounded));
+        from.map(|entry| &entry.0).take_while(move |packed| packed.key().starts_with(&prefix))
     }
 
     /// Allocations of a container's interface in all networks.

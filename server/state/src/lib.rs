@@ -16,7 +16,7 @@
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
 //! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
 //!   `allocations`, `fences`, `hashed`.
-//! - `read`, `usage`, `duplicates`, `load`, `digest`, [`invariants`].
+//! - `read`, `usage`, `duplicates`, `load`, `digest`, `fingerprint`, [`invariants`].
 
 pub mod access;
 mod allocations;
@@ -26,6 +26,7 @@ pub mod command;
 mod digest;
 mod duplicates;
 mod fences;
+mod fingerprint;
 mod handover;
 mod hashed;
 mod identity;

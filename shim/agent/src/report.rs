@@ -202,7 +202,8 @@ async fn once(
             unclear,
             ..opening.clone()
         };
-        let answer = send(session, &request).await?;
+        let sent = send_if_new(session, reconciler, request, &answer.fingerprint).await?;
+        let Some(answer) = sent else { continue };
         waits |= answer.waits;
         changed |= answer.header.unwrap_or_default().incarnation != begun;
         for difference in answer.differences {
@@ -252,6 +253,27 @@ fn is_newer(new: &Record, old: &Record) -> bool {
 
 fn page<T>(all: &[T], part: usize) -> &[T] {
     all.chunks(MAX_CLAIMS).nth(part).unwrap_or_default()
+}
+
+/// Sends a part of a report, unless the cluster has agreed with its claims, and still has the same
+/// fingerprint. It has none during a recovery.
+async fn send_if_new(
+    session: &mut Session,
+    reconciler: &mut Reconciler,
+    request: v1::ReportRequest,
+    fingerprint: &[u8],
+) -> Result<Option<v1::ReportResponse>, Error> {
+    if reconciler
+        .agreed
+        .as_ref()
+        .is_some_and(|(claims, then)| then == fingerprint && *claims == request.claims)
+    {
+        return Ok(None);
+    }
+    let answer = send(session, &request).await?;
+    reconciler.agreed =
+        (!answer.fingerprint.is_empty()).then(|| (request.claims, answer.fingerprint.clone()));
+    Ok(Some(answer))
 }
 
 async fn send(

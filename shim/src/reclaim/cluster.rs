@@ -11,7 +11,7 @@ use crate::session::{EpochPolicy, Session, StampedError};
 const MAX_PAGES: usize = 100;
 
 /// The attachments of a node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Listed {
     /// The allocations, in the order of their attachments.
     pub allocations: Vec<v1::Allocation>,
@@ -23,9 +23,12 @@ pub struct Listed {
     pub handovers: Vec<v1::Handover>,
     /// Whether the cluster was recovering then.
     pub is_recovering: bool,
+    /// The cluster's fingerprint of the allocations; may be empty.
+    pub fingerprint: Vec<u8>,
 }
 
-/// Lists the attachments of a node in one network, or in all if `network` is empty.
+/// Lists the attachments of a node in one network, or in all if `network` is empty. The cluster
+/// does not send them again if they are those of the `known` list.
 ///
 /// # Errors
 /// If the cluster does not answer or refuses.
@@ -33,11 +36,13 @@ pub async fn list(
     session: &mut Session,
     node: &v1::Node,
     network: &str,
+    known: &Listed,
     deadline: Instant,
 ) -> Result<Listed, CallError> {
     let mut request = v1::ListAttachmentsRequest {
         node: Some(node.clone()),
         network: network.to_owned(),
+        known: known.fingerprint.clone(),
         ..v1::ListAttachmentsRequest::default()
     };
     let mut listed = Listed::default();
@@ -51,8 +56,13 @@ pub async fn list(
             listed.header = page.header.unwrap_or_default();
             listed.handovers = page.handovers;
             listed.is_recovering = page.recovering;
+            listed.fingerprint = page.fingerprint;
         }
-        listed.allocations.extend(page.allocations);
+        listed.allocations.extend(if page.unchanged {
+            known.allocations.clone()
+        } else {
+            page.allocations
+        });
         if page.next_page_token.is_empty() {
             listed.is_complete = true;
             break;

@@ -88,7 +88,7 @@ async fn collect(
     let stamp = session.stamp(EpochPolicy::Required).map_err(|error| epoch_failure(&error))?;
     let ledger = ledger(&session.dir)?;
     let (node, network) = (session.node.identity(), &invocation.network.name);
-    let listed = cluster::list(session, &node, network, deadline).await;
+    let listed = cluster::list(session, &node, network, &Listed::default(), deadline).await;
     let Listed { allocations, is_complete, .. } =
         listed.map_err(|error| failure::of_call(&error))?;
     if !is_complete {

@@ -1,5 +1,6 @@
 //! The agent: delivers the spool, and releases the addresses of containers that ended without a DEL.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_proto::reason::Reason;
@@ -27,6 +28,14 @@ const SET_UP: Duration = Duration::from_millis(2_500);
 /// Time between the two listings of sandboxes in a round.
 const BETWEEN: Duration = Duration::from_millis(20);
 const _: () = assert!(SET_UP.as_millis() > ADD_BUDGET.as_millis() + 500);
+
+/// Answers that hold for as long as the cluster has the same fingerprint.
+#[derive(Default)]
+pub(super) struct Remembered {
+    listed: v1::ListAttachmentsResponse,
+    /// For each part of a report, the claims that the cluster has agreed with, and its fingerprint then.
+    agreed: BTreeMap<usize, (Vec<v1::Claim>, Vec<u8>)>,
+}
 
 /// Runs as long as the node is up.
 pub(super) async fn run(node: Node) {
@@ -142,7 +151,14 @@ async fn report(node: &Node) -> bool {
             incarnation: incarnation.clone(),
             ..opening.clone()
         };
+        let now = (request.claims.clone(), answer.fingerprint.clone());
+        if node.remembered().agreed.get(&part) == Some(&now) {
+            continue;
+        }
         let Ok(answer) = send_part(node, request).await else { return false };
+        if !answer.fingerprint.is_empty() {
+            node.remembered().agreed.insert(part, (now.0, answer.fingerprint.clone()));
+        }
         waits |= answer.waits;
         if let Some((attachment, record)) = ledger.get(part)
             && is_ignored(record, &answer)
@@ -249,13 +265,19 @@ async fn reconcile(node: &Node, known: &mut bool, checked: &mut Option<v1::Heade
 /// All allocations of this node.
 pub(super) async fn list(node: &Node) -> Option<v1::ListAttachmentsResponse> {
     let call = node.begin(Action::List { node: Some(node.name()) }, PATIENCE * 2);
+    let last = node.remembered().listed.clone();
     let request = v1::ListAttachmentsRequest {
+        known: last.fingerprint,
         node: Some(node.identity()),
         ..v1::ListAttachmentsRequest::default()
     };
     let answer = call::call(node, request, deadline(), IpamClient::list_attachments).await;
     match answer {
-        Ok(answer) => {
+        Ok(mut answer) => {
+            if answer.unchanged {
+                answer.allocations = last.allocations;
+            }
+            node.remembered().listed = answer.clone();
             let rows = answer.allocations.iter().flat_map(given_rows);
             let header = answer.header.as_ref().and_then(|header| header.revision);
             let listed = Answer::Listed { rows: rows.collect(), revision: revision(header) };

@@ -33,6 +33,7 @@ struct Shared {
 #[derive(Default)]
 struct State {
     files: NodeFiles,
+    remembered: agent::Remembered,
     /// The current boot, while the node is up.
     boot: Option<Boot>,
     boots: u64,
@@ -117,6 +118,11 @@ impl Boot {
 }
 
 impl Node {
+    /// What its agent need not fetch or send again.
+    pub(super) fn remembered(&self) -> MappedMutexGuard<'_, agent::Remembered> {
+        MutexGuard::map(self.0.state.lock(), |state| &mut state.remembered)
+    }
+
     /// A node that has not booted yet.
     pub fn new(cluster: &Cluster, at: usize) -> Node {
         let (name, is_spare) = (format!("node-{at}"), at >= cluster.plan().nodes);

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
-use quorate_state::command::{Allocate, Command};
-use quorate_state::record::{Key, Record};
+use quorate_state::command::{Allocate, Claim, Claimed, Command, NodeReport};
+use quorate_state::record::{Assigned, Key, Record};
 use quorate_state::{At, Changes, Done, State};
 use strum::VariantNames;
 
@@ -95,12 +95,63 @@ fn assert_same(one: &State, other: &State) {
     assert_eq!(one.digest(), other.digest(), "digests differ");
 }
 
+/// An agent may keep an answer for as long as the fingerprint is the same, also if the state goes back.
+fn fingerprints_hide_nothing(steps: &[Step]) {
+    let (mut state, mut world) = (State::new(), World::new());
+    let (mut states, mut reports, mut nodes) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for step in steps {
+        let Some((command, at)) = world.next(step, &state) else { continue };
+        if let (Ok(Done::Allocated { allocation, .. }), _) = state.apply(&command, at) {
+            let claimed =
+                |held: &Assigned| Claimed { space: held.pool.space.clone(), address: held.address };
+            let claim = Claim {
+                attachment: allocation.attachment.clone(),
+                addresses: allocation.own().map(claimed).collect(),
+                cluster_version: state.cluster().version,
+                ..Claim::default()
+            };
+            let report = NodeReport {
+                node: claim.attachment.node.clone(),
+                claims: vec![claim],
+                ..NodeReport::default()
+            };
+            assert_eq!(state.agreement(&report).is_some(), state.cluster().recovering.is_none());
+            reports.push(report);
+        }
+        if let Command::Report(report) = command {
+            reports.push(report);
+        }
+        nodes.extend(state.active_nodes(None));
+        states.push(state.clone());
+    }
+    for node in &nodes {
+        let mut lists = BTreeMap::new();
+        for state in &states {
+            let list = Vec::from_iter(state.allocations_of_node(node, None));
+            assert_eq!(*lists.entry(state.fingerprint(node)).or_insert(list.clone()), list);
+        }
+    }
+    for report in &reports {
+        let agreed = BTreeSet::from_iter(states.iter().filter_map(|state| state.agreement(report)));
+        for state in states.iter().filter(|state| agreed.contains(&state.fingerprint(&report.node)))
+        {
+            assert!(state.differences(&report.claims).is_empty(), "{report:?}");
+            assert!(!report.claims.iter().any(|claim| state.has_forgotten(claim)), "{report:?}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(config(400))]
 
     #[test]
     fn the_state_agrees_with_the_model(steps in sequences(20..60_usize)) {
         judged(|| agree(&steps))?;
+    }
+
+    #[test]
+    fn equal_fingerprints_mean_equal_answers(steps in sequences(20..60_usize)) {
+        judged(|| fingerprints_hide_nothing(&steps))?;
     }
 }
 

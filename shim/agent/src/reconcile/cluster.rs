@@ -11,8 +11,21 @@ use quorate_shim::session::{EpochPolicy, Session, StampedError};
 /// # Errors
 /// If the cluster refuses or does not answer.
 pub async fn list(session: &mut Session, node: &v1::Node) -> Result<Listed, CallError> {
+    list_again(session, node, &mut Listed::default()).await
+}
+
+/// The same, but they are fetched only if they differ from the `last` ones, which they then replace.
+///
+/// # Errors
+/// If the cluster refuses or does not answer.
+pub async fn list_again(
+    session: &mut Session,
+    node: &v1::Node,
+    last: &mut Listed,
+) -> Result<Listed, CallError> {
     let deadline = session.deadline;
-    let listed = cluster::list(session, node, "", deadline).await?;
+    let listed = cluster::list(session, node, "", last, deadline).await?;
+    last.clone_from(&listed);
     if !listed.is_complete {
         tracing::error!(
             allocations = listed.allocations.len(),

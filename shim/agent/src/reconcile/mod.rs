@@ -34,6 +34,7 @@ use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
 use quorate_shim::kernel::{self, NetnsLocation, NetnsState};
 use quorate_shim::ledger::{End, Record};
+use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session, StampedError};
 use quorate_shim::{epoch, rewind};
 
@@ -121,6 +122,10 @@ pub struct Reconciler {
     watched: Watched,
     /// Warnings of the last pass, which are not logged again.
     logged: BTreeSet<String>,
+    /// The cluster's last list for this node.
+    listed: Listed,
+    /// The last claims that the cluster has agreed with, and its fingerprint then.
+    pub(crate) agreed: Option<(Vec<v1::Claim>, Vec<u8>)>,
 }
 
 /// Answers of the container runtimes in one pass.
@@ -145,6 +150,8 @@ impl Reconciler {
             unconfirmed: BTreeSet::new(),
             watched: Watched::default(),
             logged: BTreeSet::new(),
+            listed: Listed::default(),
+            agreed: None,
         }
     }
 
@@ -169,7 +176,7 @@ impl Reconciler {
         let stamp = session.stamp(EpochPolicy::Required)?;
         let mut ledger = records::read(&session.dir).map_err(Error::Ledger)?.records;
         let here = ThisNode::of(session, Vec::new());
-        let mut listed = cluster::list(session, &here.node).await?;
+        let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let listing = self.runtimes.list().await.ok().flatten();
         let imports = self
             .confirm_imports(
@@ -214,7 +221,7 @@ impl Reconciler {
         // if the list lacks a record, its allocation is gone, not still to come.
         let mut ledger = records::read(&session.dir).map_err(Error::Ledger)?;
         let here = ThisNode::of(session, earlier_names::before(&session.node, &ledger.records));
-        let mut listed = cluster::list(session, &here.node).await?;
+        let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let mut earlier = earlier_names::list(session, &here).await;
         let answers = self.list_sandboxes().await;
         let listing = answers.listing.as_ref();

@@ -5,6 +5,7 @@
 //!   host.
 //! - [`node_file`]: when the node file is written; [`incarnation`]: which cluster is pinned.
 //! - [`delivery`]: the spool; [`publish`]: the status for the leader.
+//! - [`rest`]: what a node without changes asks of the cluster.
 //! - [`commands`]: the other subcommands.
 //! - [`reconcile`]: reconciliation and ledger reports, mostly without a process.
 
@@ -19,4 +20,5 @@ mod life;
 mod node_file;
 mod publish;
 mod reconcile;
+mod rest;
 mod support;

@@ -195,3 +195,29 @@ async fn an_accepted_machine_takes_over_the_attachments_of_its_node() -> Result<
     ensure!(client.accept_node(nobody, BUDGET).await.is_err(), "accepted");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_is_left_out_only_while_it_is_the_same() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    cluster.create_pool("blue", "10.0.0.0/24").await?;
+    let list = async |known: &[u8], page_size, network: &str| {
+        let request = v1::ListAttachmentsRequest {
+            node: node("n"),
+            known: known.to_vec(),
+            page_size,
+            network: network.into(),
+            ..Default::default()
+        };
+        let page = cluster.client().list_attachments(request, BUDGET).await?;
+        anyhow::Ok((page.allocations.len(), page.unchanged, page.fingerprint))
+    };
+    cluster.allocate("n", "blue", "a").await?;
+    let (1, false, first) = list(&[], 0, "").await? else { bail!("not the whole list") };
+    cluster.allocate("n1", "blue", "b").await?;
+    assert_eq!(list(&first, 0, "").await?, (0, true, first.clone()), "another node has changed");
+    assert_eq!(list(&first, 0, "blue").await?, (1, false, Vec::new()), "only one network");
+    cluster.allocate("n", "blue", "c").await?;
+    assert_eq!(list(&first, 1, "").await?, (1, false, Vec::new()), "only one page");
+    assert!(matches!(list(&first, 0, "").await?, (2, false, second) if second != first));
+    Ok(())
+}

@@ -3,7 +3,7 @@
 pub(crate) mod node;
 pub(crate) mod server;
 
-pub(crate) use node::Node;
+pub(crate) use node::{Agent, Node};
 pub(crate) use server::{Reply, Server};
 
 use std::time::{Duration, Instant};

@@ -259,6 +259,7 @@ impl State {
             handovers,
             service,
             recovering: self.recovering,
+            ..Default::default()
         })
     }
 
