@@ -110,6 +110,7 @@ impl Stage {
         })
         .await?;
         self.phase(Kind::ColdStart, async |_, _| pods::cold_start(nodes, pods).await).await?;
+        self.rest(Kind::AllChanged, time).await?;
         self.rest(Kind::AtRest, time).await?;
         // By default, every agent calls within this time.
         let pause = time / 4;
@@ -150,7 +151,9 @@ impl Stage {
         act: impl AsyncFnOnce(&mut Cluster, &mut Meter) -> Result<Vec<Add>>,
     ) -> Result<()> {
         let cluster = &mut self.cluster;
-        let first_term = cluster.status(cluster.leader().await?).await?.term;
+        let leader = cluster.leader().await?;
+        let (first_term, calls) =
+            (cluster.status(leader).await?.term, meter::calls(cluster, leader).await?);
         let mut meter = Meter::start(cluster)?;
         let adds = timeout(LONGEST, Box::pin(act(cluster, &mut meter))).await;
         let adds =
@@ -163,12 +166,15 @@ impl Stage {
             ensure!(self.given.insert(address.clone()), "{address} was assigned twice");
         }
         let failures = || adds.iter().filter_map(|add| add.address.as_ref().err());
+        let elections = cluster.status(leader).await?.term - first_term;
+        let calls = meter::calls(cluster, leader).await? - calls;
         let phase = Phase {
             kind,
             nodes: self.nodes,
             seconds,
             replicas,
-            elections: cluster.status(leader).await?.term - first_term,
+            elections,
+            calls_per_s: (elections == 0).then_some(calls / seconds),
             adds: summary(adds.iter().map(|add| add.time)),
             failed_adds: failures().count(),
             first_failure: failures().next().map(ToString::to_string),

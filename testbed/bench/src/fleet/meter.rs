@@ -4,6 +4,8 @@ use std::time::Instant;
 
 use anyhow::Result;
 use quorate_testbed::cluster::Cluster;
+use quorate_testbed::http;
+use quorate_testbed::wait::{PATIENCE, until};
 use serde::Serialize;
 
 use crate::usage::{bytes_written, memory_of, processor_time};
@@ -47,4 +49,14 @@ impl Meter {
         (0..cluster.size()).try_for_each(|i| self.count(cluster, i))?;
         Ok(self.replicas)
     }
+}
+
+/// The number of calls that a replica has answered since its start.
+pub(super) async fn calls(cluster: &Cluster, i: usize) -> Result<f64> {
+    let (_, text) =
+        until("the metrics", PATIENCE, async || http::get(cluster.http(i), "/metrics").await)
+            .await?;
+    let counters =
+        text.lines().filter_map(|line| line.strip_prefix("quorate_calls_total")?.rsplit_once(' '));
+    counters.map(|(_, count)| Ok(count.parse::<f64>()?)).sum()
 }

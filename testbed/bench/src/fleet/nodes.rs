@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -24,12 +25,12 @@ use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::kubernetes::tokens::TokenSigner;
 use quorate_testbed::plugin::{CLUSTER, Call, Plugin};
 use serde_json::{Value, json};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 /// The nodes' files are in memory: real nodes do not share the replicas' disk.
 const MEMORY: &str = "/dev/shm";
-/// The priority of the agents: real ones do not take the replicas' processors either.
-const NICE: i32 = 5;
+/// An agent that has waited this long begins something new.
+const PAUSE: Duration = Duration::from_millis(500);
 
 /// The running nodes. Dropping them stops their agents and removes their files.
 pub(super) struct Nodes {
@@ -64,8 +65,6 @@ impl Nodes {
         let (stop, stopped) = watch::channel(false);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let agents = std::thread::Builder::new().name("agents".to_owned()).spawn(move || {
-            // On Linux this concerns only the calling thread. Lowering a priority is always allowed.
-            let _priority = rustix::process::nice(NICE);
             tokio::task::LocalSet::new().block_on(&runtime, run_agents(waiting, over, stopped));
         })?;
         Ok(Nodes { all, stop, agents: Some(agents), _folder: folder })
@@ -92,16 +91,35 @@ async fn run_agents(
     over: Duration,
     mut stop: watch::Receiver<bool>,
 ) {
-    let count = all.len() as f64;
+    let (count, turn) = (all.len() as f64, Rc::new(Mutex::new(())));
     for (number, (agent, settings)) in all.into_iter().enumerate() {
-        let stop = stop.clone();
+        let (stop, turn) = (stop.clone(), turn.clone());
         tokio::task::spawn_local(async move {
             tokio::time::sleep(over.mul_f64(number as f64 / count)).await;
             let mut reconciler = Reconciler::new(reconcile_loop::pass_settings(&settings.runtime));
-            Box::pin(run::call_cluster(&agent, &settings, &mut reconciler, stop)).await;
+            in_turns(Box::pin(run::call_cluster(&agent, &settings, &mut reconciler, stop)), &turn)
+                .await;
         });
     }
     drop(stop.changed().await);
+}
+
+/// Lets an agent begin something new only after the others have done what they can. If thousands began together on one
+/// thread, all their calls would time out before they were sent. Slow replicas hold no agent back.
+async fn in_turns(mut agent: impl Future<Output = ()> + Unpin, turn: &Mutex<()>) {
+    let mut waited = PAUSE;
+    loop {
+        if waited >= PAUSE {
+            let _turn = turn.lock().await;
+            tokio::task::yield_now().await;
+        }
+        if futures::poll!(&mut agent).is_ready() {
+            return;
+        }
+        let since = Instant::now();
+        futures::pending!();
+        waited = since.elapsed();
+    }
 }
 
 /// Makes the folder of a node, and returns the settings of its agent. No path is left at its default.

@@ -15,6 +15,8 @@ const AT_A_TIME: usize = 32;
 const APART: Duration = Duration::from_millis(10);
 /// How long pods start before and after an event.
 const MARGIN: Duration = Duration::from_secs(2);
+/// Real plugins do not take the processors of the replicas, nor those of other nodes.
+const NICE: i32 = 10;
 
 /// One ADD.
 pub(super) struct Add {
@@ -26,6 +28,8 @@ pub(super) struct Add {
 fn start(nodes: &Arc<Nodes>, number: usize, due: Instant) -> JoinHandle<Add> {
     let nodes = nodes.clone();
     spawn_blocking(move || {
+        // On Linux this concerns only the calling thread. It fails if the priority is lower already.
+        let _lowered = rustix::process::setpriority_process(None, NICE);
         let address = nodes.all[number % nodes.all.len()].add();
         Add { time: due.elapsed(), address }
     })

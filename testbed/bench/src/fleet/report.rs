@@ -20,6 +20,8 @@ pub(super) enum Kind {
     Enrolment,
     /// All pods start.
     ColdStart,
+    /// Only the agents call, and the pods of each node have changed since its last pass.
+    AllChanged,
     /// Only the agents call.
     AtRest,
     /// The leader is killed while pods start.
@@ -40,6 +42,8 @@ pub(super) struct Phase {
     pub(super) replicas: Vec<Used>,
     /// The number of terms that began.
     pub(super) elections: u64,
+    /// The calls that the leader has answered; `None` if it has changed.
+    pub(super) calls_per_s: Option<f64>,
     pub(super) adds: Summary,
     pub(super) failed_adds: usize,
     pub(super) first_failure: Option<String>,
@@ -47,7 +51,7 @@ pub(super) struct Phase {
 
 /// The head of the table.
 pub(super) const HEAD: &str = "\
-nodes phase              s         % of a core         peak MB  elections    ADDs failed     p50     p99 most ms
+nodes phase              s         % of a core         peak MB  elections calls/s    ADDs failed     p50     p99 most ms
                           leader        others leader   others";
 
 impl Phase {
@@ -60,7 +64,8 @@ impl Phase {
         let mut line = format!("{nodes:>5} {kind:<16}{seconds:>4.0}");
         line.extend(self.replicas.iter().map(|used| format!("{:>7.1}", self.percent(used))));
         line.extend(self.replicas.iter().map(|used| format!("{:>5.0}", used.peak_memory_mb)));
-        line += &format!("{elections:>11}");
+        let calls = self.calls_per_s.map(|calls| format!("{calls:.0}")).unwrap_or_default();
+        line += &format!("{elections:>11}{calls:>8}");
         let Summary { count, p50_ms, p99_ms, max_ms } = self.adds;
         if count > 0 {
             line += &format!("{count:>8}{failed_adds:>7}{p50_ms:>8.1}{p99_ms:>8.1}{max_ms:>8.0}");
@@ -96,7 +101,11 @@ impl Phase {
                 sized("failed ADDs in a fail-over", self.failed_adds as f64, 0.0),
                 sized("the slowest ADD in a fail-over, s", self.adds.max_ms / 1e3, 2.0),
             ],
-            Kind::Enrolment | Kind::ColdStart | Kind::RollingRestart | Kind::Recovery => Vec::new(),
+            Kind::Enrolment
+            | Kind::ColdStart
+            | Kind::AllChanged
+            | Kind::RollingRestart
+            | Kind::Recovery => Vec::new(),
         }
     }
 }
