@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help setup run console test build plugin verify fix bench bench-fleet bench-million bench-enrol bench-shim burst e2e validate-deploy check-all
-.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover test-long
+.PHONY: jepsen jepsen-planted deployment sim sim-planted manifests package package-test e2e-kubernetes takeover test-long instructions
 
 # Finds the compilers and RocksDB of this machine; needed in every recipe that builds.
 ENV := . scripts/env.sh;
@@ -91,6 +91,11 @@ bench-shim: plugin ## Measure time and memory of plugin calls, compared with hos
 	@$(ENV) host="$$(rustc -vV | sed -n 's/^host: //p')"; \
 	  $(BUILT)/release/quorate-bench plugin \
 	  --plugin "$${CARGO_TARGET_DIR:-target}/$$host/plugin/quorate" $(ARGS)
+
+instructions: ## Check how many instructions apply and the codec need
+	@scripts/setup.sh instructions
+	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench -p quorate-instructions --bin quorate-instructions
+	@$(BUILT)/release/quorate-instructions
 
 burst: setup ## Measure 500 concurrent ADDs and DELs, compared with host-local (ARGS="--adds 500")
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench

@@ -13,6 +13,7 @@
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
 #   scripts/setup.sh bench     also etcd and GNU time, for `make bench` and `make bench-shim`
+#   scripts/setup.sh instructions  also valgrind, for `make instructions`
 #   scripts/setup.sh lint      also rustfmt, clippy, shellcheck and actionlint
 #   scripts/setup.sh python    also ruff and mypy
 #   scripts/setup.sh verify    also cargo-deny, for `make verify`
@@ -197,6 +198,7 @@ packages="$(
     jepsen) missing_faults ;;
     console) missing_clocks ;;
     bench) missing_meters ;;
+    instructions) have valgrind || echo valgrind ;;
   esac
 )"
 rust_is_missing=

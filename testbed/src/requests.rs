@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_proto::v1::{
     AllocateRequest, Allocation, Attachment, ConfirmImportsRequest, Confirmation,
-    ForeignAttachment, Handover, Node, Pod, PoolChoice, ReleaseRequest, SetHandoverRequest, Slot,
-    Stamp, pool_choice::Choice,
+    ForeignAttachment, Handover, Netns, Node, Pod, PoolChoice, ReleaseRequest, SetHandoverRequest,
+    Slot, Stamp, pool_choice::Choice,
 };
 
 use crate::plugin::CLUSTER;
@@ -33,6 +33,34 @@ pub fn allocate(attachment: &Attachment, pool: &str) -> AllocateRequest {
         stamp: Some(stamp()),
         slots: vec![Slot { choices: vec![choice], ..Slot::default() }],
         ..AllocateRequest::default()
+    }
+}
+
+/// The request of an ADD for a pod, with identifiers as long as real ones.
+pub fn of_numbered_pod(number: u64, nodes: u64, pool: &str) -> AllocateRequest {
+    let bits = u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+    let uuid = |bits: u128| {
+        let hex = format!("{bits:032x}");
+        format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
+    };
+    let node = number % nodes;
+    let container = format!("{bits:032x}{:032x}", bits.rotate_left(64));
+    let attachment = attachment(&format!("worker-{node:04}"), pool, &container);
+    AllocateRequest {
+        pod: Some(Pod {
+            namespace: format!("team-{}", number % 100),
+            name: format!("web-{:09x}-{:05x}", bits >> 92, number % 0xf_ffff),
+            uid: uuid(bits),
+            identity: None,
+        }),
+        netns: Some(Netns {
+            path: format!("/var/run/netns/cni-{}", uuid(bits.rotate_left(32))),
+            device: 4,
+            inode: 4_026_532_000 + number % 100_000,
+        }),
+        boot_id: uuid(u128::from(node + 1) << 64),
+        machine_id: format!("{:032x}", u128::from(node + 1) << 32),
+        ..allocate(&attachment, pool)
     }
 }
 

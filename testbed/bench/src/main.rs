@@ -26,6 +26,10 @@ mod million;
 mod plugin;
 mod usage;
 
+/// The load shares the processors with what it measures, so it should need little.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Parses a number within a range.
 type Count = clap::builder::RangedU64ValueParser<usize>;
 

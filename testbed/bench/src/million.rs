@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
-use quorate_proto::v1::{AllocateRequest, Netns, Pod};
+use quorate_proto::v1::AllocateRequest;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::requests;
@@ -130,34 +130,6 @@ pub(crate) async fn run(allocations: usize, rest: Duration) -> Result<Report> {
     })
 }
 
-/// The request of an ADD for a pod, with identifiers as long as real ones.
-fn pod(number: u64) -> AllocateRequest {
-    let bits = u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-    let uuid = |bits: u128| {
-        let hex = format!("{bits:032x}");
-        format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
-    };
-    let node = number % NODES as u64;
-    let container = format!("{bits:032x}{:032x}", bits.rotate_left(64));
-    let attachment = requests::attachment(&format!("worker-{node:04}"), POOL, &container);
-    AllocateRequest {
-        pod: Some(Pod {
-            namespace: format!("team-{}", number % 100),
-            name: format!("web-{:09x}-{:05x}", bits >> 92, number % 0xf_ffff),
-            uid: uuid(bits),
-            identity: None,
-        }),
-        netns: Some(Netns {
-            path: format!("/var/run/netns/cni-{}", uuid(bits.rotate_left(32))),
-            device: 4,
-            inode: 4_026_532_000 + number % 100_000,
-        }),
-        boot_id: uuid(u128::from(node + 1) << 64),
-        machine_id: format!("{:032x}", u128::from(node + 1) << 32),
-        ..requests::allocate(&attachment, POOL)
-    }
-}
-
 async fn fill(cluster: &Cluster, allocations: usize) -> Result<()> {
     let clients = (0..CONNECTIONS).map(|_| cluster.new_client()).collect::<Result<Vec<_>>>()?;
     let next = Arc::new(AtomicU64::new(0));
@@ -188,6 +160,10 @@ async fn fill(cluster: &Cluster, allocations: usize) -> Result<()> {
 /// The resident memory of a replica, in MB.
 fn memory(cluster: &Cluster, i: usize) -> Result<f64> {
     memory_of(cluster.pid(i).context("it does not run")?, "VmRSS:")
+}
+
+fn pod(number: u64) -> AllocateRequest {
+    requests::of_numbered_pod(number, NODES as u64, POOL)
 }
 
 /// Starts a replica, and returns the time until it has applied all acknowledged writes.
