@@ -15,7 +15,8 @@ use crate::subcommands::Subcommand;
 
 /// openraft logs every failed call to an unreachable peer, and an ordinary stop as an error. This replica logs both once by
 /// itself.
-const DEFAULT_LOG: &str = "info,openraft=error,openraft::raft::stream_append=off";
+const DEFAULT_LOG: &str =
+    "info,openraft=error,openraft::raft::stream_append=off,openraft::raft::raft_inner=off";
 /// Exit code of a replica that could not start.
 const NOT_STARTED: u8 = 1;
 /// Exit code of a replica that had to stop.

@@ -2,6 +2,7 @@
 
 mod determinism;
 mod dispute;
+mod fail_over;
 mod raft;
 mod regressions;
 

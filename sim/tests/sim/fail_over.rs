@@ -1,0 +1,37 @@
+//! Followers stand for election one after the other, so that a fail-over takes one term even if they are slow.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use quorate_sim::cluster::{Cluster, Crash};
+use quorate_sim::network::Quality;
+use quorate_sim::plan::Plan;
+use quorate_sim::runtime::world;
+
+use crate::{play_with_three, until};
+
+const DELAY: Duration = Duration::from_millis(12);
+
+#[test]
+fn slow_followers_do_not_split_their_votes() {
+    play_with_three(Plan { sync_us: (8_000, 8_000), ..Plan::draw(1) }, async |cluster| {
+        cluster.net().set_usual(Quality::usual(DELAY..=DELAY));
+        for _ in 0..25 {
+            world::sleep(Duration::from_secs(3)).await;
+            let (leader, before) = leader_and_term(&cluster)?;
+            cluster.end(&[leader], Crash::Process, Duration::from_secs(1));
+            let elected = until("a leader", || cluster.leader().is_some());
+            world::timeout(Duration::from_millis(750), elected)
+                .await
+                .context("the fail-over is slow")??;
+            let (_, after) = leader_and_term(&cluster)?;
+            ensure!(after == before + 1, "term {after} follows {before}");
+        }
+        Ok(())
+    });
+}
+
+fn leader_and_term(cluster: &Cluster) -> Result<(usize, u64)> {
+    let leader = cluster.leader().context("there is no leader")?;
+    Ok((leader, cluster.replica(leader).context("it has ended")?.term()))
+}
