@@ -15,33 +15,35 @@ const RUN_DIGITS: usize = 12;
 /// Length of a UUID with its dashes.
 const UUID_LENGTH: usize = 36;
 
-fn digit(byte: u8) -> Option<u8> {
-    match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    }
+// These functions avoid branches on digits, which are random.
+
+fn is_digit(byte: u8) -> bool {
+    (byte.wrapping_sub(b'0') < 10) | (byte.wrapping_sub(b'a') < 6)
 }
 
 /// Number of lower-case hexadecimal digits at the beginning of a text.
 fn run(text: &[u8]) -> usize {
-    text.iter().take_while(|byte| digit(**byte).is_some()).count()
+    text.iter().take_while(|byte| is_digit(**byte)).count()
 }
 
 pub(super) fn is_id(container: &str) -> bool {
-    container.len() == ID_DIGITS && run(container.as_bytes()) == ID_DIGITS
+    container.len() == ID_DIGITS && container.bytes().fold(true, |all, byte| all & is_digit(byte))
 }
 
 /// Packs two hexadecimal digits into each byte.
 pub(super) fn half(digits: &[u8]) -> impl Iterator<Item = u8> {
-    let value = |byte| digit(byte).unwrap_or_default();
+    let value = |digit: u8| (digit & 15) + 9 * (digit >> 6);
     digits.chunks_exact(2).map(move |pair| value(pair[0]) << 4 | value(pair[1]))
 }
 
 /// Unpacks the digits that [`half`] has packed.
 pub(super) fn write_hex(out: &mut Vec<u8>, bytes: &[u8]) {
     let digit = |value: u8| b"0123456789abcdef"[usize::from(value)];
-    out.extend(bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+    let start = out.len();
+    out.resize(start + 2 * bytes.len(), 0);
+    for (pair, byte) in out[start..].as_chunks_mut().0.iter_mut().zip(bytes) {
+        *pair = [digit(byte >> 4), digit(byte & 15)];
+    }
 }
 
 /// The digits of the UUID at the beginning of a text, if there is one.
@@ -294,11 +296,9 @@ impl<'a> Reader<'a> {
                 RUN => write_hex(&mut text, bytes),
                 _ => {
                     text.reserve(UUID_LENGTH);
-                    for (at, byte) in bytes.iter().enumerate() {
-                        if [4, 6, 8, 10].contains(&at) {
-                            text.push(b'-');
-                        }
-                        write_hex(&mut text, &[*byte]);
+                    for group in [0..4, 4..6, 6..8, 8..10, 10..16] {
+                        text.extend((group.start > 0).then_some(b'-'));
+                        write_hex(&mut text, bytes.get(group)?);
                     }
                 }
             }
