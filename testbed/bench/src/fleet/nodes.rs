@@ -26,11 +26,14 @@ use quorate_testbed::kubernetes::tokens::TokenSigner;
 use quorate_testbed::plugin::{CLUSTER, Call, Plugin};
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, watch};
+use tokio::time::{Interval, MissedTickBehavior};
 
 /// The nodes' files are in memory: real nodes do not share the replicas' disk.
 const MEMORY: &str = "/dev/shm";
-/// An agent that has waited this long begins something new.
-const PAUSE: Duration = Duration::from_millis(500);
+/// An agent that has waited this long begins something new: no wait within a call is longer.
+const PAUSE: Duration = Duration::from_millis(2_500);
+/// The least time between two such beginnings. At rest, 5,000 agents have one in 2 ms.
+const APART: Duration = Duration::from_micros(1_250);
 
 /// The running nodes. Dropping them stops their agents and removes their files.
 pub(super) struct Nodes {
@@ -91,7 +94,9 @@ async fn run_agents(
     over: Duration,
     mut stop: watch::Receiver<bool>,
 ) {
-    let (count, turn) = (all.len() as f64, Rc::new(Mutex::new(())));
+    let mut turns = tokio::time::interval(APART);
+    turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (count, turn) = (all.len() as f64, Rc::new(Mutex::new(turns)));
     for (number, (agent, settings)) in all.into_iter().enumerate() {
         let (stop, turn) = (stop.clone(), turn.clone());
         tokio::task::spawn_local(async move {
@@ -106,11 +111,12 @@ async fn run_agents(
 
 /// Lets an agent begin something new only after the others have done what they can. If thousands began together on one
 /// thread, all their calls would time out before they were sent. Slow replicas hold no agent back.
-async fn in_turns(mut agent: impl Future<Output = ()> + Unpin, turn: &Mutex<()>) {
+async fn in_turns(mut agent: impl Future<Output = ()> + Unpin, turn: &Mutex<Interval>) {
     let mut waited = PAUSE;
     loop {
         if waited >= PAUSE {
-            let _turn = turn.lock().await;
+            let mut turn = turn.lock().await;
+            turn.tick().await;
             tokio::task::yield_now().await;
         }
         if futures::poll!(&mut agent).is_ready() {

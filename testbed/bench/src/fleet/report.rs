@@ -28,7 +28,7 @@ pub(super) enum Kind {
     FailOver,
     /// One replica after the other restarts while pods start.
     RollingRestart,
-    /// All volumes are lost, and all agents report at once.
+    /// All volumes are lost, and all agents report, as fast as this process can run them.
     Recovery,
 }
 
