@@ -28,6 +28,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
         .build_client(grpc)
         .build_server(grpc)
+        .codec_path("crate::codec::SmallBuffers")
         .bytes(".quorate.raft.v1")
         .compile_fds(descriptors)?;
     println!("cargo:rerun-if-changed=proto");

@@ -10,6 +10,8 @@
 //! - [`identity`]: the name under which a pod is known across restarts.
 
 pub mod backup;
+#[cfg(feature = "grpc")]
+mod codec;
 pub mod identity;
 pub mod limits;
 pub mod reason;
