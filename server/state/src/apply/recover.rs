@@ -132,7 +132,9 @@ impl Apply<'_> {
         if self.state.cluster.recovering.is_none() {
             return Ok(Done::Recovered);
         }
-        let mut all: BTreeSet<NodeKey> = nodes.iter().cloned().collect();
+        let listed: BTreeSet<NodeKey> = nodes.iter().cloned().collect();
+        let clusters: BTreeSet<&String> = nodes.iter().map(|node| &node.cluster).collect();
+        let mut all = listed.clone();
         let mut next = self.state.next_node(None);
         while let Some(node) = next {
             next = self.state.next_node(Some(&node));
@@ -140,9 +142,7 @@ impl Apply<'_> {
         }
         // A list that names nodes of a Kubernetes cluster is complete for that cluster, and says
         // nothing about others.
-        let is_listed = |node: &NodeKey| {
-            nodes.contains(node) || !nodes.iter().any(|listed| listed.cluster == node.cluster)
-        };
+        let is_listed = |node: &NodeKey| listed.contains(node) || !clusters.contains(&node.cluster);
         let silent = |node: &&NodeKey| match self.state.report_status(node) {
             Some(ReportStatus::Waiting) => true,
             // Only the list can tell whether a node without addresses still exists.
@@ -155,13 +155,12 @@ impl Apply<'_> {
             return Err(Refusal::NodesSilent { count: silent.len(), names: names(&silent) });
         }
         // A list without these nodes probably lacks others too, which the cluster does not know.
-        let is_unlisted = |node: &&NodeKey| !nodes.contains(node) && self.state.holds_any(node);
+        let is_unlisted = |node: &&NodeKey| !listed.contains(node) && self.state.holds_any(node);
         let unlisted: Vec<&NodeKey> = all.iter().filter(is_unlisted).collect();
         if !unlisted.is_empty() {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
         }
-        let lacks = |cluster: &&String| nodes.iter().all(|node| node.cluster != **cluster);
-        let omitted = self.state.registrations().keys().find(lacks);
+        let omitted = self.state.registrations().keys().find(|name| !clusters.contains(name));
         crate::planted!(OmitsCluster => let omitted = None);
         if let Some(cluster) = omitted {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
