@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -64,7 +65,7 @@ pub enum ServeError {
     )]
     Listen {
         /// The address.
-        address: std::net::SocketAddr,
+        address: SocketAddr,
         /// The error.
         #[source]
         source: io::Error,
@@ -99,15 +100,16 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     settings.check()?;
     let tls = tls::open(&settings)?;
     let node_authority = tls::node_authority(&settings, tls.as_ref())?;
-    let grpc = listen(settings.listen)?;
-    let web = listen(settings.http_listen)?;
-    let bound = |listener: &TcpListener, asked| listener.local_addr().unwrap_or(asked);
+    let grpc = bind(settings.listen)?;
+    let web = listen(bind(settings.http_listen)?, settings.http_listen)?;
     let address = match &settings.advertise {
         Some(address) => address.clone(),
-        None => bound(&grpc, settings.listen).to_string(),
+        None => grpc.local_addr().unwrap_or(settings.listen).to_string(),
     };
     let peers = Peers::new(tls.as_ref().map(quorate_tls::Server::client));
     let replica = Replica::start(&settings, Arc::new(LocalDisk), address.clone(), peers).await?;
+    // Not earlier: loading the state can take seconds. A caller that is refused asks another replica at once.
+    let grpc = listen(grpc, settings.listen)?;
     let mut registry = Registry::with_prefix("quorate");
     let calls = Calls::register(&mut registry);
     let secured = tls.map(|server| Secured::new(server, &settings, &replica, &mut registry));
@@ -192,14 +194,18 @@ impl Secured {
     }
 }
 
-fn listen(address: std::net::SocketAddr) -> Result<TcpListener, ServeError> {
+fn bind(address: SocketAddr) -> Result<TcpSocket, ServeError> {
     let open = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
-        socket.listen(BACKLOG)
+        Ok(socket)
     };
     open().map_err(|source| ServeError::Listen { address, source })
+}
+
+fn listen(socket: TcpSocket, address: SocketAddr) -> Result<TcpListener, ServeError> {
+    socket.listen(BACKLOG).map_err(|source| ServeError::Listen { address, source })
 }
 
 async fn until(mut drained: watch::Receiver<bool>) {

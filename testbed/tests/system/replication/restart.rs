@@ -2,6 +2,7 @@
 //! allocations that were acknowledged (G1, G2, G9).
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -15,7 +16,9 @@ use quorate_testbed::requests;
 use quorate_testbed::wait::until_true;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 const POOL: &str = "blue";
 const WORKERS: u64 = 8;
@@ -203,4 +206,21 @@ async fn gets_a_snapshot(flags: &str) -> Result<()> {
     cluster.restart_and_wait(behind).await?;
     cluster.agreement().await?;
     Ok(())
+}
+
+/// A connection that nothing serves would cost each caller its whole time limit for connecting.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_refuses_connections_until_it_can_answer() -> Result<()> {
+    let mut cluster = Cluster::start(Config::default()).await?;
+    cluster.for_all(Cluster::kill)?;
+    // Before it loads its state, it waits half a second for this peer. A slow test can miss that.
+    until_true("a refused connection", async || {
+        let silent_peer = TcpListener::bind(&cluster.endpoint(1).address).await?;
+        cluster.restart(0)?;
+        let _asked = timeout(CALL, silent_peer.accept()).await??;
+        let connected = TcpStream::connect(&cluster.endpoint(0).address).await;
+        cluster.kill(0)?;
+        Ok(connected.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused))
+    })
+    .await
 }
