@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures::channel::mpsc;
 use futures::{Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -17,15 +18,14 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
-use parking_lot::Mutex;
 use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::append_response;
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_state::planted;
-use tokio::sync::mpsc;
 
 use super::append_acks::PendingAppends;
 use super::commit_delay::delay_commits;
+use super::heartbeats::Heartbeats;
 use super::peer_progress::PeerProgress;
 use super::peers::{BadAddress, Peers, Purpose, Wire};
 use super::snapshot;
@@ -97,8 +97,8 @@ impl<RT: Runtime> RaftNetworkFactory<TypeConfig<RT>> for Network<RT> {
 }
 
 type Client = RaftClient<Wire>;
-type Append<RT> = AppendEntriesRequest<TypeConfig<RT>>;
-type Answers<RT> = BoxStream<'static, AppendResult<RT>>;
+pub(super) type Append<RT> = AppendEntriesRequest<TypeConfig<RT>>;
+pub(super) type Answers<RT> = BoxStream<'static, AppendResult<RT>>;
 
 /// openraft's client for one other replica.
 pub struct Peer<RT: Runtime> {
@@ -192,7 +192,16 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
                 return Ok(futures::stream::empty().boxed());
             };
             if self.purpose == Purpose::Control {
-                let answer = self.heartbeat(first).await?;
+                let stream = match self.heartbeats.take().and_then(|open| open.send(&first)) {
+                    Some(open) => open,
+                    None => {
+                        let (vote, (requests, later)) = (first.vote, mpsc::channel(0));
+                        let answers = Box::pin(self.open_session(first, later)).await?;
+                        Heartbeats::new(vote, requests, answers)
+                    }
+                };
+                let answer;
+                (answer, self.heartbeats) = stream.answer().await;
                 return Ok(futures::stream::iter(answer).boxed());
             }
             Box::pin(self.open_session(first, input)).await
@@ -200,41 +209,7 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
     }
 }
 
-/// The open stream for heartbeats. It has no unanswered request.
-struct Heartbeats<RT: Runtime> {
-    vote: Vote,
-    requests: mpsc::Sender<Append<RT>>,
-    /// Never locked: openraft needs a `Sync` client.
-    answers: Mutex<Answers<RT>>,
-}
-
 impl<RT: Runtime> Peer<RT> {
-    /// Sends a heartbeat on the stream of the last one, which costs half as much as a new call. The stream is kept only
-    /// after a good answer. So if openraft gives up waiting, the late answer cannot count for the next heartbeat.
-    async fn heartbeat(
-        &mut self,
-        request: Append<RT>,
-    ) -> Result<Option<AppendResult<RT>>, RPCError<TypeConfig<RT>>> {
-        let vote = request.vote;
-        let mut open = match self.heartbeats.take() {
-            Some(open) if open.vote == vote && open.requests.try_send(request.clone()).is_ok() => {
-                open
-            }
-            _ => {
-                let (requests, mut later) = mpsc::channel(1);
-                let later = futures::stream::poll_fn(move |context| later.poll_recv(context));
-                Heartbeats {
-                    vote,
-                    requests,
-                    answers: Box::pin(self.open_session(request, later)).await?.into(),
-                }
-            }
-        };
-        let answer = open.answers.get_mut().next().await;
-        self.heartbeats = matches!(answer, Some(Ok(Ok(_)))).then_some(open);
-        Ok(answer)
-    }
-
     /// Opens a stream of appends, which all come from one leader in one term.
     async fn open_session(
         &self,
@@ -331,7 +306,8 @@ fn check_conflict(
 }
 
 /// The result of an append request, for openraft.
-type AppendResult<RT> = Result<StreamAppendResult<TypeConfig<RT>>, RPCError<TypeConfig<RT>>>;
+pub(super) type AppendResult<RT> =
+    Result<StreamAppendResult<TypeConfig<RT>>, RPCError<TypeConfig<RT>>>;
 
 /// The result for openraft; `None` if the acknowledgement has to be held back (see `append_acks`).
 fn result<RT: Runtime>(
