@@ -131,23 +131,26 @@ async fn the_answer_of_a_replica_that_missed_writes_is_not_enough() -> Result<()
     // That replica may even be the leader of the copy's term, and have everything that the copy has.
     for paused_one_leads in [false, true] {
         let mut pods = Pods::start(3).await?;
-        pods.cluster.make_leader(if paused_one_leads { 2 } else { 0 }).await?;
-        let copy = pods.copy(1).await?;
+        // The lower id wins the election. Its requests wait for the paused replica, and would give an old disk away.
+        let is_first = pods.cluster.voter_id(0).await? < pods.cluster.voter_id(1).await?;
+        let (other, old) = if is_first { (0, 1) } else { (1, 0) };
+        pods.cluster.make_leader(if paused_one_leads { 2 } else { other }).await?;
+        let copy = pods.copy(old).await?;
         pods.cluster.pause(2)?;
         until_true("the others to elect a leader", async || Ok(pods.cluster.leader().await? != 2))
             .await?;
         for _ in 0..3 {
             pods.add(CALL).await?;
         }
-        pods.cluster.restore_disk(1, &copy)?;
-        pods.cluster.pause(0)?;
+        pods.cluster.restore_disk(old, &copy)?;
+        pods.cluster.pause(other)?;
         pods.cluster.resume(2)?;
-        pods.cluster.restart(1)?;
+        pods.cluster.restart(old)?;
         pods.add_for(2 * SILENCE).await?;
-        let waits_for = pods.cluster.status(1).await?.waits_for;
-        ensure!(waits_for.contains("answers from quorate-0"), "{waits_for}");
-        pods.cluster.resume(0)?;
-        pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
+        let waits_for = pods.cluster.status(old).await?.waits_for;
+        ensure!(waits_for.contains(&format!("answers from quorate-{other}")), "{waits_for}");
+        pods.cluster.resume(other)?;
+        pods.cluster.wait_for_refusal(old, &OLD_COPY).await?;
         pods.add(CALL).await?;
     }
     Ok(())
