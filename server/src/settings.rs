@@ -111,17 +111,19 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_INSECURE")]
     pub insecure: bool,
 
-    /// Interval of the leader's heartbeats. At most a third of --election-min-ms.
+    /// Interval of the leader's heartbeats; twice as long while it writes nothing. At most a third of
+    /// --election-min-ms.
     #[arg(long, env = "QUORATE_HEARTBEAT_MS", value_name = "MS", default_value_t = 50,
           value_parser = clap::value_parser!(u64).range(5..=10_000))]
     pub heartbeat_ms: u64,
 
-    /// A follower without heartbeats starts an election after a random time between this ...
+    /// Shortest election timeout. Without heartbeats, the follower with the lowest id starts an election
+    /// after --election-max-ms plus a random timeout. The others follow, half of this time apart.
     #[arg(long, env = "QUORATE_ELECTION_MIN_MS", value_name = "MS", default_value_t = 150,
           value_parser = clap::value_parser!(u64).range(15..=60_000))]
     pub election_min_ms: u64,
 
-    /// ... and this. With the defaults a LAN fails over in well under a second.
+    /// Longest election timeout. With the defaults a LAN fails over in well under a second.
     #[arg(long, env = "QUORATE_ELECTION_MAX_MS", value_name = "MS", default_value_t = 300,
           value_parser = clap::value_parser!(u64).range(16..=120_000))]
     pub election_max_ms: u64,

@@ -95,7 +95,7 @@ impl<RT: Runtime> Clone for Replica<RT> {
             elections: self.elections.clone(),
             supports: self.supports,
             members_at_start: self.members_at_start.clone(),
-            pulse: self.pulse,
+            pulse: self.pulse.clone(),
             batcher: self.batcher.clone(),
             election_max: self.election_max,
         }

@@ -31,6 +31,22 @@ fn slow_followers_do_not_split_their_votes() {
     });
 }
 
+#[test]
+fn an_idle_leader_stays_with_half_of_the_heartbeats() {
+    play_with_three(Plan::draw(1), async |cluster| {
+        cluster.net().set_usual(Quality::usual(DELAY..=DELAY));
+        world::sleep(Duration::from_secs(3)).await;
+        let (leader, term) = leader_and_term(&cluster)?;
+        let follower = cluster.replica((leader + 1) % 3).context("it has ended")?;
+        let before = follower.peer_progress.appends();
+        world::sleep(Duration::from_secs(10)).await;
+        let heartbeats = follower.peer_progress.appends() - before;
+        ensure!((99..=120).contains(&heartbeats), "{heartbeats} heartbeats in 10 s");
+        ensure!(leader_and_term(&cluster)? == (leader, term), "there was an election");
+        Ok(())
+    });
+}
+
 fn leader_and_term(cluster: &Cluster) -> Result<(usize, u64)> {
     let leader = cluster.leader().context("there is no leader")?;
     Ok((leader, cluster.replica(leader).context("it has ended")?.term()))

@@ -35,7 +35,8 @@ pub const MAX_PEER_MESSAGE: usize = 64 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 /// The same with TLS: on a busy machine a handshake takes longer.
 const TLS_TIMEOUT: Duration = Duration::from_millis(500);
-/// How often an idle connection is probed, and how long a response may take.
+/// How long a connection with open calls may be silent before it is probed, and how long a response may take. One without
+/// calls is probed with the next: at the latest when the replicas compare their states.
 const KEEP_ALIVE: Duration = Duration::from_millis(500);
 
 /// What a connection is for.
@@ -231,7 +232,6 @@ fn endpoint(address: &str) -> Result<Endpoint, BadAddress> {
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)
-        .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(16 << 20))
 }

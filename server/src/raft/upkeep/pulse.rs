@@ -1,21 +1,28 @@
 //! Wakes a replica as seldom as possible: waking costs far more than a heartbeat or a small call.
 //!
 //! openraft looks at its timers five times for each heartbeat. Here these ticks are switched on only while an election
-//! could be due, and the leader's heartbeats have their own timer. Calls that are in no hurry wait for that timer too.
+//! could be due, and the leader's heartbeats have their own timer. Calls that are in no hurry wait for each other.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
+use parking_lot::Mutex;
 
 use crate::raft::replica::Replica;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
 use crate::types::{Moment, TypeConfig};
 
-/// Longest wait of a call for others, even if heartbeats are rarer.
-const MAX_WAIT: Duration = Duration::from_millis(50);
+/// Longest wait of a call for others. It can wait on a follower and on the leader, and a client asks again after a second.
+const MAX_WAIT: Duration = Duration::from_millis(200);
+/// A call waits only if it has this much time left afterwards.
+const LEAST_LEFT: Duration = Duration::from_millis(500);
+/// A leader that writes nothing sends a heartbeat on one in this many beats. That is still at most a third of the time
+/// after which a follower starts an election.
+const IDLE_BEATS: u32 = 2;
 
 /// The moments at which a replica wakes.
 #[derive(Debug)]
@@ -24,15 +31,35 @@ pub struct Pulse<RT: Runtime> {
     heartbeat: Duration,
     election_min: Duration,
     election_max: Duration,
+    calls: Arc<Mutex<CallRate>>,
+}
+
+/// Counts the calls that may wait, by seconds.
+#[derive(Debug, Default)]
+struct CallRate {
+    second: u64,
+    in_this_second: u32,
+    in_last_second: u32,
+}
+
+impl CallRate {
+    /// Counts a call, and returns the interval at which calls go on: a millisecond for each call of the last second. So
+    /// calls hardly wait in a small cluster, where they would meet few others.
+    fn count(&mut self, second: u64) -> Duration {
+        if second > self.second {
+            let in_last_second = if second == self.second + 1 { self.in_this_second } else { 0 };
+            *self = CallRate { second, in_this_second: 0, in_last_second };
+        }
+        self.in_this_second = self.in_this_second.saturating_add(1);
+        Duration::from_millis(self.in_last_second.into()).min(MAX_WAIT)
+    }
 }
 
 impl<RT: Runtime> Clone for Pulse<RT> {
     fn clone(&self) -> Self {
-        *self
+        Pulse { calls: self.calls.clone(), ..*self }
     }
 }
-
-impl<RT: Runtime> Copy for Pulse<RT> {}
 
 impl<RT: Runtime> Pulse<RT> {
     pub(in crate::raft) fn new(settings: &Settings) -> Pulse<RT> {
@@ -43,6 +70,7 @@ impl<RT: Runtime> Pulse<RT> {
             heartbeat,
             election_min,
             election_max: settings.election_max(),
+            calls: Arc::default(),
         }
     }
 
@@ -64,11 +92,12 @@ impl<RT: Runtime> Pulse<RT> {
         }
     }
 
-    /// Waits for the next beat, unless the call has little time. Calls that go on together share one write to the leader,
-    /// and there one round of heartbeats.
+    /// Waits for other calls, unless this one has little time. Calls that go on together share one write to the leader, one
+    /// round of heartbeats, and the processor's caches.
     pub async fn gather(&self, deadline: Moment<RT>) {
-        let beat = self.next(self.heartbeat.min(MAX_WAIT));
-        if beat + 10 * MAX_WAIT < deadline {
+        let every = self.calls.lock().count(self.first.elapsed().as_secs());
+        let beat = self.next(every);
+        if !every.is_zero() && beat + LEAST_LEFT < deadline {
             RT::sleep_until(beat).await;
         }
     }
@@ -77,7 +106,7 @@ impl<RT: Runtime> Pulse<RT> {
 /// Runs until Raft stops.
 pub async fn run<RT: Runtime>(replica: Replica<RT>) -> Result<(), Fatal<TypeConfig<RT>>> {
     let Replica { raft, pulse, identity, .. } = &replica;
-    let (mut role, mut ticks) = (raft.server_metrics(), true);
+    let (mut role, mut ticks, mut written) = (raft.server_metrics(), true, None);
     loop {
         let (leads, leader) = {
             let now = role.borrow_and_update();
@@ -85,7 +114,9 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) -> Result<(), Fatal<TypeConf
         };
         let quiet_until = if leads {
             raft.trigger().heartbeat().await?;
-            Some(pulse.next(pulse.heartbeat))
+            let last = replica.log.position().1;
+            let is_idle = std::mem::replace(&mut written, last) == last;
+            Some(pulse.next(if is_idle { IDLE_BEATS * pulse.heartbeat } else { pulse.heartbeat }))
         } else {
             // openraft counts the time until an election from the same moment.
             let heard = raft.with_raft_state(|state| state.vote_last_modified()).await?;
@@ -104,5 +135,21 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) -> Result<(), Fatal<TypeConf
         if let Ok(Err(_stopped)) = RT::timeout_at(until, role.changed()).await {
             return Ok(());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_wait_longer_the_more_there_were_in_the_last_second() {
+        let mut rate = CallRate::default();
+        let mut waits = |second, calls| {
+            let waits = Vec::from_iter((0..calls).map(|_| rate.count(second).as_millis()));
+            assert!(waits.iter().all(|wait| *wait == waits[0]), "{waits:?}");
+            waits[0]
+        };
+        assert_eq!([waits(0, 7), waits(1, 600), waits(2, 600), waits(4, 1)], [0, 7, 200, 0]);
     }
 }
