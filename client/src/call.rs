@@ -28,6 +28,9 @@ const BACK_OFF_START: Duration = Duration::from_millis(10);
 const BACK_OFF_CAP: Duration = Duration::from_millis(250);
 /// The same for long-lived clients. Thousands of them could otherwise keep a busy replica from recovering.
 const PATIENT_BACK_OFF_CAP: Duration = Duration::from_secs(2);
+/// They also ask a second replica only after this share of a call's budget. If all call at once, the leader answers late,
+/// and would get each call twice.
+const PATIENT_HEDGE_SHARE: u32 = 4;
 /// Least time for another attempt. With less, an answer is unlikely, and the attempt would only
 /// make the outcome unknown.
 const LEAST_TIME: Duration = Duration::from_millis(5);
@@ -50,7 +53,10 @@ pub(crate) async fn any<R: Rpc>(
     let options = &shared.options;
     let home = shared.home.as_ref().and_then(|home| home.get(&options.endpoints));
     let route = Route::new(&options.endpoints, home.or_else(|| shared.hint.leader()));
-    let policy = Policy { max_attempts: options.max_attempts, hedge_after: options.hedge_after };
+    let patience =
+        if shared.home.is_some() { budget / PATIENT_HEDGE_SHARE } else { Duration::ZERO };
+    let hedge_after = options.hedge_after.map(|after| after.max(patience));
+    let policy = Policy { max_attempts: options.max_attempts, hedge_after };
     let answer = run(shared, request, budget, route, policy).await;
     if let Ok((_, response)) = &answer {
         shared.hint.learn(R::header(response), &options.endpoints);

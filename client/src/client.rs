@@ -46,7 +46,8 @@ impl Client {
 
     /// A client for a program that runs long and on many machines. It keeps one connection, to any
     /// replica that answers, so that the leader does not have the connections of all. In a long
-    /// outage, it waits longer between its attempts.
+    /// outage, it waits longer between its attempts. It asks a second replica only after a quarter
+    /// of a call's budget, if that is longer than [`Options::hedge_after`].
     ///
     /// # Errors
     /// If the options are invalid.

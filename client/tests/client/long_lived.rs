@@ -1,7 +1,7 @@
 //! A client that keeps one connection.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_client::{CallError, Client, Options, Reason};
 use quorate_proto::v1;
@@ -24,12 +24,16 @@ fn replicas(cluster_version: u32) -> Vec<Server> {
     (0..3).map(|_| Server::start(script)).collect()
 }
 
-fn client(replicas: &[Server]) -> Client {
+fn options(replicas: &[Server]) -> Options {
     let endpoints = replicas
         .iter()
         .enumerate()
         .map(|(i, it)| format!("q{i}={}", it.address()).parse().unwrap());
-    Client::long_lived(Options { hedge_after: None, ..Options::new(endpoints.collect()) }).unwrap()
+    Options::new(endpoints.collect())
+}
+
+fn client(replicas: &[Server]) -> Client {
+    Client::long_lived(Options { hedge_after: None, ..options(replicas) }).unwrap()
 }
 
 async fn ping(client: &Client, space: &str) -> Result<v1::PingResponse, CallError> {
@@ -92,5 +96,22 @@ async fn it_connects_again_only_after_a_failure_that_the_connection_may_cause() 
         assert_eq!(connections(&replicas[0]) == 1, is_kept, "{space}");
         let Some(Call::Ping(last)) = replicas[0].calls().pop() else { unreachable!() };
         assert_eq!(last.caller.unwrap().incarnation, "new");
+    }
+}
+
+#[tokio::test]
+async fn it_asks_a_second_replica_only_after_a_quarter_of_the_budget() {
+    let replicas = replicas(3);
+    let options = Options { hedge_after: Some(Duration::from_millis(1)), ..options(&replicas) };
+    let (client, started) = (Client::long_lived(options).unwrap(), Instant::now());
+    let request = v1::PingRequest { space: "hang".into(), ..Default::default() };
+    let second_attempt = async {
+        while client.attempts() < 2 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::select! {
+        answer = client.ping(request, Duration::from_secs(4)) => panic!("no second attempt: {answer:?}"),
+        () = second_attempt => assert!(started.elapsed() >= Duration::from_secs(1)),
     }
 }

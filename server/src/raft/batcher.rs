@@ -34,7 +34,7 @@ pub struct Limits {
     pub queue: usize,
     /// Most requests in one entry.
     pub batch_commands: usize,
-    /// An entry takes no further request once it has this many bytes.
+    /// An entry takes no further request once it has this many bytes. Reads and heartbeats wait while it is applied.
     pub batch_bytes: usize,
     /// Most entries that are proposed and not applied yet.
     pub in_flight: usize,
@@ -42,7 +42,7 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { queue: 8192, batch_commands: 1024, batch_bytes: 1 << 20, in_flight: 4 }
+        Limits { queue: 8192, batch_commands: 1024, batch_bytes: 256 << 10, in_flight: 4 }
     }
 }
 
