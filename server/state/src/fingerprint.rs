@@ -6,6 +6,7 @@
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::command::{Claim, NodeReport};
+use crate::planted;
 use crate::recovery::is_same_address;
 use crate::state::State;
 use crate::types::NodeKey;
@@ -13,6 +14,7 @@ use crate::types::NodeKey;
 impl State {
     /// Changes with each allocation of the node, and with the incarnation and version of the cluster.
     pub fn fingerprint(&self, node: &NodeKey) -> u128 {
+        planted!(OnlyCountsAllocations => return self.allocations.of_node(node).count() as u128);
         let cluster =
             xxh3_128(self.cluster.incarnation.as_bytes()) ^ u128::from(self.cluster.version);
         self.allocations

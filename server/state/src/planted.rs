@@ -61,6 +61,8 @@ pub enum Bug {
     OmitsCluster,
     /// In a recovery, the report of a retired machine counts for its successor.
     TrustsRetiredMachine,
+    /// A node's fingerprint is the number of its allocations, so an agent can keep an outdated list.
+    OnlyCountsAllocations,
 }
 
 impl Bug {

@@ -1,6 +1,6 @@
 //! The agent: delivers the spool, and releases the addresses of containers that ended without a DEL.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_proto::reason::Reason;
@@ -29,12 +29,26 @@ const SET_UP: Duration = Duration::from_millis(2_500);
 const BETWEEN: Duration = Duration::from_millis(20);
 const _: () = assert!(SET_UP.as_millis() > ADD_BUDGET.as_millis() + 500);
 
+const LIST_KEPT: &str = "agent: an unchanged list is not sent";
+const PART_LEFT_OUT: &str = "agent: unchanged claims are not sent";
+const PART_REPEATED: &str = "agent: unchanged claims are sent to a cluster that recovers";
+/// What a campaign must have seen of fingerprints.
+pub(crate) const STEPS: [&str; 3] = [LIST_KEPT, PART_LEFT_OUT, PART_REPEATED];
+
 /// Answers that hold for as long as the cluster has the same fingerprint.
 #[derive(Default)]
 pub(super) struct Remembered {
     listed: v1::ListAttachmentsResponse,
     /// For each part of a report, the claims that the cluster has agreed with, and its fingerprint then.
     agreed: BTreeMap<usize, (Vec<v1::Claim>, Vec<u8>)>,
+    /// The [`STEPS`] that are recorded. They happen in most rounds, and once is enough.
+    recorded: BTreeSet<&'static str>,
+}
+
+fn record_once(node: &Node, step: &'static str) {
+    if node.remembered().recorded.insert(step) {
+        node.record(RunEvent::Controller { name: node.name(), step });
+    }
 }
 
 /// Runs as long as the node is up.
@@ -152,8 +166,13 @@ async fn report(node: &Node) -> bool {
             ..opening.clone()
         };
         let now = (request.claims.clone(), answer.fingerprint.clone());
-        if node.remembered().agreed.get(&part) == Some(&now) {
+        let agreed = node.remembered().agreed.get(&part).cloned();
+        if agreed.as_ref() == Some(&now) {
+            record_once(node, PART_LEFT_OUT);
             continue;
+        }
+        if now.1.is_empty() && agreed.is_some_and(|(claims, _)| claims == now.0) {
+            record_once(node, PART_REPEATED);
         }
         let Ok(answer) = send_part(node, request).await else { return false };
         if !answer.fingerprint.is_empty() {
@@ -276,6 +295,7 @@ pub(super) async fn list(node: &Node) -> Option<v1::ListAttachmentsResponse> {
         Ok(mut answer) => {
             if answer.unchanged {
                 answer.allocations = last.allocations;
+                record_once(node, LIST_KEPT);
             }
             node.remembered().listed = answer.clone();
             let rows = answer.allocations.iter().flat_map(given_rows);

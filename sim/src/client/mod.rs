@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 
-mod agent;
+pub(crate) mod agent;
 pub(crate) mod blue;
 pub(crate) mod call;
 pub mod controller;

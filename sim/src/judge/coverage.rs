@@ -5,7 +5,7 @@ use std::fmt;
 
 use strum::VariantArray;
 
-use crate::client::{blue, controller, watch};
+use crate::client::{agent, blue, controller, watch};
 use crate::cluster::{disaster, enrolment, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
@@ -74,6 +74,7 @@ impl Coverage {
         let faults = faults.filter(|name| !self.faults.contains_key(name));
         let answers = REQUIRED
             .into_iter()
+            .chain(agent::STEPS)
             .chain(controller::STEPS)
             .chain(watch::STEPS)
             .chain(takeover::STEPS)
