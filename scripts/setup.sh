@@ -2,7 +2,7 @@
 # Installs the packages that Quorate needs for building and testing, on Debian 12 or later.
 #
 #   scripts/setup.sh           for `make run`, `make bench-fleet` and `make burst`
-#   scripts/setup.sh test      also Prometheus, cargo-nextest and the tools of `jepsen`, for `make test`
+#   scripts/setup.sh test      also Prometheus, cargo-nextest and the tools of `jepsen` and `bench`, for `make test`
 #   scripts/setup.sh browser   also Chromium, for `make test-long`
 #   scripts/setup.sh console   also libfaketime, for `make console`
 #   scripts/setup.sh e2e       also containerd, podman, Kubernetes and other tools for `make e2e`
@@ -187,7 +187,7 @@ level="${1:-}"
 packages="$(
   missing_packages
   case "$level" in
-    test) missing_faults; missing_monitors ;;
+    test) missing_faults; missing_monitors; missing_meters ;;
     browser) have chromedriver || echo chromium-driver ;;
     e2e) missing_runtimes; missing_packers; have podman || echo podman ;;
     kubernetes) missing_runtimes; missing_packers ;;

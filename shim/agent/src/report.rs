@@ -288,7 +288,8 @@ async fn send(
     Ok(answer)
 }
 
-fn claim(record: &Record, gone: bool) -> v1::Claim {
+/// The claim for a ledger record. `gone` if its container is certainly gone.
+pub fn claim(record: &Record, gone: bool) -> v1::Claim {
     v1::Claim {
         attachment: Some(record.attachment.to_wire()),
         addresses: record.addresses.iter().map(|held| held.cidr.clone()).collect(),

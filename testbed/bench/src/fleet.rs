@@ -22,11 +22,10 @@ mod meter;
 mod nodes;
 mod pods;
 mod report;
+mod reports;
 
 /// The time limit of each phase.
 const LONGEST: Duration = Duration::from_secs(900);
-/// The number of ADDs by the plugin as a program.
-const SINGLE_ADDS: usize = 1_000;
 /// After this time the last checkpoint is written.
 const SETTLE: Duration = Duration::from_secs(3);
 
@@ -42,6 +41,9 @@ pub(crate) struct Plan {
     /// How long to measure at rest. An agent makes all its usual calls once in 60 s.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
+    /// The number of single ADDs, by the plugin as a program.
+    #[arg(long, default_value_t = 1_000, value_parser = Count::new().range(1..=100_000))]
+    adds: usize,
 }
 
 /// Measures a cluster with no or one node, and then a new one with each fleet.
@@ -51,7 +53,7 @@ pub(crate) struct Plan {
 pub(crate) async fn run(plan: &Plan, output: Output) -> Result<Report> {
     show(output, report::HEAD)?;
     let time = Duration::from_secs(plan.seconds);
-    let mut phases = Stage::new(0, output).await?.alone(time).await?;
+    let mut phases = Stage::new(0, output).await?.alone(plan.adds, time).await?;
     for &nodes in &plan.nodes {
         phases
             .extend(Box::pin(Stage::new(nodes, output).await?.with_fleet(plan.pods, time)).await?);
@@ -79,7 +81,7 @@ impl Stage {
         Ok(Stage { cluster, nodes, output, phases: Vec::new(), given: BTreeSet::new() })
     }
 
-    async fn alone(mut self, time: Duration) -> Result<Vec<Phase>> {
+    async fn alone(mut self, count: usize, time: Duration) -> Result<Vec<Phase>> {
         self.rest(Kind::Idle, time / 2).await?;
         self.nodes = 1;
         let nodes = Nodes::start(&self.cluster, 1, Duration::ZERO).await?;
@@ -89,7 +91,7 @@ impl Stage {
         let plugin = nodes.all[0].plugin(self.cluster.binaries().plugin())?;
         self.phase(Kind::SingleAdds, async |_, _| {
             let mut adds = Vec::new();
-            for _ in 0..SINGLE_ADDS {
+            for _ in 0..count {
                 let outcome = plugin.run(Pod::random().add())?;
                 adds.push(Add {
                     time: outcome.elapsed,
@@ -122,9 +124,21 @@ impl Stage {
             pods::around(nodes, restart_in_turn(cluster, meter, pause)).await
         })
         .await?;
+        self.lose_all_volumes(nodes).await?;
+        Ok(self.phases)
+    }
+
+    async fn lose_all_volumes(&mut self, nodes: &Nodes) -> Result<()> {
+        let held = nodes.hold().await;
         self.cluster.for_all(Cluster::wipe)?;
         self.cluster.restart_all().await?;
         self.cluster.ctl_line("cluster init")?;
+        let prepared = reports::prepare(nodes).await?;
+        self.phase(Kind::AllReport, async |_, _| {
+            reports::send_at_once(prepared).await.map(|()| Vec::new())
+        })
+        .await?;
+        drop(held);
         self.phase(Kind::Recovery, async |cluster, _| {
             recover(cluster, nodes).await.map(|()| Vec::new())
         })
@@ -133,7 +147,7 @@ impl Stage {
         let known = BTreeSet::from_iter(known.into_iter().map(|info| info.address));
         let lost = self.given.difference(&known).count();
         ensure!(lost == 0, "the recovery has lost {lost} of {} addresses", self.given.len());
-        Ok(self.phases)
+        Ok(())
     }
 
     async fn rest(&mut self, kind: Kind, time: Duration) -> Result<()> {
@@ -217,7 +231,7 @@ async fn restart_in_turn(cluster: &mut Cluster, meter: &mut Meter, pause: Durati
 }
 
 async fn recover(cluster: &Cluster, nodes: &Nodes) -> Result<()> {
-    nodes.report_at_once();
+    nodes.wake();
     until_pinned(cluster, nodes).await?;
     let nodes = nodes.all.iter().map(|node| requests::node(&node.name)).collect();
     Ok(cluster

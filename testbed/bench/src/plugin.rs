@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, ms, summary};
-use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
+use quorate_testbed::plugin::{Call, Outcome, Plugin};
 use serde::Serialize;
 use serde_json::json;
 
@@ -48,6 +48,9 @@ pub(crate) struct Plan {
     /// The number of plugin processes at a time there.
     #[arg(long, default_value_t = 8, value_parser = Count::new().range(1..=100))]
     concurrency: usize,
+    /// Measure without TLS, which only replicas on loopback allow.
+    #[arg(long)]
+    insecure: bool,
     /// The plugin to measure, instead of the one beside the other binaries.
     #[arg(long, value_name = "FILE")]
     plugin: Option<PathBuf>,
@@ -96,9 +99,9 @@ pub(crate) struct Level {
 /// # Errors
 /// The cluster does not start, a plugin cannot be run, or a call fails.
 pub(crate) async fn run(plan: &Plan) -> Result<Report> {
-    let cluster = Cluster::start(Config::as_deployed()).await?;
+    let cluster = Cluster::start(Config { tls: !plan.insecure, ..Config::as_deployed() }).await?;
     let binary = plan.plugin.clone().unwrap_or_else(|| cluster.binaries().plugin());
-    let node = Node::create(&cluster.folder().join("nodes"), "node-0", &cluster.endpoints())?;
+    let node = cluster.node("node-0")?;
     let ours = node.plugin(binary, NETWORK, RANGE)?;
     let peer = HostLocal::find(cluster.folder())?;
     let floor = |plugin: &Plugin| {
@@ -134,7 +137,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     let name = "an ADD with 100 taken, p50 as a multiple of host-local's";
     report.goals.extend(ratio.map(|ratio| Goal::new(name, ratio, Limit::AtMost(0.6))));
     report.cpu_ms = cpu_of(plan.calls, &ours)?;
-    if let Some(fresh) = HostLocal::find(&cluster.folder().join("nodes"))? {
+    if let Some(fresh) = HostLocal::find(node.folder())? {
         fresh.fill(0, plan.taken.first().copied().unwrap_or_default())?;
         report.cpu_ms_host_local = Some(cpu_of(plan.calls, &fresh.plugin)?);
     }

@@ -5,7 +5,6 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -25,19 +24,22 @@ use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::kubernetes::tokens::TokenSigner;
 use quorate_testbed::plugin::{CLUSTER, Call, Plugin};
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, watch};
-use tokio::time::{Interval, MissedTickBehavior};
+use tokio::sync::{Mutex, MutexGuard, watch};
+use tokio::task::yield_now;
+use tokio::time::sleep;
 
 /// The nodes' files are in memory: real nodes do not share the replicas' disk.
 const MEMORY: &str = "/dev/shm";
 /// An agent that has waited this long begins something new: no wait within a call is longer.
 const PAUSE: Duration = Duration::from_millis(2_500);
-/// The least time between two such beginnings. At rest, 5,000 agents have one in 2 ms.
-const APART: Duration = Duration::from_micros(1_250);
+/// The agents' thread has time for another beginning if all its waiting work takes less than this.
+const CALM: Duration = Duration::from_micros(100);
 
 /// The running nodes. Dropping them stops their agents and removes their files.
 pub(super) struct Nodes {
     pub(super) all: Vec<Node>,
+    /// Held by the agent that begins next.
+    turn: Arc<Mutex<()>>,
     stop: watch::Sender<bool>,
     agents: Option<JoinHandle<()>>,
     _folder: tempfile::TempDir,
@@ -67,14 +69,23 @@ impl Nodes {
         }
         let (stop, stopped) = watch::channel(false);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let turn = Arc::<Mutex<()>>::default();
+        let running = run_agents(waiting, over, turn.clone(), stopped);
         let agents = std::thread::Builder::new().name("agents".to_owned()).spawn(move || {
-            tokio::task::LocalSet::new().block_on(&runtime, run_agents(waiting, over, stopped));
+            tokio::task::LocalSet::new().block_on(&runtime, running);
         })?;
-        Ok(Nodes { all, stop, agents: Some(agents), _folder: folder })
+        Ok(Nodes { all, turn, stop, agents: Some(agents), _folder: folder })
     }
 
-    /// Makes all agents report now, and not when each would notice the need.
-    pub(super) fn report_at_once(&self) {
+    /// Lets the agents finish what they do, and begin nothing new until the guard is dropped.
+    pub(super) async fn hold(&self) -> MutexGuard<'_, ()> {
+        let held = self.turn.lock().await;
+        sleep(PAUSE).await;
+        held
+    }
+
+    /// Makes all agents call now, and not when each would notice the need.
+    pub(super) fn wake(&self) {
         for Node { agent, .. } in &self.all {
             agent.reached.notify_one();
             agent.spooled.notify_one();
@@ -92,15 +103,14 @@ impl Drop for Nodes {
 async fn run_agents(
     all: Vec<(Arc<Agent>, Box<Run>)>,
     over: Duration,
+    turn: Arc<Mutex<()>>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let mut turns = tokio::time::interval(APART);
-    turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (count, turn) = (all.len() as f64, Rc::new(Mutex::new(turns)));
+    let count = all.len() as f64;
     for (number, (agent, settings)) in all.into_iter().enumerate() {
         let (stop, turn) = (stop.clone(), turn.clone());
         tokio::task::spawn_local(async move {
-            tokio::time::sleep(over.mul_f64(number as f64 / count)).await;
+            sleep(over.mul_f64(number as f64 / count)).await;
             let mut reconciler = Reconciler::new(reconcile_loop::pass_settings(&settings.runtime));
             in_turns(Box::pin(run::call_cluster(&agent, &settings, &mut reconciler, stop)), &turn)
                 .await;
@@ -111,13 +121,12 @@ async fn run_agents(
 
 /// Lets an agent begin something new only after the others have done what they can. If thousands began together on one
 /// thread, all their calls would time out before they were sent. Slow replicas hold no agent back.
-async fn in_turns(mut agent: impl Future<Output = ()> + Unpin, turn: &Mutex<Interval>) {
+async fn in_turns(mut agent: impl Future<Output = ()> + Unpin, turn: &Mutex<()>) {
     let mut waited = PAUSE;
     loop {
         if waited >= PAUSE {
-            let mut turn = turn.lock().await;
-            turn.tick().await;
-            tokio::task::yield_now().await;
+            let _turn = turn.lock().await;
+            until_calm().await;
         }
         if futures::poll!(&mut agent).is_ready() {
             return;
@@ -125,6 +134,16 @@ async fn in_turns(mut agent: impl Future<Output = ()> + Unpin, turn: &Mutex<Inte
         let since = Instant::now();
         futures::pending!();
         waited = since.elapsed();
+    }
+}
+
+async fn until_calm() {
+    loop {
+        let since = Instant::now();
+        yield_now().await;
+        if since.elapsed() < CALM {
+            return;
+        }
     }
 }
 
@@ -177,8 +196,12 @@ fn uuid() -> String {
 }
 
 impl Node {
+    pub(super) fn file(&self) -> Result<NodeFile> {
+        Ok(NodeFile::read(self.agent.node_file())?)
+    }
+
     pub(super) fn has_pinned(&self, incarnation: &str) -> bool {
-        NodeFile::read(self.agent.node_file()).is_ok_and(|file| file.incarnation == incarnation)
+        self.file().is_ok_and(|file| file.incarnation == incarnation)
     }
 
     fn network(&self) -> Value {

@@ -28,7 +28,9 @@ pub(super) enum Kind {
     FailOver,
     /// One replica after the other restarts while pods start.
     RollingRestart,
-    /// All volumes are lost, and all agents report, as fast as this process can run them.
+    /// All volumes are lost, and all nodes report at the same moment.
+    AllReport,
+    /// The agents report again, pin the new incarnation and renew their certificates, as fast as this process can run them.
     Recovery,
 }
 
@@ -105,6 +107,7 @@ impl Phase {
             | Kind::ColdStart
             | Kind::AllChanged
             | Kind::RollingRestart
+            | Kind::AllReport
             | Kind::Recovery => Vec::new(),
         }
     }

@@ -1,0 +1,43 @@
+//! Runs the benchmarks at a tiny size, so that they keep working. Their times are not judged.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+fn report(arguments: &str) -> Value {
+    let mut bench = Command::new(env!("CARGO_BIN_EXE_quorate-bench"));
+    let output = bench.args(arguments.split(' ')).arg("--output=json").output().expect("it starts");
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
+}
+
+fn each(list: &Value, key: &str) -> Value {
+    list.as_array().into_iter().flatten().map(|one| one[key].clone()).collect()
+}
+
+#[test]
+fn quorate_and_etcd_take_turns() {
+    let report = report("allocation --clients=1 --rounds=1 --seconds=1");
+    for store in ["quorate", "etcd"] {
+        let turn = &report["steps"][0]["turns"][store][0];
+        assert!(turn["allocate"]["count"].as_u64() > Some(0), "{report}");
+    }
+    assert!(report["goals"][0]["measured"]["median"].as_f64() > Some(0.0), "{report}");
+}
+
+#[test]
+fn a_fleet_goes_through_all_phases_without_a_failed_add() {
+    let phases = &report("fleet --nodes=3 --pods=2 --seconds=1 --adds=4")["phases"];
+    let kinds = "idle single-adds enrolment cold-start all-changed at-rest fail-over rolling-restart all-report recovery";
+    assert_eq!(each(phases, "kind"), Value::from_iter(kinds.split(' ')));
+    assert_eq!(each(phases, "failed_adds"), json!(vec![0; 10]), "{phases}");
+    assert_eq!([&phases[1]["adds"]["count"], &phases[3]["adds"]["count"]], [4, 6]);
+    assert!(phases[6]["elections"].as_u64() > Some(0), "{phases}");
+}
+
+#[test]
+fn the_plugin_is_compared_with_host_local() {
+    let report = report("plugin --taken=100 --calls=10 --confined=1");
+    let level = &report["levels"][0];
+    assert_eq!([&level["quorate"]["count"], &level["host_local"]["count"]], [10, 10]);
+    assert_eq!(report["goals"][0]["measured"]["median"], level["p50_ratio"]);
+}
