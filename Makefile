@@ -85,7 +85,7 @@ bench-enrol: setup ## Measure how long 5,000 nodes take to enrol at once (ARGS="
 	@$(ENV) ulimit -n "$$(ulimit -Hn)"; $(BUILT)/release/quorate-bench enrol $(ARGS)
 
 # Uses the static plugin of a release. The other binaries are release builds too, because every ADD uses them.
-bench-shim: plugin ## Measure time and memory of plugin calls, compared with host-local
+bench-shim: plugin ## Measure time and memory of plugin calls, compared with host-local (ARGS=--insecure)
 	@scripts/setup.sh bench
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) host="$$(rustc -vV | sed -n 's/^host: //p')"; \

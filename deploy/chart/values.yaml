@@ -66,11 +66,11 @@ server:
   # -- How long a replica that is asked to stop goes on serving while the majority needs it.
   # @ {minimum: 0, maximum: 3600}
   stopWaitSeconds: 300
-  # -- Each address takes some hundred bytes of memory. Do not set a CPU limit: the others would take a throttled leader
-  # for dead.
+  # -- Enough for 5,000 nodes and 150,000 addresses; docs/operate/limits-and-figures.md has other sizes. Do not set a CPU
+  # limit: the others would take a throttled leader for dead.
   # @ {additionalProperties: false, properties: {requests: {}, limits: {}}}
   resources:
-    requests: { cpu: 250m, memory: 256Mi }
+    requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 2Gi }
   # -- Labels that a node must have to run replicas and jobs.
   nodeSelector: {}

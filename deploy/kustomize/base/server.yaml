@@ -134,7 +134,7 @@ spec:
               memory: 2Gi
             requests:
               cpu: 250m
-              memory: 256Mi
+              memory: 512Mi
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
