@@ -122,7 +122,8 @@ async fn orderly_restarts_do_not_make_an_old_disk_good() -> Result<()> {
     pods.add_for(SILENCE).await?;
     pods.cluster.resume(0)?;
     pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
-    pods.add(CALL).await
+    // If replica 1 has stopped before replica 2 heard from both, that one waits 15 s for it.
+    pods.add(PATIENCE).await
 }
 
 /// Only the replica that was paused answers. It has seen nothing of what the other two acknowledged.
