@@ -68,14 +68,14 @@ impl Cluster {
         self.wait_for_answer(i).await
     }
 
-    /// Ends a replica by SIGTERM, and starts it again.
+    /// Ends a replica by SIGTERM, starts it again, and waits until it answers.
     ///
     /// # Errors
-    /// It does not exit with success.
+    /// It does not exit with success, or does not answer.
     pub async fn restart_gracefully(&mut self, i: usize) -> Result<()> {
         let ended = self.terminate(i).await?;
         ensure!(ended.success(), "{ended}: {}", tail(self.log(i), 5));
-        self.restart(i)
+        self.restart_and_wait(i).await
     }
 
     /// Does something to each replica, as in `for_all(Cluster::kill)`.

@@ -122,7 +122,7 @@ async fn a_node_with_an_address_outweighs_an_empty_marker() -> Result<()> {
     let add = Call { netns: &namespace.path(), ..Call::new("ADD", "web") };
     worker.plugin.run(add)?.succeeded()?;
     cluster.for_all(Cluster::wipe)?;
-    cluster.for_all(Cluster::restart)?;
+    cluster.restart_all().await?;
     site.hook_fails(INITIALIZE, "was in use here before")?;
     assert_eq!(history(&site), "in-use");
     assert!(nodes(&cluster).await?.recovering);

@@ -250,6 +250,7 @@ async fn a_node_moves_over_from_the_shared_certificate_without_a_failed_add() ->
         cluster.restart_gracefully(i).await?;
         worker.plugin.add(&format!("during-{i}"))?;
     }
+    cluster.ready().await?;
     refused(cluster.ctl_line("certs revoke viewer/anna"), "cluster upgrade")?;
     cluster.ctl_line("cluster upgrade --yes")?;
     let doctor =
