@@ -1,5 +1,5 @@
-//! Accepts TLS connections. Every handshake runs in a task of its own, so that a slow one does not delay the others, and
-//! `handshake_limits` bounds their number.
+//! Accepts TLS connections. Every handshake runs in a task of its own, so that a slow one does not delay the others.
+//! `handshake_limits` bounds their number, and `handshake_turns` decides when each begins.
 
 use std::fmt;
 use std::future::Future;
@@ -24,6 +24,7 @@ use crate::admission::ConnectionSlot;
 use crate::connection::{Connection, KeepOpen};
 use crate::enrolment::rate::Attempts;
 use crate::handshake_limits::{Arrival, HandshakeLimits};
+use crate::handshake_turns::HandshakeTurns;
 use crate::log_limit::LogLimiter;
 
 /// Most connections that wait to be served after their handshake.
@@ -93,12 +94,20 @@ impl TlsIncoming<Connection> {
         revoked: impl Fn(Arc<Credential>) -> F + Clone + Send + Sync + 'static,
     ) -> Self {
         let attempts = Arc::new(Mutex::new(Attempts::default()));
+        let turns = Arc::new(HandshakeTurns::default());
         TlsIncoming::accept(listener, handshakes, move |stream| {
             let (server, revoked, attempts) = (server.clone(), revoked.clone(), attempts.clone());
+            let turns = turns.clone();
             async move {
                 let from = stream.peer_addr().ok().map(|from| from.ip());
                 let may_enrol = || attempts.lock().admit(from, Instant::now());
-                let accepted = server.accept_limited(stream, may_enrol).await?;
+                let handshake = async {
+                    turns.wait(&stream).await.map_err(HandshakeError::Io)?;
+                    server.accept_limited(stream, may_enrol).await
+                };
+                let accepted = tokio::time::timeout(HANDSHAKE_LIMIT, handshake)
+                    .await
+                    .map_err(|_elapsed| HandshakeError::TooSlow(HANDSHAKE_LIMIT))??;
                 let credential = accepted.credential.map(Arc::new);
                 let trusted =
                     credential.clone().filter(|it| revoked(it.clone()).now_or_never().is_none());

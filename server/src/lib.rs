@@ -3,7 +3,7 @@
 //! - [`program`]: the binary; [`settings`]: its flags and variables.
 //! - [`serve`]: starts and stops a replica with its sockets.
 //! - [`mod@tls`], [`accept`] and `connection`: certificates and TLS connections. `handshake_limits`, `admission` and `log_limit` protect
-//!   them from unauthenticated callers.
+//!   them from unauthenticated callers, and `handshake_turns` from too many at once.
 //! - [`api`]: the gRPC services; [`codec`]: converts between protobuf and internal types.
 //! - [`enrolment`]: tokens, and the authority for nodes.
 //! - [`nodes`]: what a replica remembers about its callers.
@@ -20,6 +20,7 @@ pub mod codec;
 mod connection;
 pub mod enrolment;
 mod handshake_limits;
+mod handshake_turns;
 pub mod health;
 pub mod http;
 mod log_limit;

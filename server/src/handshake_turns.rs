@@ -1,0 +1,123 @@
+//! Lets handshakes begin one at a time, each after the work that is already waiting.
+//!
+//! A handshake is the largest part of an ADD. If a replica began them as they came, too many at once would hold up its
+//! heartbeats and each other. Every caller would give up and try again, and none would ever get an answer.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::io::Interest;
+use tokio::net::TcpStream;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+
+/// A connection that has waited longer lets newer ones go first, since its caller may give up before the handshake ends.
+/// The plugin and the other replicas do so after 500 ms.
+const PROMPT: Duration = Duration::from_millis(200);
+
+/// Two queues, each in the order of arrival.
+#[derive(Debug, Default)]
+pub(crate) struct HandshakeTurns {
+    prompt: Mutex<()>,
+    /// Only the first of these has a place in the other queue.
+    late: Mutex<()>,
+}
+
+impl HandshakeTurns {
+    /// Waits until the caller has sent something, and then for its turn. Fails if it gives up.
+    pub(crate) async fn wait(&self, stream: &TcpStream) -> io::Result<()> {
+        stream.readable().await?;
+        let _turn = tokio::select! {
+            biased;
+            turn = self.turn() => turn,
+            // Unlike READABLE, this ignores the data that has arrived, and is ready when the caller closes.
+            _closed = stream.ready(Interest::PRIORITY) => {
+                return Err(io::Error::other("the caller gave up, since this replica is busy"));
+            }
+        };
+        // Puts this task behind all others that are ready to run.
+        yield_now().await;
+        Ok(())
+    }
+
+    async fn turn(&self) -> MutexGuard<'_, ()> {
+        if let Ok(turn) = timeout(PROMPT, self.prompt.lock()).await {
+            return turn;
+        }
+        let _first = self.late.lock().await;
+        self.prompt.lock().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use futures::stream::FuturesUnordered;
+    use futures::{FutureExt as _, StreamExt as _};
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpListener;
+    use tokio::task::JoinSet;
+
+    use super::*;
+
+    /// Both ends of a connection whose first bytes have arrived.
+    async fn greeted() -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        caller.write_all(b"hello").await.unwrap();
+        let (accepted, _from) = listener.accept().await.unwrap();
+        accepted.readable().await.unwrap();
+        (caller, accepted)
+    }
+
+    #[tokio::test]
+    async fn other_work_goes_on_between_handshakes() {
+        let (turns, mut connections) = (Arc::new(HandshakeTurns::default()), Vec::new());
+        for _ in 0..20 {
+            connections.push(greeted().await);
+        }
+        let (order, mut tasks) = (Arc::new(Mutex::new(String::new())), JoinSet::new());
+        for connection in connections {
+            let (turns, order) = (turns.clone(), order.clone());
+            tasks.spawn(async move {
+                let (_caller, accepted) = connection;
+                turns.wait(&accepted).await.unwrap();
+                order.try_lock().unwrap().push('h');
+            });
+        }
+        let others = order.clone();
+        tasks.spawn(async move {
+            for _ in 0..100 {
+                others.try_lock().unwrap().push('.');
+                yield_now().await;
+            }
+        });
+        tasks.join_all().await;
+        let order = order.lock().await;
+        assert!(order.matches('h').count() == 20 && !order.contains("hhh"), "{order}");
+    }
+
+    #[tokio::test]
+    async fn new_connections_go_first_and_late_ones_are_not_lost() {
+        let turns = HandshakeTurns::default();
+        let arrive = |name| turns.turn().map(move |_turn| name);
+        let (busy, mut waiting) = (turns.turn().await, FuturesUnordered::new());
+        waiting.extend(["late"; 3].map(arrive));
+        assert!(timeout(2 * PROMPT, waiting.next()).await.is_err());
+        waiting.extend(["new"; 2].map(arrive));
+        assert!(futures::poll!(waiting.next()).is_pending());
+        drop(busy);
+        assert_eq!(waiting.collect::<Vec<_>>().await, ["late", "new", "new", "late", "late"]);
+    }
+
+    #[tokio::test]
+    async fn a_caller_that_gives_up_leaves_the_queue() {
+        let (turns, (caller, accepted)) = (HandshakeTurns::default(), greeted().await);
+        let _busy = turns.turn().await;
+        drop(caller);
+        let waited = timeout(Duration::from_secs(30), turns.wait(&accepted)).await;
+        assert!(waited.unwrap().unwrap_err().to_string().contains("gave up"));
+    }
+}
