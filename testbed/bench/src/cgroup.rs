@@ -8,8 +8,17 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 const ROOT: &str = "/sys/fs/cgroup";
-/// The period of the limit of processor time, in microseconds. This is the default of the kernel and of Kubernetes.
-const PERIOD_US: u32 = 100_000;
+
+/// What a control group may use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    /// Processor time in each period, in microseconds.
+    pub(crate) quota_us: u32,
+    /// The length of that period.
+    pub(crate) period_us: u32,
+    /// Memory, in bytes.
+    pub(crate) memory: u64,
+}
 
 /// A control group, which is one folder with cgroup v2 and two with v1. Dropping it removes the folders; its processes
 /// must have exited.
@@ -23,23 +32,21 @@ impl Cgroup {
     ///
     /// # Errors
     /// It could be created, but not limited.
-    pub(crate) fn create(name: &str, cpus: f64, memory: u64) -> Result<Option<Cgroup>> {
+    pub(crate) fn create(name: &str, limits: Limits) -> Result<Option<Cgroup>> {
         let name = format!("{name}-{}", std::process::id());
-        #[expect(clippy::cast_possible_truncation, reason = "a few processors in microseconds")]
-        #[expect(clippy::cast_sign_loss, reason = "the limit is not negative")]
-        let quota = (f64::from(PERIOD_US) * cpus) as u32;
+        let Limits { quota_us, period_us, memory } = limits;
         let root = Path::new(ROOT);
         let limits: Vec<(PathBuf, &str, String)> = if root.join("cgroup.controllers").exists() {
             let folder = root.join(&name);
             vec![
-                (folder.clone(), "cpu.max", format!("{quota} {PERIOD_US}")),
+                (folder.clone(), "cpu.max", format!("{quota_us} {period_us}")),
                 (folder, "memory.max", memory.to_string()),
             ]
         } else {
             let (cpu, mem) = (root.join("cpu").join(&name), root.join("memory").join(&name));
             vec![
-                (cpu.clone(), "cpu.cfs_period_us", PERIOD_US.to_string()),
-                (cpu, "cpu.cfs_quota_us", quota.to_string()),
+                (cpu.clone(), "cpu.cfs_period_us", period_us.to_string()),
+                (cpu, "cpu.cfs_quota_us", quota_us.to_string()),
                 (mem, "memory.limit_in_bytes", memory.to_string()),
             ]
         };
@@ -58,6 +65,17 @@ impl Cgroup {
             fs::write(&file, value).with_context(|| file.display().to_string())?;
         }
         Ok(Some(group))
+    }
+
+    /// Moves a running process into the group.
+    ///
+    /// # Errors
+    /// It has ended.
+    pub(crate) fn take(&self, pid: u32) -> Result<()> {
+        self.folders.iter().try_for_each(|folder| {
+            let file = folder.join("cgroup.procs");
+            fs::write(&file, pid.to_string()).with_context(|| file.display().to_string())
+        })
     }
 
     /// A command that moves itself into the group, and then executes the program that its next arguments name.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use futures::FutureExt as _;
 use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::latency::summary;
@@ -17,6 +18,7 @@ use self::nodes::{Nodes, Pod};
 use self::pods::Add;
 use self::report::{Kind, Phase, Report};
 use crate::Count;
+use crate::cgroup::{Cgroup, Limits};
 
 mod meter;
 mod nodes;
@@ -28,6 +30,10 @@ mod reports;
 const LONGEST: Duration = Duration::from_secs(900);
 /// After this time the last checkpoint is written.
 const SETTLE: Duration = Duration::from_secs(3);
+/// Most nodes in an overload.
+const OVERLOADING: usize = 100;
+/// The limits of a replica then. The period is far shorter than the time between two heartbeats.
+const WEAK: Limits = Limits { quota_us: 1_000, period_us: 10_000, memory: 1 << 30 };
 
 /// What to measure.
 #[derive(Clone, Debug, clap::Args)]
@@ -46,7 +52,7 @@ pub(crate) struct Plan {
     adds: usize,
 }
 
-/// Measures a cluster with no or one node, and then a new one with each fleet.
+/// Measures a cluster with no or one node, a weak one, and then a new one with each fleet.
 ///
 /// # Errors
 /// A phase does not end in time, or an address is assigned twice or lost.
@@ -54,11 +60,36 @@ pub(crate) async fn run(plan: &Plan, output: Output) -> Result<Report> {
     show(output, report::HEAD)?;
     let time = Duration::from_secs(plan.seconds);
     let mut phases = Stage::new(0, output).await?.alone(plan.adds, time).await?;
+    let overloading = plan.nodes.iter().copied().max().unwrap_or(1).min(OVERLOADING);
+    phases.extend(overload(overloading, time / 3, output).await?);
     for &nodes in &plan.nodes {
         phases
             .extend(Box::pin(Stage::new(nodes, output).await?.with_fleet(plan.pods, time)).await?);
     }
     Ok(Report::new(phases))
+}
+
+/// Measures nothing if this system allows no control groups.
+async fn overload(count: usize, time: Duration, output: Output) -> Result<Vec<Phase>> {
+    // Dropped after the cluster, when the groups are empty.
+    let mut groups = Vec::new();
+    let mut stage = Stage::new(count, output).await?;
+    let nodes = Arc::new(Nodes::start(&stage.cluster, count, Duration::ZERO).await?);
+    timeout(LONGEST, until_pinned(&stage.cluster, &nodes))
+        .await
+        .context("nodes have not enrolled")??;
+    for i in 0..stage.cluster.size() {
+        let Some(group) = Cgroup::create(&format!("quorate-bench-fleet-{i}"), WEAK)? else {
+            show(output, "no overload: this system allows no control groups")?;
+            return Ok(Vec::new());
+        };
+        group.take(stage.cluster.pid(i).context("a replica does not run")?)?;
+        groups.push(group);
+    }
+    let load =
+        async |_: &mut _, _: &mut _| pods::during(&nodes, 2 * count, sleep(time).map(Ok)).await;
+    stage.phase(Kind::Overload, load).await?;
+    Ok(stage.phases)
 }
 
 fn show(output: Output, line: &str) -> Result<()> {
@@ -191,7 +222,7 @@ impl Stage {
             calls_per_s: (elections == 0).then_some(calls / seconds),
             adds: summary(adds.iter().map(|add| add.time)),
             failed_adds: failures().count(),
-            first_failure: failures().next().map(ToString::to_string),
+            first_failure: failures().find(|_| kind != Kind::Overload).map(ToString::to_string),
         };
         show(self.output, &phase.line())?;
         self.phases.push(phase);

@@ -13,7 +13,7 @@ use quorate_testbed::plugin::{Call, Outcome, Plugin};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cgroup::Cgroup;
+use crate::cgroup::{Cgroup, Limits};
 use crate::goal::{Goal, Limit, verdicts};
 use crate::host_local::{HostLocal, NETWORK, RANGE};
 use crate::usage::time_of_children;
@@ -30,8 +30,7 @@ const TURN: usize = 20;
 /// Medians of the same run differ by so much without a cause, since the machine also does other things.
 const NOISE: f64 = 0.05;
 /// The default limits of thick Multus' container.
-const MULTUS_CPUS: f64 = 0.1;
-const MULTUS_MEMORY: u64 = 50 << 20;
+const MULTUS: Limits = Limits { quota_us: 10_000, period_us: 100_000, memory: 50 << 20 };
 
 /// What to measure.
 #[derive(Clone, Debug, clap::Args)]
@@ -142,7 +141,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         report.cpu_ms_host_local = Some(cpu_of(plan.calls, &fresh.plugin)?);
     }
     report.peak_rss_kib = peak_rss(&ours)?;
-    if let Some(cgroup) = Cgroup::create("quorate-bench-shim", MULTUS_CPUS, MULTUS_MEMORY)? {
+    if let Some(cgroup) = Cgroup::create("quorate-bench-shim", MULTUS)? {
         report.confined = Some(confined(plan, &ours, &cgroup)?);
     }
     Ok(report)
@@ -297,9 +296,10 @@ impl Report {
         };
         text += &match &self.confined {
             Some(phase) => format!(
-                "{} ADDs in {MULTUS_CPUS} processors and {} MiB: {:.1} s, p99 {} ms, {} failed{}\n",
+                "{} ADDs in {} processors and {} MiB: {:.1} s, p99 {} ms, {} failed{}\n",
                 phase.latency.count,
-                MULTUS_MEMORY >> 20,
+                f64::from(MULTUS.quota_us) / f64::from(MULTUS.period_us),
+                MULTUS.memory >> 20,
                 phase.total_s,
                 ms(phase.latency.p99_ms),
                 phase.failures,

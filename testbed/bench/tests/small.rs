@@ -24,11 +24,13 @@ fn quorate_and_etcd_take_turns() {
     assert!(report["goals"][0]["measured"]["median"].as_f64() > Some(0.0), "{report}");
 }
 
-/// Its 100 ADDs a second can be too many for a debug build beside other tests.
 #[test]
 #[ignore = "takes long"]
 fn a_fleet_goes_through_all_phases_without_a_failed_add() {
-    let phases = &report("fleet --nodes=3 --pods=2 --seconds=1 --adds=4")["phases"];
+    let mut phases = report("fleet --nodes=3 --pods=2 --seconds=1 --adds=4")["phases"].take();
+    // Only systems with control groups have this one.
+    phases.as_array_mut().unwrap().retain(|phase| phase["kind"] != "overload");
+    let phases = &phases;
     let kinds = "idle single-adds enrolment cold-start all-changed at-rest fail-over rolling-restart all-report recovery";
     assert_eq!(each(phases, "kind"), Value::from_iter(kinds.split(' ')));
     assert_eq!(each(phases, "failed_adds"), json!(vec![0; 10]), "{phases}");

@@ -1,5 +1,6 @@
 //! Starts pods on the nodes.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,8 +12,8 @@ use super::nodes::Nodes;
 
 /// The number of ADDs at a time in a cold start.
 const AT_A_TIME: usize = 32;
-/// The time between two pods otherwise: about what the scheduler of Kubernetes can do.
-const APART: Duration = Duration::from_millis(10);
+/// Most pods in a second otherwise: about what the scheduler of Kubernetes can do. A node gets at most one.
+const SCHEDULED: usize = 100;
 /// How long pods start before and after an event.
 const MARGIN: Duration = Duration::from_secs(2);
 /// Real plugins do not take the processors of the replicas, nor those of other nodes.
@@ -41,18 +42,28 @@ pub(super) async fn cold_start(nodes: &Arc<Nodes>, each: usize) -> Result<Vec<Ad
     Ok(pods.buffer_unordered(AT_A_TIME).try_collect().await?)
 }
 
-/// Starts pods at a steady rate, whether earlier ones have their addresses or not, around an event.
+/// Starts pods around an event, as fast as Kubernetes does.
 pub(super) async fn around(
     nodes: &Arc<Nodes>,
     event: impl Future<Output = Result<()>>,
 ) -> Result<Vec<Add>> {
-    let mut event = Box::pin(async {
+    let event = Box::pin(async {
         tokio::time::sleep(MARGIN).await;
         event.await?;
         tokio::time::sleep(MARGIN).await;
-        anyhow::Ok(())
+        Ok(())
     });
-    let (mut ticks, mut adds) = (tokio::time::interval(APART), Vec::new());
+    during(nodes, nodes.all.len().min(SCHEDULED), event).await
+}
+
+/// Starts that many pods in each second of an event, whether earlier ones have their addresses or not.
+pub(super) async fn during(
+    nodes: &Arc<Nodes>,
+    rate: usize,
+    event: impl Future<Output = Result<()>>,
+) -> Result<Vec<Add>> {
+    let apart = Duration::from_secs(1).div_f64(rate as f64);
+    let (mut event, mut ticks, mut adds) = (pin!(event), tokio::time::interval(apart), Vec::new());
     loop {
         tokio::select! {
             ended = &mut event => break ended?,

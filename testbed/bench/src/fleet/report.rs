@@ -16,6 +16,8 @@ pub(super) enum Kind {
     Idle,
     /// The plugin runs as a program, one ADD after the other.
     SingleAdds,
+    /// Each replica has a tenth of a core, and each node starts two pods a second. ADDs may fail.
+    Overload,
     /// The agents start and enrol.
     Enrolment,
     /// All pods start.
@@ -48,6 +50,7 @@ pub(super) struct Phase {
     pub(super) calls_per_s: Option<f64>,
     pub(super) adds: Summary,
     pub(super) failed_adds: usize,
+    /// `None` too if ADDs may fail.
     pub(super) first_failure: Option<String>,
 }
 
@@ -103,6 +106,7 @@ impl Phase {
                 sized("failed ADDs in a fail-over", self.failed_adds as f64, 0.0),
                 sized("the slowest ADD in a fail-over, s", self.adds.max_ms / 1e3, 2.0),
             ],
+            Kind::Overload => vec![goal("elections in an overload", self.elections as f64, 0.0)],
             Kind::Enrolment
             | Kind::ColdStart
             | Kind::AllChanged
@@ -125,9 +129,9 @@ impl Report {
         Report { goals: phases.iter().flat_map(Phase::goals).collect(), phases }
     }
 
-    /// Whether every ADD has succeeded.
+    /// Whether every ADD has succeeded that had to.
     pub(crate) fn clean(&self) -> bool {
-        self.phases.iter().all(|phase| phase.failed_adds == 0)
+        self.phases.iter().all(|phase| phase.first_failure.is_none())
     }
 
     /// The end of the table for people. The lines of the phases were printed as they ended.
