@@ -10,7 +10,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::task::yield_now;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// A connection that has waited longer lets newer ones go first, since its caller may give up before the handshake ends.
 /// The plugin and the other replicas do so after 500 ms.
@@ -28,12 +28,17 @@ impl HandshakeTurns {
     /// Waits until the caller has sent something, and then for its turn. Fails if it gives up.
     pub(crate) async fn wait(&self, stream: &TcpStream) -> io::Result<()> {
         stream.readable().await?;
+        let since = Instant::now();
         let _turn = tokio::select! {
             biased;
             turn = self.turn() => turn,
             // Unlike READABLE, this ignores the data that has arrived, and is ready when the caller closes.
             _closed = stream.ready(Interest::PRIORITY) => {
-                return Err(io::Error::other("the caller gave up, since this replica is busy"));
+                return Err(if since.elapsed() < PROMPT {
+                    io::ErrorKind::UnexpectedEof.into()
+                } else {
+                    io::Error::other("the caller gave up, since this replica is busy")
+                });
             }
         };
         // Puts this task behind all others that are ready to run.
@@ -113,11 +118,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_caller_that_gives_up_leaves_the_queue() {
-        let (turns, (caller, accepted)) = (HandshakeTurns::default(), greeted().await);
+    async fn a_caller_that_closes_leaves_the_queue_and_only_a_long_wait_is_blamed() {
+        let turns = HandshakeTurns::default();
         let _busy = turns.turn().await;
+        let (caller, accepted) = greeted().await;
+        let mut waiting = Box::pin(turns.wait(&accepted));
+        assert!(timeout(2 * PROMPT, &mut waiting).await.is_err());
         drop(caller);
-        let waited = timeout(Duration::from_secs(30), turns.wait(&accepted)).await;
-        assert!(waited.unwrap().unwrap_err().to_string().contains("gave up"));
+        let waited = timeout(Duration::from_secs(30), waiting).await.unwrap();
+        assert!(waited.unwrap_err().to_string().contains("busy"));
+
+        let waited = turns.wait(&accepted).await;
+        assert_eq!(waited.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 }
