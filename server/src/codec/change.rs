@@ -36,10 +36,16 @@ pub fn actor_name(message: &storage::Command) -> &str {
 }
 
 /// Cuts a text to the longest that an event may have.
-pub fn cut(mut text: String) -> String {
-    if text.len() > MAX_TEXT_BYTES {
-        let end = (0..=MAX_TEXT_BYTES - 3).rfind(|end| text.is_char_boundary(*end));
+pub fn cut(text: String) -> String {
+    cut_to(text, MAX_TEXT_BYTES)
+}
+
+/// Cuts a longer text to that many bytes, of which the last three are dots.
+pub(crate) fn cut_to(mut text: String, most: usize) -> String {
+    if text.len() > most {
+        let end = (0..=most.saturating_sub(3)).rfind(|end| text.is_char_boundary(*end));
         text.replace_range(end.unwrap_or(0).., "...");
+        text.shrink_to_fit();
     }
     text
 }

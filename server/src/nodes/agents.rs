@@ -14,7 +14,7 @@ use quorate_state::record::Cluster;
 use quorate_state::types::{NodeKey, Revision};
 
 use super::duplicates::{self, Sightings};
-use crate::codec::{Malformed, pages, parse, view};
+use crate::codec::{Malformed, change, pages, parse, view};
 use crate::raft::replica::Replica;
 use crate::raft::upkeep::leadership::Tenure;
 use crate::runtime::Runtime;
@@ -25,7 +25,7 @@ const MAX_AGE: Duration = Duration::from_secs(3600);
 const MAX_REASONS: usize = 32;
 /// Longest version or reason.
 const MAX_WORD: usize = 40;
-/// Longest text of a problem.
+/// Longest text of a problem, in bytes.
 const MAX_PROBLEM: usize = 400;
 /// Most findings of a status, and of a page.
 const MAX_FINDINGS: usize = 500;
@@ -170,7 +170,7 @@ fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
     v1::AgentStatus {
         version: word(&status.version),
         plugin_version: word(&status.plugin_version),
-        certificate_problem: status.certificate_problem.chars().take(MAX_PROBLEM).collect(),
+        certificate_problem: change::cut_to(status.certificate_problem.clone(), MAX_PROBLEM),
         checked_incarnation: word(&status.checked_incarnation),
         kept: kept
             .into_iter()
@@ -255,10 +255,12 @@ mod tests {
         let status = bounded(v1::AgentStatus {
             version: "1.0\"}\n".into(),
             plugin_version: "9".repeat(500),
+            certificate_problem: "ä".repeat(MAX_PROBLEM),
             kept: kept.collect(),
             ..v1::AgentStatus::default()
         });
         assert_eq!(status.version, "1.0");
+        assert_eq!(status.certificate_problem, "ä".repeat(MAX_PROBLEM / 2 - 2) + "...");
         assert_eq!((status.plugin_version.len(), status.kept.len()), (MAX_WORD, MAX_REASONS / 2));
     }
 }

@@ -105,7 +105,7 @@ async fn once(
             *logged = report.differences;
         }
         Err(error) => {
-            tracing::warn!(%error, "cannot report the ledger to the cluster");
+            tracing::warn!(%error, "the report has failed");
             if may_be_undelivered(&error) {
                 agent.health.note(Part::Reconciliation, Err(error.to_string()));
                 return;

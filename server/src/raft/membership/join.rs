@@ -179,8 +179,8 @@ async fn adopt<RT: Runtime>(replica: &Replica<RT>) -> Result<(), Option<String>>
         (Some(cluster_id), None) => cluster_id,
         (Some(one), Some(other)) => {
             return Err(Some(format!(
-                "an operator: the replicas named with --peer belong to different clusters, {one} and {other}. Restart \
-                 this replica with the --peer flags of one cluster"
+                "an operator: the replicas named with --peer belong to different clusters, {one} and {other}. Wipe \
+                 those that are left from before a restore, or restart this replica with the --peer flags of one cluster"
             )));
         }
     };
