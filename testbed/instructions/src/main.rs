@@ -19,7 +19,7 @@ const PODS: u64 = 15_000;
 const NODES: u64 = 500;
 const POOL: &str = "blue";
 /// The functions below that are counted, with their instructions for a pod in a release build for x86-64.
-const EXPECTED: [(&str, u64); 3] = [("apply", 108_000), ("log_entry", 26_500), ("results", 23_000)];
+const EXPECTED: [(&str, u64); 3] = [("apply", 96_500), ("log_entry", 23_000), ("results", 19_000)];
 /// How many percent a count may differ, since compilers and libraries do. A count that is much too low fails too: its
 /// function was not found, or the next loss would go unnoticed.
 const TOLERANCE: u64 = 15;
