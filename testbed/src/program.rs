@@ -2,11 +2,15 @@
 
 use std::io::Write;
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
+
+/// The exit code for the signal that [`until_interrupted`] has got.
+static INTERRUPTED: OnceLock<u8> = OnceLock::new();
 
 /// How a result is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -49,8 +53,21 @@ pub async fn interrupted() -> Result<u8> {
 /// # Errors
 /// `work` failed.
 pub async fn until_interrupted(work: impl Future<Output = Result<ExitCode>>) -> Result<ExitCode> {
+    // A task of its own, since `work` may block this thread.
+    let signal =
+        tokio::spawn(async { interrupted().await.map(|code| *INTERRUPTED.get_or_init(|| code)) });
     tokio::select! {
-        code = work => code,
-        signal = interrupted() => Ok(ExitCode::from(signal?)),
+        biased;
+        signal = signal => Ok(ExitCode::from(signal??)),
+        code = work => INTERRUPTED.get().map_or(code, |code| Ok(ExitCode::from(*code))),
     }
+}
+
+/// Lets a loop that blocks its thread end on a signal.
+///
+/// # Errors
+/// [`until_interrupted`] has got one.
+pub fn check_interrupted() -> Result<()> {
+    ensure!(INTERRUPTED.get().is_none(), "interrupted");
+    Ok(())
 }

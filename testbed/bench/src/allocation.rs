@@ -8,7 +8,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
 use quorate_client::Client;
 use quorate_proto::v1::Attachment;
@@ -40,7 +40,7 @@ pub(crate) struct Plan {
     /// How long each turn is measured.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
     seconds: u64,
-    /// The numbers of clients to measure.
+    /// The numbers of clients to measure, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "1,64,256", value_parser = Count::new().range(1..=4_096))]
     clients: Vec<usize>,
     /// How often each store gets a turn with each number of clients.
@@ -83,7 +83,10 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     let (version, time) = (etcd::version()?, Duration::from_secs(plan.seconds));
     let mut stores = vec![(Store::Quorate, Some(Binaries::find()?)), (Store::Etcd, None)];
     if let Some(folder) = &plan.before {
-        stores.push((Store::Before, Some(Binaries::in_folder(folder)?)));
+        let binaries = Binaries::in_folder(folder).ok().with_context(|| {
+            format!("--before: {} needs quorate-server, quorate and quoratectl", folder.display())
+        })?;
+        stores.push((Store::Before, Some(binaries)));
     }
     let (disk, mut steps) = (fdatasync()?, Vec::new());
     for &clients in &plan.clients {

@@ -10,6 +10,7 @@ use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, summary};
 use quorate_testbed::plugin::{Call, Outcome, Plugin};
+use quorate_testbed::program::check_interrupted;
 use serde::Serialize;
 
 use crate::Count;
@@ -158,6 +159,7 @@ pub(crate) fn drive(
             if i >= plan.adds {
                 return anyhow::Ok(outcomes);
             }
+            check_interrupted()?;
             outcomes.push(call(i)?);
         }
     };

@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use quorate_proto::v1;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::latency::summary;
-use quorate_testbed::program::{Output, print};
+use quorate_testbed::program::{Output, check_interrupted, print};
 use quorate_testbed::{allocated, requests};
 use tokio::time::{sleep, timeout};
 
@@ -38,7 +38,7 @@ const WEAK: Limits = Limits { quota_us: 1_000, period_us: 10_000, memory: 1 << 3
 /// What to measure.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
-    /// The sizes of the fleets.
+    /// The sizes of the fleets, up to 5000 and separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "500,5000", value_parser = Count::new().range(1..=5_000))]
     nodes: Vec<usize>,
     /// The number of pods on each node.
@@ -123,6 +123,7 @@ impl Stage {
         self.phase(Kind::SingleAdds, async |_, _| {
             let mut adds = Vec::new();
             for _ in 0..count {
+                check_interrupted()?;
                 let outcome = plugin.run(Pod::random().add())?;
                 adds.push(Add {
                     time: outcome.elapsed,

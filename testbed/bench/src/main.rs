@@ -48,10 +48,12 @@ struct Arguments {
 enum Load {
     /// The latency of one allocation and the throughput of many, compared with etcd.
     Allocation(allocation::Plan),
-    /// What thousands of nodes cost the replicas: at rest, in a cold start, a fail-over, a rolling restart and a recovery.
+    /// What thousands of nodes cost the replicas: at rest, in an overload, a cold start, a fail-over, a rolling restart and a
+    /// recovery.
     ///
-    /// Exits with 1 if an ADD fails, an address is assigned twice or lost, or a phase takes more than 15 minutes. It
-    /// needs three open files for each node, and 5 KB in /dev/shm for each pod.
+    /// Exits with 1 if an ADD fails outside the overload, an address is assigned twice or lost, or a phase takes more than
+    /// 15 minutes. It needs three open files for each node, 5 KB in /dev/shm for each pod, and root for the overload.
+    /// docs/develop/speed.md explains the phases.
     Fleet(fleet::Plan),
     /// Memory, restarts, and ADDs during a snapshot, with a million allocations.
     ///

@@ -10,6 +10,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::latency::{Summary, ms, summary};
 use quorate_testbed::plugin::{Call, Outcome, Plugin};
+use quorate_testbed::program::check_interrupted;
 use serde::Serialize;
 use serde_json::json;
 
@@ -35,10 +36,10 @@ const MULTUS: Limits = Limits { quota_us: 10_000, period_us: 100_000, memory: 50
 /// What to measure.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
-    /// The numbers of allocated addresses at which ADDs are measured.
+    /// The numbers of allocated addresses at which ADDs are measured, separated by commas.
     #[arg(long, value_delimiter = ',', default_value = "100,1000,10000")]
     pub(crate) taken: Vec<usize>,
-    /// The number of ADDs of each plugin at each level.
+    /// The number of ADDs of each plugin at each level, at least 10.
     #[arg(long, default_value_t = 200, value_parser = Count::new().range(10..=10_000))]
     calls: usize,
     /// The number of ADDs in a control group with 0.1 processors and 50 MiB.
@@ -180,6 +181,7 @@ fn measure(calls: usize, taken: usize, ours: &Plugin, peer: Option<&HostLocal>) 
 }
 
 fn add_and_delete(plugin: &Plugin, container: &str) -> Result<Outcome> {
+    check_interrupted()?;
     let add = plugin.run(Call::new("ADD", container))?;
     add.succeeded()?;
     plugin.delete(container)?;
@@ -198,6 +200,7 @@ fn cpu_of(calls: usize, plugin: &Plugin) -> Result<f64> {
     let containers: Vec<String> = (0..calls).map(|i| format!("cpu-{i}")).collect();
     let before = time_of_children()?;
     for container in &containers {
+        check_interrupted()?;
         plugin.run(Call::new("ADD", container))?.succeeded()?;
     }
     let time = time_of_children()? - before;

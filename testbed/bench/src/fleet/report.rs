@@ -3,6 +3,7 @@
 use quorate_testbed::latency::Summary;
 use serde::Serialize;
 
+use super::OVERLOADING;
 use super::meter::Used;
 use crate::goal::Limit::AtMost;
 use crate::goal::{Goal, verdicts};
@@ -55,9 +56,9 @@ pub(super) struct Phase {
 }
 
 /// The head of the table.
-pub(super) const HEAD: &str = "\
-nodes phase              s         % of a core         peak MB  elections calls/s    ADDs failed     p50     p99 most ms
-                          leader        others leader   others";
+pub(super) const HEAD: &str = "
+                                      % of a core           peak MB                                             ms for an ADD
+nodes phase                s leader     followers leader  followers  elections calls/s    ADDs failed     p50     p99 slowest";
 
 impl Phase {
     fn percent(&self, used: &Used) -> f64 {
@@ -66,9 +67,9 @@ impl Phase {
 
     pub(super) fn line(&self) -> String {
         let Phase { kind, nodes, seconds, elections, failed_adds, .. } = self;
-        let mut line = format!("{nodes:>5} {kind:<16}{seconds:>4.0}");
+        let mut line = format!("{nodes:>5} {kind:<16}{seconds:>6.1}");
         line.extend(self.replicas.iter().map(|used| format!("{:>7.1}", self.percent(used))));
-        line.extend(self.replicas.iter().map(|used| format!("{:>5.0}", used.peak_memory_mb)));
+        line.extend(self.replicas.iter().map(|used| format!("{:>6.0}", used.peak_memory_mb)));
         let calls = self.calls_per_s.map(|calls| format!("{calls:.0}")).unwrap_or_default();
         line += &format!("{elections:>11}{calls:>8}");
         let Summary { count, p50_ms, p99_ms, max_ms } = self.adds;
@@ -106,8 +107,12 @@ impl Phase {
                 sized("failed ADDs in a fail-over", self.failed_adds as f64, 0.0),
                 sized("the slowest ADD in a fail-over, s", self.adds.max_ms / 1e3, 2.0),
             ],
-            Kind::Overload => vec![goal("elections in an overload", self.elections as f64, 0.0)],
-            Kind::Enrolment
+            // Fewer nodes do not overload the replicas.
+            Kind::Overload if self.nodes == OVERLOADING => {
+                vec![goal("elections in an overload", self.elections as f64, 0.0)]
+            }
+            Kind::Overload
+            | Kind::Enrolment
             | Kind::ColdStart
             | Kind::AllChanged
             | Kind::RollingRestart
