@@ -72,7 +72,7 @@ bench: ## Measure single allocations and throughput, compared with etcd (ARGS="-
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) $(BUILT)/release/quorate-bench allocation $(ARGS)
 
-bench-fleet: setup ## Measure what 500 and 5,000 nodes cost the replicas, at rest and in faults (ARGS="--nodes 50")
+bench-fleet: setup ## Measure what 50, 500 and 5,000 nodes cost the replicas, at rest and in faults (ARGS="--nodes 50")
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
 	@$(ENV) ulimit -n "$$(ulimit -Hn)"; $(BUILT)/release/quorate-bench fleet $(ARGS)
 

@@ -84,7 +84,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     let mut stores = vec![(Store::Quorate, Some(Binaries::find()?)), (Store::Etcd, None)];
     if let Some(folder) = &plan.before {
         let binaries = Binaries::in_folder(folder).ok().with_context(|| {
-            format!("--before: {} needs quorate-server, quorate and quoratectl", folder.display())
+            format!("--before: {} lacks the binaries. Build the other version, and give its target/release folder", folder.display())
         })?;
         stores.push((Store::Before, Some(binaries)));
     }

@@ -39,7 +39,7 @@ const WEAK: Limits = Limits { quota_us: 1_000, period_us: 10_000, memory: 1 << 3
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Plan {
     /// The sizes of the fleets, up to 5000 and separated by commas.
-    #[arg(long, value_delimiter = ',', default_value = "500,5000", value_parser = Count::new().range(1..=5_000))]
+    #[arg(long, value_delimiter = ',', default_value = "50,500,5000", value_parser = Count::new().range(1..=5_000))]
     nodes: Vec<usize>,
     /// The number of pods on each node.
     #[arg(long, default_value_t = 30, value_parser = Count::new().range(1..=110))]
