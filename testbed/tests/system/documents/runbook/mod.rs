@@ -44,6 +44,7 @@ pages! {
     certificates
     changes
     clusters
+    comparison
     connect
     console
     day_to_day
