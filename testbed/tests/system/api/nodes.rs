@@ -219,5 +219,8 @@ async fn a_list_is_left_out_only_while_it_is_the_same() -> Result<()> {
     cluster.allocate("n", "blue", "c").await?;
     assert_eq!(list(&first, 1, "").await?, (1, false, Vec::new()), "only one page");
     assert!(matches!(list(&first, 0, "").await?, (2, false, second) if second != first));
+    cluster.client().release(release(&attachment("n", "blue", "a")), BUDGET).await?;
+    let (1, false, third) = list(&first, 0, "").await? else { bail!("another pod, and as many") };
+    assert_eq!(list(&third, 0, "").await?, (0, true, third));
     Ok(())
 }
