@@ -15,15 +15,16 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
-use quorate_tls::server::{HANDSHAKE_LIMIT, TlsStream};
+use quorate_tls::server::TlsStream;
 use quorate_tls::{Credential, HandshakeError, Server};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
+use tokio::time::timeout_at;
 
 use crate::admission::ConnectionSlot;
 use crate::connection::{Connection, KeepOpen};
 use crate::enrolment::rate::Attempts;
-use crate::handshake_limits::{Arrival, HandshakeLimits};
+use crate::handshake_limits::{Arrival, HANDSHAKE_LIMIT, HandshakeLimits};
 use crate::handshake_turns::HandshakeTurns;
 use crate::log_limit::LogLimiter;
 
@@ -101,13 +102,8 @@ impl TlsIncoming<Connection> {
             async move {
                 let from = stream.peer_addr().ok().map(|from| from.ip());
                 let may_enrol = || attempts.lock().admit(from, Instant::now());
-                let handshake = async {
-                    turns.wait(&stream).await.map_err(HandshakeError::Io)?;
-                    server.accept_limited(stream, may_enrol).await
-                };
-                let accepted = tokio::time::timeout(HANDSHAKE_LIMIT, handshake)
-                    .await
-                    .map_err(|_elapsed| HandshakeError::TooSlow(HANDSHAKE_LIMIT))??;
+                turns.wait(&stream).await.map_err(HandshakeError::Io)?;
+                let accepted = server.accept_limited(stream, may_enrol).await?;
                 let credential = accepted.credential.map(Arc::new);
                 let trusted =
                     credential.clone().filter(|it| revoked(it.clone()).now_or_never().is_none());
@@ -184,11 +180,12 @@ async fn accept<S, F>(
         tokio::spawn(async move {
             let end = tokio::time::Instant::now() + HANDSHAKE_LIMIT;
             let handshake = async {
-                match handshake.await {
+                let too_slow = Err(HandshakeError::TooSlow(HANDSHAKE_LIMIT));
+                match timeout_at(end, handshake).await.unwrap_or(too_slow) {
                     Ok((connection, untrusted)) => {
                         drop(ready.send(connection).await);
                         if let Some(mut keep) = untrusted {
-                            drop(tokio::time::timeout_at(end, keep.closed()).await);
+                            drop(timeout_at(end, keep.closed()).await);
                         }
                     }
                     Err(error) => handshakes.failed(reason(&error), &from, &error),
@@ -235,5 +232,99 @@ async fn accept<S, F>(
                 &"too many connections from its address are waiting",
             );
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::net::SocketAddr;
+
+    use quorate_testbed::certificates::Authority;
+    use tokio::io::AsyncReadExt as _;
+    use tokio::task::yield_now;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// What a replica needs to accept connections.
+    struct Parts {
+        server: Server,
+        handshakes: Handshakes,
+        _authority: Authority,
+    }
+
+    impl Parts {
+        fn new() -> Parts {
+            let authority = Authority::new();
+            let files = authority.issue_named("quorate://peer/a").unwrap();
+            let handshakes = Handshakes::register(&mut Registry::default());
+            Parts {
+                server: Server::new(files.source()).unwrap(),
+                handshakes,
+                _authority: authority,
+            }
+        }
+
+        fn grpc(&self, listener: TcpListener) -> TlsIncoming<Connection> {
+            let never = |_credential| std::future::pending();
+            TlsIncoming::grpc(listener, self.server.clone(), self.handshakes.clone(), never)
+        }
+
+        fn failures(&self, reason: &'static str) -> u64 {
+            self.handshakes.failed.get_or_create(&ReasonLabel { reason }).get()
+        }
+    }
+
+    async fn listen() -> (TcpListener, SocketAddr) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        (listener, address)
+    }
+
+    #[tokio::test]
+    async fn other_work_goes_on_between_handshakes() {
+        let (parts, (listener, address)) = (Parts::new(), listen().await);
+        // Plain text ends a handshake in its first step, so the counter shows when each begins.
+        let _callers = [address; 20].map(|address| {
+            let mut caller = std::net::TcpStream::connect(address).unwrap();
+            caller.write_all(b"GET / HTTP/1.1\r\n").unwrap();
+            caller
+        });
+        let _incoming = parts.grpc(listener);
+        let other_work = tokio::spawn(async move {
+            let (mut begun, mut most_in_a_row) = (0, 0);
+            while begun < 20 {
+                yield_now().await;
+                let before = std::mem::replace(&mut begun, parts.failures("not_tls"));
+                most_in_a_row = most_in_a_row.max(begun - before);
+            }
+            most_in_a_row
+        });
+        let most_in_a_row = timeout(PATIENCE, other_work).await.unwrap().unwrap();
+        assert!(most_in_a_row <= 2, "{most_in_a_row}");
+    }
+
+    #[tokio::test]
+    async fn a_handshake_that_does_not_go_on_is_closed_on_both_ports() {
+        let (parts, grpc, http) = (Parts::new(), listen().await, listen().await);
+        let _grpc = parts.grpc(grpc.0);
+        let _http = TlsIncoming::http(http.0, parts.server.clone(), parts.handshakes.clone());
+        let mut callers = Vec::new();
+        for address in [grpc.1, http.1] {
+            // Nothing, and the first bytes of a TLS record.
+            for sent in [&[][..], &[22, 3, 1]] {
+                let caller = TcpStream::connect(address).await.unwrap();
+                caller.writable().await.unwrap();
+                assert_eq!(caller.try_write(sent).unwrap(), sent.len());
+                callers.push(caller);
+            }
+        }
+        for mut caller in callers {
+            assert_eq!(timeout(PATIENCE, caller.read(&mut [0])).await.unwrap().unwrap(), 0);
+        }
+        assert_eq!(parts.failures("timeout"), 4);
     }
 }

@@ -17,6 +17,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::admission::{ConnectionSlot, ConnectionSlots, acquire};
 
+/// Longest time for a handshake, with the wait for its turn. One that never ends must not keep its slot.
+pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
 /// Most handshakes of one source at the same time. Enough for a node that starts a hundred pods.
 const MAX_PER_SOURCE: usize = 128;
 /// Most connections of one source that wait for a slot; further ones are closed at once.
@@ -29,7 +31,7 @@ const MAX_QUEUES: usize = 1024;
 /// A queue ends after this time without a new connection. It must be longer than a handshake, because the end of the queue
 /// also takes its slots back.
 const IDLE: Duration = Duration::from_secs(10);
-const _: () = assert!(IDLE.as_millis() > quorate_tls::server::HANDSHAKE_LIMIT.as_millis());
+const _: () = assert!(IDLE.as_millis() > HANDSHAKE_LIMIT.as_millis());
 
 /// An accepted connection before its handshake.
 #[derive(Debug)]

@@ -57,13 +57,10 @@ impl HandshakeTurns {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use futures::stream::FuturesUnordered;
     use futures::{FutureExt as _, StreamExt as _};
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::TcpListener;
-    use tokio::task::JoinSet;
 
     use super::*;
 
@@ -75,33 +72,6 @@ mod tests {
         let (accepted, _from) = listener.accept().await.unwrap();
         accepted.readable().await.unwrap();
         (caller, accepted)
-    }
-
-    #[tokio::test]
-    async fn other_work_goes_on_between_handshakes() {
-        let (turns, mut connections) = (Arc::new(HandshakeTurns::default()), Vec::new());
-        for _ in 0..20 {
-            connections.push(greeted().await);
-        }
-        let (order, mut tasks) = (Arc::new(Mutex::new(String::new())), JoinSet::new());
-        for connection in connections {
-            let (turns, order) = (turns.clone(), order.clone());
-            tasks.spawn(async move {
-                let (_caller, accepted) = connection;
-                turns.wait(&accepted).await.unwrap();
-                order.try_lock().unwrap().push('h');
-            });
-        }
-        let others = order.clone();
-        tasks.spawn(async move {
-            for _ in 0..100 {
-                others.try_lock().unwrap().push('.');
-                yield_now().await;
-            }
-        });
-        tasks.join_all().await;
-        let order = order.lock().await;
-        assert!(order.matches('h').count() == 20 && !order.contains("hhh"), "{order}");
     }
 
     #[tokio::test]

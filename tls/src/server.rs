@@ -1,9 +1,7 @@
 //! The server side of TLS connections.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use rustls::server::{Acceptor, StoresServerSessions};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -15,17 +13,14 @@ use crate::credential::{Credential, Fingerprint};
 use crate::error::Error;
 use crate::handshake::HandshakeError;
 use crate::identity::Identity;
-use crate::material::Material;
 use crate::moment::Moment;
 use crate::pem::{Source, Text};
 use crate::reload::Reload;
 use crate::verify;
 
-/// Timeout for a handshake. It normally takes a few round trips; one that never ends must not block
-/// a connection slot.
-pub const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
-
 /// Accepts connections with a replica's certificate. Clones are cheap and share it.
+///
+/// A handshake has no time limit here. The caller sets one, which also covers its own queues.
 #[derive(Clone, Debug)]
 pub struct Server {
     files: Arc<Reload>,
@@ -95,7 +90,7 @@ impl Server {
     /// unless it asks to enrol.
     ///
     /// # Errors
-    /// [`HandshakeError`], at the latest after [`HANDSHAKE_LIMIT`].
+    /// See [`HandshakeError`].
     pub async fn accept<IO>(&self, io: IO) -> Result<Accepted<IO>, HandshakeError>
     where
         IO: AsyncRead + AsyncWrite + Unpin,
@@ -128,8 +123,8 @@ impl Server {
             let config = if enrols { &servers.enrolling } else { &servers.mutual };
             start.into_stream(config.clone()).await.map(Some)
         };
-        let stream =
-            in_time(handshake, &material).await?.ok_or(HandshakeError::TooManyEnrolments)?;
+        let stream = handshake.await.map_err(|error| HandshakeError::of(error, &material))?;
+        let stream = stream.ok_or(HandshakeError::TooManyEnrolments)?;
         // The handshake has verified the certificate. It only has to be read again.
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let theirs = |problem| HandshakeError::Theirs { problem, ca: material.ca_file.clone() };
@@ -141,25 +136,15 @@ impl Server {
     /// and scrapers have none.
     ///
     /// # Errors
-    /// [`HandshakeError`], at the latest after [`HANDSHAKE_LIMIT`].
+    /// See [`HandshakeError`].
     pub async fn accept_anybody<IO>(&self, io: IO) -> Result<TlsStream<IO>, HandshakeError>
     where
         IO: AsyncRead + AsyncWrite + Unpin,
     {
         let material = self.files.current();
         let config = material.servers().map_err(HandshakeError::Own)?.anonymous.clone();
-        in_time(TlsAcceptor::from(config).accept(io), &material).await
-    }
-}
-
-async fn in_time<S>(
-    handshake: impl Future<Output = io::Result<S>>,
-    material: &Material,
-) -> Result<S, HandshakeError> {
-    match tokio::time::timeout(HANDSHAKE_LIMIT, handshake).await {
-        Ok(Ok(stream)) => Ok(stream),
-        Ok(Err(error)) => Err(HandshakeError::of(error, material)),
-        Err(_elapsed) => Err(HandshakeError::TooSlow(HANDSHAKE_LIMIT)),
+        let accepted = TlsAcceptor::from(config).accept(io).await;
+        accepted.map_err(|error| HandshakeError::of(error, &material))
     }
 }
 

@@ -354,14 +354,6 @@ async fn a_peer_that_goes_away_is_no_certificate_error() {
 }
 
 #[tokio::test]
-async fn a_client_that_never_speaks_is_let_go() {
-    let (_authority, server) = replica();
-    let (_here, there) = duplex(64 * 1024);
-    let error = server.accept(there).await.unwrap_err();
-    assert!(matches!(error, HandshakeError::TooSlow(_)), "{error:?}");
-}
-
-#[tokio::test]
 async fn a_certificate_that_expires_while_the_process_lives_is_named_by_its_file() {
     let authority = Authority::new();
     let leaf = Leaf { uris: &["quorate://node/a"], valid: (-DAY, 1), ..Leaf::default() };
