@@ -345,7 +345,8 @@ async fn wait_for_log<RT: Runtime>(
     }
 }
 
-/// Runs a change in a task of its own, so that it is finished even if the caller gives up.
+/// Runs a change in a task of its own, so that it is finished even if the caller gives up. If it succeeds,
+/// [`Replica::membership`] shows it.
 pub(super) async fn change<RT: Runtime>(
     replica: &Replica<RT>,
     change: ChangeMembers<u64, Member>,
@@ -354,9 +355,16 @@ pub(super) async fn change<RT: Runtime>(
 ) -> Result<(), ChangeError> {
     let raft = replica.raft.clone();
     let changing = RT::spawn(async move {
-        let result = raft.change_membership(change, false).await;
-        drop(lock);
-        result.map(drop).map_err(|error| error.to_string())
+        let _lock = lock;
+        let changed = raft.change_membership(change, false).await;
+        let entry = Some(changed.map_err(|error| error.to_string())?.log_id);
+        // The answer comes from the state machine. Raft publishes its metrics at the end of a round of its own loop,
+        // which can be later: a sole voter commits within the round in which it was asked.
+        let mut metrics = raft.metrics();
+        while *metrics.borrow_watched().membership_config.log_id() < entry {
+            metrics.changed().await.map_err(|_closed| "it has stopped".to_owned())?;
+        }
+        Ok(())
     });
     match RT::timeout_at(deadline, changing).await {
         Ok(Ok(Ok(()))) => Ok(()),
