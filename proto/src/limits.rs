@@ -32,7 +32,7 @@ pub const MAX_PARTS: usize = 4_096;
 pub const MAX_PROGRESS_BYTES: usize = 256 << 10;
 /// Most bytes of the parts and notes of all handovers, so that one response can list them.
 pub const MAX_HANDOVER_BYTES: usize = 3 << 20;
-/// Most nodes in one list: more than a Kubernetes cluster supports.
+/// Most nodes in one list, and most with labels: more than a Kubernetes cluster supports.
 pub const MAX_NODES: usize = 20_000;
 /// Most registered Kubernetes clusters.
 pub const MAX_CLUSTERS: usize = 100;
@@ -42,8 +42,14 @@ pub const MAX_KEY_SET_BYTES: usize = 32 << 10;
 pub const MAX_TOKEN_BYTES: usize = 16 << 10;
 /// Most revocations.
 pub const MAX_REVOCATIONS: usize = 5_000;
-/// Most pools in one `ApplyPoolsRequest`.
-pub const MAX_DECLARED_POOLS: usize = 5_000;
+/// Most labels of a node, and most that a pool asks for.
+pub const MAX_LABELS: usize = 32;
+/// Longest key of a label in bytes, as in Kubernetes.
+pub const MAX_LABEL_KEY_BYTES: usize = 317;
+/// Most pools of a group that are for the same nodes and namespaces.
+pub const MAX_ALIKE: usize = 64;
+/// Most pools in one `ApplyPoolsRequest`: a subnet on each of 8 rails for 2,500 nodes.
+pub const MAX_DECLARED_POOLS: usize = 20_000;
 /// Most reservations in one `ApplyPoolsRequest`.
 pub const MAX_DECLARED_RESERVATIONS: usize = 20_000;
 /// Most characters of an error's `remedy` metadata that the plugin shows.

@@ -10,6 +10,16 @@ pub const DOMAIN: &str = "quorate";
 /// because programs match those exhaustively.
 pub const INTERNAL: &str = "INTERNAL";
 
+/// No pool of a slot is for the node and the namespace of an ADD.
+///
+/// In an `ErrorInfo`, this is the metadata [`CAUSE`] of the reason [`Reason::PoolExhausted`]. Earlier releases cannot tell
+/// what a new reason proves: their plugins would retry until their time is up. Messages, metrics and the log of changes
+/// have it in place of that reason.
+pub const NO_POOL_FITS: &str = "NO_POOL_FITS";
+
+/// The key of the metadata that says more exactly than the reason why a call failed.
+pub const CAUSE: &str = "cause";
+
 macro_rules! reasons {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $applied:ident;)*) => {
         /// Why a call failed.
@@ -53,7 +63,7 @@ reasons! {
     /// A field of the request is invalid; metadata `field`, `value`.
     InvalidArgument = "INVALID_ARGUMENT", Refused;
     /// No pool of a slot has a free address; metadata `slot`, `pools`, `allocated`, `capacity`,
-    /// `cooling`, and `remedy`, a short text that says what to do.
+    /// `cooling`, and `remedy`, a short text that says what to do. See also [`NO_POOL_FITS`].
     PoolExhausted = "POOL_EXHAUSTED", Refused;
     /// The pool does not exist in the space; metadata `space`, `pool`.
     PoolNotFound = "POOL_NOT_FOUND", Refused;
@@ -129,6 +139,14 @@ reasons! {
     WrongReplica = "WRONG_REPLICA", NotProposed;
     /// The replica's disk is failing or full.
     StorageFailed = "STORAGE_FAILED", Unknown;
+}
+
+impl Reason {
+    /// The code for people, given the metadata [`CAUSE`].
+    pub fn name(self, cause: Option<&String>) -> &'static str {
+        let is_unfit = self == Reason::PoolExhausted && cause.is_some_and(|it| it == NO_POOL_FITS);
+        if is_unfit { NO_POOL_FITS } else { self.as_str() }
+    }
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::backups_server::BackupsServer;
 use quorate_proto::v1::certificates_server::CertificatesServer;
 use quorate_proto::v1::ipam_server::IpamServer;
+use quorate_proto::v1::labels_server::LabelsServer;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -254,6 +255,7 @@ async fn serve_grpc(
                 .max_encoding_message_size(MAX_PEER_MESSAGE),
         )
         .add_service(IpamServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
+        .add_service(LabelsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(BackupsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(
             CertificatesServer::new(edge.clone()).max_decoding_message_size(MAX_SMALL_REQUEST),

@@ -11,7 +11,7 @@ use quorate_client::error::name;
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::error::cut;
 use quorate_proto::limits::MAX_REMEDY_CHARS;
-use quorate_proto::reason::Reason;
+use quorate_proto::reason::{CAUSE, NO_POOL_FITS, Reason};
 
 use crate::breaker::ADD_BUDGET;
 
@@ -63,7 +63,11 @@ fn message(start: &str, remedy: &str, details: &str) -> String {
 
 /// The reason code of a failed call: the service's, or else the name of the gRPC code.
 pub fn reason(error: &CallError) -> &'static str {
-    error.reason.map_or_else(|| name(error.code), Reason::as_str)
+    error.reason.map_or_else(|| name(error.code), |it| it.name(error.metadata.get(CAUSE)))
+}
+
+fn is_unfit(error: &CallError) -> bool {
+    reason(error) == NO_POOL_FITS
 }
 
 fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure {
@@ -162,6 +166,7 @@ fn details(error: &CallError) -> String {
     let of = |key: &str| error.metadata.get(key).map_or("?", String::as_str);
     let Some(reason) = error.reason else { return error.message.clone() };
     match reason {
+        _ if is_unfit(error) => error.message.clone(),
         Reason::PoolExhausted => {
             let counts = [of("allocated"), of("capacity"), of("cooling")];
             let [allocated, capacity, cooling] = counts;
@@ -221,6 +226,8 @@ fn code(error: &CallError) -> Code {
         };
     };
     match reason {
+        // The labels of a new node may still come.
+        _ if is_unfit(error) => Code::TryAgain,
         // The agent gets a new certificate as soon as it may.
         Reason::PermissionDenied if error.metadata.contains_key("certificate") => Code::TryAgain,
         Reason::InvalidArgument

@@ -45,6 +45,19 @@ impl Shares {
             .map_or(Shares { capacity, used, resting, free, ..Shares::default() }, Shares::from)
     }
 
+    /// The addresses of two pools together.
+    pub(super) fn plus(self, other: Shares) -> Shares {
+        let sum = |part: fn(Shares) -> u128| part(self).saturating_add(part(other));
+        Shares {
+            capacity: sum(|it| it.capacity),
+            used: sum(|it| it.used),
+            resting: sum(|it| it.resting),
+            reserved: sum(|it| it.reserved),
+            free: sum(|it| it.free),
+            outside: sum(|it| it.outside),
+        }
+    }
+
     /// Class, name and size of each part of the capacity.
     pub(super) fn parts(&self) -> [(&'static str, &'static str, u128); 4] {
         [

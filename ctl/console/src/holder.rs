@@ -7,10 +7,10 @@ use quorate_ctl_core::session::Session;
 use quorate_proto::v1;
 
 use crate::link::{self, Query};
-use crate::nodes;
 use crate::page::Page;
 use crate::parts::{self, Text, ago, command, table};
 use crate::timeline::{self, Holding};
+use crate::{nodes, pools};
 
 /// Most addresses and events that a screen reads.
 const MOST: usize = 250;
@@ -63,7 +63,7 @@ pub(crate) async fn pod(session: &Session, query: &Query) -> Result<Page> {
 pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
     let node = v1::Node { cluster: query.get("cluster").into(), name: query.get("name").into() };
     let full = &format!("{}/{}", node.cluster, node.name);
-    let (held, log, agents) = tokio::try_join!(
+    let (held, log, agents, (labels, subnets)) = tokio::try_join!(
         query::addresses(
             session,
             v1::ListAddressesRequest { node: Some(node.clone()), ..Default::default() },
@@ -76,9 +76,11 @@ pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
             MOST
         ),
         nodes::agents(session, Some(&node)),
+        query::placement::of_node(session, &node),
     )?;
     let main = html! {
         (nodes::kept(&agents))
+        @if !subnets.is_empty() { section.card { h2 { "Subnets" } (pools::subnets(&subnets, "")) } }
         (in_use(&held))
         (timeline::draw(present(&held), (&log.events, &log.lost), |one| html! {
             (parts::address(&one.space, &one.address)) small { (parts::pod(&one.pod, &one.attachment)) }
@@ -89,13 +91,17 @@ pub(crate) async fn node(session: &Session, query: &Query) -> Result<Page> {
         (command("Its whole history", &["history", "--node", full, "--limit", "0"]))
         @if agents.iter().all(nodes::is_silent) { (command("Release everything, if it is dead", &["node", "retire", full])) }
     };
-    Ok(page(
-        "Node",
-        full,
-        &main,
-        &html! { @for agent in &agents { (nodes::agent(agent)) } },
-        &commands,
-    ))
+    let aside = html! {
+        @for agent in &agents { (nodes::agent(agent)) }
+        @if let Some(labels) = labels {
+            section.card {
+                h2 { "Labels" }
+                dl.facts { @for label in &labels { dt { (Text(&label.key)) } dd.mono { (Text(&label.value)) } } }
+                @if labels.is_empty() { p.muted { "It has none." } }
+            }
+        }
+    };
+    Ok(page("Node", full, &main, &aside, &commands))
 }
 
 fn page(kind: &str, name: &str, main: &Markup, aside: &Markup, commands: &Markup) -> Page {

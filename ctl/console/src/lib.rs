@@ -18,6 +18,7 @@ mod overview;
 mod page;
 mod parts;
 mod pool;
+mod pools;
 mod route;
 mod search;
 mod timeline;

@@ -61,6 +61,11 @@ pub(crate) fn pool(space: &str, name: &str) -> String {
     to("pool", [("space", space), ("name", name)])
 }
 
+/// The first screen, with the row of a group or a parent open.
+pub(crate) fn group(space: &str, name: &str) -> String {
+    to("./", [("space", space), ("open", name)])
+}
+
 pub(crate) fn address(space: &str, address: &str) -> String {
     to("address", [("space", space), ("address", address)])
 }

@@ -3,11 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::iter::successors;
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 use maud::{Markup, html};
 use quorate_ctl_core::time;
 use quorate_proto::v1;
+use quorate_text::words::counted;
 
 use crate::chart::Shares;
 use crate::link::{self, Query};
@@ -19,7 +21,8 @@ const ZOOM: u8 = 10;
 pub(crate) const CELLS: u32 = 1 << ZOOM;
 /// The closest zoom still shows this many bits.
 const CLOSEST: u8 = 8;
-const COLOURS: [&str; 5] = ["state", "cluster", "node", "namespace", "age"];
+/// The last one is only for a parent.
+const COLOURS: [&str; 6] = ["state", "cluster", "node", "namespace", "age", "subnet"];
 /// Number of nodes or namespaces with a colour of their own.
 const NAMED: usize = 12;
 /// Ages in milliseconds up to which a colour is used.
@@ -41,7 +44,6 @@ struct Palette<'a> {
 
 impl<'a> Palette<'a> {
     fn new(colour: &'a str, blocks: &'a [v1::Block], at_ms: u64) -> Palette<'a> {
-        let colour = if COLOURS.contains(&colour) { colour } else { "state" };
         let mut palette = Palette { colour, at_ms, names: Vec::new() };
         let mut cells: BTreeMap<&str, usize> = BTreeMap::new();
         for name in blocks.iter().filter_map(|block| palette.name_of(block)) {
@@ -71,6 +73,7 @@ impl<'a> Palette<'a> {
         let shares = shares_of(block);
         let plain = |class: &str, meaning| (class.to_owned(), meaning);
         match (self.colour, shares) {
+            ("subnet", _) if block.subnets > 0 || shares.capacity > 0 => of_subnet(block),
             (_, Shares { capacity: 0, outside: 0, .. }) => plain("withheld", "never assigned"),
             ("state", Shares { outside: 1.., .. }) => {
                 plain("outside", "in use outside the pool's range")
@@ -110,6 +113,27 @@ impl<'a> Palette<'a> {
     }
 }
 
+/// Colours follow each other by address, so that neighbours differ however many subnets there are.
+fn of_subnet(block: &v1::Block) -> (String, &'static str) {
+    match (block.subnets, block.subnet.parse::<IpNet>().ok(), &block.node) {
+        (0, ..) => ("free".to_owned(), "no subnet"),
+        (_, None, _) => ("used".to_owned(), "has subnets: zoom in to see them"),
+        (.., None) => ("outside".to_owned(), "a subnet without a node"),
+        (_, Some(subnet), Some(_)) => {
+            let number = match subnet.addr() {
+                IpAddr::V4(address) => address.to_bits().into(),
+                IpAddr::V6(address) => address.to_bits(),
+            };
+            let position =
+                number.checked_shr((subnet.max_prefix_len() - subnet.prefix_len()).into());
+            (
+                format!("c{:x}", position.unwrap_or(0) % NAMED as u128),
+                "the subnet of a node; point at it to see which",
+            )
+        }
+    }
+}
+
 fn shares_of(block: &v1::Block) -> Shares {
     block.usage.as_ref().map(Shares::from).unwrap_or_default()
 }
@@ -117,20 +141,24 @@ fn shares_of(block: &v1::Block) -> Shares {
 /// The map with its controls. `pool` is the whole network.
 pub(crate) fn draw(
     query: &Query,
-    pool: IpNet,
+    (pool, is_parent): (IpNet, bool),
     map: &v1::MapPoolResponse,
     at_ms: Option<u64>,
     slider: &Markup,
 ) -> Markup {
     let (shown, blocks) = (map.cidr.parse().unwrap_or(pool), &map.blocks);
-    let palette = Palette::new(query.get("colour"), blocks, at_ms.unwrap_or_else(time::now_ms));
+    let colours = &COLOURS[..COLOURS.len() - usize::from(!is_parent)];
+    let colour =
+        Some(query.get("colour")).filter(|colour| colours.contains(colour)).unwrap_or("state");
+    let palette = Palette::new(colour, blocks, at_ms.unwrap_or_else(time::now_ms));
     let legend: BTreeMap<_, _> = blocks.iter().map(|block| palette.of(block)).collect();
+    let mut legend = Vec::from_iter(legend);
+    legend.dedup_by_key(|(_, meaning)| *meaning);
     let bits = (shown.max_prefix_len() - shown.prefix_len()).saturating_sub(ZOOM);
     let columns = if blocks.len() > 256 { 32 } else { 16 };
     let used: u128 = blocks.iter().map(shares_of).map(|shares| shares.used + shares.outside).sum();
-    let first_used = blocks
-        .iter()
-        .find_map(|block| block.sample.as_ref()?.address.parse::<std::net::IpAddr>().ok());
+    let first_used =
+        blocks.iter().find_map(|block| block.sample.as_ref()?.address.parse::<IpAddr>().ok());
     let levels = successors(Some(pool), |level| {
         Some(around(shown, level.prefix_len().saturating_add(ZOOM)))
             .filter(|next| next.prefix_len() > level.prefix_len())
@@ -144,7 +172,7 @@ pub(crate) fn draw(
                 b { (shown) }
             }
             nav.choice aria-label="Colour by" {
-                @for colour in COLOURS { a href=(query.with("colour", colour)) aria-current=[(colour == palette.colour).then_some("true")] { (colour) } }
+                @for &colour in colours { a href=(query.with("colour", colour)) aria-current=[(colour == palette.colour).then_some("true")] { (colour) } }
             }
         }
         (slider)
@@ -152,7 +180,7 @@ pub(crate) fn draw(
             b #in-use { (count(used)) } " in use" @if let Some(at_ms) = at_ms { " at " b.warning { (time::local(at_ms)) } } ". "
             @if bits == 0 { "Each cell is one address." } @else {
                 "Each cell is " (count(1_u128 << bits)) " addresses"
-                @if palette.colour != "state" { ", in the colour of one of them" } ": click to zoom. "
+                @if !["state", "subnet"].contains(&colour) { ", in the colour of one of them" } ": click to zoom. "
                 @if let Some(first) = first_used.filter(|_| bits > ZOOM) {
                     a href=(query.with("cidr", &around(first.into(), u8::MAX).to_string())) { b { "Go to the first in use" } } "."
                 }
@@ -207,12 +235,21 @@ fn description(block: &v1::Block, is_one: bool) -> String {
     let state = parts
         .reduce(|all, next| format!("{all}, {next}"))
         .unwrap_or_else(|| "never assigned".to_owned());
+    let subnet = match (&block.node, block.subnets) {
+        (_, 0) => String::new(),
+        (Some(node), _) => format!("; subnet {} of {}", block.subnet, node.name),
+        (None, subnets) => format!("; {}", counted(subnets, "subnet")),
+    };
     if !is_one {
-        return format!("{}: {state}", block.cidr);
+        return format!("{}: {state}{subnet}", block.cidr);
     }
     let owner = block.sample.as_ref().and_then(|sample| {
         let node = sample.attachment.as_ref()?.node.as_ref()?;
         Some(format!("{} on {}", pod_name(sample.pod.as_ref())?, node.name))
     });
-    format!("{}: {}", block.cidr.split('/').next().unwrap_or_default(), owner.unwrap_or(state))
+    format!(
+        "{}: {}{subnet}",
+        block.cidr.split('/').next().unwrap_or_default(),
+        owner.unwrap_or(state)
+    )
 }

@@ -4,28 +4,26 @@ use maud::{Markup, html};
 use quorate_client::Endpoint;
 use quorate_ctl_core::doctor::diagnose;
 use quorate_ctl_core::doctor::diagnosis::{Diagnosis, Finding, Severity};
-use quorate_ctl_core::doctor::survey::{self, Survey};
+use quorate_ctl_core::doctor::survey::Survey;
 use quorate_ctl_core::query::replicas::Answer;
 use quorate_ctl_core::session::Session;
-use quorate_proto::v1;
 
-use crate::chart::{self, Shares};
-use crate::link;
+use crate::link::{self, Query};
 use crate::page::Page;
-use crate::parts::{self, Text, ago, command, count};
+use crate::parts::{Text, ago, command, count};
+use crate::pools;
 
-/// Most pools on the screen: the fullest.
-const MAX_POOLS: usize = 100;
 /// Most subjects of a finding.
 const MAX_SUBJECTS: usize = 4;
 
-pub(crate) async fn page(session: &Session) -> Page {
+pub(crate) async fn page(session: &Session, query: &Query) -> Page {
     let survey = Survey::read(session).await;
     let diagnosis = diagnose(&survey);
+    let pools = pools::draw(session, &survey, query).await;
     let body = html! {
         (verdict(&survey, &diagnosis))
         div.columns.aside-first {
-            (all_pools(&survey))
+            (pools)
             aside { (findings(&diagnosis)) (replicas(&survey)) }
         }
     };
@@ -140,45 +138,6 @@ fn replica(endpoint: &Endpoint, answer: &Answer) -> Markup {
                 b { (Text(if endpoint.name.is_empty() { &endpoint.address } else { &endpoint.name })) }
                 span.tag.critical title=(Text(&error.message)) { "no answer" }
             }
-        }
-    }
-}
-
-fn all_pools(survey: &Survey) -> Markup {
-    let mut all: Vec<_> = survey.pools.iter().flatten().collect();
-    all.sort_by(|one, other| survey::share_taken(other).total_cmp(&survey::share_taken(one)));
-    html! {
-        section.card {
-            h2 { "Pools" }
-            @for one in all.iter().take(MAX_POOLS) { (pool(survey, one)) }
-            @if survey.pools.is_none() {
-                p.muted { "They cannot be read now." }
-            } @else if all.is_empty() {
-                p.muted { "There is no pool yet. The first pod of a network with a range creates one." }
-                (command("Or create one", &["pool", "create", "prod", "--cidr", "10.20.0.0/16"]))
-            } @else if all.len() > MAX_POOLS {
-                p.muted { "These are the " (MAX_POOLS) " fullest of " (all.len()) ". The search finds the others." }
-            }
-        }
-    }
-}
-
-fn pool(survey: &Survey, pool: &v1::PoolStatus) -> Markup {
-    let (spec, shares) = (pool.spec.clone().unwrap_or_default(), Shares::of(pool));
-    html! {
-        article.pool {
-            div {
-                h3 {
-                    a href=(link::pool(&spec.space, &spec.name)) { (Text(&spec.name)) }
-                    @if spec.name != spec.cidr { span.mono.muted { (Text(&spec.cidr)) } }
-                    (parts::space(&spec.space))
-                    @if spec.disabled() { span.tag.warning { "disabled" } }
-                    span.share { (shares.percent_used()) }
-                }
-                (shares.bar())
-                (chart::ranges(pool, 1))
-            }
-            div { @if let Some(trend) = survey.trends.get(&survey::name(pool)) { (chart::trend(trend)) } }
         }
     }
 }

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::time;
+use quorate_ctl_core::view::placement::Placement;
 use quorate_proto::v1;
 use quorate_text::duration::duration_ms;
 
@@ -12,7 +13,7 @@ use crate::chart::{self, Shares};
 use crate::link::{self, Query};
 use crate::map;
 use crate::page::Page;
-use crate::parts::{self, Text, ago, command};
+use crate::parts::{self, Text, ago, command, count};
 
 /// Positions of the slider.
 const STEPS: u64 = 200;
@@ -62,7 +63,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
             section.card {
                 @if let Err(error) = moment { p.banner { "This is the pool now, not at " (Text(query.get("at"))) ": " (error) } }
                 @match drawn {
-                    Ok(drawn) => (map::draw(query, network, &drawn, at_ms, &slider(query, drawn.log_begins_wall_ms, at_ms))),
+                    Ok(drawn) => (map::draw(query, (network, pool.subnets.is_some()), &drawn, at_ms, &slider(query, drawn.log_begins_wall_ms, at_ms))),
                     Err(error) => {
                         pre.error { (Error::call("the map was not drawn")(error).report()) }
                         a href=(link::pool(space, name)) { "Show the whole pool, now" }
@@ -73,13 +74,13 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Result<Page> {
                 section.card {
                     h2 { "Now: " (shares.percent_used()) " in use" }
                     (shares.bar())
-                    @if let Ok(trend) = trend { (chart::trend(&trend)) (parts::lost(&trend.lost)) }
+                    @if let Some(trend) = trend.ok().filter(|_| !pool.is_subnet) { (chart::trend(&trend)) (parts::lost(&trend.lost)) }
                 }
                 @if !pool.ranges.is_empty() {
                     section.card { h2 { "Ranges that pods ask for" } (chart::ranges(&pool, usize::MAX)) }
                 }
                 (settings(&pool, &spec))
-                (commands(&spec, network, shares))
+                (commands(&pool, &spec, network, shares))
             }
         }
     };
@@ -112,7 +113,9 @@ fn slider(query: &Query, begins_ms: u64, at_ms: Option<u64>) -> Markup {
 
 fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Markup {
     let excluded = spec.exclude.join(", ");
-    let rest = spec.cool_down_ms.map(duration_ms).unwrap_or_default();
+    // That of a subnet is its parent's.
+    let rest = spec.cool_down_ms.filter(|_| !pool.is_subnet).map(duration_ms).unwrap_or_default();
+    let placement = Placement::from(spec);
     let facts = [
         ("Network", &spec.cidr),
         ("First", &spec.first),
@@ -126,19 +129,27 @@ fn settings(pool: &v1::PoolStatus, spec: &v1::PoolSpec) -> Markup {
             h2 { "Settings" }
             dl.facts {
                 @for (name, value) in facts { @if !value.is_empty() { dt { (name) } dd.mono { (Text(value)) } } }
+                @if let Some(group) = &placement.group {
+                    @let (kind, target) = if pool.is_subnet { ("Subnet of", link::pool(&spec.space, group)) } else { ("Group", link::group(&spec.space, group)) };
+                    dt { (kind) } dd { a href=(target) { (Text(group)) } }
+                }
+                @for (name, value) in &placement.rows()[1..] { @if !value.is_empty() { dt { (name) } dd.mono { (Text(value)) } } }
+                @if let Some(counts) = pool.subnets {
+                    dt { "Subnets" } dd { a href=(link::group(&spec.space, &spec.name)) { (count(counts.assigned)) " of " (count(counts.capacity)) } }
+                }
                 @if !pool.changed_by.is_empty() { dt { "Changed" } dd { (ago(pool.changed_wall_ms)) " by " (Text(&pool.changed_by)) } }
             }
         }
     }
 }
 
-fn commands(spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Markup {
+fn commands(pool: &v1::PoolStatus, spec: &v1::PoolSpec, network: IpNet, shares: Shares) -> Markup {
     let (name, space) = (spec.name.as_str(), &parts::in_space(&spec.space));
     html! {
         section.card {
             h2 { "Commands" }
             (command("Export its addresses", &["address", "list", "--pool", name, space, "-o", "csv"]))
-            @if let Some(wider) = network.supernet().filter(|_| spec.name != spec.cidr && shares.free < shares.capacity / 2) {
+            @if let Some(wider) = network.supernet().filter(|_| spec.name != spec.cidr && !pool.is_subnet && shares.free < shares.capacity / 2) {
                 (command("Double it, if those addresses are yours", &["pool", "update", name, space, "--cidr", &wider.to_string()]))
             }
             @if spec.disabled() { (command("Use it again", &["pool", "enable", name, space])) }

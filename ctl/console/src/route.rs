@@ -29,7 +29,7 @@ pub(crate) async fn answer(session: &Session, root: &str, request: Parts) -> Res
             respond(StatusCode::NOT_FOUND, TEXT, "No such page.\n".to_owned())
         }
         Ok("manual") => html(manual::page(&query)),
-        Ok("") => html(overview::page(session).await),
+        Ok("") => html(overview::page(session, &query).await),
         Ok(path) => {
             screen(session, path, &query).await.unwrap_or_else(|error| html(Page::of_error(&error)))
         }

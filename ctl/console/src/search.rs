@@ -154,6 +154,10 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
     known.extend(pools.iter().map(|pool| {
         (link::pool(&pool.space, &pool.name), ("pool", format!("{}/{}", pool.space, pool.name)))
     }));
+    known.extend(pools.iter().filter_map(|pool| {
+        let group = Some(&pool.placement.as_ref()?.group).filter(|group| !group.is_empty())?;
+        Some((link::group(&pool.space, group), ("group", format!("{}/{group}", pool.space))))
+    }));
     let (agents, holders) = tokio::join!(nodes::agents(session, None), holders(session, text));
     let mut nodes: Vec<_> = agents.into_iter().flatten().filter_map(|agent| agent.node).collect();
     let text = text.to_lowercase();

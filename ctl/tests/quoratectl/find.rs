@@ -57,7 +57,8 @@ fn scripted(call: Call) -> Result<Answer, Status> {
                     free,
                     ..Default::default()
                 };
-                v1::Block { cidr: format!("10.20.{at}.0/24"), usage: Some(usage), sample: None }
+                let cidr = format!("10.20.{at}.0/24");
+                v1::Block { cidr, usage: Some(usage), ..Default::default() }
             };
             let blocks = (0..request.blocks.into()).map(block).collect();
             answer(v1::MapPoolResponse { cidr: request.cidr, blocks, ..Default::default() })

@@ -189,8 +189,8 @@ async fn a_mistake_in_a_file_is_named_with_its_line() {
         pool("reservations: [10.0.0.7]"),
         pool("  coolDown: 1M"),
         pool(&format!("  exclude: [{}]", "10.0.0.7,".repeat(257))),
-        pool(&"- cidr: ::/0\n".repeat(5_000)),
-        "---\n{version: 1, cidr: '::/0'}\n".repeat(5_001),
+        pool(&"- cidr: ::/0\n".repeat(20_000)),
+        "---\n{version: 1, cidr: '::/0'}\n".repeat(20_001),
         pool(&format!(
             "- &p {{cidr: ::/0, name: {}}}\n{}",
             "a".repeat(4_000),

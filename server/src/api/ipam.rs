@@ -198,9 +198,10 @@ impl Handler for v1::PingRequest {
         check_caller(edge, call, &self.caller, &None)?;
         let space = parse::space("space", &self.space)?;
         let slots = command::slots(&self.slots)?;
+        let node = self.node.as_ref().map(|_| parse::node("node", &self.node)).transpose()?;
         edge.linearize(call).await?;
         let now = edge.replica.cluster_time();
-        let (header, full) = edge.read(|state| state.full(&space, &slots, now));
+        let (header, full) = edge.read(|state| state.full(node.as_ref(), &space, &slots, now));
         Ok(v1::PingResponse { header, full: full.into_iter().map(view::full_slot).collect() })
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use quorate_proto::reason::{DOMAIN, INTERNAL, Reason};
 use quorate_state::types::PoolKey;
-use quorate_state::{Done, Refusal, Shortage};
+use quorate_state::{Done, Refusal, Shortage, State};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
@@ -168,8 +168,17 @@ fn refusal_with(refusal: &Refusal, text: &dyn Display, fact: (&'static str, Stri
 }
 
 /// The pool does not exist.
-pub(super) fn no_pool(key: &PoolKey) -> Status {
-    refusal(&Refusal::PoolNotFound(key.clone()))
+pub(super) fn no_pool(state: &State, key: &PoolKey) -> Status {
+    let missing = Refusal::PoolNotFound(key.clone());
+    if !state.is_group(key) {
+        return refusal(&missing);
+    }
+    let text = format!(
+        "{key} is a group: name one of its pools, which `quoratectl pool list --group {}` shows",
+        key.name
+    );
+    let (code, reason) = kind(&missing);
+    with_metadata(code, reason, &text, facts(&missing))
 }
 
 /// No address was free. The status says what fills the pools, and what to do.

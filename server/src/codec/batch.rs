@@ -6,7 +6,7 @@ use quorate_proto::storage::v1 as storage;
 use quorate_state::Command;
 use quorate_state::types::ClusterTime;
 
-use super::{Malformed, command};
+use super::{Malformed, command, placement};
 
 pub use quorate_state::VERSION;
 
@@ -14,7 +14,7 @@ pub use quorate_state::VERSION;
 const FIRST: u32 = 1;
 /// The cluster version with the whole log of changes, and declared pools.
 pub const SECOND: u32 = 2;
-/// The cluster version in which agents watch for addresses of other plugins.
+/// The cluster version in which agents watch for addresses of other plugins, and pools can have limits.
 pub const THIRD: u32 = 3;
 
 /// A parsed batch.
@@ -129,8 +129,14 @@ pub fn version_of(command: &storage::Command) -> u32 {
             | Command::Invite(_)
             | Command::Revoke(_)
             | Command::RegisterCluster(_)
-            | Command::ForgetCluster(_),
+            | Command::ForgetCluster(_)
+            | Command::LabelNode(_),
         ) => THIRD,
+        Some(Command::ApplyPools(request)) if request.pools.iter().any(placement::is_set) => THIRD,
+        Some(
+            Command::CreatePool(spec)
+            | Command::UpdatePool(storage::UpdatePool { spec: Some(spec), .. }),
+        ) if placement::is_set(spec) => THIRD,
         Some(Command::SetHandover(request)) if request.handover.iter().any(|one| one.returned) => {
             THIRD
         }

@@ -7,11 +7,12 @@ use quorate_proto::limits::MAX_TEXT_BYTES;
 use quorate_proto::storage::v1::{self as storage, command};
 use quorate_proto::v1;
 use quorate_state::command::{Allocate, PoolChoice, PoolSpec};
+use quorate_state::outcome::Event;
 use quorate_state::types::PoolKey;
-use quorate_state::{At, Changes, Command, Done, Key, Outcome, Refusal, State};
+use quorate_state::{At, Changes, Command, Done, Key, Outcome, Record, Refusal, State};
 
 use super::describe::changed_settings;
-use super::refusal::kind;
+use super::refusal;
 use super::{batch, handover, view};
 
 /// Most bytes of slots in a refused ADD. With the longest lists of exclusions they would take megabytes.
@@ -89,7 +90,8 @@ impl Decision<'_> {
             }
             (_, call) => call.map(|call| self.operation(call, self.result())),
         };
-        let events = first.into_iter().chain(self.changes.events.iter().map(view::event));
+        let events =
+            first.into_iter().chain(self.changes.events.iter().map(|it| self.of_address(it)));
         let (revision, wall_ms) = (Some(view::revision(self.at.revision)), self.at.wall_ms);
         events.zip(0..).map(move |(event, ordinal)| v1::Event {
             revision,
@@ -98,6 +100,13 @@ impl Decision<'_> {
             actor: actor.clone(),
             ..event
         })
+    }
+
+    fn of_address(&self, event: &Event) -> v1::Event {
+        let mut message = view::event(event);
+        let around = self.state.names_around(&event.space, &event.pool, event.address);
+        message.pools.extend(around.into_iter().map(str::to_owned));
+        message
     }
 
     /// The ADD and its refusal, unless the plugin answers that by itself with another attempt.
@@ -114,12 +123,11 @@ impl Decision<'_> {
         let mut pools = BTreeSet::new();
         let Some((request, refusal)) = self.refusal() else { return pools };
         let slots = match refusal {
-            Refusal::PoolExhausted { slot, .. } => {
-                request.slots.get(*slot..=*slot).unwrap_or_default()
-            }
-            _ => &request.slots,
+            Refusal::PoolExhausted { slot, .. } => request.slots.get(*slot..=*slot),
+            Refusal::NoPoolFits(unfit) => request.slots.get(unfit.slot..=unfit.slot),
+            _ => Some(&request.slots[..]),
         };
-        for slot in slots {
+        for slot in slots.unwrap_or_default() {
             let space = slot.space.as_ref().unwrap_or(&request.space);
             pools.extend(slot.choices.iter().filter_map(|choice| match choice {
                 PoolChoice::Named(name) => {
@@ -159,7 +167,11 @@ impl Decision<'_> {
         let operation = call.operation.get_or_insert_default();
         (operation.reason, operation.message) = (result.reason, result.message);
         let mut pools: BTreeSet<String> = call.pools.drain(..).collect();
-        for (key, _) in &self.changes.records {
+        for (key, record) in &self.changes.records {
+            // An operation on subnets is found under their parent too.
+            if let Some(Record::Pool(pool)) = record {
+                pools.extend([pool.spec.placement.group.clone()]);
+            }
             match key {
                 Key::Pool(pool) => pools.extend([pool.name.clone()]),
                 Key::Reservation(place) | Key::Handover(place) => {
@@ -203,7 +215,7 @@ impl Decision<'_> {
                 self.old_pool.as_ref().and_then(update).unwrap_or_default()
             }
         };
-        let reason = self.outcome.as_ref().err().map_or("", |refusal| kind(refusal).1.as_str());
+        let reason = self.outcome.as_ref().err().map_or("", refusal::name);
         v1::Operation {
             reason: reason.to_owned(),
             message: cut(message),

@@ -8,8 +8,8 @@ use quorate_proto::limits::{MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SLOTS
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::access::AccessCommand;
 use quorate_state::command::{
-    Allocate, Claim, Claimed, Collect, Command, InlineRange, NodeReport, PoolChoice, PoolSpec,
-    Release, ReservationSpec, Slot,
+    Allocate, Claim, Claimed, Collect, Command, DeclaredPool, InlineRange, NodeReport, PoolChoice,
+    PoolSpec, Release, ReservationSpec, Slot,
 };
 use quorate_state::record::Kept;
 use quorate_state::types::{
@@ -17,7 +17,7 @@ use quorate_state::types::{
 };
 
 use super::parse::{self, Malformed, bounded, optional_name, required};
-use super::{access, declare, handover, identity};
+use super::{access, declare, handover, identity, placement};
 
 /// Default cool-down of a pool in milliseconds.
 pub const DEFAULT_COOL_DOWN_MS: u64 = 30_000;
@@ -33,8 +33,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::Collect(request) => Command::Collect(collect(request)?),
         Message::CreatePool(spec) => Command::CreatePool(pool_spec(spec)?),
         Message::UpdatePool(update) => Command::UpdatePool {
-            spec: pool_spec(required("spec", &update.spec)?)?,
-            keeps_disabled: update.spec.iter().all(|spec| spec.disabled.is_none()),
+            pool: declared_pool(required("spec", &update.spec)?)?,
             if_revision: parse::revision(&update.if_revision),
         },
         Message::ApplyPools(request) => Command::Declare(declare::declaration(request)?),
@@ -48,6 +47,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         Message::Revoke(revoke) => access::revoke(revoke)?.into(),
         Message::RegisterCluster(register) => access::register(register)?.into(),
         Message::ForgetCluster(name) => AccessCommand::Forget(parse::name("name", name)?).into(),
+        Message::LabelNode(request) => placement::label_node(request)?,
         Message::Note(_) => Command::Note,
         Message::DeletePool(key) => Command::DeletePool(pool_key(&key.space, &key.name)?),
         Message::CreateReservation(reservation) => {
@@ -288,7 +288,14 @@ pub fn pool_spec(spec: &v1::PoolSpec) -> Result<PoolSpec, Malformed> {
         order,
         cool_down_ms: spec.cool_down_ms.unwrap_or(DEFAULT_COOL_DOWN_MS),
         disabled: spec.disabled(),
+        placement: placement::parse(spec.placement.as_ref())?,
     })
+}
+
+/// The definition of a pool that may exist, and then keeps the settings that are not set.
+pub(super) fn declared_pool(spec: &v1::PoolSpec) -> Result<DeclaredPool, Malformed> {
+    let (keeps_disabled, keeps_placement) = (spec.disabled.is_none(), spec.placement.is_none());
+    Ok(DeclaredPool { spec: pool_spec(spec)?, keeps_disabled, keeps_placement })
 }
 
 /// Routes of a pool.

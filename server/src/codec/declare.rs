@@ -3,7 +3,7 @@
 use prost::Message;
 use quorate_proto::limits::{MAX_DECLARED_POOLS, MAX_DECLARED_RESERVATIONS};
 use quorate_proto::v1;
-use quorate_state::command::{Declaration, DeclaredPool, PoolSpec};
+use quorate_state::command::{Declaration, PoolSpec};
 use quorate_state::plan::Plan;
 
 use super::{Malformed, command, parse, view};
@@ -16,8 +16,7 @@ pub fn declaration(request: &v1::ApplyPoolsRequest) -> Result<Declaration, Malfo
     parse::bounded("pools", &request.pools, MAX_DECLARED_POOLS)?;
     parse::bounded("reservations", &request.reservations, MAX_DECLARED_RESERVATIONS)?;
     let pools = request.pools.iter().map(|pool| {
-        let spec = command::pool_spec(pool).map_err(|error| inside("pools", &pool.name, error))?;
-        Ok(DeclaredPool { spec, keeps_disabled: pool.disabled.is_none() })
+        command::declared_pool(pool).map_err(|error| inside("pools", &pool.name, error))
     });
     let reservations = request.reservations.iter().map(|one| {
         command::reservation_spec(one).map_err(|error| inside("reservations", &one.first, error))

@@ -114,6 +114,25 @@ impl Description {
             .field("domain", &dns.domain)
             .list("search", dns.search)
             .list("dns-options", dns.options)
+            .placement(&spec.placement.clone().unwrap_or_default())
+    }
+
+    fn placement(self, placement: &v1::Placement) -> Self {
+        let v1::Placement { group, nodes, node_labels, namespaces, per_node } = placement;
+        let limited = self.field("group", group).nodes(nodes).labels("node-labels", node_labels);
+        per_node.iter().fold(limited.list("namespaces", namespaces), |call, it| {
+            call.list("per-node", [it.prefix])
+                .list("gateway-index", it.gateway_index)
+                .list(
+                    "exclude-indexes",
+                    it.exclude.iter().map(|one| format!("{}-{}", one.first, one.last)),
+                )
+                .flag("declared-only", it.declared_only)
+        })
+    }
+
+    pub(crate) fn labels(self, name: &str, labels: &[v1::Label]) -> Self {
+        self.list(name, labels.iter().map(|label| format!("{}={}", label.key, label.value)))
     }
 
     /// The event of the call, with the pool, address or node that it is about.
@@ -142,9 +161,13 @@ fn quoted(value: &str) -> Option<String> {
     (!value.is_empty()).then(|| if is_plain { value.to_owned() } else { format!("{value:?}") })
 }
 
-/// `CLUSTER/NODE`.
+/// `[CLUSTER/]NODE`.
 fn node_name(node: &v1::Node) -> String {
-    format!("{}/{}", node.cluster, node.name)
+    if node.cluster.is_empty() {
+        node.name.clone()
+    } else {
+        format!("{}/{}", node.cluster, node.name)
+    }
 }
 
 fn pool_name(spec: &v1::PoolSpec) -> &str {

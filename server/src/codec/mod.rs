@@ -29,6 +29,7 @@ pub mod identity;
 pub(crate) mod pages;
 pub mod parse;
 pub mod peer;
+pub mod placement;
 pub mod raft;
 pub mod record;
 pub(crate) mod refusal;

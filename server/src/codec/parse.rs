@@ -44,7 +44,11 @@ pub fn optional_name(field: impl Display, value: &str) -> Result<String, Malform
     printable(field, value, MAX_NAME_BYTES)
 }
 
-fn printable(field: impl Display, value: &str, most: usize) -> Result<String, Malformed> {
+pub(super) fn printable(
+    field: impl Display,
+    value: &str,
+    most: usize,
+) -> Result<String, Malformed> {
     if value.len() > most {
         let problem = format!("has {} bytes; at most {most} are allowed", value.len());
         return Err(Malformed::new(field, value, problem));

@@ -11,7 +11,7 @@ use quorate_state::record::{
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
 
-use super::{Malformed, access, command, handover, parse, view};
+use super::{Malformed, access, command, handover, parse, placement, view};
 
 /// Why a record cannot be decoded, which means that the disk is damaged.
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +80,9 @@ pub fn encode(record: &Record) -> Vec<u8> {
         Record::Enrolment(one) => access::enrolment_message(one).encode_to_vec(),
         Record::Revocation(one) => access::revocation_message("", one).encode_to_vec(),
         Record::Registration(one) => access::registration_message("", one).encode_to_vec(),
+        Record::Labels(labels) => {
+            v1::NodeLabels { node: None, labels: placement::label_messages(labels) }.encode_to_vec()
+        }
         Record::Reservation(reservation) => {
             storage::ReservationRecord { reservation: Some(view::reservation(reservation)) }
                 .encode_to_vec()
@@ -108,19 +111,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 widened: parse::revision(&record.widened),
             })
         }
-        Key::Pool(_) => {
-            let record = storage::PoolRecord::decode(bytes)?;
-            Record::Pool(Arc::new(Pool {
-                spec: command::pool_spec(parse::required("spec", &record.spec)?)?,
-                created: revision(&record.created),
-                updated: revision(&record.updated),
-                inline: record.inline,
-                changed_wall_ms: record.changed_wall_ms,
-                changed_by: record.changed_by,
-                foreign_wall_ms: record.foreign_wall_ms,
-                ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
-            }))
-        }
+        Key::Pool(_) => Record::Pool(Arc::new(decode_pool(bytes)?)),
         Key::Cursor(_) => {
             Record::Cursor(address_of("last", &storage::CursorRecord::decode(bytes)?.last)?)
         }
@@ -143,6 +134,9 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
         Key::Registration(_) => {
             Record::Registration(access::registration(Message::decode(bytes)?).into())
         }
+        Key::Labels(_) => Record::Labels(
+            placement::labels("labels", &v1::NodeLabels::decode(bytes)?.labels)?.into(),
+        ),
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
             let message = parse::required("reservation", &record.reservation)?;
@@ -151,6 +145,20 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 revision: revision(&message.revision),
             }))
         }
+    })
+}
+
+fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {
+    let record = storage::PoolRecord::decode(bytes)?;
+    Ok(Pool {
+        spec: command::pool_spec(parse::required("spec", &record.spec)?)?,
+        created: revision(&record.created),
+        updated: revision(&record.updated),
+        inline: record.inline,
+        changed_wall_ms: record.changed_wall_ms,
+        changed_by: record.changed_by,
+        foreign_wall_ms: record.foreign_wall_ms,
+        ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
     })
 }
 

@@ -1,15 +1,18 @@
 //! What programs learn about a refusal of the state machine.
 
-use quorate_proto::reason::Reason;
+use quorate_proto::reason::{CAUSE, NO_POOL_FITS, Reason};
 use quorate_state::Refusal;
 use quorate_state::access::AccessRefusal;
+use quorate_state::outcome::Unfit;
 use quorate_state::types::PoolKey;
 use tonic::Code;
 
 /// The code and reason of a refusal.
 pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
     match refusal {
-        Refusal::PoolExhausted { .. } => (Code::ResourceExhausted, Reason::PoolExhausted),
+        Refusal::PoolExhausted { .. } | Refusal::NoPoolFits(_) => {
+            (Code::ResourceExhausted, Reason::PoolExhausted)
+        }
         Refusal::PoolNotFound(_) => (Code::NotFound, Reason::PoolNotFound),
         Refusal::PoolExists { .. } => (Code::AlreadyExists, Reason::PoolExists),
         Refusal::PoolInUse { .. } | Refusal::RangeInUse { .. } => {
@@ -59,6 +62,11 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
     }
 }
 
+/// The reason of a refusal, for people.
+pub(crate) fn name(refusal: &Refusal) -> &'static str {
+    if matches!(refusal, Refusal::NoPoolFits(_)) { NO_POOL_FITS } else { kind(refusal).1.as_str() }
+}
+
 /// The metadata of a refusal, for programs.
 pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
     match refusal {
@@ -69,6 +77,7 @@ pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
             ("capacity", capacity.to_string()),
             ("cooling", cooling.to_string()),
         ],
+        Refusal::NoPoolFits(unfit) => of_unfit(unfit),
         Refusal::PoolNotFound(pool) | Refusal::PoolExists { pool, .. } => of_pool(pool),
         Refusal::PoolInUse { pool, allocated } | Refusal::RangeInUse { pool, allocated, .. } => {
             let mut facts = of_pool(pool);
@@ -120,6 +129,18 @@ pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         | Refusal::ReservationNotFound { .. }
         | Refusal::AlreadyInitialized => Vec::new(),
     }
+}
+
+/// Has all that programs expect of a full pool.
+fn of_unfit(Unfit { slot, pool, why, .. }: &Unfit) -> Vec<(&'static str, String)> {
+    let counts = ["allocated", "capacity", "cooling"].map(|name| (name, "0".to_owned()));
+    let texts = [(CAUSE, NO_POOL_FITS), ("remedy", why.remedy())]
+        .map(|(name, text)| (name, text.to_owned()));
+    [("slot", slot.to_string()), ("pools", pool.to_string())]
+        .into_iter()
+        .chain(counts)
+        .chain(texts)
+        .collect()
 }
 
 fn of_pool(pool: &PoolKey) -> Vec<(&'static str, String)> {

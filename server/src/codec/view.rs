@@ -153,6 +153,7 @@ pub fn pool_spec(spec: &PoolSpec) -> v1::PoolSpec {
         order: order.into(),
         cool_down_ms: Some(spec.cool_down_ms),
         disabled: spec.disabled.then_some(true),
+        placement: super::placement::message(&spec.placement),
     }
 }
 
@@ -172,6 +173,8 @@ pub fn pool(state: &State, pool: &Pool) -> v1::PoolStatus {
         changed_by: pool.changed_by.clone(),
         foreign_wall_ms: pool.foreign_wall_ms,
         ranges: state.ranges(&pool.spec.key).into_iter().map(super::usage::range).collect(),
+        subnets: state.subnet_counts(&pool.spec.key).map(super::usage::subnets),
+        is_subnet: state.parent_of(&pool.spec).is_some(),
     }
 }
 

@@ -10,12 +10,12 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use quorate_proto::reason::Reason;
 use quorate_state::types::PoolKey;
-use quorate_state::{PoolCounters, PoolUsage, RangeUsage};
+use quorate_state::{PoolCounters, PoolUsage, RangeUsage, SubnetCounts};
 
 use super::gauges;
 use crate::api::Edge;
 
-/// Most pools with gauges.
+/// Most pools with gauges. Subnets have none: their parents count them.
 const MAX_POOLS: usize = 1000;
 /// Most ranges with gauges, of all pools together: the fullest.
 const MAX_RANGES: usize = 1000;
@@ -35,10 +35,25 @@ const GAUGES: [(&str, &str, Value); 6] = [
     }),
 ];
 
+type SubnetValue = fn(&SubnetCounts) -> u64;
+
+const SUBNET_GAUGES: [(&str, &str, SubnetValue); 4] = [
+    ("pool_subnets_capacity", "Subnets that a pool with perNode has room for", |it| it.capacity),
+    ("pool_subnets_assigned", "Subnets that a pool with perNode has", |it| it.assigned),
+    ("pool_subnet_addresses", "Addresses that each subnet of a pool can assign", |it| it.addresses),
+    ("pool_fullest_subnet_used", "Addresses in use in the fullest subnet of a pool", |it| {
+        it.fullest
+    }),
+];
+
 pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let machine = &edge.replica.machine;
     let keys: Vec<PoolKey> = machine.read(|state| {
-        state.pools(None, None).take(MAX_POOLS).map(|pool| pool.spec.key.clone()).collect()
+        state
+            .pools_without_subnets(None, None)
+            .take(MAX_POOLS)
+            .map(|pool| pool.spec.key.clone())
+            .collect()
     });
     // The lock is taken for each pool, so that allocations go on in between.
     let read = |key| machine.read(|state| Some((key, state.counters(key)?, state.usage(key)?)));
@@ -47,6 +62,18 @@ pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
         let series =
             pools.iter().map(|(key, counters, usage)| (labels(Some(key)), value(counters, usage)));
         gauges(encoder, name, help, series)?;
+    }
+    let parents: Vec<_> = keys
+        .iter()
+        .filter_map(|key| Some((key, machine.read(|state| state.subnet_counts(key))?)))
+        .collect();
+    for (name, help, value) in SUBNET_GAUGES {
+        gauges(
+            encoder,
+            name,
+            help,
+            parents.iter().map(|(key, counts)| (labels(Some(key)), value(counts))),
+        )?;
     }
     encode_ranges(edge, &keys, encoder)?;
     encode_failures(edge, keys, encoder)

@@ -1,10 +1,10 @@
-//! Counts failed allocations by pool and reason. Only pools that exist are named, so callers cannot create labels.
+//! Counts failed allocations by pool and reason. Only pools and groups that exist are named, so callers cannot create labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_proto::reason::Reason;
+use quorate_proto::reason::{CAUSE, Reason};
 use quorate_proto::v1;
 use quorate_state::State;
 use quorate_state::types::PoolKey;
@@ -45,7 +45,8 @@ impl Failures {
     ) {
         let info = error.get_details_error_info();
         let reason = info.as_ref().and_then(|info| Reason::parse(&info.reason));
-        let reason = reason.map_or("OTHER", Reason::as_str);
+        let reason = reason
+            .map_or("OTHER", |it| it.name(info.as_ref().and_then(|info| info.metadata.get(CAUSE))));
         let named =
             info.and_then(|info| slots.get(info.metadata.get("slot")?.parse::<usize>().ok()?));
         // A malformed request has no pools.
@@ -55,7 +56,11 @@ impl Failures {
         machine.read(|state| {
             for slot in &slots {
                 let space = slot.space.as_ref().unwrap_or(&space);
-                pools.extend(slot.choices.iter().map(|choice| state.pool_of_choice(space, choice)));
+                pools.extend(slot.choices.iter().map(|choice| {
+                    let pool = state.pool_of_choice(space, choice)?;
+                    let parent = state.pool(&pool).and_then(|stored| state.parent_of(&stored.spec));
+                    Some(parent.map_or(pool, |parent| parent.spec.key.clone()))
+                }));
             }
         });
         if pools.is_empty() {
@@ -78,7 +83,8 @@ impl Failures {
     /// Forgets the failures of deleted pools, and returns the others.
     pub fn current(&self, state: &State) -> Tallies {
         let mut tallies = self.0.lock();
-        tallies.retain(|(pool, _), _| pool.as_ref().is_none_or(|pool| state.pool(pool).is_some()));
+        let exists = |pool: &PoolKey| state.pool(pool).is_some() || state.is_group(pool);
+        tallies.retain(|(pool, _), _| pool.as_ref().is_none_or(exists));
         tallies.clone()
     }
 }

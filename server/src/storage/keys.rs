@@ -106,6 +106,7 @@ pub(super) fn record(key: &Key) -> Vec<u8> {
         Key::Enrolment(node) => out.byte(9).node(node),
         Key::Revocation(subject) => out.byte(10).text(subject),
         Key::Registration(name) => out.byte(11).text(name),
+        Key::Labels(node) => out.byte(12).node(node),
     };
     out.0
 }
@@ -134,6 +135,7 @@ pub fn parse_record(bytes: &[u8]) -> Result<Key, BadKey> {
             9 => Key::Enrolment(input.node()?),
             10 => Key::Revocation(input.text()?),
             11 => Key::Registration(input.text()?),
+            12 => Key::Labels(input.node()?),
             _ => return None,
         })
     };

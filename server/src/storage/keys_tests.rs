@@ -55,6 +55,7 @@ fn key() -> impl Strategy<Value = Key> {
         attachment().prop_map(|a| Key::Enrolment(a.node)),
         text().prop_map(Key::Revocation),
         text().prop_map(Key::Registration),
+        attachment().prop_map(|a| Key::Labels(a.node)),
     ]
 }
 

@@ -13,9 +13,11 @@ mod cooling;
 mod declare;
 pub mod explain;
 mod fences;
+mod fit;
 mod guest;
 mod handover;
 mod import;
+mod labels;
 mod node;
 mod overlap_mode;
 mod pick;
@@ -27,6 +29,7 @@ mod recover;
 mod release;
 mod reservation;
 mod shortage;
+mod subnets;
 #[cfg(test)]
 mod tests;
 
@@ -82,6 +85,7 @@ impl Apply<'_> {
         apply.end_due_cool_downs();
         crate::planted!(FreesBySilence => apply.free_the_silent());
         let outcome = apply.command(command);
+        apply.remove_unclaimed_subnets();
         (outcome, apply.finish())
     }
 
@@ -96,9 +100,8 @@ impl Apply<'_> {
             }
             Command::AcceptNode { node, machine_id } => self.accept_node(node, machine_id),
             Command::CreatePool(spec) => self.create_pool(spec),
-            Command::UpdatePool { spec, keeps_disabled, if_revision } => {
-                self.update_pool(self.state.completed(spec, *keeps_disabled), *if_revision)
-            }
+            Command::UpdatePool { pool, if_revision } => self.update_pool(pool, *if_revision),
+            Command::LabelNode { node, change } => self.label_node(node, change.as_ref()),
             Command::Declare(declared) => self.declare(declared),
             Command::ReleaseAddress { place, attachment, if_revision } => {
                 self.release_address(place, attachment, *if_revision)

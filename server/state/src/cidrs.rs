@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ipnet::IpNet;
+
+use crate::intervals::Intervals;
 use crate::number::{Family, Span};
 use crate::record::Rank;
 use crate::types::ClusterTime;
@@ -31,9 +34,9 @@ impl Cidr {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cidrs {
     nets: BTreeMap<(u8, u128), Cidr>,
-    /// Number of networks by prefix length. To find the networks of an address takes one lookup for
-    /// each length.
-    lengths: BTreeMap<u8, usize>,
+    /// For each prefix length, the [`position`] of each of its networks. To find the networks of an
+    /// address takes one lookup for each length.
+    lengths: BTreeMap<u8, Intervals>,
 }
 
 impl Cidrs {
@@ -45,22 +48,18 @@ impl Cidrs {
         self.nets.get(&(prefix_len, span.first))
     }
 
-    /// The pool that an inline range with this network uses: the one that is named after the
-    /// network, or else the first by name.
-    pub(crate) fn pool_of(&self, net: (u8, u128), name: &str) -> Option<&str> {
-        self.nets.get(&net)?.names().min_by_key(|found| (*found != name, *found))
-    }
-
     /// Adds a pool. If its network is new, `count` returns the number of addresses in use and the
     /// cooling addresses.
     pub(crate) fn add_pool(
         &mut self,
-        net: (u8, u128),
+        net: IpNet,
         pool: (u64, String),
         count: impl FnOnce() -> (u64, BTreeSet<Resting>),
     ) {
-        let cidr = self.nets.entry(net).or_insert_with(|| {
-            *self.lengths.entry(net.0).or_default() += 1;
+        let (length, Span { family, first, .. }) = (net.prefix_len(), Span::of_net(net));
+        let cidr = self.nets.entry((length, first)).or_insert_with(|| {
+            let at = position(family, first, length);
+            self.lengths.entry(length).or_default().insert(at, at);
             let (allocated, cooling) = count();
             Cidr { pools: BTreeSet::new(), allocated, cooling }
         });
@@ -68,18 +67,44 @@ impl Cidrs {
     }
 
     /// Removes a pool. Its network is removed with its last pool.
-    pub(crate) fn remove_pool(&mut self, net: (u8, u128), pool: &(u64, String)) {
-        let Some(cidr) = self.nets.get_mut(&net) else { return };
+    pub(crate) fn remove_pool(&mut self, net: IpNet, pool: &(u64, String)) {
+        let (length, Span { family, first, .. }) = (net.prefix_len(), Span::of_net(net));
+        let Some(cidr) = self.nets.get_mut(&(length, first)) else { return };
         cidr.pools.remove(pool);
         if cidr.pools.is_empty() {
-            self.nets.remove(&net);
-            if let Some(count) = self.lengths.get_mut(&net.0) {
-                *count -= 1;
-                if *count == 0 {
-                    self.lengths.remove(&net.0);
+            self.nets.remove(&(length, first));
+            if let Some(positions) = self.lengths.get_mut(&length) {
+                positions.remove(position(family, first, length));
+                if positions.is_empty() {
+                    self.lengths.remove(&length);
                 }
             }
         }
+    }
+
+    /// The networks that contain a network, or lie inside it.
+    pub(crate) fn overlapping(&self, net: IpNet) -> impl Iterator<Item = &Cidr> {
+        self.lengths.keys().flat_map(move |length| self.within(*length, Span::of_net(net)))
+    }
+
+    /// The networks with this prefix length that overlap a span, which must not be empty.
+    pub(crate) fn within(&self, length: u8, span: Span) -> impl Iterator<Item = &Cidr> {
+        let first = span.family.network(span.first, length);
+        self.nets.range((length, first)..=(length, span.last)).map(|(_, cidr)| cidr)
+    }
+
+    /// If a network with a longer prefix than `around` overlaps a span: the last number of it, and of
+    /// the networks of its size that follow without a gap.
+    pub(crate) fn taken_up_to(&self, span: Span, around: u8) -> Option<u128> {
+        let Span { family, first, last } = span;
+        let longer = self.lengths.iter().filter(|(length, _)| **length > around);
+        let ends = longer.filter_map(|(&length, positions)| {
+            let within = (length, family.network(first, length))..=(length, last);
+            let ((_, found), _) = self.nets.range(within).next()?;
+            let end = positions.last_of(position(family, *found, length))?;
+            Some(end << (family.bits() - length) | family.last_index(length))
+        });
+        ends.max()
     }
 
     /// The networks that contain an address.
@@ -117,4 +142,9 @@ impl Cidrs {
             }
         }
     }
+}
+
+/// The position of a number's network among all with this prefix length.
+fn position(family: Family, number: u128, prefix_len: u8) -> u128 {
+    number.checked_shr(family.bits().saturating_sub(prefix_len).into()).unwrap_or(0)
 }

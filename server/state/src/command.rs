@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use crate::access::AccessCommand;
+use crate::placement::{Labels, Placement};
 use crate::record::Kept;
 use crate::types::{
     AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route, Stamp,
@@ -30,14 +31,12 @@ pub enum Command {
     CreatePool(PoolSpec),
     /// Change the settings of a pool.
     UpdatePool {
-        /// The complete new definition.
-        spec: PoolSpec,
-        /// Ignore `spec.disabled`: the request did not set it.
-        keeps_disabled: bool,
+        /// The new definition.
+        pool: DeclaredPool,
         /// If given, refuse the command unless the pool is still at this revision.
         if_revision: Option<Revision>,
     },
-    /// Delete a pool. Refused while its addresses are in use.
+    /// Delete a pool, with its subnets if it is a parent. Refused while its addresses are in use.
     DeletePool(PoolKey),
     /// Create, change and delete pools and reservations: all of them or none.
     Declare(Declaration),
@@ -93,6 +92,13 @@ pub enum Command {
         /// Id of the node's present machine.
         machine_id: String,
     },
+    /// Change the labels of a node.
+    LabelNode {
+        /// The node. It need not have called.
+        node: NodeKey,
+        /// `None` forgets them: they are then unknown, as those of a new node.
+        change: Option<LabelChange>,
+    },
     /// Delete a reservation.
     DeleteReservation {
         /// Address space.
@@ -144,6 +150,17 @@ impl From<AccessCommand> for Command {
     }
 }
 
+/// A change of a node's labels.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LabelChange {
+    /// Labels to add, or to give another value.
+    pub set: Labels,
+    /// Keys of labels to remove.
+    pub remove: Vec<String>,
+    /// Remove all labels that are not in `set`.
+    pub replaces: bool,
+}
+
 /// A request for one address from each slot. It gets all of them or none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allocate {
@@ -192,7 +209,7 @@ pub struct Slot {
 /// A pool that an address may come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PoolChoice {
-    /// Name of an existing pool in the slot's space.
+    /// Name of an existing pool or group in the slot's space.
     Named(String),
     /// A range in the plugin's configuration. It uses the stored pool with the same network, which
     /// is created on first use. The range's bounds, exclusions and gateway apply to this request
@@ -432,6 +449,8 @@ pub struct PoolSpec {
     pub cool_down_ms: u64,
     /// The pool gives no new addresses.
     pub disabled: bool,
+    /// Which pods it is for.
+    pub placement: Placement,
 }
 
 impl PoolSpec {
@@ -451,6 +470,7 @@ impl PoolSpec {
             order: Order::Lowest,
             cool_down_ms: INLINE_COOL_DOWN_MS,
             disabled: false,
+            placement: Placement::default(),
         }
     }
 }
@@ -490,11 +510,21 @@ pub struct Declaration {
     pub if_diff: Option<u64>,
 }
 
-/// A pool in a [`Declaration`].
+/// A pool in an update or a [`Declaration`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclaredPool {
     /// Its complete definition.
     pub spec: PoolSpec,
     /// Ignore `spec.disabled`: the request did not set it.
     pub keeps_disabled: bool,
+    /// Ignore `spec.placement`: the request did not set it, perhaps because its sender is too old to
+    /// know it.
+    pub keeps_placement: bool,
+}
+
+impl From<PoolSpec> for DeclaredPool {
+    /// A definition that sets everything.
+    fn from(spec: PoolSpec) -> DeclaredPool {
+        DeclaredPool { spec, keeps_disabled: false, keeps_placement: false }
+    }
 }

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 use crate::access::{Enrolment, Grant, Invitation, Registration, Revocation, TokenIssuer};
 use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
+use crate::placement::{Labels, PerNode, Placement};
 use crate::plan::Plan;
 use crate::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation};
 use crate::types::{
@@ -49,6 +50,7 @@ pub(crate) fn of_write(write: &Write) -> u128 {
         Write::Registration(key, one) => {
             one.as_ref().map(|one| bytes.tag(11).text(key).registration(one))
         }
+        Write::Labels(key, one) => one.as_ref().map(|one| bytes.tag(12).node_key(key).labels(one)),
     }
     .is_some();
     if there { xxh3_128(&bytes.0) } else { 0 }
@@ -267,6 +269,7 @@ impl Bytes {
             order,
             cool_down_ms,
             disabled: _,
+            placement,
         } = spec;
         self.pool_key(key).net(*cidr).optional_address(*first).optional_address(*last);
         self.list(exclude, |bytes, net| {
@@ -277,7 +280,30 @@ impl Bytes {
             Order::Lowest => 1,
             Order::Sequential => 2,
         };
-        self.routes(routes).dns(dns).tag(order).number(*cool_down_ms)
+        self.routes(routes).dns(dns).tag(order).number(*cool_down_ms);
+        if *placement == Placement::default() { self } else { self.placement(placement) }
+    }
+
+    fn placement(&mut self, placement: &Placement) -> &mut Bytes {
+        let Placement { group, nodes, node_labels, namespaces, per_node } = placement;
+        self.text(group).list(nodes, |bytes, node| {
+            bytes.node_key(node);
+        });
+        self.labels(node_labels).texts(namespaces).option(per_node.as_ref(), |bytes, per_node| {
+            let PerNode { prefix, gateway_index, exclude, assign } = per_node;
+            bytes.tag(*prefix).small(*gateway_index).flag(*assign).list(
+                exclude,
+                |bytes, (first, last)| {
+                    bytes.number(u64::from(*first)).number(u64::from(*last));
+                },
+            );
+        })
+    }
+
+    fn labels(&mut self, labels: &Labels) -> &mut Bytes {
+        labels
+            .iter()
+            .fold(self.length(labels.len()), |bytes, (key, value)| bytes.text(key).text(value))
     }
 
     fn handover(&mut self, handover: &Handover) -> &mut Bytes {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use crate::command::PoolSpec;
 use crate::number::{Family, Span, number};
 use crate::space::kept_out;
 use crate::state::{Corrupt, State};
@@ -36,6 +37,9 @@ pub enum Broken {
     /// The counters of a pool are wrong.
     #[error("the counters of pool {0} are wrong")]
     Counters(crate::types::PoolKey),
+    /// A limited pool or a subnet breaks a rule between pools.
+    #[error("pool {0} {1}")]
+    Layout(crate::types::PoolKey, &'static str),
     /// A cool-down or a fence is past its end.
     #[error("a cool-down or fence that ended at {0:?} is still there")]
     Overdue(ClusterTime),
@@ -51,6 +55,7 @@ impl State {
         self.check_taken()?;
         self.check_counters()?;
         self.check_gateways()?;
+        self.check_limited()?;
         let now = self.cluster.clock;
         let cooling_ends = self.cooling_ends.first().map(|(until, _)| *until);
         match cooling_ends.filter(|until| *until <= now) {
@@ -66,10 +71,12 @@ impl State {
             cluster,
             sum,
             pools,
+            unclaimed,
             cursors,
             allocations,
             fences,
             nodes,
+            labels,
             access,
             spaces,
             cooling_ends,
@@ -78,6 +85,8 @@ impl State {
             ("cluster", *cluster == self.cluster),
             ("digest", *sum == self.sum),
             ("pools", *pools == self.pools),
+            ("unclaimed", *unclaimed == self.unclaimed),
+            ("labels", *labels == self.labels),
             ("cursors", *cursors == self.cursors),
             ("allocations", *allocations == self.allocations),
             ("fences", *fences == self.fences),
@@ -126,6 +135,44 @@ impl State {
             let counted = self.counters(key).map(|counters| (counters.allocated, counters.cooling));
             if counted != self.spaces.get(&key.space).map(owned) {
                 return Err(Broken::Counters(key.clone()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares each limited pool and subnet with every other.
+    fn check_limited(&self) -> Result<(), Broken> {
+        let limited =
+            self.pools.values().filter(|it| it.is_subnet || it.pool.spec.placement.is_limited());
+        for entry in limited.clone() {
+            let PoolSpec { key, cidr, placement, .. } = &entry.pool.spec;
+            let broken = |rule| Err(Broken::Layout(key.clone(), rule));
+            let parent = self.division_over(&entry.pool.spec);
+            if parent.is_some_and(|it| !it.has_room_for(*cidr) || placement.nodes.len() > 1) {
+                return broken("is not one subnet for one node");
+            }
+            for other in limited.clone().filter(|it| it.pool.spec.key.space == key.space) {
+                let theirs = &other.pool.spec;
+                let is_sibling = entry.is_subnet && theirs.placement.group == placement.group;
+                if theirs.key == *key
+                    || theirs.key.name == placement.group
+                    || theirs.placement.group == key.name
+                {
+                    continue;
+                }
+                if is_sibling
+                    && !placement.nodes.is_empty()
+                    && placement.nodes == theirs.placement.nodes
+                {
+                    return broken("is the second subnet of its node");
+                }
+                let meets = |part: &Span| {
+                    let mut all = other.parts().into_iter().filter(|it| it.family == part.family);
+                    all.any(|it| it.intersection(part.first, part.last).is_some())
+                };
+                if is_sibling && theirs.cidr == *cidr || entry.parts().iter().any(meets) {
+                    return broken("overlaps another limited pool");
+                }
             }
         }
         Ok(())

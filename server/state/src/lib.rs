@@ -10,36 +10,42 @@
 //! - `apply`, with `apply/allocate` first, and [`range`]: the decisions.
 //! - [`plan`]: what declared pools and reservations would change.
 //! - [`version`]: decisions that depend on the cluster's version.
+//! - [`placement`], `subnets`, `layout`: pools for some nodes or namespaces only.
 //! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
 //! - `handover`: ranges that are shared with another plugin for a while.
 //! - [`access`]: the certificates of nodes, and revocations.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
-//! - `write`, with the indexes that it maintains: `space`, `cidrs`, `intervals`, `owners`,
-//!   `allocations`, `fences`, `hashed`.
+//! - `write`, with the indexes that it maintains: `pools`, `space`, `cidrs`, `groups`, `closed`,
+//!   `intervals`, `owners`, `allocations`, `fences`, `hashed`.
 //! - `read`, `usage`, `duplicates`, `load`, `digest`, `fingerprint`, [`invariants`].
 
 pub mod access;
 mod allocations;
 mod apply;
 mod cidrs;
+mod closed;
 pub mod command;
 mod digest;
 mod duplicates;
 mod fences;
 mod fingerprint;
+mod groups;
 mod handover;
 mod hashed;
 mod identity;
 mod intervals;
 pub mod invariants;
+mod layout;
 mod load;
 mod number;
 pub mod outcome;
 mod owners;
 mod packed;
+pub mod placement;
 pub mod plan;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod pools;
 pub mod range;
 mod read;
 pub mod record;
@@ -47,6 +53,7 @@ mod recovery;
 pub mod search;
 mod space;
 pub mod state;
+mod subnets;
 pub mod types;
 pub mod usage;
 pub mod version;
@@ -69,6 +76,7 @@ pub use read::{Difference, NodeSummary};
 pub use record::{Key, Record};
 pub use recovery::ReportStatus;
 pub use state::{AddressStatus, At, Corrupt, PoolCounters, State};
+pub use subnets::SubnetCounts;
 pub use usage::{PoolUsage, RangeUsage};
 pub use version::{Rule, VERSION};
 

@@ -13,6 +13,7 @@ use crate::range::{Bounds, usable_span};
 use crate::record::{Key, Pool, Record, Reservation};
 use crate::space::{Space, count_in};
 use crate::state::{Corrupt, State};
+use crate::subnets::Division;
 use crate::types::{AddressKey, PoolKey};
 use crate::write::Write;
 
@@ -71,6 +72,7 @@ impl State {
             (Key::Registration(key), Record::Registration(one)) => {
                 Write::Registration(key, Some(one))
             }
+            (Key::Labels(key), Record::Labels(labels)) => Write::Labels(key, Some(labels)),
             (key, _) => return Err(Corrupt::WrongKind(Box::new(key))),
         };
         self.write(write);
@@ -80,7 +82,8 @@ impl State {
     fn check_pool(&self, key: &PoolKey, pool: &Pool) -> Result<(), Corrupt> {
         let right = *key == pool.spec.key
             && !self.pools.contains_key(key)
-            && usable_span(pool.spec.cidr, Bounds::from(&pool.spec)).is_ok();
+            && usable_span(pool.spec.cidr, Bounds::from(&pool.spec)).is_ok()
+            && Division::of(&pool.spec).is_none_or(|parent| parent.check().is_ok());
         if right { Ok(()) } else { Err(Corrupt::Contradiction(Box::new(Key::Pool(key.clone())))) }
     }
 

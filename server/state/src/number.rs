@@ -34,6 +34,12 @@ impl Family {
         }
     }
 
+    /// The highest position in a network with this prefix length: all its host bits.
+    pub(crate) fn last_index(self, prefix_len: u8) -> u128 {
+        let host_bits = u32::from(self.bits().saturating_sub(prefix_len));
+        u128::MAX.checked_shr(128 - host_bits).unwrap_or(0)
+    }
+
     /// The first number of the network with this prefix length that contains `number`.
     pub(crate) fn network(self, number: u128, prefix_len: u8) -> u128 {
         let host_bits = u32::from(self.bits().saturating_sub(prefix_len));

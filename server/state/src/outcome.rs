@@ -8,6 +8,7 @@ use ipnet::IpNet;
 
 use crate::access::AccessRefusal;
 use crate::apply::ImportResult;
+use crate::placement::{Labels, Misfit};
 use crate::plan::Plan;
 use crate::record::{Allocation, Handover, Key, Pool, Record, Reservation};
 use crate::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
@@ -38,6 +39,8 @@ pub enum Done {
     Pool(Arc<Pool>),
     /// The pool was deleted.
     PoolDeleted,
+    /// The labels of the node as they are now; `None` if they are unknown.
+    Labelled(Option<Arc<Labels>>),
     /// The reservation as it is now.
     Reservation(Arc<Reservation>),
     /// The reservation was deleted.
@@ -98,6 +101,9 @@ pub enum Refusal {
         /// Released addresses that are still cooling down.
         cooling: u64,
     },
+    /// No pool of a slot is for this node and namespace.
+    #[error("{0}")]
+    NoPoolFits(Box<Unfit>),
     /// The pool does not exist.
     #[error(
         "pool {0} does not exist: correct the name, or create it with `quoratectl pool create`"
@@ -349,6 +355,41 @@ pub enum Refusal {
     /// The cluster was initialized before.
     #[error("the cluster is already initialized: nothing was changed")]
     AlreadyInitialized,
+}
+
+/// A request that no pool of a slot fits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfit {
+    /// Position of the slot in the request, from 0.
+    pub slot: usize,
+    /// One of its pools or groups.
+    pub pool: PoolKey,
+    /// The node of the request.
+    pub node: NodeKey,
+    /// Its labels, if they are known.
+    pub labels: Option<Arc<Labels>>,
+    /// The namespace of the pod; empty if there is none.
+    pub namespace: String,
+    /// Why that pool does not fit.
+    pub why: Misfit,
+}
+
+impl Display for Unfit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // All labels of a node can be too long for the status of a call.
+        const LABEL_CHARS: usize = 512;
+        let Unfit { pool, node, labels, namespace, why, .. } = self;
+        write!(f, "pool {pool} does not fit node {node}")?;
+        if let Some(labels) = labels {
+            let all: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+            let all = if all.is_empty() { "no labels".to_owned() } else { all.join(", ") };
+            write!(f, " ({all:.LABEL_CHARS$})")?;
+        }
+        if !namespace.is_empty() {
+            write!(f, " and namespace {namespace}")?;
+        }
+        write!(f, ": {why}")
+    }
 }
 
 fn counted(count: &(impl Display + PartialEq + From<u8>), one: &str, many: &str) -> String {

@@ -11,10 +11,13 @@ use std::sync::Arc;
 use crate::apply::{blocks_conflict, check_reserved_range};
 use crate::command::{Declaration, DeclaredPool, PoolSpec, ReservationSpec};
 use crate::digest;
+use crate::layout::{Layout, invalid};
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
+use crate::pools::PoolEntry;
 use crate::record::{Pool, Reservation};
 use crate::state::State;
+use crate::subnets::Division;
 use crate::types::PoolKey;
 
 /// Most objects that the text of a plan names.
@@ -142,27 +145,74 @@ impl State {
                 ));
             }
         }
-        for (key, DeclaredPool { spec, keeps_disabled }) in &wanted {
-            let (old, spec) = (self.pool(key), self.completed(spec, *keeps_disabled));
-            if old.is_some_and(|old| old.spec == spec) {
+        let specs: BTreeMap<_, _> =
+            wanted.iter().map(|(key, pool)| (*key, self.with_kept(pool))).collect();
+        for (key, spec) in &specs {
+            let group = key.beside(&spec.placement.group);
+            let parent = specs.get(&group).map_or_else(|| self.division_over(spec), Division::of);
+            let spec = parent.map_or_else(|| spec.clone(), |parent| parent.complete(spec.clone()));
+            let old = self.pools.get(key);
+            if old.is_some_and(|old| {
+                old.pool.spec == spec && (!old.is_undeclared_subnet() || old.is_unclaimed())
+            }) {
                 plan.unchanged += 1;
                 continue;
             }
             self.check_network(&spec)?;
             self.check_settings(&spec).map_err(|why| of_object(&format!("pool {key}"), why))?;
             plan.pools.push(match old {
-                Some(old) => Change::Update(Arc::clone(old), spec),
+                Some(old) => Change::Update(Arc::clone(&old.pool), spec),
                 None => Change::Create(spec),
             });
         }
-        let is_pruned = |old: &&Arc<Pool>| declared.prune && !wanted.contains_key(&old.spec.key);
-        for old in self.pools(None, None).filter(is_pruned) {
-            match self.keeps_pool(&old.spec) {
-                Some(reason) => plan.kept.push((format!("pool {}", old.spec.key), reason)),
-                None => plan.pools.push(Change::Delete(Arc::clone(old))),
+        if declared.prune {
+            let groups =
+                specs.iter().map(|(key, spec)| key.beside(&spec.placement.group)).collect();
+            self.plan_pruning(&wanted, &groups, plan);
+        }
+        let layout =
+            Layout::after(self, plan.pools.iter().map(|change| (change.key(), change.after())));
+        layout.check().map_err(|breach| of_object(&format!("pool {}", breach.0), breach.1))
+    }
+
+    /// `groups` are those that the `wanted` pools name.
+    fn plan_pruning(
+        &self,
+        wanted: &BTreeMap<&PoolKey, &DeclaredPool>,
+        groups: &BTreeSet<PoolKey>,
+        plan: &mut Plan,
+    ) {
+        let others = || self.pools.iter().filter(|(key, _)| !wanted.contains_key(key));
+        let (mut deleted, mut spared) = (BTreeSet::new(), BTreeSet::new());
+        let subnets_last =
+            others().filter(|(_, it)| !it.is_subnet).chain(others().filter(|(_, it)| it.is_subnet));
+        for (key, PoolEntry { pool: old, is_subnet, .. }) in subnets_last {
+            let parent = key.beside(&old.spec.placement.group);
+            let reason = match is_subnet {
+                true if deleted.contains(&parent) => None,
+                true if old.inline => continue,
+                // `pool list` leaves subnets out, and so does a file that was saved from it.
+                true if !groups.contains(&parent) => {
+                    spared.insert(parent);
+                    continue;
+                }
+                false if old.spec.placement.per_node.is_some() && groups.contains(key) => {
+                    Some("subnets of it are declared")
+                }
+                _ => self.keeps_pool(&old.spec),
+            };
+            match reason {
+                Some(reason) => plan.kept.push((format!("pool {key}"), reason)),
+                None => {
+                    deleted.insert(key);
+                    plan.pools.push(Change::Delete(Arc::clone(old)));
+                }
             }
         }
-        Ok(())
+        let of_parent = |parent| {
+            (format!("each declared subnet of pool {parent}"), "the file has none of them")
+        };
+        plan.kept.extend(spared.into_iter().map(of_parent));
     }
 
     fn plan_reservations(&self, declared: &Declaration, plan: &mut Plan) -> Result<(), Refusal> {
@@ -244,8 +294,4 @@ fn place(spec: &ReservationSpec) -> (&str, IpAddr) {
 
 fn of_object(object: &impl ToString, why: Refusal) -> Refusal {
     Refusal::Declared { object: object.to_string(), why: Box::new(why) }
-}
-
-fn invalid(field: &'static str, value: &impl ToString, problem: &str) -> Refusal {
-    Refusal::BadRange { field, value: value.to_string(), problem: problem.to_owned() }
 }

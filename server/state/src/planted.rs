@@ -63,6 +63,14 @@ pub enum Bug {
     TrustsRetiredMachine,
     /// A node's fingerprint is the number of its allocations, so an agent can keep an outdated list.
     OnlyCountsAllocations,
+    /// A limited pool leaves its addresses open to inline ranges that overlap it.
+    LeavesLimitsOpen,
+    /// A pool for some labels fits a node whose labels are not known.
+    TakesUnknownLabelsForAny,
+    /// A node can get the subnet of another one while that has no pods in it.
+    AssignsIdleSubnet,
+    /// After a restore, a subnet stays with the node that had it in the backup.
+    KeepsSubnetsOfBackup,
 }
 
 impl Bug {

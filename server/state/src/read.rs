@@ -9,10 +9,12 @@ use crate::command::{Claim, Claimed, ReservationSpec};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::packed::Packed;
+use crate::pools::PoolEntry;
 use crate::record::{Allocation, Cooling, Key, Node, Origin, Pool, Record, Reservation};
 use crate::recovery::ReportStatus;
 use crate::space::{Side, Space};
 use crate::state::{AddressStatus, PoolCounters, State};
+use crate::subnets::Division;
 use crate::types::{AddressKey, AttachmentKey, NodeKey, PoolKey};
 use crate::version::Rule;
 
@@ -93,6 +95,9 @@ impl State {
             (Key::Registration(key.clone()), Record::Registration(Arc::clone(one)))
         });
         let access = enrolments.chain(revocations).chain(registrations);
+        let labels = self.labels.iter();
+        let labels =
+            labels.map(|(key, one)| (Key::Labels(key.clone()), Record::Labels(Arc::clone(one))));
         let named = cluster.into_iter().chain(pools).chain(cursors).chain(allocations);
         Box::new(
             named
@@ -101,7 +106,8 @@ impl State {
                 .chain(cooling)
                 .chain(reservations)
                 .chain(handovers)
-                .chain(access),
+                .chain(access)
+                .chain(labels),
         )
     }
 
@@ -122,6 +128,32 @@ impl State {
         space: Option<&'a str>,
         after: Option<&'a PoolKey>,
     ) -> Box<dyn Iterator<Item = &'a Arc<Pool>> + 'a> {
+        Box::new(self.entries(space, after).map(|entry| &entry.pool))
+    }
+
+    /// The same without subnets, of which there can be thousands.
+    pub fn pools_without_subnets<'a>(
+        &'a self,
+        space: Option<&'a str>,
+        after: Option<&'a PoolKey>,
+    ) -> impl Iterator<Item = &'a Arc<Pool>> {
+        self.entries(space, after).filter(|entry| !entry.is_subnet).map(|entry| &entry.pool)
+    }
+
+    /// The same with only the subnets.
+    pub fn subnets<'a>(
+        &'a self,
+        space: Option<&'a str>,
+        after: Option<&'a PoolKey>,
+    ) -> impl Iterator<Item = &'a Arc<Pool>> {
+        self.entries(space, after).filter(|entry| entry.is_subnet).map(|entry| &entry.pool)
+    }
+
+    fn entries<'a>(
+        &'a self,
+        space: Option<&'a str>,
+        after: Option<&'a PoolKey>,
+    ) -> impl Iterator<Item = &'a PoolEntry> {
         let first = PoolKey { space: space.unwrap_or_default().to_owned(), name: String::new() };
         let from = match after {
             Some(after) if *after >= first => Bound::Excluded(after.clone()),
@@ -129,7 +161,7 @@ impl State {
         };
         let pools = self.pools.range((from, Bound::Unbounded));
         let pools = pools.take_while(move |(key, _)| space.is_none_or(|space| key.space == space));
-        Box::new(pools.map(|(_, entry)| &entry.pool))
+        pools.map(|(_, entry)| entry)
     }
 
     /// The counters of a pool.
@@ -139,8 +171,12 @@ impl State {
         let net = Span::of_net(cidr);
         let side = self.side(&key.space, net.family)?;
         let counted = side.cidrs.get(cidr.prefix_len(), net)?;
+        let capacity = match Division::of(&entry.pool.spec) {
+            Some(parent) => parent.capacity_in(&entry.parts()).try_into().unwrap_or(u64::MAX),
+            None => self.capacity(entry.span, &entry.exclude, Some(side)),
+        };
         Some(PoolCounters {
-            capacity: self.capacity(entry.span, &entry.exclude, Some(side)),
+            capacity,
             allocated: counted.allocated,
             cooling: counted.cooling.len().try_into().unwrap_or(u64::MAX),
         })

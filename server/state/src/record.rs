@@ -11,6 +11,7 @@ use ipnet::IpNet;
 use crate::access::{Enrolment, Registration, Revocation};
 use crate::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::packed::Packed;
+use crate::placement::Labels;
 use crate::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Pod, PoolKey, Revision, Route,
     Stamp,
@@ -43,6 +44,8 @@ pub enum Key {
     Revocation(String),
     /// The [`Registration`] of a Kubernetes cluster, by its name.
     Registration(String),
+    /// The [`Labels`] of a node. They are not in its [`Node`] record, for which a recovery would wait.
+    Labels(NodeKey),
 }
 
 /// The content of a record.
@@ -72,6 +75,8 @@ pub enum Record {
     Revocation(Arc<Revocation>),
     /// Content of [`Key::Registration`].
     Registration(Arc<Registration>),
+    /// Content of [`Key::Labels`].
+    Labels(Arc<Labels>),
 }
 
 /// Facts about the whole cluster.
@@ -105,7 +110,7 @@ pub struct Pool {
     pub created: Revision,
     /// Revision of the last change.
     pub updated: Revision,
-    /// Created by the first use of an inline range.
+    /// Created by the cluster: for an inline range, or as a subnet that no operator has declared.
     pub inline: bool,
     /// Wall clock of the last change, in milliseconds since 1970; 0 below cluster version 2.
     pub changed_wall_ms: u64,

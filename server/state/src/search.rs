@@ -11,12 +11,12 @@ use ipnet::IpNet;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
 use crate::packed::{self, Fields, Packed, Pattern};
+use crate::pools::PoolEntry;
 use crate::record::Cooling;
 use crate::space::Side;
 use crate::state::State;
 use crate::types::{NodeKey, PoolKey};
 use crate::usage::without;
-use crate::write::PoolEntry;
 
 /// Work of a step that takes about a millisecond. To compare the tag of an address counts as 1.
 pub const STEP: usize = 65_536;
@@ -279,19 +279,27 @@ fn has_from(owner: &Packed, address: IpAddr, pool: &[u8]) -> bool {
 /// their first addresses, and may overlap.
 fn offered<'a>(state: &'a State, filter: &Filter, span: Span) -> Vec<(Span, &'a str)> {
     let Filter { space, pool, .. } = filter;
-    let pools = state.pools.range(PoolKey { space: space.clone(), name: pool.clone() }..);
-    let pools =
-        pools.take_while(|(key, _)| key.space == *space && (pool.is_empty() || key.name == *pool));
+    let key = PoolKey { space: space.clone(), name: pool.clone() };
+    let pools: Vec<_> = match pool.is_empty() {
+        true => state.pools.range(&key..).take_while(|(key, _)| key.space == *space).collect(),
+        false => {
+            let subnets = state.members(&key, None).map(|subnet| &subnet.spec.key);
+            subnets.chain([&key]).filter_map(|key| state.pools.get_key_value(key)).collect()
+        }
+    };
     let mut parts = Vec::new();
-    for (key, entry) in
-        pools.filter(|(_, entry)| !entry.pool.spec.disabled && entry.span.family == span.family)
-    {
-        if let Some(both) = entry.span.intersection(span.first, span.last) {
-            parts.extend(
-                without(both, entry.exclude.iter())
-                    .into_iter()
-                    .map(|part| (part, key.name.as_str())),
-            );
+    for (key, entry) in pools.into_iter().filter(|(_, entry)| entry.span.family == span.family) {
+        let (spec, both) = (&entry.pool.spec, entry.span.intersection(span.first, span.last));
+        let is_off = || spec.disabled || state.parent_of(spec).is_some_and(|it| it.spec.disabled);
+        let gives = || spec.placement.per_node.is_none() && !entry.is_unclaimed() && !is_off();
+        let Some(both) = both.filter(|_| gives()) else { continue };
+        let is_open = !entry.is_subnet && !spec.placement.is_limited();
+        let side = state.side(space, span.family).filter(|_| is_open);
+        for part in without(both, entry.exclude.iter()) {
+            let closed =
+                side.into_iter().flat_map(|side| side.closed.within(part.first, part.last));
+            let own = without(part, closed.map(|(first, last, _)| (first, last)));
+            parts.extend(own.into_iter().map(|part| (part, key.name.as_str())));
         }
     }
     parts.sort_by_key(|(part, _)| part.first);

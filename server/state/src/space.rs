@@ -10,6 +10,8 @@ use std::sync::Arc;
 
 use crate::allocations::ByAttachment;
 use crate::cidrs::Cidrs;
+use crate::closed::Closed;
+use crate::groups::Group;
 use crate::handover::Handovers;
 use crate::hashed::hash;
 use crate::intervals::Intervals;
@@ -26,11 +28,21 @@ pub(crate) struct Space {
     v6: Side,
     /// Reservations by the pod that they are for, as their first addresses.
     identities: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// Groups by their names. The subnets of a parent are a group with its name.
+    pub(crate) groups: BTreeMap<String, Group>,
+    /// Names of the parents.
+    pub(crate) parents: BTreeSet<String>,
 }
 
 impl Default for Space {
     fn default() -> Space {
-        Space { v4: Side::new(Family::V4), v6: Side::new(Family::V6), identities: BTreeMap::new() }
+        Space {
+            v4: Side::new(Family::V4),
+            v6: Side::new(Family::V6),
+            identities: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            parents: BTreeSet::new(),
+        }
     }
 }
 
@@ -67,6 +79,25 @@ impl Space {
         self.side_mut(Family::of(old.spec.cidr.addr())).remove_pool(old, new);
         for hop in next_hops(old) {
             count_out(&mut self.side_mut(Family::of(hop)).next_hops, number(hop));
+        }
+    }
+
+    /// Moves a pool between groups.
+    pub(crate) fn regroup(&mut self, old: Option<&Pool>, new: Option<&Pool>) {
+        if let Some(Pool { spec, .. }) = old {
+            self.parents.remove(&spec.key.name);
+            if let Some(group) = self.groups.get_mut(&spec.placement.group) {
+                group.remove(spec);
+                if group.members.is_empty() {
+                    self.groups.remove(&spec.placement.group);
+                }
+            }
+        }
+        if let Some(Pool { spec, .. }) = new {
+            self.parents.extend(spec.placement.per_node.as_ref().map(|_| spec.key.name.clone()));
+            if !spec.placement.group.is_empty() {
+                self.groups.entry(spec.placement.group.clone()).or_default().add(spec);
+            }
         }
     }
 
@@ -139,6 +170,7 @@ pub(crate) struct Side {
     pub(crate) reservations: BTreeMap<u128, Arc<Reservation>>,
     pub(crate) cidrs: Cidrs,
     pub(crate) handovers: Handovers,
+    pub(crate) closed: Closed,
 }
 
 impl Side {
@@ -158,6 +190,7 @@ impl Side {
             reservations: BTreeMap::new(),
             cidrs: Cidrs::default(),
             handovers: Handovers::default(),
+            closed: Closed::default(),
         }
     }
 
@@ -315,15 +348,18 @@ impl Side {
 
     fn add_pool(&mut self, pool: &Pool) {
         let span = Span::of_net(pool.spec.cidr);
-        let net = (pool.spec.cidr.prefix_len(), span.first);
         let mut cidrs = std::mem::take(&mut self.cidrs);
-        cidrs.add_pool(net, (pool.spec.cool_down_ms, pool.spec.key.name.clone()), || {
-            let cooling = self.cooling.range(span.first..=span.last);
-            let cooling = cooling
-                .map(|(number, cooling)| (cooling.rank, cooling.released, *number))
-                .collect();
-            (self.owned_in(span.first, span.last), cooling)
-        });
+        cidrs.add_pool(
+            pool.spec.cidr,
+            (pool.spec.cool_down_ms, pool.spec.key.name.clone()),
+            || {
+                let cooling = self.cooling.range(span.first..=span.last);
+                let cooling = cooling
+                    .map(|(number, cooling)| (cooling.rank, cooling.released, *number))
+                    .collect();
+                (self.owned_in(span.first, span.last), cooling)
+            },
+        );
         self.cidrs = cidrs;
         if let Some(gateway) = kept_out(pool) {
             count_in(&mut self.gateways, number(gateway));
@@ -339,8 +375,8 @@ impl Side {
             (new.spec.cidr, new.spec.cool_down_ms) == (old.spec.cidr, old.spec.cool_down_ms)
         });
         if !same {
-            let net = (old.spec.cidr.prefix_len(), Span::of_net(old.spec.cidr).first);
-            self.cidrs.remove_pool(net, &(old.spec.cool_down_ms, old.spec.key.name.clone()));
+            self.cidrs
+                .remove_pool(old.spec.cidr, &(old.spec.cool_down_ms, old.spec.key.name.clone()));
         }
         if let Some(gateway) = kept_out(old) {
             count_out(&mut self.gateways, number(gateway));

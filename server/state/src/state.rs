@@ -12,10 +12,11 @@ use crate::digest;
 use crate::fences::Fences;
 use crate::number::Family;
 use crate::outcome::{Changes, Outcome};
+use crate::placement::Labels;
+use crate::pools::PoolEntry;
 use crate::record::{Allocation, Cluster, Cooling, Key, Node, Reservation};
 use crate::space::{Side, Space};
 use crate::types::{AddressKey, ClusterTime, NodeKey, PoolKey, Revision};
-use crate::write::PoolEntry;
 
 /// Position and time of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,10 +87,13 @@ pub struct State {
     /// Sum of the fingerprints of all records but the cluster's.
     pub(crate) sum: u128,
     pub(crate) pools: BTreeMap<PoolKey, PoolEntry>,
+    /// The subnets that belong to no node.
+    pub(crate) unclaimed: BTreeSet<PoolKey>,
     pub(crate) cursors: BTreeMap<PoolKey, IpAddr>,
     pub(crate) allocations: Allocations,
     pub(crate) fences: Fences,
     pub(crate) nodes: BTreeMap<NodeKey, Node>,
+    pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,
     /// When cooling addresses become free.

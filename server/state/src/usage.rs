@@ -8,11 +8,12 @@ use ipnet::IpNet;
 
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
+use crate::pools::PoolEntry;
 use crate::record::{Allocation, AskedRange};
 use crate::space::{Side, Space};
 use crate::state::State;
+use crate::subnets::Division;
 use crate::types::PoolKey;
-use crate::write::PoolEntry;
 
 /// Most addresses of a block among which an owner of a past time is searched.
 const SAMPLED: usize = 32;
@@ -122,7 +123,10 @@ impl State {
     /// Why no pool hands out an address; `None` if one does.
     pub fn withheld(&self, space: &str, address: IpAddr) -> Option<Withheld> {
         let keys = self.pools_of_address(space, address);
-        let mut pools = keys.iter().filter_map(|key| self.pools.get(key));
+        // Where a parent has a subnet, that one decides.
+        let has_subnet = self.subnet_over(space, address).is_some();
+        let pools = keys.iter().filter_map(|key| self.pools.get(key));
+        let mut pools = pools.filter(|it| !has_subnet || it.pool.spec.placement.per_node.is_none());
         let by_pools = pools.try_fold(Withheld::NoPool, |reason, pool| {
             Some(reason.min(pool.withholds(number(address))?))
         });
@@ -133,8 +137,7 @@ impl State {
     pub fn usage(&self, key: &PoolKey) -> Option<PoolUsage> {
         let entry = self.pools.get(key)?;
         let side = self.side(&key.space, entry.span.family)?;
-        let usable = self.capacity_spans(side, entry.span, &entry.exclude);
-        Some(of_block(side, &usable, entry.pool.spec.cidr))
+        Some(Measure::of(self, side, entry).block(entry.pool.spec.cidr))
     }
 
     /// The usage of a range, whose pool and space need not exist. Nothing counts as outside.
@@ -142,7 +145,8 @@ impl State {
         let empty = Space::default();
         let side = self.spaces.get(space).unwrap_or(&empty).side(span.family);
         let usable = self.capacity_spans(side, span, exclude);
-        divide(side, &usable, &Taken::of(side, &usable))
+        Measure { side, usable: Vec::new(), parent: None }
+            .divide(&usable, &Taken::of(side, &usable))
     }
 
     /// The ranges of a pool that are in use, the fullest first. One that is like the pool is left out.
@@ -183,13 +187,13 @@ impl State {
         let entry = self.pools.get(key).filter(|entry| entry.pool.spec.cidr.contains(&part))?;
         let Span { family, first, .. } = Span::of_net(part);
         let side = self.side(&key.space, family)?;
-        let usable = self.capacity_spans(side, entry.span, &entry.exclude);
+        let measure = Measure::of(self, side, entry);
         let bits = u8::try_from(most.checked_ilog2()?).ok()?.min(family.bits() - part.prefix_len());
         let length = part.prefix_len() + bits;
         let block = |index: u128| {
             let offset = index.checked_shl((family.bits() - length).into()).unwrap_or(0);
             let block = IpNet::new(family.address(first + offset), length).ok()?;
-            Some((block, of_block(side, &usable, block)))
+            Some((block, measure.block(block)))
         };
         (0..1 << bits).map(block).collect()
     }
@@ -231,38 +235,62 @@ impl State {
     }
 }
 
-/// The usage of one block, for a pool that may hand out `usable`.
-fn of_block(side: &Side, usable: &[Span], block: IpNet) -> PoolUsage {
-    let net = Span::of_net(block);
-    let usable = usable[usable.partition_point(|part| part.last < net.first)..].iter();
-    let usable: Vec<Span> =
-        usable.map_while(|part| part.intersection(net.first, net.last)).collect();
-    let others = without(net, usable.iter().map(|part| (part.first, part.last)));
-    // A pool's network has counters, so only the smaller of its two parts has to be searched.
-    let (inside, outside) = match side.cidrs.get(block.prefix_len(), net) {
-        None => (Taken::of(side, &usable), Taken::of(side, &others)),
-        Some(counted) => {
-            let is_small = size(&usable) < net.size() / 2;
-            let small = Taken::of(side, if is_small { &usable } else { &others });
-            let large = Taken {
-                owned: counted.allocated.saturating_sub(small.owned),
-                resting: (counted.cooling.len() as u64).saturating_sub(small.resting),
-            };
-            if is_small { (small, large) } else { (large, small) }
-        }
-    };
-    PoolUsage { outside: outside.owned, ..divide(side, &usable, &inside) }
+/// Counts the addresses of a pool.
+struct Measure<'a> {
+    side: &'a Side,
+    /// What the pool may hand out, in order.
+    usable: Vec<Span>,
+    /// Set for a parent. Of `usable`, only the indexes that its subnets hand out are capacity.
+    parent: Option<Division<'a>>,
 }
 
-/// Divides a capacity into its parts.
-fn divide(side: &Side, usable: &[Span], inside: &Taken) -> PoolUsage {
-    let capacity = size(usable);
-    let kept: Vec<Span> = usable.iter().flat_map(|part| reserved_in(side, *part)).collect();
-    let of_kept = Taken::of(side, &kept);
-    let reserved = size(&kept).saturating_sub(of_kept.owned.into());
-    let (used, resting) = (inside.owned, inside.resting.saturating_sub(of_kept.resting));
-    let free = capacity.saturating_sub(reserved).saturating_sub((used + resting).into());
-    PoolUsage { capacity, used, resting, reserved, free, outside: 0 }
+impl<'a> Measure<'a> {
+    fn of(state: &State, side: &'a Side, entry: &'a PoolEntry) -> Measure<'a> {
+        let parent = Division::of(&entry.pool.spec);
+        let usable = match parent {
+            Some(_) => entry.parts(),
+            None => state.capacity_spans(side, entry.span, &entry.exclude),
+        };
+        Measure { side, usable, parent }
+    }
+
+    /// The usage of one block.
+    fn block(&self, block: IpNet) -> PoolUsage {
+        let Measure { side, usable, .. } = self;
+        let net = Span::of_net(block);
+        let usable = usable[usable.partition_point(|part| part.last < net.first)..].iter();
+        let usable: Vec<Span> =
+            usable.map_while(|part| part.intersection(net.first, net.last)).collect();
+        let others = without(net, usable.iter().map(|part| (part.first, part.last)));
+        // A pool's network has counters, so only the smaller of its two parts has to be searched.
+        let (inside, outside) = match side.cidrs.get(block.prefix_len(), net) {
+            None => (Taken::of(side, &usable), Taken::of(side, &others)),
+            Some(counted) => {
+                let is_small = size(&usable) < net.size() / 2;
+                let small = Taken::of(side, if is_small { &usable } else { &others });
+                let large = Taken {
+                    owned: counted.allocated.saturating_sub(small.owned),
+                    resting: (counted.cooling.len() as u64).saturating_sub(small.resting),
+                };
+                if is_small { (small, large) } else { (large, small) }
+            }
+        };
+        PoolUsage { outside: outside.owned, ..self.divide(&usable, &inside) }
+    }
+
+    /// Divides a capacity into its parts.
+    fn divide(&self, usable: &[Span], inside: &Taken) -> PoolUsage {
+        let side = self.side;
+        let size =
+            |parts| self.parent.map_or_else(|| size(parts), |parent| parent.capacity_in(parts));
+        let capacity = size(usable);
+        let kept: Vec<Span> = usable.iter().flat_map(|part| reserved_in(side, *part)).collect();
+        let of_kept = Taken::of(side, &kept);
+        let reserved = size(&kept).saturating_sub(of_kept.owned.into());
+        let (used, resting) = (inside.owned, inside.resting.saturating_sub(of_kept.resting));
+        let free = capacity.saturating_sub(reserved).saturating_sub((used + resting).into());
+        PoolUsage { capacity, used, resting, reserved, free, outside: 0 }
+    }
 }
 
 /// Numbers of addresses that are in use, and that rest.

@@ -12,7 +12,7 @@ use crate::digest;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::packed::{Packed, PoolAddress};
-use crate::range::{Bounds, usable_span};
+use crate::placement::Labels;
 use crate::record::{Cooling, Fence, Handover, Key, Node, Pool, Record, Reservation};
 use crate::space::{Side, Space, count_in, count_out};
 use crate::state::State;
@@ -32,6 +32,7 @@ pub(crate) enum Write {
     Enrolment(NodeKey, Option<Arc<Enrolment>>),
     Revocation(String, Option<Arc<Revocation>>),
     Registration(String, Option<Arc<Registration>>),
+    Labels(NodeKey, Option<Arc<Labels>>),
 }
 
 impl Write {
@@ -50,29 +51,8 @@ impl Write {
             Write::Registration(key, new) => {
                 (Key::Registration(key), new.map(Record::Registration))
             }
+            Write::Labels(key, new) => (Key::Labels(key), new.map(Record::Labels)),
         }
-    }
-}
-
-/// A pool, with its range computed in advance for allocations.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PoolEntry {
-    pub(crate) pool: Arc<Pool>,
-    /// Addresses that may be handed out, exclusions included. Empty if the bounds are invalid.
-    pub(crate) span: Span,
-    pub(crate) exclude: Arc<Intervals>,
-}
-
-impl PoolEntry {
-    fn new(pool: Arc<Pool>) -> PoolEntry {
-        let net = Span::of_net(pool.spec.cidr);
-        let span = usable_span(pool.spec.cidr, Bounds::from(&pool.spec)).unwrap_or(Span {
-            first: 1,
-            last: 0,
-            ..net
-        });
-        let exclude = Arc::new(exclusions(net.family, &pool.spec.exclude));
-        PoolEntry { pool, span, exclude }
     }
 }
 
@@ -143,6 +123,10 @@ impl State {
                 let old = set(&mut self.access.registrations, &key, new);
                 Write::Registration(key, old)
             }
+            Write::Labels(key, new) => {
+                let old = set(&mut self.labels, &key, new);
+                Write::Labels(key, old)
+            }
         };
         self.sum = self.sum.wrapping_add(added).wrapping_sub(digest::of_write(&undo));
         undo
@@ -150,7 +134,11 @@ impl State {
 
     /// Changes a space, which is created if it does not exist. A space that is empty afterwards is
     /// removed.
-    fn change_space<T>(&mut self, name: &str, change: impl FnOnce(&mut Space) -> T) -> T {
+    pub(crate) fn change_space<T>(
+        &mut self,
+        name: &str,
+        change: impl FnOnce(&mut Space) -> T,
+    ) -> T {
         if let Some(space) = self.spaces.get_mut(name) {
             let result = change(space);
             if space.is_empty() {
@@ -166,28 +154,13 @@ impl State {
         result
     }
 
-    fn change_side<T>(
+    pub(crate) fn change_side<T>(
         &mut self,
         space: &str,
         family: Family,
         change: impl FnOnce(&mut Side) -> T,
     ) -> T {
         self.change_space(space, |space| change(space.side_mut(family)))
-    }
-
-    fn write_pool(&mut self, key: &PoolKey, new: Option<Arc<Pool>>) -> Option<Arc<Pool>> {
-        let old = match &new {
-            Some(new) => self.pools.insert(key.clone(), PoolEntry::new(Arc::clone(new))),
-            None => self.pools.remove(key),
-        }
-        .map(|entry| entry.pool);
-        if let Some(new) = &new {
-            self.change_space(&key.space, |space| space.add_pool(new));
-        }
-        if let Some(old) = &old {
-            self.change_space(&key.space, |space| space.remove_pool(old, new.as_deref()));
-        }
-        old
     }
 
     fn write_allocation(&mut self, key: &AttachmentKey, new: Option<Packed>) -> Option<Packed> {

@@ -99,7 +99,8 @@ async fn ask(
 ) -> Result<(), Failure> {
     // This call has too little time to prove that the cluster is unreachable.
     session.has_full_time = false;
-    let request = v1::PingRequest { caller: None, space: check.space, slots: check.slots };
+    let node = (!check.slots.is_empty()).then(|| session.node.identity());
+    let request = v1::PingRequest { caller: None, space: check.space, slots: check.slots, node };
     let answer =
         session.call(deadline, async |client, left| client.ping(request.clone(), left).await).await;
     match answer {

@@ -5,6 +5,7 @@ pub mod diagnosis;
 pub mod duplicates;
 mod enrolment;
 mod nodes;
+mod placement;
 mod pools;
 mod replicas;
 pub mod survey;
@@ -22,7 +23,7 @@ pub fn diagnose(survey: &Survey) -> Diagnosis {
         nodes::agents,
         nodes::spools,
         nodes::ledgers,
-        pools::room,
+        |survey: &Survey| placement::add_to(pools::room(survey), survey),
         pools::refusals,
         duplicates::check,
         replicas::backups,

@@ -1,6 +1,6 @@
 //! Reads what `doctor` judges. A part that cannot be read does not stop the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Endpoint, Reason};
@@ -8,6 +8,7 @@ use quorate_proto::v1::{self, Consistency};
 use tonic::Code;
 
 use crate::error::{Error, Result};
+use crate::query::placement::placement_of;
 use crate::query::replicas::{Answer, ask_responsive};
 use crate::query::{self, WATCHING_VERSION, spaces};
 use crate::session::Session;
@@ -15,6 +16,7 @@ use crate::time;
 use crate::view::cluster::ClusterStatus;
 use crate::view::duplicate::Duplicates;
 use crate::view::parts::range_name;
+use crate::view::placement::node_name;
 
 /// How far back refused ADDs count.
 pub(super) const RECENT_MS: u64 = 10 * 60_000;
@@ -45,6 +47,8 @@ pub struct Survey {
     pub duplicates: Option<Duplicates>,
     /// Of all spaces.
     pub pools: Option<Vec<v1::PoolStatus>>,
+    /// The nodes whose labels have been set, as `CLUSTER/NODE`. Read only if a pool depends on labels.
+    pub labelled: Option<BTreeSet<String>>,
     /// Those that are open.
     pub handovers: Vec<v1::Handover>,
     /// The hourly counts of the fullest pools.
@@ -93,6 +97,7 @@ impl Survey {
         }
         let session = &survey.session(session);
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
+        survey.read_labels(session).await;
         survey.handovers = survey.keep(query::handovers(session).await).unwrap_or_default();
         let trends = survey.trends(session).await;
         survey.trends = survey.keep(trends).unwrap_or_default();
@@ -137,6 +142,15 @@ impl Survey {
     /// The statuses of the replicas that answer.
     pub fn statuses(&self) -> impl Iterator<Item = &v1::GetStatusResponse> {
         self.replicas.iter().filter_map(|(_, answer)| answer.as_ref().ok())
+    }
+
+    async fn read_labels(&mut self, session: &Session) {
+        let mut limits = self.pools.iter().flatten().filter_map(placement_of);
+        if limits.any(|limits| !limits.node_labels.is_empty()) {
+            let read = self.keep(query::placement::labels(session, None).await);
+            self.labelled = read
+                .map(|all| all.iter().filter_map(|one| one.node.as_ref()).map(node_name).collect());
+        }
     }
 
     async fn trends(

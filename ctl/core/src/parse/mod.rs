@@ -1,6 +1,7 @@
 //! Parsers for single values of the command line.
 
 mod address;
+mod placement;
 mod time;
 
 use std::net::IpAddr;
@@ -12,6 +13,7 @@ use quorate_text::duration;
 use crate::error::PartError;
 
 pub use address::{OrNone, Route, address, cidr, exclusion, host, range, route};
+pub use placement::{index, indexes, label, namespace, prefix};
 pub use quorate_text::duration::parse as duration;
 pub use time::parse as time;
 

@@ -3,6 +3,7 @@
 pub mod finder;
 pub mod forecast;
 pub mod pages;
+pub mod placement;
 pub mod replicas;
 pub mod spaces;
 

@@ -11,19 +11,30 @@ use super::pages;
 use crate::error::{Error, Result};
 use crate::session::Session;
 
-/// The pools of a space, or of all spaces if `space` is empty.
+/// The pools of a space, or of all spaces if `space` is empty, without the subnets of nodes.
 pub async fn pools(
     session: &Session,
     space: &str,
     budget: Duration,
 ) -> Result<Vec<v1::PoolStatus>> {
+    pools_by(
+        session,
+        v1::ListPoolsRequest { space: space.to_owned(), ..Default::default() },
+        budget,
+    )
+    .await
+}
+
+/// The pools that fit the filters of a request.
+pub async fn pools_by(
+    session: &Session,
+    filters: v1::ListPoolsRequest,
+    budget: Duration,
+) -> Result<Vec<v1::PoolStatus>> {
     pages::all(budget, |page_token, left| {
-        let request = v1::ListPoolsRequest {
-            space: space.to_owned(),
-            page_size: pages::PAGE_SIZE,
-            page_token,
-            consistency: session.consistency,
-        };
+        let (page_size, consistency) = (pages::PAGE_SIZE, session.consistency);
+        let request =
+            v1::ListPoolsRequest { page_size, page_token, consistency, ..filters.clone() };
         async move {
             let answer = session.client.list_pools(request, left).await;
             let answer = answer.map_err(Error::call("pools were not listed"))?;

@@ -8,6 +8,7 @@ pub mod findings;
 pub mod member;
 pub mod node;
 pub mod parts;
+pub mod placement;
 
 use quorate_text::view::{Style, View};
 use quorate_text::words::escape;

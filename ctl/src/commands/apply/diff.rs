@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::commands::pool::view::Settings;
 use crate::commands::reservation::view::{Reservation, range_text};
 
-/// Most reservations in a table, unless it is wide or of a dry run.
+/// Most pools, and most reservations, in a table, unless it is wide or of a dry run.
 const LISTED: usize = 50;
 
 /// What a file changes.
@@ -79,6 +79,8 @@ fn of_pool(change: v1::PoolChange) -> ObjectDiff<Settings> {
     let mut lines = vec![title("pool", &pool.name, &pool.space)];
     if let (Some(before), Some(after)) = (&before, &after) {
         lines.extend(differences(before.rows(), after.rows()));
+        // To declare a subnet that the cluster has made is the only change without a new setting.
+        lines.extend((before.rows() == after.rows()).then(|| "Declared: false -> true".to_owned()));
     } else {
         let set =
             pool.rows().into_iter().zip(defaults.rows()).filter(|(row, default)| row != default);
@@ -148,15 +150,17 @@ impl View for Diff {
     fn table(&self, style: Style) -> String {
         let Diff { diff, created, changed, deleted, unchanged, .. } = self;
         let most = if self.dry_run || style.wide { usize::MAX } else { LISTED };
-        let mut lines: Vec<String> = self.pools.iter().map(|pool| pool.text(style)).collect();
+        let mut lines: Vec<String> =
+            self.pools.iter().take(most).map(|pool| pool.text(style)).collect();
         lines.extend(self.reservations.iter().take(most).map(|one| one.text(style)));
         lines.extend(
             self.kept
                 .iter()
                 .map(|kept| escape(&format!("= {} stays: {}", kept.object, kept.reason))),
         );
-        let more =
-            self.reservations.iter().skip(most).fold(self.omitted, |sum, _| sum.saturating_add(1));
+        let beyond =
+            [self.pools.len(), self.reservations.len()].map(|all| all.saturating_sub(most) as u64);
+        let more = beyond.into_iter().fold(self.omitted, u64::saturating_add);
         lines.extend((more > 0).then(|| format!("... and {more} more")));
         lines.push(if [*created, *changed, *deleted] == [0; 3] {
             format!("Nothing to change: {unchanged} unchanged.")

@@ -5,7 +5,9 @@ mod document;
 mod file;
 mod form;
 mod objects;
+mod placement;
 mod table;
+mod values;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -15,6 +17,7 @@ use clap::builder::NonEmptyStringValueParser;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output;
+use quorate_ctl_core::query::placement::check_version;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_netconf::addresses::Span;
@@ -67,6 +70,7 @@ impl Verb for Apply {
         let Apply { files, dry_run, prune, if_diff } = self;
         let if_diff = if_diff.unwrap_or_default();
         let request = v1::ApplyPoolsRequest { dry_run, prune, if_diff, ..file::read(&files)? };
+        check_version(session, &request.pools).await?;
         let answer = apply(session, request.clone()).await?;
         let changes = answer.pools.clone();
         output::write(session.output, &Diff::new(answer, dry_run))?;

@@ -1,18 +1,17 @@
 //! The keys and values of a file of pools and reservations.
 
-use std::fmt;
-use std::marker::PhantomData;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_ctl_core::parse;
 use quorate_netconf::addresses::Span;
-use quorate_proto::limits::{MAX_LIST, MAX_TEXT_BYTES};
 use quorate_proto::v1;
 use quorate_text::duration;
-use quorate_text::words::excerpt;
-use serde::de::{self, IgnoredAny, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::placement::{Labels, Namespace, PerNodeEntry};
+use super::values::{Advice, Given, Parsed, Scalar, Several, Short, value, values};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -32,6 +31,11 @@ pub(super) struct PoolEntry {
     cool_down: Given<Milliseconds>,
     cool_down_ms: Option<u64>,
     disabled: Given<bool>,
+    group: Given<String>,
+    nodes: Several<v1::Node>,
+    node_labels: Option<Labels>,
+    namespaces: Several<Namespace>,
+    per_node: Option<PerNodeEntry>,
     // The other keys of `pool show`. Counts must be numbers: `cooling: 5m` must not pass for a setting.
     pub(super) version: Version,
     _inline: Ignored,
@@ -47,10 +51,23 @@ pub(super) struct PoolEntry {
     _used_percent: Ignored,
     _outside: Given<Count>,
     _ranges: Ignored,
+    _subnets: Option<SubnetCounts>,
     created: Ignored,
     updated: Ignored,
     _changed_at: Ignored,
     _changed_by: Ignored,
+}
+
+/// A list of subnets must not pass for this, and be ignored.
+#[derive(Deserialize)]
+#[serde(
+    rename_all = "camelCase",
+    deny_unknown_fields,
+    expecting = "counts. Declare each subnet as a pool with `group` and `nodes`"
+)]
+struct SubnetCounts {
+    _capacity: Parsed<Count>,
+    _assigned: Parsed<Count>,
 }
 
 #[derive(Deserialize)]
@@ -120,6 +137,14 @@ impl From<PoolEntry> for v1::PoolSpec {
             cool_down_ms: pool.cool_down.map(|Parsed(ms)| ms.0).or(pool.cool_down_ms),
             // The output of `pool list` has `disabled: false`. That is no wish to end a later drain.
             disabled: pool.disabled.map(|given| given.0).filter(|disabled| *disabled || !is_saved),
+            // Always set, since a setting that the file leaves out gets its default.
+            placement: Some(v1::Placement {
+                group: value(pool.group),
+                nodes: values(pool.nodes).collect(),
+                node_labels: pool.node_labels.unwrap_or_default().0,
+                namespaces: values(pool.namespaces).map(|one| one.0).collect(),
+                per_node: pool.per_node.map(Into::into),
+            }),
         }
     }
 }
@@ -142,98 +167,9 @@ pub(super) fn reservation(range: Span, last: Option<IpAddr>) -> v1::Reservation 
     v1::Reservation { first, last, ..Default::default() }
 }
 
-/// A list of at most [`MAX_LIST`] values.
-struct Short<T>(Vec<T>);
-
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for Short<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Short(Vec::new()))
-    }
-}
-
-impl<'de, T: Deserialize<'de>> Visitor<'de> for Short<T> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Self, A::Error> {
-        while let Some(item) = items.next_element()? {
-            if self.0.len() == MAX_LIST {
-                return Err(de::Error::custom(format!("a list has more than {MAX_LIST} entries")));
-            }
-            self.0.push(item);
-        }
-        Ok(self)
-    }
-}
-
-/// A value that is read from the text of a scalar, whatever type YAML would give it. Its error has a line number.
-pub(super) struct Parsed<T>(T);
-
-type Given<T> = Option<Parsed<T>>;
-
-type Several<T> = Option<Short<Parsed<T>>>;
-
 pub(super) type Version = Given<FirstVersion>;
 
 type Ignored = Option<IgnoredAny>;
-
-fn value<T: Default>(given: Given<T>) -> T {
-    given.map(|given| given.0).unwrap_or_default()
-}
-
-fn values<T>(given: Several<T>) -> impl Iterator<Item = T> {
-    given.into_iter().flat_map(|list| list.0).map(|given| given.0)
-}
-
-trait Scalar: Sized {
-    /// The error says what to write instead.
-    fn read(text: &str) -> Result<Self, Advice>;
-}
-
-type Advice = Box<dyn std::error::Error>;
-
-impl<'de, T: Scalar> Deserialize<'de> for Parsed<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(ScalarVisitor(PhantomData)).map(Parsed)
-    }
-}
-
-struct ScalarVisitor<T>(PhantomData<T>);
-
-impl<T: Scalar> Visitor<'_> for ScalarVisitor<T> {
-    type Value = T;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a single value")
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<T, E> {
-        if text.len() > MAX_TEXT_BYTES {
-            return Err(E::custom(format!("more than {MAX_TEXT_BYTES} bytes")));
-        }
-        let invalid = |advice| format!("invalid value {:?} ({advice})", excerpt(text, 100));
-        T::read(text).map_err(|advice| E::custom(invalid(advice)))
-    }
-}
-
-impl Scalar for String {
-    fn read(text: &str) -> Result<Self, Advice> {
-        Ok(text.to_owned())
-    }
-}
-
-impl Scalar for bool {
-    fn read(text: &str) -> Result<Self, Advice> {
-        match text.trim().to_lowercase().as_str() {
-            "true" | "yes" | "on" => Ok(true),
-            "false" | "no" | "off" => Ok(false),
-            _ => Err("write true or false".into()),
-        }
-    }
-}
 
 impl Scalar for v1::Order {
     fn read(text: &str) -> Result<Self, Advice> {

@@ -26,7 +26,8 @@ const MAX_READ: usize = 1_000;
 /// Show why a pod gets no address, or which one it would get
 ///
 /// For a pod, it shows the addresses that the pod holds, and tries its refused ADDs again. With --config, it tries the
-/// networks of a file. For each pool it shows what is left and who holds most. Nothing is changed.
+/// networks of a file. For each pool it shows what is left and who holds most, or why it does not fit.
+/// Nothing is changed.
 #[derive(Debug, Args)]
 #[command(
     group(ArgGroup::new("subject").required(true).multiple(true)),
@@ -43,7 +44,7 @@ pub(crate) struct Explain {
     /// Network configurations or NetworkAttachmentDefinitions, at most 100; - for standard input
     #[arg(long, value_name = "FILE", group = "subject")]
     config: Option<String>,
-    /// The node of the pod
+    /// The node of the pod; needed for pools with limits or subnets
     #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node, requires = "config")]
     node: Option<v1::Node>,
     /// The interface in the pod

@@ -68,7 +68,10 @@ struct TriedPool {
     slot: u32,
     space: String,
     pool: String,
-    /// `available`, `unusable`, `disabled` or `exhausted`.
+    /// The group or parent by which the network names it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<String>,
+    /// `available`, `unfit`, `unusable`, `disabled` or `exhausted`.
     state: &'static str,
     /// The same for people, with the numbers.
     why: String,
@@ -225,7 +228,8 @@ impl Forecast {
     fn lines(&self) -> Vec<(&'static str, String)> {
         let mut lines = Vec::new();
         for pool in &self.pools {
-            lines.push(("Pool", format!("{}:{} {}", pool.space, pool.pool, pool.why)));
+            let group = pool.group.as_ref().map(|group| format!(" of {group}")).unwrap_or_default();
+            lines.push(("Pool", format!("{}:{}{group} {}", pool.space, pool.pool, pool.why)));
             let among =
                 pool.sampled.map(|count| format!(" (of the first {count})")).unwrap_or_default();
             for (what, shares) in [("nodes", &pool.top_nodes), ("namespaces", &pool.top_namespaces)]
@@ -258,7 +262,11 @@ impl From<v1::PoolTrial> for TriedPool {
             "{allocated} of {capacity} in use, {resting} cooling, {reserved} reserved, {free} free"
         );
         let part = some(trial.range).map(|range| format!(" in range {range}")).unwrap_or_default();
-        let (state, why) = if !trial.problem.is_empty() {
+        let (state, why) = if trial.unfit {
+            ("unfit", format!("does not fit: {}", trial.problem))
+        } else if trial.available && trial.new_subnet {
+            ("available", "would become the subnet of the node".to_owned())
+        } else if !trial.problem.is_empty() {
             ("unusable", format!("cannot be used: {}", trial.problem))
         } else if trial.available && free == "0" {
             (
@@ -279,6 +287,7 @@ impl From<v1::PoolTrial> for TriedPool {
             slot: trial.slot,
             space: trial.space,
             pool: trial.pool,
+            group: some(trial.group),
             state,
             why,
             top_nodes: trial.nodes.into_iter().map(share).collect(),

@@ -2,6 +2,7 @@
 
 mod accept;
 mod invite;
+mod label;
 mod list;
 mod retire;
 mod show;
@@ -9,10 +10,11 @@ mod show;
 use crate::verb::verbs;
 
 verbs! {
-    /// List and invite nodes; retire dead ones, accept replaced ones
+    /// List, label and invite nodes; retire dead ones, accept replaced ones
     enum Node {
         List(list::List),
         Show(show::Show),
+        Label(label::Label),
         Invite(invite::Invite),
         Retire(retire::Retire),
         Accept(accept::Accept),

@@ -23,10 +23,11 @@ use crate::verb::Verb;
 /// running pods, and their addresses would be assigned to other pods as well.
 ///
 /// If the node turns out to be alive, it gets no new address: end its pods, then run node accept.
-/// Requests that it sent before and that arrive late are refused.
+/// Requests that it sent before and that arrive late are refused. Its labels are forgotten, and subnets
+/// that you have not declared for it become free.
 ///
 /// If another machine now has the name of the node and is in use, give the id of the old machine
-/// as --machine-id. Only the addresses of the old machine are released then.
+/// as --machine-id. Only the addresses of the old machine are released then; labels and subnets stay.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl node retire east/worker-17")]
 pub(crate) struct Retire {

@@ -1,11 +1,14 @@
 //! `quoratectl node show`
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, List};
 use quorate_ctl_core::query::finder::Finder;
 use quorate_ctl_core::view::node::Node;
+use quorate_ctl_core::view::placement;
 use quorate_ctl_core::{parse, query};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
@@ -14,6 +17,7 @@ use quorate_text::words::or_dash;
 use serde::Serialize;
 
 use crate::commands::address::entries::AddressEntry;
+use crate::commands::pool::subnets::Subnet;
 use crate::verb::Verb;
 
 /// Show a node and all addresses that it holds
@@ -49,17 +53,18 @@ impl Verb for Show {
         let Some(node) = nodes.into_iter().find(|node| node.is(&cluster, &name)) else {
             return Err(Error::UnknownNode(format!("{cluster}/{name}")));
         };
-        let request = v1::ListAddressesRequest {
-            node: Some(v1::Node { cluster, name }),
-            ..Default::default()
-        };
+        let key = v1::Node { cluster, name };
+        let (labels, subnets) = query::placement::of_node(session, &key).await?;
+        let (labels, subnets) =
+            (labels.map(placement::labels), subnets.iter().map(Subnet::from).collect());
+        let request = v1::ListAddressesRequest { node: Some(key), ..Default::default() };
         let mut finder = Finder::new(session, request, 0).await?;
         let mut addresses = Vec::new();
         while let Some(lines) = finder.next().await? {
             addresses.extend(lines.into_iter().map(AddressEntry::from));
         }
         let spaces = finder.has_several_spaces();
-        output::write(session.output, &NodeDetail { node, addresses, spaces })
+        output::write(session.output, &NodeDetail { node, labels, subnets, addresses, spaces })
     }
 }
 
@@ -69,6 +74,11 @@ impl Verb for Show {
 pub(crate) struct NodeDetail {
     #[serde(flatten)]
     node: Node,
+    /// Left out unless they have been set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    labels: Option<BTreeMap<String, String>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    subnets: Vec<Subnet>,
     addresses: Vec<AddressEntry>,
     /// Whether the table has a column for the space.
     #[serde(skip)]
@@ -87,6 +97,14 @@ impl View for NodeDetail {
             ("Machines", self.node.machines()),
         ];
         let list = List::inside(style).column_if("SPACE", self.spaces).column_if("NODE", false);
-        format!("{}\n\n{}", fields(style, rows), list.into_table(&self.addresses))
+        let labels =
+            self.labels.iter().map(|all| ("Labels", or_dash(&placement::labels_text(all)).into()));
+        let subnets = Subnet::fitted(List::inside(style), &self.subnets)
+            .column_if("CLUSTER", false)
+            .column_if("NODE", false);
+        let mut parts = vec![fields(style, rows.into_iter().chain(labels))];
+        parts.extend((!self.subnets.is_empty()).then(|| subnets.into_table(&self.subnets)));
+        parts.push(list.into_table(&self.addresses));
+        parts.join("\n\n")
     }
 }

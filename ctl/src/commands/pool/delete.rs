@@ -15,7 +15,7 @@ use crate::verb::Verb;
 ///
 /// The command does not ask for confirmation. It is refused while addresses of the pool are in use;
 /// quoratectl address list --pool NAME shows them. Addresses that wait for a pod to return become free;
-/// --cooling shows those.
+/// --cooling shows those. A pool with --per-node is deleted with all its subnets.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl pool delete prod")]
 pub(crate) struct Delete {

@@ -4,8 +4,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use quorate_ctl_core::error::Result;
 use quorate_ctl_core::parse::{self, OrNone};
 use quorate_proto::v1;
+
+use super::placement::PlacementFields;
 
 /// Order in which free addresses are assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -66,6 +69,8 @@ pub(crate) struct PoolFields {
     /// StatefulSet or virtual machine either [default: 30s]
     #[arg(long, value_parser = parse::duration, value_name = "DURATION")]
     cool_down: Option<Duration>,
+    #[command(flatten)]
+    placement: PlacementFields,
 }
 
 impl PoolFields {
@@ -75,7 +80,7 @@ impl PoolFields {
     }
 
     /// Applies the given settings to a pool's definition.
-    pub(crate) fn apply(self, spec: &mut v1::PoolSpec) {
+    pub(crate) fn apply(self, spec: &mut v1::PoolSpec) -> Result<()> {
         set_address(&mut spec.first, self.first);
         set_address(&mut spec.last, self.last);
         set_address(&mut spec.gateway, self.gateway);
@@ -103,6 +108,7 @@ impl PoolFields {
             // Fits: it was parsed from a `u64` of milliseconds.
             spec.cool_down_ms = Some(u64::try_from(cool_down.as_millis()).unwrap_or(u64::MAX));
         }
+        self.placement.apply(spec)
     }
 }
 

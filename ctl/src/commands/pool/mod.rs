@@ -9,8 +9,10 @@ mod fields;
 pub(crate) mod holders;
 mod list;
 mod map;
+mod placement;
 mod show;
 pub(crate) mod stored;
+pub(crate) mod subnets;
 mod trend;
 pub(crate) mod update;
 pub(crate) mod view;
@@ -22,6 +24,7 @@ verbs! {
     enum Pool {
         List(list::List),
         Show(show::Show),
+        Subnets(subnets::Subnets),
         Map(map::Map),
         Trend(trend::Trend),
         Create(create::Create),

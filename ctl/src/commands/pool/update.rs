@@ -6,6 +6,7 @@ use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::parse;
+use quorate_ctl_core::query::placement::check_version;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 
@@ -48,7 +49,8 @@ impl Verb for Update {
         let before = get(session, &pool).await?;
         let old = definition(&before)?;
         let mut spec = old.clone();
-        fields.apply(&mut spec);
+        fields.apply(&mut spec)?;
+        check_version(session, std::slice::from_ref(&spec)).await?;
         if let Some(cidr) = cidr {
             spec.cidr = cidr.to_string();
             if old.name == old.cidr && spec.cidr != old.cidr {
@@ -68,7 +70,8 @@ impl Verb for Update {
 
 /// Says what a wider network does not change.
 pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
-    if old.cidr == new.cidr {
+    // The pods of a parent have the prefix length of their subnets.
+    if old.cidr == new.cidr || new.placement.iter().any(|placement| placement.per_node.is_some()) {
         return;
     }
     print_note(&format!(

@@ -69,6 +69,13 @@ pub(super) fn replace(mut parts: Vec<&mut Value>) -> BTreeMap<String, String> {
 
 /// Finds all texts, each with its key.
 fn gather<'a>(key: &'a str, value: &'a mut Value, texts: &mut Vec<(&'a str, &'a mut String)>) {
+    // The keys of labels are names too.
+    if let Some(labels) = value.as_object().filter(|_| key == "nodeLabels") {
+        let pairs = labels
+            .iter()
+            .map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default()));
+        *value = pairs.collect();
+    }
     match value {
         Value::String(text) => texts.push((key, text)),
         Value::Array(items) => items.iter_mut().for_each(|item| gather(key, item, texts)),

@@ -19,6 +19,7 @@ use quorate_ctl_core::query::{self, pages};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::duplicate::Duplicates;
 use quorate_ctl_core::view::event::Event;
+use quorate_ctl_core::view::placement;
 use quorate_ctl_core::{doctor, time};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
@@ -106,8 +107,19 @@ async fn collect(session: &Session, anonymized: bool) -> Parts {
     ];
     // If the pools could not be read, each further call would only wait for its time limit.
     let (mut nodes, mut reserved, mut held, mut logs) = (None, None, None, [None, None]);
-    let pools = survey.pools.take();
-    if pools.is_some() {
+    let mut pools = survey.pools.take();
+    if let Some(pools) = &mut pools {
+        if pools.iter().any(|pool| pool.subnets.is_some()) {
+            let subnets = query::placement::subnets(session, Default::default()).await;
+            pools.extend(survey.keep(subnets).into_iter().flatten().take(MOST));
+        }
+        if survey.labelled.is_some() {
+            let labelled = survey.keep(query::placement::labels(session, None).await);
+            parts.push((
+                "labels",
+                json!(labelled.map(|all| all.into_iter().map(labels).collect::<Value>())),
+            ));
+        }
         nodes = survey.keep(query::nodes(session).await);
         reserved = survey.keep(reservations(session).await);
         held =
@@ -144,6 +156,11 @@ async fn collect(session: &Session, anonymized: bool) -> Parts {
     });
     parts.insert(0, ("about", about));
     parts
+}
+
+fn labels(one: v1::NodeLabels) -> Value {
+    let node = one.node.as_ref().map(placement::node_name);
+    json!({"node": node, "nodeLabels": placement::labels(one.labels)})
 }
 
 async fn reservations(session: &Session) -> Result<Vec<Reservation>> {

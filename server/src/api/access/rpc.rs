@@ -80,6 +80,7 @@ impl Rpc {
             | Rpc::ListEvents
             | Rpc::Explain
             | Rpc::ListHandovers
+            | Rpc::ListLabels
             | Rpc::Watch
             | Rpc::Reflection(_) => &[Viewer, Admin],
             Rpc::CreatePool
@@ -93,6 +94,7 @@ impl Rpc {
             | Rpc::DeleteReservation
             | Rpc::RetireNode
             | Rpc::AcceptNode
+            | Rpc::LabelNode
             | Rpc::InitCluster
             | Rpc::AddMember
             | Rpc::RemoveMember
@@ -155,8 +157,8 @@ mod tests {
             "Certificates" if method == "Enrol" => &Role::ALL,
             "Certificates" if method.ends_with("Certificate") => &[Node],
             "Certificates" if method == "RegisterCluster" => &[Admin, Role::Cluster],
-            "Admin" | "Certificates" if reads => &[Viewer, Admin],
-            "Admin" | "Certificates" => &[Admin],
+            "Admin" | "Certificates" | "Labels" if reads => &[Viewer, Admin],
+            "Admin" | "Certificates" | "Labels" => &[Admin],
             "Backups" => &[Admin, Backup],
             "Raft" => &[Peer],
             "Health" => &[Node, Viewer, Admin, Peer],

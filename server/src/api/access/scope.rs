@@ -42,10 +42,11 @@ scoped! { ReportRequest: |it| {
     let claimed = it.claims.iter().chain(&it.foreign).map(|claim| of_attachment(&claim.attachment));
     once(Scope::Node(it.node.as_ref())).chain(claimed)
 } }
+scoped! { PingRequest: |it| it.node.iter().map(|node| Scope::Node(Some(node))) }
 scoped! { ListNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
 scoped! { RegisterClusterRequest: |it| once(Scope::Cluster(it.cluster.as_ref().map_or("", |one| &one.name))) }
 // The token or the caller's own certificate says which node is meant, if any.
-scoped! { PingRequest EnrolRequest CheckCertificateRequest RenewCertificateRequest: |_| empty() }
+scoped! { EnrolRequest CheckCertificateRequest RenewCertificateRequest: |_| empty() }
 scoped! { InviteNodeRequest RevokeRequest ListRevocationsRequest: |_| once(Scope::Cluster("")) }
 scoped! { ForgetClusterRequest ListClustersRequest: |_| once(Scope::Cluster("")) }
 

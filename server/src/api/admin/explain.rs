@@ -1,14 +1,14 @@
 //! `Explain`: tries an ADD without making it.
 
 use quorate_proto::v1;
+use quorate_state::Refusal;
 use quorate_state::command::Allocate;
 use quorate_state::explain::Trial;
-use tonic_types::StatusExt as _;
 
 use crate::api::edge::{Call, Edge};
 use crate::api::ipam::not_allocated;
 use crate::api::route::{Answer, Handler, Route};
-use crate::codec::{Malformed, command, usage};
+use crate::codec::{Malformed, command, refusal, usage};
 use crate::runtime::Runtime;
 use crate::storage::StateMachine;
 
@@ -37,11 +37,14 @@ impl Handler for v1::ExplainRequest {
             }
             Err(refusal) => {
                 let status = not_allocated(edge, call, &message, &refusal);
-                response.reason =
-                    status.get_details_error_info().map(|info| info.reason).unwrap_or_default();
+                response.reason = refusal::name(&refusal).to_owned();
                 response.message = refusal.to_string();
                 let advice = status.message().strip_prefix(&format!("{refusal}; "));
-                response.advice = advice.unwrap_or_default().to_owned();
+                response.advice = match &refusal {
+                    Refusal::NoPoolFits(unfit) => unfit.why.remedy(),
+                    _ => advice.unwrap_or_default(),
+                }
+                .to_owned();
             }
         }
         Ok(response)
@@ -88,7 +91,12 @@ fn view_trial(trial: Trial) -> v1::PoolTrial {
         pool: trial.pool.name,
         available: trial.available,
         disabled: trial.disabled,
-        problem: trial.problem.map(|problem| problem.to_string()).unwrap_or_default(),
+        unfit: trial.misfit.is_some(),
+        problem: (trial.misfit.map(|why| why.to_string()))
+            .or(trial.problem.map(|problem| problem.to_string()))
+            .unwrap_or_default(),
+        group: trial.group,
+        new_subnet: trial.is_new_subnet,
         usage: usage::usage(trial.usage),
         nodes: trial.holders.nodes.into_iter().map(holder).collect(),
         namespaces: trial.holders.namespaces.into_iter().map(holder).collect(),

@@ -6,6 +6,7 @@ mod certificates;
 mod cluster;
 mod explain;
 mod handovers;
+mod labels;
 mod members;
 mod nodes;
 mod pools;

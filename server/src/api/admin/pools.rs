@@ -6,14 +6,18 @@ use quorate_proto::storage::v1::command::Command;
 use quorate_proto::storage::v1::{PoolKey, UpdatePool};
 use quorate_proto::v1;
 use quorate_state::Done;
+use quorate_state::placement::Placement;
+use quorate_state::record::Pool;
 use tonic::Status;
 
+use super::labels::is_wanted;
 use super::reservations::check_identity;
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
+use crate::codec::batch::THIRD;
 use crate::codec::describe::Description;
-use crate::codec::{command, declare, pages, view};
+use crate::codec::{command, declare, pages, parse, placement, view};
 use crate::runtime::Runtime;
 
 /// Most ranges of a pool in a list, so that a page stays small.
@@ -74,10 +78,11 @@ impl Handler for v1::GetPoolRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let key = command::pool_key(&self.space, &self.name)?;
-        let (header, pool) =
-            edge.read(|state| state.pool(&key).map(|pool| view::pool(state, pool)));
-        let pool = pool.ok_or_else(|| status::no_pool(&key))?;
-        Ok(v1::GetPoolResponse { header, pool: Some(pool) })
+        let (header, pool) = edge.read(|state| match state.pool(&key) {
+            Some(pool) => Ok(view::pool(state, pool)),
+            None => Err(status::no_pool(state, &key)),
+        });
+        Ok(v1::GetPoolResponse { header, pool: Some(pool?) })
     }
 }
 
@@ -89,8 +94,18 @@ impl Handler for v1::ListPoolsRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let after = pages::pool(&self.page_token)?;
         let space = (!self.space.is_empty()).then_some(self.space.as_str());
+        let node = self.node.as_ref().map(|node| parse::node_filter("node", node)).transpose()?;
+        let is_listed = |pool: &&Arc<Pool>| {
+            let Placement { group, nodes, .. } = &pool.spec.placement;
+            (self.group.is_empty() || *group == self.group)
+                && node.iter().all(|node| nodes.iter().any(|one| is_wanted(one, node)))
+        };
         let (header, (pools, next_page_token)) = edge.read(|state| {
-            let all = state.pools(space, after.as_ref());
+            let all: Box<dyn Iterator<Item = _>> = match self.subnets {
+                true => Box::new(state.subnets(space, after.as_ref())),
+                false => Box::new(state.pools_without_subnets(space, after.as_ref())),
+            };
+            let all = all.filter(is_listed);
             let (page, next) = pages::cut(all, pages::size(self.page_size), |pool| {
                 pages::join(&[&pool.spec.key.space, &pool.spec.key.name])
             });
@@ -113,6 +128,10 @@ impl Handler for v1::ApplyPoolsRequest {
         let (header, plan) = if self.dry_run {
             let declared = declare::declaration(&self)?;
             edge.linearize(call).await?;
+            let version = edge.replica.machine.read(|state| state.cluster().version);
+            if version < THIRD && self.pools.iter().any(placement::is_set) {
+                return Err(status::version_too_low(THIRD, version));
+            }
             let (header, plan) = edge.read(|state| state.plan(&declared));
             (header, Arc::new(plan.map_err(|refusal| status::refusal(&refusal))?))
         } else {

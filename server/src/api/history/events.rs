@@ -66,9 +66,13 @@ impl Handler for v1::GetPoolTrendRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
         let pool = command::pool_key(&self.space, &self.name)?;
-        let (header, version) =
-            edge.read(|state| state.pool(&pool).map(|_| state.cluster().version));
-        let version = version.ok_or_else(|| status::no_pool(&pool))?;
+        let (header, version) = edge.read(|state| {
+            state
+                .pool(&pool)
+                .map(|_| state.cluster().version)
+                .ok_or_else(|| status::no_pool(state, &pool))
+        });
+        let version = version?;
         if version < batch::SECOND {
             return Err(status::version_too_low(batch::SECOND, version));
         }

@@ -18,6 +18,9 @@ use crate::storage::state::changes::BlockOwners;
 const DEFAULT_BLOCKS: u32 = 256;
 const MAX_BLOCKS: u32 = 4096;
 
+/// A block with its counts, which are added to it last.
+type Counted = (PoolUsage, v1::Block);
+
 /// A request that was checked.
 struct MapQuery {
     pool: PoolKey,
@@ -48,12 +51,13 @@ impl Handler for v1::MapPoolRequest {
         if at_ms.is_some_and(|at_ms| !start.reaches(at_ms)) {
             return Err(log::trimmed(start));
         }
-        let blocks = counts.into_iter().zip(owners).map(|(now, owners)| {
+        let blocks = counts.into_iter().zip(owners).map(|((now, subnets), owners)| {
             let past = || now.with_past_owners(owners.cidr, owners.count.try_into().unwrap_or(0));
             v1::Block {
                 cidr: owners.cidr.to_string(),
                 usage: usage(Some(if at_ms.is_some() { past() } else { now })),
                 sample: owners.sample.filter(|_| self.samples),
+                ..subnets
             }
         });
         Ok(v1::MapPoolResponse {
@@ -86,9 +90,25 @@ impl MapQuery {
         })
     }
 
+    /// A block with only what it says about subnets.
+    fn subnets(&self, state: &State, block: IpNet) -> v1::Block {
+        let names = || state.subnets_in(&self.pool, block);
+        let first = names()
+            .next()
+            .and_then(|name| state.pool(&PoolKey { name: name.to_owned(), ..self.pool.clone() }));
+        let around = first.map(|subnet| &subnet.spec).filter(|spec| spec.cidr.contains(&block));
+        v1::Block {
+            subnets: names().count() as u64,
+            subnet: around.map(|spec| spec.cidr.to_string()).unwrap_or_default(),
+            node: around.and_then(|spec| spec.placement.nodes.first()).map(view::node),
+            ..v1::Block::default()
+        }
+    }
+
     /// The part of the network, and its blocks as they are now.
-    fn read(&self, state: &State) -> Result<(IpNet, Vec<PoolUsage>, Vec<BlockOwners>), Status> {
-        let whole = state.pool(&self.pool).ok_or_else(|| status::no_pool(&self.pool))?.spec.cidr;
+    fn read(&self, state: &State) -> Result<(IpNet, Vec<Counted>, Vec<BlockOwners>), Status> {
+        let whole =
+            state.pool(&self.pool).ok_or_else(|| status::no_pool(state, &self.pool))?.spec.cidr;
         let (part, space) = (self.part.unwrap_or(whole), &self.pool.space);
         let blocks = state.map(&self.pool, part, self.blocks).ok_or_else(|| {
             let problem = format!("must be a part of the pool's network, {whole}");
@@ -106,7 +126,10 @@ impl MapQuery {
                 wall_ms: owner.made_wall_ms,
                 ..v1::Event::default()
             });
-            (now, BlockOwners { cidr, count: count.cast_signed(), sample })
+            (
+                (now, self.subnets(state, cidr)),
+                BlockOwners { cidr, count: count.cast_signed(), sample },
+            )
         });
         let (counts, owners) = blocks.unzip();
         Ok((part, counts, owners))

@@ -74,8 +74,8 @@ impl Memory {
         self.hours.advance(&self.state, at.wall_ms);
         self.changes.advance(&self.state, at.wall_ms);
         let old_pool = match command {
-            Command::UpdatePool { spec, .. } => {
-                self.state.pool(&spec.key).map(|pool| pool.spec.clone())
+            Command::UpdatePool { pool, .. } => {
+                self.state.pool(&pool.spec.key).map(|old| old.spec.clone())
             }
             _ => None,
         };

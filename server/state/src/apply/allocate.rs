@@ -7,18 +7,20 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use quorate_proto::limits::MAX_LIST;
 
-use crate::apply::choice::{Choice, inline_gateways, resolve};
+use crate::apply::choice::{Choice, own_gateways};
+use crate::apply::fit::{self, resolve, resolve_held};
 use crate::apply::pick::{Pick, pick};
 use crate::apply::{Apply, overlap_mode};
 use crate::command::Allocate;
-use crate::number::Family;
+use crate::number::{Family, number};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
+use crate::placement::Misfit;
 use crate::planted;
 use crate::record::{Allocation, Assigned, Origin};
 use crate::recovery::ReportStatus;
 use crate::state::{AddressStatus, State};
-use crate::types::{Order, Route};
+use crate::types::{ClusterTime, Dns, Order, Route};
 use crate::version::Rule;
 use crate::write::Write;
 
@@ -102,7 +104,11 @@ impl Apply<'_> {
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
         let slots = resolve(self.state, request)?;
         let attachment = &request.attachment;
-        let moved = older.and_then(|older| movable(self.state, request, &slots, older));
+        // A changed limit or label takes no address from a pod, whichever sandbox it has.
+        let held = older.map(|older| resolve_held(self.state, request, older)).unwrap_or_default();
+        let moved = older.and_then(|older| {
+            [&slots, &held].into_iter().find_map(|slots| movable(self.state, request, slots, older))
+        });
         let mut passed = None;
         if let Some(older) = older {
             match moved {
@@ -116,10 +122,8 @@ impl Apply<'_> {
         let mut addresses: Vec<_> =
             match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
                 Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
-                None if self.state.cluster.recovering.is_some() => return Err(Refusal::Recovering),
                 None => {
-                    overlap_mode::check(self.state, &request.space, &slots)?;
-                    let picks = pick(self.state, request, &slots, self.now())?;
+                    let picks = pick_new(self.state, request, &slots, self.now())?;
                     has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
                     self.hand_out(request, &picks)
                 }
@@ -139,7 +143,7 @@ impl Apply<'_> {
             origin: Origin::Given,
             has_returned,
         };
-        self.inherit(&mut allocation, &slots);
+        self.inherit(&mut allocation, request);
         let allocation = Arc::new(allocation);
         self.store(&allocation);
         self.record_ranges(&attachment.network, &slots);
@@ -176,15 +180,21 @@ impl Apply<'_> {
         let pool = self.pool_of(choice);
         let same_family = |gateway: &IpAddr| Family::of(*gateway) == Family::of(*address);
         let inline_gateway = choice.inline.as_ref().and_then(|inline| inline.gateway);
+        // A subnet has the settings of its parent, unless it has its own.
+        let own = &pool.spec;
+        let outer = self.state.parent_of(own).map_or(own, |parent| &parent.spec);
         let (routes, dns) = match choice.inline {
             Some(_) => Default::default(),
-            None => (pool.spec.routes.clone(), pool.spec.dns.clone()),
+            None => (
+                if own.routes.is_empty() { outer } else { own }.routes.clone(),
+                if own.dns == Dns::default() { outer } else { own }.dns.clone(),
+            ),
         };
         Assigned {
             // The prefix length is that of a network of the same family, so it is valid.
             address: IpNet::new(*address, choice.cidr.prefix_len())
                 .unwrap_or(IpNet::from(*address)),
-            gateway: inline_gateway.or(pool.spec.gateway).filter(same_family),
+            gateway: inline_gateway.or(own.gateway).or(outer.gateway).filter(same_family),
             pool: choice.pool.clone(),
             routes,
             dns,
@@ -218,29 +228,90 @@ fn returns_to(state: &State, request: &Allocate, pick: &Pick<'_>) -> bool {
     state.waits_for(&rest) == state.returning_identity(attachment, pod).as_deref()
 }
 
+/// Picks addresses that the pod has not got from another sandbox or launcher pod.
+pub(super) fn pick_new<'a>(
+    state: &State,
+    request: &Allocate,
+    slots: &'a [Vec<Choice>],
+    now: ClusterTime,
+) -> Result<Vec<Pick<'a>>, Refusal> {
+    if state.cluster.recovering.is_some() {
+        return Err(Refusal::Recovering);
+    }
+    check_migration(state, request, slots)?;
+    fit::check(state, request, slots)?;
+    overlap_mode::check(state, &request.space, slots)?;
+    pick(state, request, slots, now)
+}
+
 /// The addresses of another launcher pod of the same virtual machine, if the request allows them.
 pub(super) fn of_other_launcher<'a>(
     state: &State,
     request: &Allocate,
     slots: &'a [Vec<Choice>],
 ) -> Option<Vec<Pick<'a>>> {
+    find_in_launchers(state, request, |launcher| {
+        movable(state, request, slots, launcher)
+            .filter(|picks| picks.iter().all(|it| is_open(state, it)))
+    })
+}
+
+/// Whether no other pool closes the address to the choice.
+fn is_open(state: &State, Pick { choice, address }: &Pick<'_>) -> bool {
+    let side = state.side(&choice.pool.space, choice.span.family);
+    side.is_none_or(|side| choice.closed_in(side, number(*address), number(*address)).is_none())
+}
+
+/// Refuses the target of a migration if only limits keep it from the addresses of its virtual machine.
+/// With others, the guest would go on using addresses that this pod does not have.
+fn check_migration(
+    state: &State,
+    request: &Allocate,
+    slots: &[Vec<Choice>],
+) -> Result<(), Refusal> {
+    let beyond_limits = |launcher: &Allocation| {
+        let held = resolve_held(state, request, launcher);
+        let picks = movable(state, request, &held, launcher)?;
+        let may_have = |choices: &[Choice], address| {
+            choices
+                .iter()
+                .any(|choice| choice.can_hold(address) && is_open(state, &Pick { choice, address }))
+        };
+        let mut all = picks.iter().zip(slots).enumerate();
+        let (slot, (pick, _)) =
+            all.find(|(_, (pick, choices))| !may_have(choices, pick.address))?;
+        Some(fit::unfit(
+            state,
+            request,
+            slot,
+            pick.choice.pool.clone(),
+            Misfit::Migration(pick.address),
+        ))
+    };
+    find_in_launchers(state, request, beyond_limits).map_or(Ok(()), Err)
+}
+
+/// The first result for the launcher pods whose addresses the request may share, the best one first.
+fn find_in_launchers<T>(
+    state: &State,
+    request: &Allocate,
+    result: impl Fn(&Allocation) -> Option<T>,
+) -> Option<T> {
     planted!(NeverShares => return None);
     if !request.live_migration {
         return None;
     }
     let Allocate { attachment, pod, .. } = request;
-    let shared = |launcher: &Allocation| {
-        state.is_confirmed(launcher).then(|| movable(state, request, slots, launcher))?
-    };
+    let result = |launcher: &Allocation| state.is_confirmed(launcher).then(|| result(launcher))?;
     if !state.keeps_guest_addresses() {
-        return state.launchers(attachment, pod).find_map(|launcher| shared(&launcher));
+        return state.launchers(attachment, pod).find_map(|launcher| result(&launcher));
     }
     // In a recovery, such a launcher pod may not have got back yet what it keeps for the guest.
     let is_whole = |launcher: &&Allocation| {
         state.report_status(&launcher.attachment.node) != Some(ReportStatus::Waiting)
     };
     let launchers = state.launchers_around(attachment, pod);
-    launchers.counterparts(attachment).into_iter().filter(is_whole).find_map(shared)
+    launchers.counterparts(attachment).into_iter().filter(is_whole).find_map(result)
 }
 
 /// Refuses an ADD that must not end the other sandbox of its pod interface.
@@ -266,14 +337,14 @@ fn movable<'a>(
     slots: &'a [Vec<Choice>],
     old: &Allocation,
 ) -> Option<Vec<Pick<'a>>> {
-    let gateways = inline_gateways(slots);
+    let gateways = own_gateways(slots);
     let accept = |(choices, assigned): (&'a Vec<Choice>, &Assigned)| {
         let address = assigned.address.addr();
         let choice = choices.iter().find(|choice| choice.can_hold(address))?;
         let allowed = assigned.pool.space == choice.pool.space && !gateways.contains(&address);
         allowed.then_some(Pick { choice, address })
     };
-    if slots.len() != old.own().count() {
+    if request.slots.len() != old.own().count() {
         return None;
     }
     let picks: Vec<_> = slots.iter().zip(old.own()).map(accept).collect::<Option<_>>()?;

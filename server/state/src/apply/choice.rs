@@ -1,4 +1,4 @@
-//! Looks up the pools that a request may take addresses from, and computes their ranges.
+//! The pools and ranges that a request may take addresses from. `fit` finds them.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -6,11 +6,16 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use crate::command::{Allocate, Claimed, InlineRange, PoolChoice, Slot};
+use crate::apply::availability::asked;
+use crate::command::{Claimed, InlineRange, PoolChoice};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
+use crate::planted;
+use crate::pools::PoolEntry;
 use crate::range::{Bounds, check_exclusions, usable_span};
+use crate::record::Pool;
+use crate::space::{Side, kept_out};
 use crate::state::State;
 use crate::types::{Order, PoolKey};
 use crate::write::exclusions;
@@ -32,9 +37,43 @@ pub(super) struct Choice {
     pub(super) disabled: bool,
     /// Settings of the inline range, if the choice is one.
     pub(super) inline: Option<Inline>,
+    /// Names of the limited pools whose addresses it may take. They fit the request.
+    pub(super) opens: Vec<String>,
+    /// Set if the pool is a subnet that the node would get with this request.
+    pub(super) new_subnet: Option<Arc<Pool>>,
 }
 
 impl Choice {
+    /// The choice of a pool that a request names.
+    pub(super) fn of(entry: &PoolEntry, parent: Option<&Arc<Pool>>) -> Choice {
+        let spec = &entry.pool.spec;
+        let outer = parent.map_or(spec, |parent| &parent.spec);
+        Choice {
+            pool: spec.key.clone(),
+            cidr: spec.cidr.trunc(),
+            span: entry.span,
+            exclude: Arc::clone(&entry.exclude),
+            order: spec.order.max(outer.order),
+            disabled: spec.disabled || outer.disabled,
+            inline: None,
+            opens: Vec::from_iter(outer.placement.is_limited().then(|| outer.key.name.clone())),
+            new_subnet: None,
+        }
+    }
+
+    /// If another pool closes some of these numbers to this choice: the last number of the first such
+    /// part, and the name of that pool.
+    pub(super) fn closed_in<'a>(
+        &self,
+        side: &'a Side,
+        first: u128,
+        last: u128,
+    ) -> Option<(u128, &'a str)> {
+        planted!(LeavesLimitsOpen => return None);
+        let mut parts = side.closed.within(first, last).map(|(_, last, pool)| (last, pool));
+        parts.find(|(_, pool)| !self.opens.iter().any(|open| open == pool))
+    }
+
     /// Whether an address is in the range and not excluded.
     pub(super) fn can_hold(&self, address: IpAddr) -> bool {
         self.span.contains(address) && self.exclude.last_of(number(address)).is_none()
@@ -46,27 +85,6 @@ impl Choice {
 pub(super) struct Inline {
     pub(super) gateway: Option<IpAddr>,
     pub(super) whole_prefix: bool,
-}
-
-/// Looks up the choices of each slot.
-pub(super) fn resolve(state: &State, request: &Allocate) -> Result<Vec<Vec<Choice>>, Refusal> {
-    let of_slot = |slot: &Slot| {
-        let space = request.space_of(slot);
-        slot.choices.iter().map(|choice| resolve_one(state, space, choice)).collect()
-    };
-    request.slots.iter().map(of_slot).collect()
-}
-
-/// Looks up one choice in that space.
-pub(super) fn resolve_one(
-    state: &State,
-    space: &str,
-    choice: &PoolChoice,
-) -> Result<Choice, Refusal> {
-    match choice {
-        PoolChoice::Named(name) => named(state, space, name),
-        PoolChoice::Inline(range) => inline(state, space, range),
-    }
 }
 
 impl State {
@@ -95,7 +113,7 @@ impl State {
                 lenient: true,
                 ..InlineRange::of(claimed.address.trunc())
             };
-            let choice = resolve_one(self, &claimed.space, &PoolChoice::Inline(range)).ok();
+            let choice = self.any_for_range(&claimed.space, &range).ok();
             choice.filter(|choice| choice.can_hold(address))
         };
         of(false).or_else(|| of(true))
@@ -106,54 +124,47 @@ impl State {
         self.network_of(claimed).is_some()
     }
 
-    /// The existing pool that a choice refers to.
+    /// The existing pool or group that a choice refers to.
     pub fn pool_of_choice(&self, space: &str, choice: &PoolChoice) -> Option<PoolKey> {
-        let pool = resolve_one(self, space, choice).ok()?.pool;
-        self.pools.contains_key(&pool).then_some(pool)
+        let pool = match choice {
+            PoolChoice::Named(_) => asked(space, choice),
+            PoolChoice::Inline(range) => self.any_for_range(space, range).ok()?.pool,
+        };
+        (self.pools.contains_key(&pool) || self.is_group(&pool)).then_some(pool)
     }
 }
 
-/// The gateways of the inline ranges. No slot of the request may get one, whatever its space: all
-/// addresses of a request are for the same interface.
-pub(super) fn inline_gateways(slots: &[Vec<Choice>]) -> BTreeSet<IpAddr> {
-    slots.iter().flatten().filter_map(|choice| choice.inline.as_ref()?.gateway).collect()
+/// The gateways of the inline ranges, and of subnets that do not exist yet. No slot of the request may
+/// get one, whatever its space: all addresses of a request are for the same interface.
+pub(super) fn own_gateways(slots: &[Vec<Choice>]) -> BTreeSet<IpAddr> {
+    let of = |choice: &Choice| match &choice.new_subnet {
+        Some(subnet) => kept_out(subnet),
+        None => choice.inline.as_ref()?.gateway,
+    };
+    slots.iter().flatten().filter_map(of).collect()
 }
 
-fn named(state: &State, space: &str, name: &str) -> Result<Choice, Refusal> {
-    let key = PoolKey { space: space.to_owned(), name: name.to_owned() };
-    match state.pools.get(&key) {
-        Some(entry) => Ok(Choice {
-            pool: key,
-            cidr: entry.pool.spec.cidr.trunc(),
-            span: entry.span,
-            exclude: Arc::clone(&entry.exclude),
-            order: entry.pool.spec.order,
-            disabled: entry.pool.spec.disabled,
-            inline: None,
-        }),
-        None => Err(Refusal::PoolNotFound(key)),
-    }
-}
-
-fn inline(state: &State, space: &str, range: &InlineRange) -> Result<Choice, Refusal> {
+/// The choice of a range. Its pool is that of `stored`, or else the one to create as `own`.
+pub(super) fn inline(
+    range: &InlineRange,
+    own: PoolKey,
+    stored: Option<Choice>,
+) -> Result<Choice, Refusal> {
     let span = usable_span(range.cidr, Bounds::from(range))?;
     if !range.lenient {
         check_exclusions(range.cidr, &range.exclude)?;
     }
-    let cidr = range.cidr.trunc();
-    let family = Family::of(cidr.addr());
-    let net = (cidr.prefix_len(), Span::of_net(cidr).first);
-    let own_name = cidr.to_string();
-    let stored = state.side(space, family).and_then(|side| side.cidrs.pool_of(net, &own_name));
-    let name = stored.map_or(own_name.clone(), str::to_owned);
-    let pool = PoolKey { space: space.to_owned(), name };
+    let (pool, order, disabled) =
+        stored.map_or((own, Order::default(), false), |it| (it.pool, it.order, it.disabled));
     Ok(Choice {
-        cidr,
-        span,
-        exclude: Arc::new(exclusions(family, &range.exclude)),
-        order: state.pool(&pool).map(|pool| pool.spec.order).unwrap_or_default(),
-        disabled: state.pool(&pool).is_some_and(|pool| pool.spec.disabled),
-        inline: Some(Inline { gateway: range.gateway, whole_prefix: range.whole_prefix }),
         pool,
+        cidr: range.cidr.trunc(),
+        span,
+        exclude: Arc::new(exclusions(span.family, &range.exclude)),
+        order,
+        disabled,
+        inline: Some(Inline { gateway: range.gateway, whole_prefix: range.whole_prefix }),
+        opens: Vec::new(),
+        new_subnet: None,
     })
 }

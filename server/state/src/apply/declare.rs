@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::apply::Apply;
 use crate::command::Declaration;
 use crate::outcome::{Done, Outcome};
+use crate::placement::Placement;
 use crate::plan::Change;
 
 impl Apply<'_> {
@@ -14,7 +15,9 @@ impl Apply<'_> {
         for change in &plan.pools {
             match change {
                 Change::Create(spec) | Change::Update(_, spec) => {
-                    networks.push(self.store_pool(spec.clone(), false));
+                    // The pool of a range stays one, unless it gets a group or limits.
+                    let inline = (spec.placement != Placement::default()).then_some(false);
+                    networks.push(self.store_pool(spec.clone(), inline));
                 }
                 Change::Delete(old) => {
                     self.remove_pool(&old.spec.key);
@@ -25,6 +28,9 @@ impl Apply<'_> {
         // Only now: an address goes on resting if one pool takes the place of another.
         for pool in networks {
             self.update_cool_downs(&pool.spec);
+        }
+        for spec in plan.pools.iter().filter_map(Change::after) {
+            self.settle_subnets(spec, false);
         }
         for old in plan.reservations.iter().filter_map(Change::before) {
             self.remove_reservation(&old.spec.space, old.spec.first);

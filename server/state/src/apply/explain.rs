@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::slice;
 
-use crate::apply::allocate::of_other_launcher;
+use crate::apply::allocate::{of_other_launcher, pick_new};
 use crate::apply::availability::asked;
-use crate::apply::choice::{Choice, resolve, resolve_one};
+use crate::apply::choice::Choice;
+use crate::apply::fit::{resolve, usable, waits_for_labels};
 use crate::apply::overlap_mode;
-use crate::apply::pick::{Search, pick};
-use crate::command::{Allocate, Slot};
+use crate::apply::pick::Search;
+use crate::command::{Allocate, PoolChoice, PoolSpec, Slot};
 use crate::intervals::Intervals;
 use crate::outcome::Refusal;
+use crate::placement::Misfit;
 use crate::state::State;
 use crate::types::{ClusterTime, NodeKey, PoolKey};
 use crate::usage::PoolUsage;
@@ -21,6 +23,8 @@ use crate::usage::PoolUsage;
 const MAX_COUNTED: usize = 20_000;
 /// Most nodes, and most namespaces, that are named for a pool.
 const MAX_HOLDERS: usize = 3;
+/// Most pools of a group for which it is said why they do not fit.
+const MAX_UNFIT: usize = 64;
 
 /// One choice of a slot, considered alone.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +33,12 @@ pub struct Trial {
     pub slot: usize,
     /// The pool. It may not exist.
     pub pool: PoolKey,
+    /// The group or parent by which the request names it; empty if it names the pool itself.
+    pub group: String,
+    /// Why it is not for this pod.
+    pub misfit: Option<Misfit>,
+    /// The node would get it as its subnet.
+    pub is_new_subnet: bool,
     /// It has an address for this pod.
     pub available: bool,
     /// An operator has disabled it.
@@ -41,6 +51,12 @@ pub struct Trial {
     pub usage: Option<PoolUsage>,
     /// Who holds most of them.
     pub holders: Holders,
+}
+
+impl Trial {
+    fn unfit(pool: PoolKey, why: Misfit) -> Trial {
+        Trial { pool, misfit: Some(why), ..Trial::default() }
+    }
 }
 
 /// The largest holders of a pool's addresses, each with their number.
@@ -60,19 +76,16 @@ impl State {
         let slots = resolve(self, request)?;
         let picks = match of_other_launcher(self, request, &slots) {
             Some(shared) => shared,
-            None if self.cluster.recovering.is_some() => return Err(Refusal::Recovering),
-            None => {
-                overlap_mode::check(self, &request.space, &slots)?;
-                pick(self, request, &slots, self.clock().max(now))?
-            }
+            None => pick_new(self, request, &slots, self.clock().max(now))?,
         };
         Ok(picks.iter().map(|pick| pick.address).collect())
     }
 
     /// The clusters that have a node of this name, retired or not. All clusters if none has.
     pub fn clusters_for(&self, name: &str) -> BTreeSet<String> {
-        let is_known = self.nodes.keys().any(|node| node.name == name);
-        let fitting = self.nodes.keys().filter(|node| !is_known || node.name == name);
+        let all = || self.nodes.keys().chain(self.labels.keys());
+        let is_known = all().any(|node| node.name == name);
+        let fitting = all().filter(|node| !is_known || node.name == name);
         fitting.map(|node| node.cluster.clone()).collect()
     }
 
@@ -83,33 +96,62 @@ impl State {
         node.map(|node| node.dead_machines.clone()).unwrap_or_default()
     }
 
-    /// What each pool of a request has to offer.
+    /// What each pool of a request has to offer. A group stands for its pools: those that fit, in the
+    /// order in which they are tried, and then the others.
     pub fn trials(&self, request: &Allocate, now: ClusterTime) -> Vec<Trial> {
+        let offers_of = |slot: &Slot, wanted: &PoolChoice| {
+            let mut offers = Vec::new();
+            self.add_offers(&mut offers, request.space_of(slot), wanted, request.asker())
+                .map(|()| offers)
+        };
         let valid = |slot: &Slot| {
-            slot.choices
-                .iter()
-                .filter_map(|one| resolve_one(self, request.space_of(slot), one).ok())
-                .collect()
+            usable(slot.choices.iter().flat_map(|it| offers_of(slot, it)).flatten().collect())
         };
         let slots: Vec<Vec<Choice>> = request.slots.iter().map(valid).collect();
         let mut trials = Vec::new();
         for (position, slot) in request.slots.iter().enumerate() {
-            let space = request.space_of(slot);
-            trials.extend(slot.choices.iter().map(|wanted| {
-                match resolve_one(self, space, wanted) {
-                    Ok(choice) => {
-                        Trial { slot: position, ..self.trial(request, &slots, &choice, now) }
-                    }
-                    Err(refusal) => Trial {
-                        slot: position,
-                        pool: asked(space, wanted),
+            let mut waits = false;
+            for wanted in &slot.choices {
+                let (key, earlier) = (asked(request.space_of(slot), wanted), trials.len());
+                match offers_of(slot, wanted) {
+                    Err(refusal) => trials.push(Trial {
+                        pool: key.clone(),
                         problem: Some(refusal),
                         ..Trial::default()
-                    },
+                    }),
+                    Ok(offers) => trials.extend(offers.iter().map(|offer| {
+                        waits |= waits_for_labels(offer);
+                        match offer {
+                            Ok(choice) if waits => {
+                                Trial::unfit(choice.pool.clone(), Misfit::LabelsUnknown)
+                            }
+                            Ok(choice) => self.trial(request, &slots, choice, now),
+                            Err((pool, why)) => Trial::unfit(pool.clone(), why.clone()),
+                        }
+                    })),
                 }
-            }));
+                let others = self.other_members(&key, request, &trials[earlier..]);
+                trials.extend(others);
+                for trial in &mut trials[earlier..] {
+                    trial.slot = position;
+                    if trial.pool != key && matches!(wanted, PoolChoice::Named(_)) {
+                        trial.group.clone_from(&key.name);
+                    }
+                }
+            }
         }
         trials
+    }
+
+    /// The first pools of a group that are not among those that were `tried`.
+    fn other_members(&self, group: &PoolKey, request: &Allocate, tried: &[Trial]) -> Vec<Trial> {
+        let members = self.members(group, None).filter(|_| self.pool(group).is_none());
+        let unfit = members.filter_map(|pool| {
+            let PoolSpec { key, placement, .. } = &pool.spec;
+            let why = self.check_fit(placement, request.asker()).err()?;
+            tried.iter().all(|trial| trial.pool != *key).then(|| Trial::unfit(key.clone(), why))
+        });
+        unfit.take(MAX_UNFIT).collect()
     }
 
     fn trial(
@@ -127,6 +169,9 @@ impl State {
             bounds: (is_part && span.size() > 0)
                 .then(|| (span.family.address(span.first), span.family.address(span.last))),
             slot: 0,
+            group: String::new(),
+            misfit: None,
+            is_new_subnet: choice.new_subnet.is_some(),
             pool: choice.pool.clone(),
             available: problem.is_none() && search.pick_free(slice::from_ref(choice)).is_some(),
             disabled: choice.disabled,

@@ -13,7 +13,6 @@ use quorate_proto::limits::MAX_KEPT;
 
 use crate::AddressStatus;
 use crate::apply::Apply;
-use crate::apply::choice::Choice;
 use crate::apply::pick::Pick;
 use crate::command::{Allocate, Claim, Claimed};
 use crate::identity::{Vm, is_of_vm, is_same_interface};
@@ -152,18 +151,17 @@ impl Launchers {
 
     /// What a new interface keeps: the addresses of the other pods in its networks. Of a pod with an
     /// interface of the same name, only that one counts.
-    fn inheritance(&self, of: &AttachmentKey, slots: &[Vec<Choice>]) -> Vec<Assigned> {
+    fn inheritance(
+        &self,
+        of: &AttachmentKey,
+        is_near: impl Fn(&Assigned) -> bool,
+    ) -> Vec<Assigned> {
         let counts = |other: &&Arc<Allocation>| {
             let is_namesake = |one: &Arc<Allocation>| {
                 is_same_container(&one.attachment, &other.attachment)
                     && is_same_interface(&one.attachment, of)
             };
             is_namesake(other) || !self.others.iter().any(is_namesake)
-        };
-        let is_near = |held: &Assigned| {
-            slots.iter().flatten().any(|choice| {
-                choice.pool.space == held.pool.space && choice.cidr.contains(&held.address.addr())
-            })
         };
         let others = self.others.iter().filter(counts);
         let mut all: Vec<_> = others
@@ -187,11 +185,13 @@ impl Launchers {
 
 impl Apply<'_> {
     /// Adds the addresses of the other launcher pods to a new allocation.
-    pub(super) fn inherit(&self, new: &mut Allocation, slots: &[Vec<Choice>]) {
+    pub(super) fn inherit(&self, new: &mut Allocation, request: &Allocate) {
         let mut launchers = self.state.launchers_around(&new.attachment, &new.pod);
         // In a recovery, the addresses of the others may belong to other pods by now.
         launchers.others.retain(|other| self.state.is_confirmed(other));
-        for held in launchers.inheritance(&new.attachment, slots) {
+        // Limits do not count: the guest takes its address along to another rack.
+        let is_near = |held: &Assigned| self.state.is_asked_for(request, held);
+        for held in launchers.inheritance(&new.attachment, is_near) {
             if has_room(new, &held) && self.state.may_keep(new, &held) {
                 new.addresses.push(held);
             }

@@ -53,6 +53,11 @@ impl Apply<'_> {
         for allocation in &dead {
             self.end(allocation, EventKind::Retired);
         }
+        // The next node of this name may stand in another rack.
+        if machine_id.is_none() {
+            self.label_node(node, None)?;
+            self.take_subnets_of(node);
+        }
         Ok(Done::Retired(dead.iter().map(|dead| dead.attachment.clone()).collect()))
     }
 

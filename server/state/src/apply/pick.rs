@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crate::apply::choice::{Choice, inline_gateways};
+use quorate_proto::limits::MAX_SLOTS;
+
+use crate::apply::choice::{Choice, own_gateways};
 use crate::apply::cooling::FORCED_REUSE_AFTER_MS;
 use crate::apply::guest::Launchers;
 use crate::apply::shortage::describe_ranges;
@@ -91,7 +93,7 @@ impl<'s, 'a> Search<'s, 'a> {
             now,
             due: due(state, now),
             names: state.reservation_names(&request.attachment, &request.pod),
-            gateways: inline_gateways(slots),
+            gateways: own_gateways(slots),
             launchers: state.launchers_around(&request.attachment, &request.pod),
             picked: BTreeSet::new(),
             cursors: BTreeMap::new(),
@@ -151,7 +153,7 @@ impl<'s, 'a> Search<'s, 'a> {
             || (self.request.routers.contains(&address) && !may_be_pod())
     }
 
-    /// The owner, handover or reservation that keeps an address from this request.
+    /// The owner, handover, pool or reservation that keeps an address from this request.
     fn holder(&self, choice: &Choice, address: IpAddr) -> Option<String> {
         if self.picked.contains(&address) {
             return Some(self.request.attachment.to_string());
@@ -164,6 +166,9 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         if let Some(handover) = side.handovers.closing(number(address), number(address)) {
             return Some(format!("the handover of {}", handover.spec.cidr));
+        }
+        if let Some((_, pool)) = choice.closed_in(side, number(address), number(address)) {
+            return Some(format!("pool {pool}, which has limits"));
         }
         let reservation = side.reservation_over(number(address))?;
         (!self.is_ours(reservation)).then(|| {
@@ -339,8 +344,8 @@ impl<'s, 'a> Search<'s, 'a> {
             && self.blocked_up_to(choice, number).is_none()
     }
 
-    /// If a number is excluded, a gateway, already picked, closed by a handover or reserved for
-    /// others: the last number that is blocked for the same reason. A disabled pool blocks all.
+    /// If a number is excluded, a gateway, already picked, closed by a handover or another pool, or
+    /// reserved for others: the last number that is blocked for the same reason. A disabled pool blocks all.
     fn blocked_up_to(&self, choice: &Choice, number: u128) -> Option<u128> {
         if choice.disabled {
             return Some(choice.span.last);
@@ -355,6 +360,9 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         let side = side?;
         if let Some(last) = side.handovers.closed_up_to(number) {
+            return Some(last);
+        }
+        if let Some((last, _)) = choice.closed_in(side, number, number) {
             return Some(last);
         }
         let reservation = side.reservation_over(number)?;
@@ -389,7 +397,10 @@ impl<'s, 'a> Search<'s, 'a> {
 
     fn exhausted(&self, slot: usize, choices: &[Choice]) -> Refusal {
         let (pools, PoolCounters { capacity, allocated, cooling }) = self.holdings(choices);
-        let pools: Vec<String> = pools.into_iter().map(PoolKey::to_string).collect();
+        // A group can stand for more pools than the status of a call has room for.
+        let more = (pools.len() > MAX_SLOTS).then(|| "...".to_owned());
+        let pools = pools.into_iter().take(MAX_SLOTS).map(PoolKey::to_string);
+        let pools: Vec<String> = pools.chain(more).collect();
         Refusal::PoolExhausted { slot, pools: pools.join(","), allocated, capacity, cooling }
     }
 
@@ -439,7 +450,7 @@ fn due(state: &State, now: ClusterTime) -> BTreeSet<(&str, Family, u128)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::apply::choice::resolve;
+    use crate::apply::fit::resolve;
     use crate::command::{Command, InlineRange, PoolChoice, Slot};
     use crate::state::At;
     use crate::types::Stamp;

@@ -8,7 +8,8 @@ use ipnet::IpNet;
 
 use crate::apply::Apply;
 use crate::apply::choice::Choice;
-use crate::command::PoolSpec;
+use crate::command::{DeclaredPool, PoolSpec};
+use crate::layout::Layout;
 use crate::number::{Family, Span, number};
 use crate::outcome::{Done, Outcome, Refusal};
 use crate::range::{Bounds, check_exclusions, usable_span};
@@ -21,23 +22,26 @@ use crate::write::{Write, exclusions};
 
 impl Apply<'_> {
     pub(super) fn create_pool(&mut self, spec: &PoolSpec) -> Outcome {
-        if let Some(there) = self.state.pool(&spec.key) {
-            // A script that creates its pools at each run must not fail during a drain.
-            return if there.spec == self.state.completed(spec, !spec.disabled) {
-                Ok(Done::Pool(Arc::clone(there)))
-            } else {
-                Err(Refusal::PoolExists {
-                    pool: spec.key.clone(),
-                    there: there.spec.cidr,
-                    asked: spec.cidr,
-                })
-            };
+        // A script that creates its pools at each run must not fail during a drain.
+        let pool = DeclaredPool { keeps_disabled: !spec.disabled, ..spec.clone().into() };
+        let spec = self.state.completed(&pool);
+        match self.state.pools.get(&spec.key) {
+            Some(there) if there.pool.spec != spec => Err(Refusal::PoolExists {
+                there: there.pool.spec.cidr,
+                asked: spec.cidr,
+                pool: spec.key,
+            }),
+            Some(there) if !there.is_undeclared_subnet() => Ok(Done::Pool(Arc::clone(&there.pool))),
+            _ => self.set_pool(spec, Some(false)),
         }
-        self.state.check_settings(spec)?;
-        Ok(Done::Pool(self.put_pool(spec.clone(), false)))
     }
 
-    pub(super) fn update_pool(&mut self, spec: PoolSpec, expected: Option<Revision>) -> Outcome {
+    pub(super) fn update_pool(
+        &mut self,
+        pool: &DeclaredPool,
+        expected: Option<Revision>,
+    ) -> Outcome {
+        let spec = self.state.completed(pool);
         let Some(old) = self.state.pool(&spec.key) else {
             return Err(Refusal::PoolNotFound(spec.key.clone()));
         };
@@ -47,8 +51,18 @@ impl Apply<'_> {
             let pool = spec.key.clone();
             return Err(Refusal::RevisionMismatch { pool, expected, actual });
         }
+        // To choose the node of a subnet is to declare it. To disable it is not.
+        let inline = (old.spec.placement != spec.placement).then_some(false);
+        self.set_pool(spec, inline)
+    }
+
+    /// Checks an operator's definition, and stores it.
+    fn set_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Outcome {
         self.state.check_settings(&spec)?;
-        Ok(Done::Pool(self.put_pool(spec, false)))
+        Layout::after(self.state, [(&spec.key, Some(&spec))]).check().map_err(|breach| breach.1)?;
+        let pool = self.put_pool(spec, inline);
+        self.settle_subnets(&pool.spec, false);
+        Ok(Done::Pool(pool))
     }
 
     pub(super) fn delete_pool(&mut self, key: &PoolKey) -> Outcome {
@@ -59,6 +73,8 @@ impl Apply<'_> {
         if allocated > 0 {
             return Err(Refusal::PoolInUse { pool: key.clone(), allocated });
         }
+        let subnets: Vec<_> = self.state.members(key, None).cloned().collect();
+        subnets.iter().for_each(|subnet| self.remove_pool(&subnet.spec.key));
         self.remove_pool(key);
         self.update_cool_downs(&old.spec);
         Ok(Done::PoolDeleted)
@@ -71,24 +87,28 @@ impl Apply<'_> {
         self.write(Write::Pool(key.clone(), None));
     }
 
-    /// The pool of a choice. That of an inline range is created on first use.
+    /// The pool of a choice. That of an inline range, and the subnet of a node, are created on first
+    /// use.
     pub(super) fn pool_of(&mut self, choice: &Choice) -> Arc<Pool> {
+        if let Some(subnet) = &choice.new_subnet {
+            return self.put_pool(subnet.spec.clone(), Some(true));
+        }
         if let Some(pool) = self.state.pool(&choice.pool) {
             return Arc::clone(pool);
         }
         let whole_prefix = choice.inline.as_ref().is_some_and(|inline| inline.whole_prefix);
         let spec = PoolSpec { whole_prefix, ..PoolSpec::of(choice.pool.clone(), choice.cidr) };
-        self.put_pool(spec, true)
+        self.put_pool(spec, Some(true))
     }
 
-    fn put_pool(&mut self, spec: PoolSpec, inline: bool) -> Arc<Pool> {
+    pub(super) fn put_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Arc<Pool> {
         let pool = self.store_pool(spec, inline);
         self.update_cool_downs(&pool.spec);
         pool
     }
 
-    /// Writes a new or changed pool. `inline` counts for a new one only.
-    pub(super) fn store_pool(&mut self, spec: PoolSpec, inline: bool) -> Arc<Pool> {
+    /// Writes a new or changed pool. Without `inline`, it stays what it was.
+    pub(super) fn store_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Arc<Pool> {
         let (key, updated) = (spec.key.clone(), self.at.revision);
         if spec.order != Order::Sequential && self.state.cursors.contains_key(&key) {
             self.write(Write::Cursor(key.clone(), None));
@@ -99,8 +119,9 @@ impl Apply<'_> {
         }
         let mut pool = match old {
             Some(old) => Pool { spec, updated, ..Pool::clone(&old) },
-            None => Pool { created: updated, updated, inline, ..Pool::of(spec) },
+            None => Pool { created: updated, updated, ..Pool::of(spec) },
         };
+        pool.inline = inline.unwrap_or(pool.inline);
         if self.state.follows(Rule::RecordsPoolChanges) {
             (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
         }
@@ -113,17 +134,34 @@ impl Apply<'_> {
 impl State {
     /// Number of addresses in use that keep a pool from being deleted: those that it gave, or those
     /// that it hands out if these are more. After a recovery, another pool may stand as their giver.
+    /// A parent counts those of its subnets too.
     pub(crate) fn in_use(&self, key: &PoolKey) -> u64 {
         let entry = self.pools.get(key).filter(|_| self.follows(Rule::CountsCoveredAddresses));
         let covered =
             entry.map_or(0, |entry| self.taken_in(&key.space, entry.span, &entry.exclude).0);
-        covered.max(self.allocations.given(key))
+        let of_subnets = self.members(key, None).map(|it| self.allocations.given(&it.spec.key));
+        covered.max(self.allocations.given(key) + of_subnets.sum::<u64>())
     }
 
-    /// A definition, with `disabled` of the stored pool if it `keeps_disabled`.
-    pub(crate) fn completed(&self, spec: &PoolSpec, keeps_disabled: bool) -> PoolSpec {
-        let stored = self.pool(&spec.key).filter(|_| keeps_disabled);
-        PoolSpec { disabled: stored.map_or(spec.disabled, |old| old.spec.disabled), ..spec.clone() }
+    /// A definition with the stored settings that it does not set.
+    pub(crate) fn with_kept(&self, pool: &DeclaredPool) -> PoolSpec {
+        let mut spec = pool.spec.clone();
+        if let Some(old) = self.pool(&spec.key) {
+            spec.disabled = if pool.keeps_disabled { old.spec.disabled } else { spec.disabled };
+            if pool.keeps_placement {
+                spec.placement.clone_from(&old.spec.placement);
+            }
+        }
+        spec
+    }
+
+    /// The same, and for a subnet with what it takes from its parent.
+    fn completed(&self, pool: &DeclaredPool) -> PoolSpec {
+        let spec = self.with_kept(pool);
+        match self.division_over(&spec) {
+            Some(parent) => parent.complete(spec),
+            None => spec,
+        }
     }
 
     /// Number of addresses in use that a pool hands out `before` a change, and not `after` it.

@@ -166,6 +166,7 @@ impl Apply<'_> {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }
         self.keep_after_recovery();
+        self.settle_all_subnets();
         self.state.cluster.recovering = None;
         self.end_waits_of_recovery();
         Ok(Done::Recovered)
@@ -306,6 +307,7 @@ impl Apply<'_> {
             for new in &added {
                 let address = new.address.addr();
                 self.event(EventKind::Allocated, &new.pool, address, &allocation);
+                self.adopt_reported(new, &claim.attachment.node);
             }
         }
         waits

@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use crate::apply::choice::{Choice, resolve};
+use crate::apply::choice::Choice;
+use crate::apply::fit::resolve;
 use crate::apply::pick::Search;
 use crate::command::{Allocate, ReservationSpec};
 use crate::number::{Family, number};
 use crate::range::{Bounds, usable_span};
+use crate::record::Pool;
 use crate::state::State;
 use crate::types::{DEFAULT_SPACE, NodeKey, PoolKey};
 
@@ -33,6 +36,10 @@ pub enum Shortage {
     },
     /// The range with this network was given back to another plugin.
     Returned(IpNet),
+    /// This pool has limits, and closes its addresses to the range that the pod asks for.
+    Closed(PoolKey),
+    /// The node's subnet of this parent is in use.
+    Subnet(PoolKey),
     /// Reservations keep free addresses from this pod.
     Reserved {
         /// Its address space.
@@ -69,6 +76,8 @@ impl Shortage {
             Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
             Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
             Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
+            Shortage::Closed(_) => "a pool with limits has the addresses: name it in \"pools\"",
+            Shortage::Subnet(_) => "the subnet of this node is full: run the pod on another",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { .. } => "a silent node has some of them: see `quoratectl node list`",
             Shortage::Bounds(_) => "widen the pool with `quoratectl pool update`",
@@ -106,6 +115,16 @@ impl fmt::Display for Shortage {
                 "{cidr} was given back to whereabouts: use that plugin, or move the network with `quoratectl takeover`. \
                  If whereabouts has no pods there, run `quoratectl takeover --abandon {cidr}`"
             ),
+            Shortage::Closed(pool) => write!(
+                f,
+                "pool {pool} has limits, and keeps its addresses from other pools and ranges: name it in the \
+                 network's configuration, or use another range"
+            ),
+            Shortage::Subnet(parent) => write!(
+                f,
+                "this node has one subnet of pool {parent}, and that is full: run the pod on another node, or add \
+                 another pool to the network's configuration"
+            ),
             Shortage::Reserved { space, first, last, note } => {
                 let range =
                     if first == last { first.to_string() } else { format!("{first}-{last}") };
@@ -130,25 +149,29 @@ impl fmt::Display for Shortage {
                 pool.name,
                 option_of_space(&pool.space)
             ),
-            Shortage::Network(pool, cidr) => write!(
-                f,
-                "network {cidr} of pool {pool} is full: release addresses, {}or create a second pool and add it to the \
-                 network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
-                match cidr.supernet().filter(|_| pool.name != cidr.to_string()) {
-                    Some(wider) => format!(
-                        "widen it with `quoratectl pool update {}{} --cidr {wider}` if those addresses are yours, ",
-                        pool.name,
-                        option_of_space(&pool.space)
-                    ),
-                    None => String::new(),
-                },
-                pool.name
-            ),
+            Shortage::Network(pool, cidr) => full_network(f, pool, *cidr),
             Shortage::Range => {
                 f.write_str("widen the range in the network's configuration, or release addresses")
             }
         }
     }
+}
+
+fn full_network(f: &mut fmt::Formatter<'_>, pool: &PoolKey, cidr: IpNet) -> fmt::Result {
+    write!(
+        f,
+        "network {cidr} of pool {pool} is full: release addresses, {}or create a second pool and add it to the \
+         network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
+        match cidr.supernet().filter(|_| pool.name != cidr.to_string()) {
+            Some(wider) => format!(
+                "widen it with `quoratectl pool update {}{} --cidr {wider}` if those addresses are yours, ",
+                pool.name,
+                option_of_space(&pool.space)
+            ),
+            None => String::new(),
+        },
+        pool.name
+    )
 }
 
 /// The option that a command needs for a pool outside the default space.
@@ -172,7 +195,8 @@ impl State {
             enabled.is_empty() || request.requested.iter().any(|wanted| choice.can_hold(*wanted))
         };
         if let Some(choice) = disabled.into_iter().find(is_needed) {
-            return Some(Shortage::Disabled(choice.pool));
+            let parent = self.parent_of_choice(&choice).filter(|parent| parent.spec.disabled);
+            return Some(Shortage::Disabled(parent.map_or(choice.pool, |it| it.spec.key.clone())));
         }
         let choices = &enabled;
         let search = Search::new(self, request, &slots, self.clock());
@@ -188,8 +212,16 @@ impl State {
                 false => Shortage::Handover { cidr: spec.cidr, importing: spec.importing },
             });
         }
-        if let Some(reserved) = self.reserved(&search, choices) {
-            return Some(reserved);
+        let closed = choices.iter().find_map(|choice| {
+            let Choice { pool, span, .. } = choice;
+            Some(pool.beside(
+                choice.closed_in(self.side(&pool.space, span.family)?, span.first, span.last)?.1,
+            ))
+        });
+        let parent = || Some(self.parent_of_choice(choices.last()?)?.spec.key.clone());
+        let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices));
+        if let Some(kept) = kept.or_else(|| parent().map(Shortage::Subnet)) {
+            return Some(kept);
         }
         let full = choices.iter().find_map(|choice| self.outside_bounds(&search, choice));
         let full = full.unwrap_or_else(|| {
@@ -200,6 +232,10 @@ impl State {
             Some((node, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
             None => full,
         })
+    }
+
+    fn parent_of_choice(&self, choice: &Choice) -> Option<&Arc<Pool>> {
+        self.parent_of(&choice.new_subnet.as_ref().or_else(|| self.pool(&choice.pool))?.spec)
     }
 
     /// The reservation that keeps most free addresses from this request, if all reservations
@@ -256,7 +292,7 @@ impl State {
         let pool = self.pool(&choice.pool).filter(|_| choice.inline.is_none())?;
         let bounds = Bounds { whole_prefix: pool.spec.whole_prefix, ..Bounds::default() };
         let span = usable_span(choice.cidr, bounds).ok()?;
-        let whole = Choice { span, exclude: std::sync::Arc::default(), ..choice.clone() };
+        let whole = Choice { span, exclude: Arc::default(), ..choice.clone() };
         let has_more = search.has_free(&whole);
         has_more.then(|| Shortage::Bounds(choice.pool.clone()))
     }
@@ -304,6 +340,8 @@ mod tests {
             Shortage::Handover { cidr: IpNet::default(), importing: false },
             Shortage::Returned(IpNet::default()),
             Shortage::Disabled(pool.clone()),
+            Shortage::Closed(pool.clone()),
+            Shortage::Subnet(pool.clone()),
             Shortage::Bounds(pool),
             network,
             Shortage::Range,

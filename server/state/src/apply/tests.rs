@@ -429,9 +429,7 @@ fn cool_down_is_the_longest_of_the_pools_over_an_address_and_follows_them() {
     bench.apply(reservation("10.9.0.1", "10.9.0.1", None)).unwrap();
     assert!(resting(&bench));
     let shorter = PoolSpec { cool_down_ms: 60_001, ..long };
-    bench
-        .apply(Command::UpdatePool { spec: shorter, keeps_disabled: false, if_revision: None })
-        .unwrap();
+    bench.apply(Command::UpdatePool { pool: shorter.into(), if_revision: None }).unwrap();
     assert!(resting(&bench));
     let mut later = Bench { state: bench.state.clone(), ms: bench.ms + 1, ..Bench::new() };
     later.apply(reservation("10.9.0.2", "10.9.0.2", None)).unwrap();

@@ -15,7 +15,7 @@ use strum::VariantNames;
 
 use crate::model::{EVERY_NAME, Expected, Kind, Model, assert_agrees};
 use crate::sequence::names::{SPACES, UNIVERSE};
-use crate::sequence::{Step, World, judged, sequences};
+use crate::sequence::{Step, World, judged, placed, sequences};
 
 /// Number of commands after which the whole state is compared, as at the end.
 const LOOK_EVERY: usize = 12;
@@ -83,11 +83,11 @@ fn agree(steps: &[Step]) {
 
 /// Checks that state and model report the same slots as full.
 fn same_room(state: &State, model: &Model, ask: &Allocate, at: At) {
-    let reported = state.full(&ask.space, &ask.slots, at.clock).into_iter().map(|full| {
-        let pools = full.pools.into_iter().map(|pool| (pool.space, pool.name));
-        (full.slot, pools.collect())
-    });
-    assert_eq!(reported.collect::<Vec<_>>(), model.full(&ask.space, &ask.slots, at), "{ask:?}");
+    // Plugins of earlier releases name no node.
+    let node = Some(&ask.attachment.node).filter(|_| !at.revision.index.is_multiple_of(4));
+    let reported = state.full(node, &ask.space, &ask.slots, at.clock).into_iter();
+    let reported = Vec::from_iter(reported.map(|full| (full.slot, full.pools)));
+    assert_eq!(reported, model.full(node, &ask.space, &ask.slots, at), "{ask:?}");
 }
 
 fn assert_same(one: &State, other: &State) {
@@ -150,6 +150,11 @@ proptest! {
     }
 
     #[test]
+    fn limits_and_subnets_agree_with_the_model(steps in placed(20..60_usize)) {
+        judged(|| agree(&steps))?;
+    }
+
+    #[test]
     fn equal_fingerprints_mean_equal_answers(steps in sequences(20..60_usize)) {
         judged(|| fingerprints_hide_nothing(&steps))?;
     }
@@ -170,7 +175,7 @@ fn the_sequences_reach_every_answer() {
             let Some((command, at)) = world.next(step, &state) else { continue };
             let rested = model.clone();
             if let Command::Allocate(ask) = &command
-                && !model.full(&ask.space, &ask.slots, at).is_empty()
+                && !model.full(None, &ask.space, &ask.slots, at).is_empty()
             {
                 reached.insert("full for others");
             }

@@ -101,6 +101,7 @@ fn both_count_the_same_number_of_addresses() {
         let key = PoolKey { space: "s".to_owned(), name: "p".to_owned() };
         let spec = PoolSpec {
             disabled: false,
+            placement: Default::default(),
             key: key.clone(),
             cidr: net,
             first: None,

@@ -16,10 +16,11 @@ use quorate_text::words::escape;
 use serde::Serialize;
 
 use range::Range;
-use usage::{Usage, short};
+use usage::Usage;
 
 pub(crate) use holder::PoolHolder;
 pub(crate) use settings::Settings;
+pub(super) use usage::short;
 
 /// A pool, with its settings and how full it is. `quoratectl apply` must know each of its keys.
 #[derive(Clone, Debug, Serialize)]
@@ -27,13 +28,18 @@ pub(crate) use settings::Settings;
 pub(crate) struct Pool {
     #[serde(flatten)]
     settings: Settings,
-    /// Whether the pool was created by the first use of an inline range.
+    /// Whether the cluster has created the pool: for an inline range, or as the subnet of a node.
     inline: bool,
     #[serde(flatten)]
     usage: Usage,
     /// The fullest first. Left out if there is none, so that release 0.2.0 can apply the file.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ranges: Vec<Range>,
+    /// Only of a pool with `perNode`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subnets: Option<SubnetCounts>,
+    #[serde(skip)]
+    is_subnet: bool,
     created: Option<Revision>,
     updated: Option<Revision>,
     changed_at: Option<String>,
@@ -42,12 +48,28 @@ pub(crate) struct Pool {
     changed_ms: u64,
 }
 
+#[derive(Clone, Copy, Debug, Serialize)]
+struct SubnetCounts {
+    capacity: u64,
+    assigned: u64,
+}
+
+impl SubnetCounts {
+    fn text(self) -> String {
+        format!("{} of {}", self.assigned, short(&self.capacity.to_string()))
+    }
+}
+
 impl From<v1::PoolStatus> for Pool {
     fn from(status: v1::PoolStatus) -> Pool {
         Pool {
             usage: Usage::from(&status),
             settings: status.spec.unwrap_or_default().into(),
             inline: status.inline,
+            subnets: status
+                .subnets
+                .map(|it| SubnetCounts { capacity: it.capacity, assigned: it.assigned }),
+            is_subnet: status.is_subnet,
             ranges: status.ranges.into_iter().map(Range::from).collect(),
             created: status.created.map(Revision::from),
             updated: status.updated.map(Revision::from),
@@ -69,6 +91,11 @@ impl Row for Pool {
         Column::new("SPACE", |pool| Cell::Name(pool.settings.space.clone())),
         Column::new("NAME", |pool| Cell::Name(pool.name())),
         Column::new("CIDR", |pool: &Self| Cell::whole(&pool.settings.cidr)).optional(),
+        Column::narrow("GROUP", |pool: &Self| Cell::Name(pool.group())).optional(),
+        Column::narrow("ONLY FOR", |pool: &Self| Cell::Text(pool.settings.placement.limits()))
+            .optional(),
+        Column::narrow("SUBNETS", |pool: &Self| optional(pool.subnets.map(SubnetCounts::text)))
+            .optional(),
         Column::narrow("CAPACITY", |pool: &Self| Cell::Whole(short(&pool.usage.capacity_text)))
             .optional(),
         Column::wide("CAPACITY", |pool| Cell::whole(&pool.usage.capacity_text)),
@@ -99,6 +126,9 @@ impl Row for Pool {
         Column::wide("RANGE TAKEN PERCENT", |pool| {
             optional(pool.ranges.first().map(Range::taken_percent))
         }),
+        Column::wide("GROUP", |pool| Cell::Name(pool.group())),
+        Column::wide("ONLY FOR", |pool| Cell::Text(pool.settings.placement.limits())),
+        Column::wide("SUBNETS", |pool| optional(pool.subnets.map(|it| it.assigned))),
     ];
 
     fn name(&self) -> String {
@@ -107,6 +137,30 @@ impl Row for Pool {
 }
 
 impl Pool {
+    fn group(&self) -> String {
+        self.settings.placement.group.clone().unwrap_or_default()
+    }
+
+    /// Its settings for people. Of a placement, only what is set.
+    fn rows(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let own = self.settings.rows_of_every_pool().into_iter().map(|(name, text)| {
+            let is_unset =
+                name == "Cool-down" || text == "-" && ["Routes", "Name servers"].contains(&name);
+            (
+                name,
+                if self.is_subnet && is_unset {
+                    format!("as in pool {}", escape(&self.group()))
+                } else {
+                    text
+                },
+            )
+        });
+        let placement =
+            self.settings.placement.rows().into_iter().filter(|(_, text)| !text.is_empty());
+        let subnets = self.subnets.map(|counts| ("Subnets", counts.text()));
+        own.chain(placement.map(|(name, text)| (name, escape(&text)))).chain(subnets)
+    }
+
     /// The list for these pools. To fit a terminal, its table has no columns that say nothing.
     pub(crate) fn list(output: Output, pools: &[Pool]) -> List<Pool> {
         let any = |has: fn(&Pool) -> bool| pools.iter().any(has);
@@ -116,6 +170,9 @@ impl Pool {
         List::new(output)
             .column_if("SPACE", has_spaces)
             .column_if("CIDR", any(|pool| pool.settings.name != pool.settings.cidr))
+            .column_if("GROUP", any(|pool| pool.settings.placement.group.is_some()))
+            .column_if("ONLY FOR", any(|pool| !pool.settings.placement.limits().is_empty()))
+            .column_if("SUBNETS", any(|pool| pool.subnets.is_some()))
             .column_if("COOLING", has_resting)
             .column_if("RESERVED", has_reserved)
             .column_if("FULLEST RANGE", any(|pool| !pool.ranges.is_empty()))
@@ -145,13 +202,16 @@ impl View for PoolFile {
             |revision: Option<Revision>| shown(revision.map(|it| it.to_string()).as_ref());
         let names = [("Space", escape(&settings.space)), ("Name", escape(&settings.name))];
         let origin = [
-            ("From an inline range", self.pool.inline.to_string()),
+            match self.pool.is_subnet {
+                true => ("Declared", (!self.pool.inline).to_string()),
+                false => ("From an inline range", self.pool.inline.to_string()),
+            },
             ("Created at revision", revision(self.pool.created)),
             ("Updated at revision", revision(self.pool.updated)),
             ("Changed", time::local(self.pool.changed_ms)),
             ("Changed by", shown(self.pool.changed_by.as_ref())),
         ];
-        let rows = names.into_iter().chain(settings.rows()).chain(origin);
+        let rows = names.into_iter().chain(self.pool.rows()).chain(origin);
         let ranges =
             self.pool.ranges.iter().map(|range| ("Range", escape(&range.describe()).into()));
         fields(

@@ -1,6 +1,7 @@
 //! The settings of a pool.
 
 use quorate_ctl_core::view::parts::{shown, some};
+use quorate_ctl_core::view::placement::Placement;
 use quorate_proto::v1;
 use quorate_text::duration::duration_ms;
 use quorate_text::words::{escape, or_dash};
@@ -48,6 +49,8 @@ pub(crate) struct Settings {
     pub(super) order: &'static str,
     cool_down_ms: u64,
     pub(super) disabled: bool,
+    #[serde(flatten)]
+    pub(super) placement: Placement,
 }
 
 impl From<v1::PoolSpec> for Settings {
@@ -56,6 +59,7 @@ impl From<v1::PoolSpec> for Settings {
             v1::Order::Unspecified | v1::Order::Lowest => "lowest",
             v1::Order::Sequential => "sequential",
         };
+        let placement = Placement::from(&spec);
         let dns = spec.dns.unwrap_or_default();
         Settings {
             space: spec.space,
@@ -75,6 +79,7 @@ impl From<v1::PoolSpec> for Settings {
                 options: dns.options,
             },
             order,
+            placement,
             cool_down_ms: spec.cool_down_ms.unwrap_or(DEFAULT_COOL_DOWN_MS),
             disabled: spec.disabled.unwrap_or_default(),
         }
@@ -125,6 +130,12 @@ fn list(items: &[String]) -> String {
 impl Settings {
     /// Each setting but space and name, for people.
     pub(crate) fn rows(&self) -> Vec<(&'static str, String)> {
+        let placement = self.placement.rows().map(|(name, text)| (name, or_dash(&text)));
+        self.rows_of_every_pool().into_iter().chain(placement).collect()
+    }
+
+    /// The same without the placement, which most pools do not have.
+    pub(super) fn rows_of_every_pool(&self) -> Vec<(&'static str, String)> {
         let routes: Vec<String> = self.routes.iter().map(Route::text).collect();
         vec![
             ("Network", escape(&self.cidr)),

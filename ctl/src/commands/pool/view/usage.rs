@@ -79,7 +79,7 @@ impl Usage {
 }
 
 /// A number of more than eight digits, such as the size of an IPv6 network, as `1.8e19`.
-pub(super) fn short(digits: &str) -> String {
+pub(crate) fn short(digits: &str) -> String {
     let large = digits.parse::<f64>().ok().filter(|number| *number >= 1e8);
     large.map_or_else(|| digits.to_owned(), |number| format!("{number:.1e}"))
 }

@@ -1,4 +1,4 @@
-//! Hourly counts of each pool.
+//! Hourly counts of each pool. Those of a subnet go to its parent.
 //!
 //! A pool has a ring of slots on the disk, and an hour replaces the one of 90 days before. So nothing is deleted by
 //! time, and a wall clock that jumps spoils only the slots of the hours that it shows.
@@ -45,7 +45,7 @@ impl Hours {
     pub(in super::super) fn load(db: &dyn Database, state: &State) -> Result<Hours, LoadError> {
         let Some(now) = db.get(keys::STATE_HOUR)? else { return Ok(Hours::default()) };
         let (now, mut rows) = (decode::<u64>(&now)?, BTreeMap::new());
-        for pool in state.pools(None, None) {
+        for pool in state.pools_without_subnets(None, None) {
             let Some(stored) = db.get(&keys::hour(&pool.spec.key, now % SLOTS))? else { continue };
             let counts: PoolHour = decode(&stored)?;
             if counts.wall_ms / HOUR_MS == now {
@@ -75,7 +75,10 @@ impl Hours {
         let Some(now) = self.now else { return };
         let mut count = |pool: PoolKey, change: fn(&mut PoolHour)| {
             // Callers can name any pool, and must not create rows that nothing deletes.
-            if decision.state.pool(&pool).is_some() {
+            if let Some(stored) = decision.state.pool(&pool) {
+                // The hours of thousands of subnets would fill the disk.
+                let pool =
+                    decision.state.parent_of(&stored.spec).map_or(pool, |it| it.spec.key.clone());
                 let row = self.rows.entry((pool, now)).or_default();
                 (row.counts.wall_ms, row.is_changed) = (now * HOUR_MS, true);
                 change(&mut row.counts);

@@ -41,9 +41,10 @@ fn only_later(scene: &Scene<'_>) -> State {
 fn slot_holds(slot: &Slot, space: &str, state: &State, address: std::net::IpAddr) -> bool {
     slot.choices.iter().any(|choice| match choice {
         PoolChoice::Inline(range) => range.cidr.contains(&address),
-        PoolChoice::Named(name) => state
-            .pools(Some(space), None)
-            .any(|pool| pool.spec.key.name == *name && pool.spec.cidr.contains(&address)),
+        PoolChoice::Named(name) => state.pools(Some(space), None).any(|pool| {
+            [&pool.spec.key.name, &pool.spec.placement.group].contains(&name)
+                && pool.spec.cidr.contains(&address)
+        }),
     })
 }
 

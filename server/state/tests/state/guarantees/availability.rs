@@ -2,17 +2,26 @@
 
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command};
-use quorate_state::types::{AttachmentKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
 use quorate_state::{At, Refusal, State};
 
 use super::{CASES, judge_each};
 use crate::properties::config;
 use crate::sequence::sequences;
 
-/// An ADD of a pod without a name, on an unknown node, at that time.
+/// A node that never calls, so that no stamp of it is out of date.
+fn node() -> NodeKey {
+    NodeKey { cluster: "c".into(), name: "new".into() }
+}
+
+/// An ADD of a pod without a name at that time.
 fn next_add(state: &State, ask: &Allocate, at: At) -> Result<(), Refusal> {
     let add = Command::Allocate(Box::new(Allocate {
-        attachment: AttachmentKey { container_id: "new".into(), ..AttachmentKey::default() },
+        attachment: AttachmentKey {
+            node: node(),
+            container_id: "new".into(),
+            ..AttachmentKey::default()
+        },
         stamp: Stamp { epoch: 1, boot_ns: 1 },
         space: ask.space.clone(),
         slots: ask.slots.clone(),
@@ -31,9 +40,11 @@ proptest! {
             let Command::Allocate(ask) = scene.command else { return };
             let clock = scene.after.clock().plus_ms(later_s * 1_000);
             let at = At { clock, ..scene.at };
-            let full = scene.after.full(&ask.space, &ask.slots, clock);
+            let full = scene.after.full(Some(&node()), &ask.space, &ask.slots, clock);
             match next_add(scene.after, ask, at) {
                 Ok(()) => assert_eq!(full, [], "there was room"),
+                // There may be room for the pods of some namespaces.
+                Err(_) if scene.after.pools(None, None).any(|it| !it.spec.placement.namespaces.is_empty()) => {}
                 Err(Refusal::PoolExhausted { slot, allocated, capacity, .. }) => {
                     let first = full.first().expect("there was none");
                     let reported = (first.slot, first.allocated, first.capacity);

@@ -10,7 +10,7 @@ use quorate_state::command::{Allocate, Command, PoolChoice, Slot};
 use quorate_state::record::{Allocation, Assigned};
 use quorate_state::{AddressStatus, State};
 
-use super::{CASES, Scene, is_router_in_use, judge_each};
+use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each};
 use crate::properties::config;
 use crate::sequence::names::{UNIVERSE, are_one_vm, fits, returns_as};
 use crate::sequence::{crowded, sequences};
@@ -194,7 +194,8 @@ fn judge(resting: &mut Resting, scene: &Scene<'_>) {
             "{address} was given to {} within five seconds",
             ask.attachment,
         );
-        if !taken_over {
+        // Which pools fit a request is judged in `limited.rs` and by the model.
+        if !taken_over && !has_placed_pools(scene.before) {
             let instead = alternative(scene, ask, slot, &allocation.addresses);
             assert_eq!(instead, None, "{address} rests, and this one was free");
         }

@@ -10,9 +10,7 @@ use crate::sequence::{judged, sequences};
 
 /// The pools and reservations of a state.
 fn declaration(state: &State, prune: bool) -> Declaration {
-    let pools = state
-        .pools(None, None)
-        .map(|pool| DeclaredPool { spec: pool.spec.clone(), keeps_disabled: false });
+    let pools = state.pools(None, None).map(|pool| DeclaredPool::from(pool.spec.clone()));
     let reservations = state.reservations(None).map(|one| one.spec.clone()).collect();
     Declaration { pools: pools.collect(), reservations, prune, if_diff: None }
 }
@@ -31,7 +29,18 @@ fn judge(mut state: State, mut declared: Declaration) {
     assert!(declared.pools.iter().all(|pool| now.pools.contains(pool)));
     assert!(declared.reservations.iter().all(|one| now.reservations.contains(one)));
     let size = |all: &Declaration| all.pools.len() + all.reservations.len();
-    if declared.prune {
+    // Subnets that the cluster has made are in no file, and it may have made some of the pools of ranges.
+    let has_parent = declared.pools.iter().any(|it| it.spec.placement.per_node.is_some());
+    if has_parent || before.subnets(None, None).next().is_some() {
+        let is_wanted = |pool: &DeclaredPool| declared.pools.contains(pool);
+        for old in
+            before.pools(None, None).filter(|it| it.inline && before.parent_of(&it.spec).is_some())
+        {
+            let stays =
+                before.parent_of(&old.spec).is_some_and(|it| is_wanted(&it.spec.clone().into()));
+            assert!(!stays || state.pool(&old.spec.key).is_some(), "{old:?} was pruned");
+        }
+    } else if declared.prune {
         assert_eq!(size(&now), size(&declared) + plan.kept.len());
     } else {
         assert_eq!(size(&now) as u64, size(&declaration(&before, false)) as u64 + plan.counts()[0]);

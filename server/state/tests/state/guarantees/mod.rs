@@ -14,6 +14,7 @@ mod guest;
 mod handover;
 mod history;
 mod idempotent;
+mod limited;
 mod no_theft;
 mod one_sandbox;
 mod overlap_mode;
@@ -119,6 +120,11 @@ fn has_same_interface(ask: &Allocate, held: &Allocation) -> bool {
     !ask.pod.uid.is_empty()
         && held.pod.uid == ask.pod.uid
         && (&new.node, &new.network, &new.ifname) == (&old.node, &old.network, &old.ifname)
+}
+
+/// Whether a pool has a group, limits or subnets.
+fn has_placed_pools(state: &State) -> bool {
+    state.pools(None, None).any(|pool| pool.spec.placement != Default::default())
 }
 
 /// All allocations.

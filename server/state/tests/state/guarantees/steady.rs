@@ -8,7 +8,7 @@ use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release
 use quorate_state::types::{Pod, Stamp};
 use quorate_state::{AddressStatus, At, Done, MAX_RESTING, State, VERSION, WAIT_MS};
 
-use super::{CASES, Scene, is_router_in_use, judge_each};
+use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each};
 use crate::properties::config;
 use crate::sequence::names::{are_one_vm, returns_as};
 use crate::sequence::sequences;
@@ -44,7 +44,14 @@ fn judge(scene: &Scene<'_>) {
     let version = scene.after.cluster().version;
     let had: Vec<IpAddr> = allocation.own().map(|one| one.address.addr()).collect();
     let mut next = Allocate { requested: Vec::new(), live_migration: true, ..Allocate::clone(ask) };
-    next.attachment.node.name = "another".to_owned();
+    // Limits can keep an address on its node.
+    match has_placed_pools(scene.after) {
+        true if scene.ended().next().is_some() => return,
+        true => {
+            (next.attachment.container_id, next.stamp.boot_ns) = ("another".to_owned(), u64::MAX)
+        }
+        false => next.attachment.node.name = "another".to_owned(),
+    }
     next.pod.uid = "another".to_owned();
     let mut state = scene.after.clone();
     if are_one_vm((&ask.attachment, &ask.pod), (&next.attachment, &next.pod), version) {

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use quorate_state::command::{PoolSpec, ReservationSpec};
+use quorate_state::command::{DeclaredPool, PoolSpec, ReservationSpec};
 use quorate_state::types::{Order, PoolKey, Revision};
 
 use super::range::{Bounds, is_own};
@@ -14,28 +14,34 @@ impl Model {
         spec: &PoolSpec,
         revision: Revision,
     ) -> Result<Expected, Kind> {
+        let mut spec = self.completed(spec);
         if let Some(pool) = self.pools.get(&spec.key) {
-            return if pool.spec
-                == (PoolSpec { disabled: spec.disabled || pool.spec.disabled, ..spec.clone() })
-            {
-                Ok(Expected::Pool(spec.key.clone()))
-            } else {
-                Err(Kind::PoolExists)
-            };
+            spec.disabled |= pool.spec.disabled;
+            if pool.spec != spec {
+                return Err(Kind::PoolExists);
+            }
+            // To create a subnet that the cluster has made is to declare it.
+            if !pool.is_made || self.parent(&spec).is_none() {
+                return Ok(Expected::Pool(spec.key));
+            }
         }
-        self.check_pool(spec)?;
-        let pool = Pool { spec: spec.clone(), updated: revision, cursor: None };
-        self.pools.insert(spec.key.clone(), pool);
-        Ok(Expected::Pool(spec.key.clone()))
+        self.set_pool(spec, false, revision)
     }
 
     pub(super) fn update_pool(
         &mut self,
-        spec: &PoolSpec,
+        declared: &DeclaredPool,
         if_revision: Option<Revision>,
         revision: Revision,
     ) -> Result<Expected, Kind> {
+        let mut spec = declared.spec.clone();
         let pool = self.pools.get(&spec.key).ok_or(Kind::PoolNotFound(spec.key.clone()))?;
+        if declared.keeps_disabled {
+            spec.disabled = pool.spec.disabled;
+        }
+        if declared.keeps_placement {
+            spec.placement = pool.spec.placement.clone();
+        }
         if spec.cidr != pool.spec.cidr {
             if self.version < 2 || !spec.cidr.contains(&pool.spec.cidr) {
                 return Err(Kind::PoolImmutable);
@@ -51,14 +57,23 @@ impl Model {
         if if_revision.is_some_and(|expected| expected != pool.updated) {
             return Err(Kind::RevisionMismatch);
         }
-        self.check_pool(spec)?;
-        let pool = self.pools.get_mut(&spec.key).expect("seen above");
-        pool.spec = spec.clone();
-        pool.updated = revision;
-        if spec.order != Order::Sequential {
-            pool.cursor = None;
-        }
-        Ok(Expected::Pool(spec.key.clone()))
+        let is_made = pool.is_made && pool.spec.placement == spec.placement;
+        self.set_pool(self.completed(&spec), is_made, revision)
+    }
+
+    fn set_pool(
+        &mut self,
+        spec: PoolSpec,
+        is_made: bool,
+        updated: Revision,
+    ) -> Result<Expected, Kind> {
+        self.check_pool(&spec)?;
+        self.check_layout(&spec)?;
+        let cursor = self.pools.get(&spec.key).and_then(|old| old.cursor);
+        let cursor = cursor.filter(|_| spec.order == Order::Sequential);
+        self.pools.insert(spec.key.clone(), Pool { spec: spec.clone(), updated, cursor, is_made });
+        self.adopt(&spec, updated);
+        Ok(Expected::Pool(spec.key))
     }
 
     fn check_pool(&self, spec: &PoolSpec) -> Result<(), Kind> {
@@ -91,14 +106,16 @@ impl Model {
 
     pub(super) fn delete_pool(&mut self, key: &PoolKey) -> Result<Expected, Kind> {
         let pool = self.pools.get(key).ok_or(Kind::PoolNotFound(key.clone()))?;
-        let offered = Bounds::of(&pool.spec).addresses()?;
+        let offered = self.offered(&pool.spec);
         if self.version >= 3 && offered.iter().any(|one| self.owner(&key.space, *one).is_some()) {
             return Err(Kind::PoolInUse);
         }
-        if self.holdings.values().any(|h| h.given.iter().any(|given| given.pool == *key)) {
+        let subnets = self.members(key).into_iter().map(|subnet| subnet.key.clone());
+        let keys = Vec::from_iter(subnets.chain([key.clone()]));
+        if self.holdings.values().any(|h| h.given.iter().any(|given| keys.contains(&given.pool))) {
             return Err(Kind::PoolInUse);
         }
-        self.pools.remove(key);
+        self.pools.retain(|key, _| !keys.contains(key));
         Ok(Expected::PoolDeleted)
     }
 

@@ -122,6 +122,9 @@ fn fences_and_nodes(state: &State, model: &Model) {
     let mut known = model.nodes.clone();
     known.retain(|_, facts| *facts != NodeFacts::default());
     assert_eq!(nodes, known, "nodes");
+    let labels = state.labelled_from(&NodeKey::default());
+    let labels = labels.map(|(node, labels)| (node.clone(), (**labels).clone()));
+    assert_eq!(BTreeMap::from_iter(labels), model.labels, "labels");
     listed(state, model);
 }
 
@@ -199,10 +202,13 @@ fn pools(state: &State, model: &Model) {
         assert_eq!(stored.updated, pool.updated, "{key}");
         let counters = state.counters(key).expect("listed above");
         let (allocated, cooling) = model.counts(&key.space, pool.spec.cidr);
-        let capacity = model.capacity(&pool.spec);
+        let capacity = model.capacity(&pool.spec).len() as u64;
         let counted = (counters.allocated, counters.cooling, counters.capacity);
         assert_eq!(counted, (allocated, cooling, capacity), "{key}");
-        assert_eq!(state.usage(key), Some(model.usage_in(&pool.spec, pool.spec.cidr)), "{key}");
+        assert_eq!(stored.inline, pool.is_made, "{key}");
+        if !model.is_estimated(&pool.spec) {
+            assert_eq!(state.usage(key), Some(model.usage_in(&pool.spec, pool.spec.cidr)), "{key}");
+        }
     }
     super::search::check(state, model);
     let mut cursors = BTreeMap::new();

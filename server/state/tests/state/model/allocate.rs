@@ -3,15 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use quorate_state::command::{Allocate, PoolSpec, Slot};
+use quorate_state::command::{Allocate, Slot};
 use quorate_state::record::{Kept, Rank};
-use quorate_state::types::{AttachmentKey, Dns, Order, Pod, PoolKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, Order, Pod, PoolKey, Revision, Stamp};
 
+use super::fit::usable;
 use super::guest::is_namesake;
 use super::range::Choice;
-use super::{
-    Expected, Given, Holding, INLINE_COOL_DOWN_MS, Kind, Model, NANOS_A_MS, Pool, REUSE_AFTER_MS,
-};
+use super::{Expected, Given, Holding, Kind, Model, NANOS_A_MS, Pool, REUSE_AFTER_MS};
 use crate::sequence::names::{are_one_vm, fits, returns_as};
 
 /// A request in progress: what it may get, and what it has got so far.
@@ -53,7 +52,10 @@ impl Model {
             return Ok(self.repeat(ask, other.map(|(key, _)| key), revision));
         }
         let mut request = self.request(ask)?;
-        let moves = other.as_ref().is_some_and(|(key, _)| self.moves(&mut request, key));
+        let moves = other.as_ref().is_some_and(|(key, _)| {
+            let beyond_limits = self.beyond_limits(ask, key);
+            self.moves(&mut request, key) || beyond_limits.map(|it| request = it).is_some()
+        });
         let mut passed = None;
         if let Some((key, _)) = &other {
             if moves {
@@ -64,8 +66,9 @@ impl Model {
             self.fence(key, ask.stamp);
         }
         let launchers = if ask.live_migration { self.counterparts(ask) } else { Vec::new() };
-        let moves = moves || launchers.into_iter().any(|key| self.moves(&mut request, key));
+        let moves = moves || launchers.iter().any(|key| self.shares(&mut request, key));
         if !moves {
+            self.refuse_the_unfit(&request, &launchers)?;
             let all = || request.slots.iter().flatten();
             if let Some(kind) = all().find_map(|choice| self.other_way(&ask.space, choice, all())) {
                 return Err(kind);
@@ -143,14 +146,58 @@ impl Model {
     pub(super) fn request<'a>(&self, ask: &'a Allocate) -> Result<Request<'a>, Kind> {
         let mut slots = Vec::new();
         for slot in &ask.slots {
-            let choices: Result<Vec<Choice>, Kind> = slot
-                .choices
-                .iter()
-                .map(|choice| self.choice(space_of(ask, slot), choice))
-                .collect();
-            slots.push(choices?);
+            let offers = slot.choices.iter().map(|it| self.offers(space_of(ask, slot), it, ask));
+            slots.push(usable(offers.collect::<Result<Vec<_>, _>>()?.concat()));
         }
         Ok(Request::new(ask, slots))
+    }
+
+    /// The request with the addresses of another sandbox, if it could have them without any limits.
+    fn beyond_limits<'a>(&self, ask: &'a Allocate, old: &AttachmentKey) -> Option<Request<'a>> {
+        let of_slot = |(slot, given): (&Slot, &Given)| {
+            slot.choices
+                .iter()
+                .flat_map(|it| self.around(space_of(ask, slot), it, given.address))
+                .collect()
+        };
+        let mut request = Request::new(
+            ask,
+            ask.slots.iter().zip(self.holdings[old].own()).map(of_slot).collect(),
+        );
+        (request.slots.len() == ask.slots.len() && self.moves(&mut request, old)).then_some(request)
+    }
+
+    /// Takes the addresses of another launcher pod, unless a pool closes one.
+    fn shares(&self, request: &mut Request<'_>, launcher: &AttachmentKey) -> bool {
+        let is_shared = self.moves(request, launcher)
+            && request
+                .taken
+                .iter()
+                .flatten()
+                .zip(&request.slots)
+                .all(|((address, choice), slot)| !slot[*choice].closed.contains(address));
+        if !is_shared {
+            request.taken.fill(None);
+        }
+        is_shared
+    }
+
+    fn refuse_the_unfit(
+        &self,
+        request: &Request<'_>,
+        launchers: &[&AttachmentKey],
+    ) -> Result<(), Kind> {
+        for shared in launchers.iter().filter_map(|key| self.beyond_limits(request.ask, key)) {
+            let mut slots = shared.taken.iter().flatten().zip(&request.slots);
+            if let Some(slot) = slots.position(|((address, _), slot)| {
+                !slot.iter().flat_map(Choice::open).any(|it| it == *address)
+            }) {
+                return Err(Kind::NoMigration { slot });
+            }
+        }
+        let mut slots = request.slots.iter().zip(&request.ask.slots);
+        let unfit = slots.position(|(found, asked)| found.is_empty() && !asked.choices.is_empty());
+        unfit.map_or(Ok(()), |slot| Err(Kind::NoPoolFits { slot }))
     }
 
     /// The launcher pods of the same virtual machine, the last one changed first.
@@ -226,6 +273,7 @@ impl Model {
             }
             if !self.could_have(request, space, *wanted)
                 && !self.could_reuse(request, space, *wanted)
+                || request.slots[slot][choice].closed.contains(wanted)
             {
                 return Err(Kind::AddressTaken(*wanted));
             }
@@ -330,7 +378,7 @@ impl Model {
     fn pick_free(&self, request: &Request<'_>, slot: usize) -> Option<(IpAddr, usize)> {
         request.enabled(slot).find_map(|(index, choice)| {
             let is_free = |a: &IpAddr| self.is_free(request, &choice.pool.space, *a);
-            let free: Vec<IpAddr> = choice.addresses.iter().copied().filter(is_free).collect();
+            let free: Vec<IpAddr> = choice.open().filter(is_free).collect();
             let after_cursor = match choice.order {
                 Order::Lowest => None,
                 Order::Sequential => request
@@ -347,7 +395,7 @@ impl Model {
         let mut oldest: Option<(Rank, u64, IpAddr, usize)> = None;
         for (index, choice) in request.enabled(slot) {
             let space = &choice.pool.space;
-            for address in &choice.addresses {
+            for address in &Vec::from_iter(choice.open()) {
                 if !self.could_have(request, space, *address) {
                     continue;
                 }
@@ -380,12 +428,17 @@ impl Model {
             has_returned |= self.version >= 3
                 && ask.pod.name == "web-0"
                 && rest.is_some_and(|rest| rest.waits_for == Some("c/ns/web-0"));
-            if let Some(whole_prefix) = choice.to_make {
-                self.make_inline_pool(choice, whole_prefix, revision);
+            if let Some(spec) = choice.to_make.clone()
+                && (self.parent(&spec).is_some() || !self.pools.contains_key(&spec.key))
+            {
+                let pool = Pool { spec, updated: revision, cursor: None, is_made: true };
+                self.pools.insert(choice.pool.clone(), pool);
             }
         }
         if !moved {
-            self.move_on(&given);
+            for (key, cursor) in &request.cursors {
+                self.pools.get_mut(key).expect("it gave an address").cursor = Some(*cursor);
+            }
         }
         for router in &ask.routers {
             if let Some(near) = given.iter_mut().find(|given| given.subnet().contains(router)) {
@@ -393,7 +446,7 @@ impl Model {
             }
         }
         let addresses = given.iter().map(|given| given.address).collect();
-        self.inherit(ask, &request.slots, &mut given);
+        self.inherit(ask, &mut given);
         self.holdings.insert(
             ask.attachment.clone(),
             Holding {
@@ -408,36 +461,6 @@ impl Model {
             },
         );
         Expected::Allocated { addresses, fresh: true }
-    }
-
-    /// Moves the cursors of sequential pools.
-    fn move_on(&mut self, given: &[Given]) {
-        for given in given {
-            let pool = self.pools.get_mut(&given.pool).expect("it gave an address");
-            if pool.spec.order == Order::Sequential {
-                pool.cursor = Some(given.address);
-            }
-        }
-    }
-
-    fn make_inline_pool(&mut self, choice: &Choice, whole_prefix: bool, revision: Revision) {
-        let spec = PoolSpec {
-            key: choice.pool.clone(),
-            cidr: choice.cidr,
-            first: None,
-            last: None,
-            exclude: Vec::new(),
-            gateway: None,
-            allocate_gateway: false,
-            whole_prefix,
-            routes: Vec::new(),
-            dns: Dns::default(),
-            order: Order::Lowest,
-            cool_down_ms: INLINE_COOL_DOWN_MS,
-            disabled: false,
-        };
-        let pool = Pool { spec, updated: revision, cursor: None };
-        self.pools.entry(choice.pool.clone()).or_insert(pool);
     }
 }
 
@@ -468,7 +491,7 @@ impl<'a> Request<'a> {
     fn find(&self, slot: usize, will_do: impl Fn(&str, IpAddr) -> bool) -> Option<(IpAddr, usize)> {
         self.enabled(slot).find_map(|(index, choice)| {
             let will_do = |address: &IpAddr| will_do(&choice.pool.space, *address);
-            let found = choice.addresses.iter().copied().find(will_do);
+            let found = choice.open().find(will_do);
             found.map(|address| (address, index))
         })
     }

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use quorate_state::placement::{Labels, Misfit};
 use quorate_state::types::{AttachmentKey, PoolKey, Stamp};
 use quorate_state::{Done, Outcome, Refusal};
 
@@ -15,6 +16,7 @@ pub(crate) enum Expected {
     Accepted(u64),
     Pool(PoolKey),
     PoolDeleted,
+    Labelled(Option<Labels>),
     Reservation(IpAddr),
     ReservationDeleted,
     Initialized,
@@ -26,6 +28,8 @@ pub(crate) enum Expected {
 #[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::VariantNames)]
 pub(crate) enum Kind {
     PoolExhausted { slot: usize },
+    NoPoolFits { slot: usize },
+    NoMigration { slot: usize },
     PoolNotFound(PoolKey),
     PoolExists,
     PoolInUse,
@@ -75,6 +79,7 @@ impl From<&Done> for Expected {
             Done::Retired(attachments) => Expected::Retired(sorted(attachments)),
             Done::Accepted(count) => Expected::Accepted(*count),
             Done::Pool(pool) => Expected::Pool(pool.spec.key.clone()),
+            Done::Labelled(labels) => Expected::Labelled(labels.as_deref().cloned()),
             Done::PoolDeleted => Expected::PoolDeleted,
             Done::Reservation(reservation) => Expected::Reservation(reservation.spec.first),
             Done::ReservationDeleted => Expected::ReservationDeleted,
@@ -101,6 +106,10 @@ impl From<&Refusal> for Kind {
     fn from(refusal: &Refusal) -> Kind {
         match refusal {
             Refusal::PoolExhausted { slot, .. } => Kind::PoolExhausted { slot: *slot },
+            Refusal::NoPoolFits(unfit) => match unfit.why {
+                Misfit::Migration(_) => Kind::NoMigration { slot: unfit.slot },
+                _ => Kind::NoPoolFits { slot: unfit.slot },
+            },
             Refusal::PoolNotFound(key) => Kind::PoolNotFound(key.clone()),
             Refusal::PoolExists { .. } => Kind::PoolExists,
             Refusal::PoolInUse { .. } => Kind::PoolInUse,

@@ -8,7 +8,7 @@ use quorate_state::command::Allocate;
 use quorate_state::record::{Kept, Rank};
 use quorate_state::types::{AttachmentKey, Pod};
 
-use super::range::Choice;
+use super::allocate::space_of;
 use super::{Given, Holding, Model};
 use crate::sequence::names::returns_as;
 
@@ -116,7 +116,7 @@ impl Model {
     }
 
     /// Adds the addresses that the other launcher pods have in the networks of a request.
-    pub(super) fn inherit(&self, ask: &Allocate, slots: &[Vec<Choice>], given: &mut Vec<Given>) {
+    pub(super) fn inherit(&self, ask: &Allocate, given: &mut Vec<Given>) {
         let others = self.other_pods(&ask.attachment, &ask.pod);
         let mut all = Vec::new();
         for key in &others {
@@ -135,8 +135,13 @@ impl Model {
         }
         all.sort_by_key(|one| one.kept != Some(Kept::Guest));
         for one in all {
-            let is_inside = slots.iter().flatten().any(|choice| {
-                choice.pool.space == one.pool.space && choice.cidr.contains(&one.address)
+            let mut slots = ask.slots.iter().filter(|slot| space_of(ask, slot) == one.pool.space);
+            let is_inside = slots.any(|slot| {
+                let mut around = slot
+                    .choices
+                    .iter()
+                    .flat_map(|it| self.around(&one.pool.space, it, one.address));
+                around.any(|choice| choice.cidr.contains(&one.address))
             });
             if is_inside
                 && !self.is_on_sibling(ask, &one)

@@ -3,7 +3,7 @@
 //! It scans plain maps and vectors, address by address: slow, but easy to verify. It uses only the
 //! types of commands and outcomes from the crate.
 //!
-//! Reading order: here, [`range`], [`allocate`], [`release`], [`guest`], [`node`], [`availability`],
+//! Reading order: here, [`range`], [`fit`], [`subnet`], [`allocate`], [`release`], [`guest`], [`node`], [`availability`],
 //! [`admin`], [`expected`], [`agree`], [`reached`].
 
 mod admin;
@@ -11,18 +11,21 @@ mod agree;
 mod allocate;
 mod availability;
 mod expected;
+mod fit;
 mod guest;
 mod node;
 mod range;
 mod reached;
 mod release;
 pub(crate) mod search;
+mod subnet;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_state::command::{Command, PoolSpec, ReservationSpec};
+use quorate_state::placement::Labels;
 use quorate_state::record::{Kept, Rank};
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
 use quorate_state::{AddressStatus, At};
@@ -36,7 +39,6 @@ const NANOS_A_MS: u64 = 1_000_000;
 const FENCE_MS: u64 = 600_000;
 const REUSE_AFTER_MS: u64 = 5_000;
 const WAIT_MS: u64 = 30 * 86_400_000;
-const INLINE_COOL_DOWN_MS: u64 = 30_000;
 
 /// A pool, with the last address that it gave.
 #[derive(Clone, Debug)]
@@ -44,6 +46,8 @@ pub(crate) struct Pool {
     pub(crate) spec: PoolSpec,
     pub(crate) updated: Revision,
     pub(crate) cursor: Option<IpAddr>,
+    /// The cluster has made it.
+    pub(crate) is_made: bool,
 }
 
 /// An address with the pool that gave it.
@@ -161,6 +165,7 @@ pub(crate) struct Model {
     pub(crate) ended: BTreeSet<AttachmentKey>,
     pub(crate) resting: BTreeMap<(String, IpAddr), Resting>,
     pub(crate) nodes: BTreeMap<NodeKey, NodeFacts>,
+    pub(crate) labels: BTreeMap<NodeKey, Labels>,
     pub(crate) reservations: Vec<ReservationSpec>,
 }
 
@@ -177,6 +182,7 @@ impl Model {
         match draft.carry_out(command, at) {
             Ok(expected) => {
                 *self = draft;
+                self.drop_unclaimed();
                 self.let_time_pass();
                 expected
             }
@@ -208,13 +214,14 @@ impl Model {
             Command::Release(ask) => Ok(self.release(ask)),
             Command::Abort(ask) => Ok(self.abort(ask)),
             Command::Collect(ask) => Ok(self.collect(ask)),
-            Command::RetireNode { node, machine_id } => self.retire(node, machine_id.as_deref()),
+            Command::RetireNode { node, machine_id } => {
+                self.retire(node, machine_id.as_deref(), at.revision)
+            }
+            Command::LabelNode { node, change } => Ok(self.label(node, change.as_ref())),
             Command::AcceptNode { node, machine_id } => self.accept(node, machine_id, at.revision),
             Command::CreatePool(spec) => self.create_pool(spec, at.revision),
-            Command::UpdatePool { spec, keeps_disabled, if_revision } => {
-                let was = self.pools.get(&spec.key).is_some_and(|pool| pool.spec.disabled);
-                let disabled = if *keeps_disabled { was } else { spec.disabled };
-                self.update_pool(&PoolSpec { disabled, ..spec.clone() }, *if_revision, at.revision)
+            Command::UpdatePool { pool, if_revision } => {
+                self.update_pool(pool, *if_revision, at.revision)
             }
             Command::ReleaseAddress { place, attachment, if_revision } => {
                 self.release_address(place, attachment, *if_revision)

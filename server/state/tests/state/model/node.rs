@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_state::command::LabelChange;
 use quorate_state::types::{AttachmentKey, NodeKey, Revision};
 
 use super::{Expected, Kind, Model, NodeFacts};
@@ -15,6 +16,7 @@ impl Model {
         &mut self,
         node: &NodeKey,
         machine: Option<&str>,
+        revision: Revision,
     ) -> Result<Expected, Kind> {
         self.expect_known(node)?;
         let mut dead = self.held_by(node);
@@ -34,7 +36,20 @@ impl Model {
             facts.floor = facts.floor.max(latest);
             self.end(key);
         }
+        if machine.is_none() {
+            self.labels.remove(node);
+            self.take_subnets(node, revision);
+        }
         Ok(Expected::Retired(dead))
+    }
+
+    pub(super) fn label(&mut self, node: &NodeKey, change: Option<&LabelChange>) -> Expected {
+        let old = self.labels.remove(node).unwrap_or_default();
+        if let Some(LabelChange { set, remove, replaces }) = change {
+            let kept = old.into_iter().filter(|(key, _)| !replaces && !remove.contains(key));
+            self.labels.insert(node.clone(), kept.chain(set.clone()).collect());
+        }
+        Expected::Labelled(self.labels.get(node).cloned())
     }
 
     /// Accepts a machine as the node's present one.

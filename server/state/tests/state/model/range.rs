@@ -4,9 +4,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_state::PoolUsage;
-use quorate_state::command::{PoolChoice, PoolSpec};
+use quorate_state::command::PoolSpec;
 use quorate_state::types::{Order, PoolKey};
 
+use super::subnet::capacity_of_parent;
 use super::{Kind, Model};
 
 /// Largest number of addresses in a network of the model.
@@ -21,12 +22,21 @@ pub(super) struct Choice {
     pub(super) disabled: bool,
     pub(super) cursor: Option<IpAddr>,
     pub(super) addresses: Vec<IpAddr>,
-    /// Gateway of an inline range, which this request does not get.
+    /// Those of them that another pool closes.
+    pub(super) closed: Vec<IpAddr>,
+    /// Gateway of an inline range or a new subnet, which this request does not get.
     pub(super) gateway: Option<IpAddr>,
     /// Gateway and next hops of an address that it gives, of either family.
     pub(super) routers: Vec<IpAddr>,
-    /// Set if the pool does not exist: whether it is created with the whole prefix.
-    pub(super) to_make: Option<bool>,
+    /// Set if the pool does not exist.
+    pub(super) to_make: Option<PoolSpec>,
+}
+
+impl Choice {
+    /// The addresses that no other pool closes.
+    pub(super) fn open(&self) -> impl Iterator<Item = IpAddr> {
+        self.addresses.iter().copied().filter(|address| !self.closed.contains(address))
+    }
 }
 
 /// Every address of a network, from all-zeros to all-ones.
@@ -134,18 +144,30 @@ pub(super) fn is_own(base: &str, space: &str, cidr: IpNet) -> bool {
 
 impl Model {
     /// The addresses that a pool may assign: its range without the gateways of the space.
-    pub(super) fn capacity(&self, spec: &PoolSpec) -> u64 {
-        let addresses = Bounds::of(spec).addresses().expect("checked when it was made");
-        let free = addresses.iter().filter(|address| !self.is_gateway(&spec.key.space, **address));
-        free.map(|_| 1).sum()
+    pub(super) fn capacity(&self, spec: &PoolSpec) -> Vec<IpAddr> {
+        if spec.placement.per_node.is_some() {
+            return capacity_of_parent(spec);
+        }
+        let mut all = self.offered(spec);
+        all.retain(|address| !self.is_gateway(&spec.key.space, *address));
+        all
+    }
+
+    /// Whether a parent has addresses in use or at rest with an index that it does not hand out. It
+    /// counts by indexes, so its usage is only an estimate then.
+    pub(super) fn is_estimated(&self, spec: &PoolSpec) -> bool {
+        let is_taken =
+            |it: &IpAddr| ["allocated", "cooling"].contains(&self.status(&spec.key.space, *it));
+        spec.placement.per_node.is_some()
+            && self.offered(spec).iter().any(|it| is_taken(it) && !self.capacity(spec).contains(it))
     }
 
     /// Sorts each address of a block of a pool's network into its part.
     pub(super) fn usage_in(&self, spec: &PoolSpec, block: IpNet) -> PoolUsage {
         let (space, mut usage) = (&spec.key.space, PoolUsage::default());
-        let offered = Bounds::of(spec).addresses().expect("checked when it was made");
+        let capacity = self.capacity(spec);
         for address in addresses_of(block) {
-            let is_inside = offered.contains(&address) && !self.is_gateway(space, address);
+            let is_inside = capacity.contains(&address);
             usage.capacity += u128::from(is_inside);
             match (self.owner(space, address), self.reservation(space, address)) {
                 (owner, _) if !is_inside => usage.outside += u64::from(owner.is_some()),
@@ -178,66 +200,5 @@ impl Model {
         let held = self.holdings.values().flat_map(|holding| &holding.given);
         let held_so = |key: &PoolKey| is_other(&key.space, self.pools[key].spec.cidr);
         held.map(|given| &given.pool).any(held_so).then_some(Kind::RangeInUse)
-    }
-
-    pub(super) fn choice(&self, space: &str, choice: &PoolChoice) -> Result<Choice, Kind> {
-        match choice {
-            PoolChoice::Named(name) => {
-                let key = PoolKey { space: space.to_owned(), name: name.clone() };
-                let pool = self.pools.get(&key).ok_or(Kind::PoolNotFound(key.clone()))?;
-                let addresses = Bounds::of(&pool.spec).addresses()?;
-                Ok(Choice {
-                    pool: key,
-                    cidr: pool.spec.cidr,
-                    order: pool.spec.order,
-                    disabled: pool.spec.disabled,
-                    cursor: pool.cursor,
-                    addresses,
-                    gateway: None,
-                    routers: (pool.spec.routes.iter().filter_map(|route| route.gw.parse().ok()))
-                        .chain(pool.spec.gateway)
-                        .collect(),
-                    to_make: None,
-                })
-            }
-            PoolChoice::Inline(range) => {
-                let addresses = Bounds {
-                    cidr: range.cidr,
-                    first: range.first,
-                    last: range.last,
-                    exclude: &range.exclude,
-                    // A gateway of the other address family is left out of the result, and is not
-                    // an error (W30).
-                    gateway: None,
-                    whole_prefix: range.whole_prefix,
-                    lenient: range.lenient,
-                }
-                .addresses()?;
-                // The pool with that network: the one that is named after it, or the first by name.
-                let own = range.cidr.to_string();
-                let mut names: Vec<&str> = self
-                    .pools
-                    .iter()
-                    .filter(|(key, pool)| key.space == space && pool.spec.cidr == range.cidr)
-                    .map(|(key, _)| key.name.as_str())
-                    .collect();
-                names.sort_unstable();
-                let first = names.first().copied().unwrap_or(&own);
-                let name = if names.contains(&own.as_str()) { own.as_str() } else { first };
-                let key = PoolKey { space: space.to_owned(), name: name.to_owned() };
-                let pool = self.pools.get(&key);
-                Ok(Choice {
-                    cidr: range.cidr,
-                    order: pool.map_or(Order::Lowest, |pool| pool.spec.order),
-                    disabled: pool.is_some_and(|pool| pool.spec.disabled),
-                    cursor: pool.and_then(|pool| pool.cursor),
-                    addresses,
-                    gateway: range.gateway,
-                    routers: Vec::from_iter(range.gateway.or(pool.and_then(|p| p.spec.gateway))),
-                    to_make: pool.is_none().then_some(range.whole_prefix),
-                    pool: key,
-                })
-            }
-        }
     }
 }

@@ -1,12 +1,12 @@
 //! Names of the outcomes and rules that a sequence has reached.
 
-use quorate_state::command::{Allocate, Command};
+use quorate_state::command::{Allocate, Command, DeclaredPool};
 use quorate_state::record::Kept;
 use quorate_state::types::PoolKey;
 
 use super::guest::is_namesake;
 use super::{Expected, Given, Kind, Model, Resting};
-use crate::sequence::names::returns_as;
+use crate::sequence::names::{GROUP, returns_as};
 
 /// What the random sequences must reach, besides each kind of refusal.
 pub(crate) const EVERY_NAME: &[&str] = &[
@@ -54,6 +54,12 @@ pub(crate) const EVERY_NAME: &[&str] = &[
     "has returned",
     "lowest rank first",
     "collected by boot",
+    "labelled",
+    "from a group",
+    "new subnet",
+    "subnet adopted",
+    "subnet without a node",
+    "subnet deleted",
 ];
 
 impl Expected {
@@ -70,6 +76,7 @@ impl Expected {
             Expected::Accepted(0) => "accepted nothing",
             Expected::Accepted(_) => "accepted",
             Expected::Pool(_) => "pool",
+            Expected::Labelled(_) => "labelled",
             Expected::PoolDeleted => "pool deleted",
             Expected::Reservation(_) => "reservation",
             Expected::ReservationDeleted => "reservation deleted",
@@ -135,6 +142,14 @@ impl Model {
                 _ => was.has_returned.then_some("has returned"),
             });
         }
+        for (key, was) in &before.pools {
+            let (now, was_subnet) = (self.pools.get(key), before.parent(&was.spec).is_some());
+            found.extend(match now.filter(|now| self.parent(&now.spec).is_some()) {
+                Some(now) if now.spec.placement.nodes.is_empty() => Some("subnet without a node"),
+                Some(now) => (now.is_made && !was_subnet).then_some("subnet adopted"),
+                None => (was_subnet && now.is_none()).then_some("subnet deleted"),
+            });
+        }
         found
     }
 
@@ -167,6 +182,11 @@ impl Model {
                             how.push("the other way before");
                         }
                     }
+                    let pool = &self.pools[&given.pool].spec;
+                    how.extend((pool.placement.group == GROUP).then_some("from a group"));
+                    let is_new =
+                        self.parent(pool).is_some() && !before.pools.contains_key(&pool.key);
+                    how.extend(is_new.then_some("new subnet"));
                     how.push(self.how_given(before, ask, given));
                 }
                 how
@@ -182,7 +202,8 @@ impl Model {
                 vec!["both ways at once"]
             }
             (
-                Command::CreatePool(spec) | Command::UpdatePool { spec, .. },
+                Command::CreatePool(spec)
+                | Command::UpdatePool { pool: DeclaredPool { spec, .. }, .. },
                 Expected::Refused(Kind::GatewayInUse(address)),
             ) if spec.gateway != Some(*address) => vec!["next hop in use"],
             (Command::Release(ask), Expected::Released(freed))

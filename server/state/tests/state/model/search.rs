@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
+use quorate_state::command::PoolSpec;
 use quorate_state::search::{Filter, Hit, Search, SortBy, Wanted};
 use quorate_state::{AddressStatus, State};
 
-use super::range::Bounds;
 use super::{Model, addresses_of};
 
 /// The results of all pages of two, found in the shortest steps.
@@ -27,7 +27,15 @@ pub(super) fn check(state: &State, model: &Model) {
     let turn = usize::try_from(state.cluster().revision.index).unwrap_or_default();
     let Some((key, pool)) = model.pools.iter().nth(turn % model.pools.len().max(1)) else { return };
     let (space, spec) = (&key.space, &pool.spec);
-    let offered = Bounds::of(spec).addresses().expect("checked when it was made");
+    let offered = model.offered(spec);
+    let is_free_in = |spec: &PoolSpec, address| {
+        let outer = model.parent(spec).unwrap_or(spec);
+        model.offered(spec).contains(&address)
+            && spec.placement.per_node.is_none()
+            && (outer == spec || !spec.placement.nodes.is_empty())
+            && !(spec.disabled || outer.disabled)
+            && model.closer(space, address).is_none_or(|closer| closer == outer)
+    };
     let all = addresses_of(spec.cidr);
     for wanted in [Wanted::InUse, Wanted::Given, Wanted::Outside, Wanted::Resting, Wanted::Free] {
         let given = model.holdings.values().flat_map(|holding| &holding.given);
@@ -39,7 +47,9 @@ pub(super) fn check(state: &State, model: &Model) {
             | (Wanted::Resting, AddressStatus::Cooling(_)) => true,
             (Wanted::Given, _) => is_given(address),
             (Wanted::Outside, _) => is_given(address) && !is_inside(address),
-            (Wanted::Free, AddressStatus::Free) => is_inside(address) && !spec.disabled,
+            (Wanted::Free, AddressStatus::Free) => {
+                model.members(key).into_iter().chain([spec]).any(|it| is_free_in(it, address))
+            }
             _ => false,
         };
         let filter =
@@ -54,7 +64,9 @@ pub(super) fn check(state: &State, model: &Model) {
         );
     }
     for (block, usage) in state.map(key, spec.cidr, 1 << (turn % 4)).expect("the pool exists") {
-        assert_eq!(usage, model.usage_in(spec, block), "{block} of {key}");
+        if !model.is_estimated(spec) {
+            assert_eq!(usage, model.usage_in(spec, block), "{block} of {key}");
+        }
     }
     names_and_orders(state, space, turn);
 }

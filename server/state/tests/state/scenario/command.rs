@@ -11,8 +11,10 @@
 //!   revision.
 //! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator.
 //! - `pool-create NAME cidr= …`, `pool-update NAME …`, `pool-delete NAME`, with `first= last=
-//!   exclude= gateway= via=A,B (next hops of routes) allocate-gateway whole order= cool-down=
+//!   exclude= gateway= via=A,B (next hops of routes) route=DST allocate-gateway whole order= cool-down=
 //!   if-revision= disabled=BOOL`. An update keeps the settings that it does not name.
+//!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
+//!   and `explain`.
 //! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
 //!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `excuse NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
@@ -52,7 +54,7 @@ use quorate_state::types::{
 use quorate_state::{State, VERSION};
 
 use super::words::{Words, duration_ms, network, networks, parse, span};
-use super::{Runner, show, state_of};
+use super::{Runner, placement, show, state_of};
 
 const WHO: [&str; 7] = ["node", "container", "if", "network", "space", "machine", "stamp"];
 
@@ -72,6 +74,7 @@ impl Runner {
             "declare" => self.apply(declare(line)?),
             "release-address" => self.apply(self.release_address(&words)?),
             "handover" | "import" | "confirm" => self.apply(self.of_handover(&words)?),
+            "label" => self.apply(placement::label(&words)?),
             "checked" => self.checked(&words),
             "unreserve" => {
                 let (first, last) = span(words.plain(0)?)?;
@@ -118,6 +121,8 @@ impl Runner {
         match words.verb {
             "full" => self.full(words),
             "shortage" => self.shortage(words),
+            "explain" => self.explain(words),
+            "subnets" => Ok(placement::subnets(&self.state)),
             "claim" => self.claim(words),
             "service" => self.service(words),
             "duplicates" => self.duplicates(words),
@@ -161,7 +166,7 @@ impl Runner {
         Ok(words.stamp()?.unwrap_or(now))
     }
 
-    fn allocate(&self, words: &Words<'_>) -> Result<Command, String> {
+    pub(super) fn allocate(&self, words: &Words<'_>) -> Result<Command, String> {
         words.only(
             &[
                 &WHO[..],
@@ -190,7 +195,9 @@ impl Runner {
     fn full(&self, words: &Words<'_>) -> Result<String, String> {
         let later_ms = words.text("later").map_or(Ok(0), duration_ms)?;
         let now = ClusterTime((self.clock_ms + later_ms) * 1_000_000);
-        let full = self.state.full(&words.text_or("space", "default"), &slots(words)?, now);
+        let node = words.text("node").map(node);
+        let full =
+            self.state.full(node.as_ref(), &words.text_or("space", "default"), &slots(words)?, now);
         Ok(show::full(&full))
     }
 
@@ -330,7 +337,8 @@ impl Runner {
     fn pool_update(&self, words: &Words<'_>) -> Result<Command, String> {
         let stored = self.state.pool(&pool_key(words)?).map(|pool| pool.spec.clone());
         let (keeps_disabled, if_revision) = (words.text("disabled").is_none(), if_revision(words)?);
-        Ok(Command::UpdatePool { spec: pool(words, stored)?, keeps_disabled, if_revision })
+        let pool = DeclaredPool { keeps_disabled, ..pool(words, stored)?.into() };
+        Ok(Command::UpdatePool { pool, if_revision })
     }
 
     fn release_address(&self, words: &Words<'_>) -> Result<Command, String> {
@@ -370,6 +378,7 @@ fn declare(line: &str) -> Result<Command, String> {
             "pool" => declared.pools.push(DeclaredPool {
                 spec: pool(&words, None)?,
                 keeps_disabled: words.text("disabled").is_none(),
+                keeps_placement: words.has("old-client"),
             }),
             "reserve" => declared.reservations.push(reserve(&words)?),
             other => return Err(other.to_owned()),
@@ -453,21 +462,10 @@ fn pool_key(words: &Words<'_>) -> Result<PoolKey, String> {
 
 /// The definition of a pool: the given words, and the existing pool for the rest.
 fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String> {
-    words.only(&[
-        "space",
-        "cidr",
-        "first",
-        "last",
-        "exclude",
-        "gateway",
-        "allocate-gateway",
-        "via",
-        "whole",
-        "order",
-        "cool-down",
-        "if-revision",
-        "disabled",
-    ])?;
+    let bounds =
+        ["space", "cidr", "first", "last", "exclude", "gateway", "allocate-gateway", "via"];
+    let others = ["route", "whole", "order", "cool-down", "if-revision", "disabled"];
+    words.only(&[&bounds[..], &others, &placement::WORDS].concat())?;
     let mut spec = match stored {
         Some(spec) => spec,
         None => PoolSpec::of(
@@ -485,6 +483,7 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
             "gateway" => spec.gateway = address(value)?,
             "allocate-gateway" => spec.allocate_gateway = true,
             "via" => spec.routes = value.split(',').map(default_route).collect(),
+            "route" => spec.routes = vec![Route { dst: (*value).into(), ..Route::default() }],
             "whole" => spec.whole_prefix = true,
             "disabled" => spec.disabled = parse(value)?,
             "cool-down" => spec.cool_down_ms = duration_ms(value)?,
@@ -495,7 +494,7 @@ fn pool(words: &Words<'_>, stored: Option<PoolSpec>) -> Result<PoolSpec, String>
                     other => return Err(format!("order {other}")),
                 }
             }
-            _ => {}
+            _ => placement::set(&mut spec.placement, name, value)?,
         }
     }
     Ok(spec)

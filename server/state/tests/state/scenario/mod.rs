@@ -4,6 +4,7 @@
 
 mod command;
 mod handover;
+mod placement;
 mod show;
 mod words;
 

@@ -46,6 +46,8 @@ fn done(done: &Done, changes: &Changes) -> String {
         Done::Retired(gone) => format!("retired, held {}", join(gone)),
         Done::Accepted(count) => format!("accepted {count}"),
         Done::Pool(pool) => format!("pool {} of {}", pool.spec.key, pool.spec.cidr),
+        Done::Labelled(None) => "labels unknown".to_owned(),
+        Done::Labelled(Some(labels)) => format!("labels {labels:?}"),
         Done::PoolDeleted => "pool deleted".to_owned(),
         Done::Reservation(r) => {
             let whom = r.spec.identity.as_deref().unwrap_or("nobody");
@@ -78,9 +80,11 @@ fn done(done: &Done, changes: &Changes) -> String {
 }
 
 fn assigned(allocation: &Allocation) -> String {
-    let one = |assigned: &Assigned| match assigned.gateway {
-        Some(gateway) => format!("{} gw {gateway}", assigned.address),
-        None => assigned.address.to_string(),
+    let one = |assigned: &Assigned| {
+        let gateway = assigned.gateway.map(|gateway| format!(" gw {gateway}")).unwrap_or_default();
+        let routes = assigned.routes.iter().filter(|route| route.gw.is_empty());
+        let routes: String = routes.map(|route| format!(" to {}", route.dst)).collect();
+        format!("{}{gateway}{routes}", assigned.address)
     };
     let kept = allocation.kept().map(|held| format!("{} {}", keeps(held), held.address.addr()));
     join(allocation.own().map(one).chain(kept))
@@ -149,7 +153,7 @@ pub(super) fn differences(differences: &[Difference]) -> String {
     lines(differences.iter().map(one).collect(), "no differences")
 }
 
-fn lines(lines: Vec<String>, none: &str) -> String {
+pub(super) fn lines(lines: Vec<String>, none: &str) -> String {
     if lines.is_empty() { none.to_owned() } else { lines.join("\n") }
 }
 

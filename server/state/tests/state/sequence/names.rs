@@ -28,6 +28,9 @@ pub(crate) const UNIVERSE: [&str; 3] = ["10.0.0.0/27", "10.0.1.0/31", "fd00::/12
 /// Names of pools, beside the CIDRs themselves.
 pub(crate) const POOLS: [&str; 3] = ["red", "green", "wide"];
 
+/// The name of a group of pools.
+pub(crate) const GROUP: &str = "racks";
+
 pub(crate) fn network(index: u8) -> IpNet {
     let index = usize::from(index) % NETWORKS.len();
     NETWORKS[index].parse().expect("a constant")

@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use quorate_state::VERSION;
 
 use super::names::{CONTAINERS, Who};
+use super::placed::{Placing, placed};
 
 /// Time passes, then an action follows.
 #[derive(Clone)]
@@ -83,6 +84,7 @@ pub(crate) enum Action {
         network: u8,
     },
     CreatePool(Pool),
+    Place(Placing),
     UpdatePool {
         pool: Pool,
         revision: RevisionPick,
@@ -219,25 +221,27 @@ impl fmt::Debug for Steps {
 }
 
 /// Sequences of `length` steps. They begin with a few pools, so that their names exist. They begin
-/// with any version of the cluster, and some raise it.
+/// with any version of the cluster, and some raise it. Every fourth one has limits and subnets.
 pub(crate) fn sequences(
     length: impl Into<proptest::collection::SizeRange>,
 ) -> impl Strategy<Value = Steps> {
     let born = version().prop_map(|version| vec![at_once(Action::Upgrade { version })]);
     let start = vec(pool().prop_map(Action::CreatePool).prop_map(at_once), 0..4);
-    (born, start, vec(step(), length))
-        .prop_map(|(born, start, steps)| Steps([born, start, steps].concat()))
+    let length = length.into();
+    let plain = (born, start, vec(steps_of(action()), length.clone()))
+        .prop_map(|(born, start, steps)| Steps([born, start, steps].concat()));
+    prop_oneof![3 => plain.boxed(), 1 => placed(length).boxed()]
 }
 
 pub(super) fn tiny_choice(bounds: Bounds) -> Choice {
     Choice::Inline { bounds, lenient: false }
 }
 
-fn at_once(action: Action) -> Step {
+pub(super) fn at_once(action: Action) -> Step {
     Step { clock_ms: 0, action }
 }
 
-fn step() -> impl Strategy<Value = Step> {
+pub(super) fn steps_of(action: impl Strategy<Value = Action>) -> impl Strategy<Value = Step> {
     let clock_ms = prop_oneof![
         12 => Just(0_i64),
         6 => 1..3_000_i64,
@@ -246,10 +250,10 @@ fn step() -> impl Strategy<Value = Step> {
         1 => prop_oneof![Just(599_999), Just(600_000), Just(700_000), Just(30 * 86_400_000)],
         1 => -40_000..0_i64,
     ];
-    (clock_ms, action()).prop_map(|(clock_ms, action)| Step { clock_ms, action })
+    (clock_ms, action).prop_map(|(clock_ms, action)| Step { clock_ms, action })
 }
 
-fn action() -> impl Strategy<Value = Action> {
+pub(super) fn action() -> impl Strategy<Value = Action> {
     let pool_name = 0..13_u8;
     prop_oneof![
         1 => Just(Action::Nothing),
@@ -354,7 +358,7 @@ fn ask() -> impl Strategy<Value = Ask> {
 }
 
 /// Pods with the same configuration, so that they meet the addresses of their identity.
-fn ask_of_one_network() -> impl Strategy<Value = Ask> {
+pub(super) fn ask_of_one_network() -> impl Strategy<Value = Ask> {
     let container = prop_oneof![0..CONTAINERS, 6..10_u8];
     (0..2_u8, container, tiny(), 0..4_u8).prop_map(|(node, container, bounds, machine)| Ask {
         who: Who { node, container, ifname: 0, network: 0 },
@@ -371,7 +375,7 @@ fn ask_of_one_network() -> impl Strategy<Value = Ask> {
 }
 
 /// Launcher pods of one virtual machine, with any names of network and interface.
-fn ask_of_one_vm() -> impl Strategy<Value = Ask> {
+pub(super) fn ask_of_one_vm() -> impl Strategy<Value = Ask> {
     let container = prop_oneof![6..9_u8, Just(13)];
     (ask_of_one_network(), who(), container, 2..4_u8).prop_map(|(ask, who, container, machine)| {
         let slots = vec![Slot { space: None, choices: vec![tiny_choice(whole(3))] }];
@@ -393,7 +397,7 @@ pub(super) fn tiny() -> impl Strategy<Value = Bounds> {
     prop_oneof![Just(5_u8), Just(6), Just(9), Just(3)].prop_map(whole)
 }
 
-fn whole(network: u8) -> Bounds {
+pub(super) fn whole(network: u8) -> Bounds {
     Bounds {
         network,
         first: None,

@@ -4,8 +4,10 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
 use quorate_state::command::{
-    Allocate, Collect, Command, InlineRange, PoolChoice, PoolSpec, Release, ReservationSpec, Slot,
+    Allocate, Collect, Command, DeclaredPool, InlineRange, PoolChoice, PoolSpec, Release,
+    ReservationSpec, Slot,
 };
+use quorate_state::placement::Placement;
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, Order, PoolKey, Revision, Route, Stamp,
 };
@@ -90,6 +92,7 @@ impl World {
             Action::Switch(pool) => switch(*pool, state),
             Action::Widen { pool, network } => widen(*pool, *network, state),
             Action::CreatePool(pool) => Some(Command::CreatePool(pool_spec(pool))),
+            Action::Place(placing) => placing.command(state),
             Action::UpdatePool { pool, revision } => Some(update(pool, *revision, state)),
             Action::DeletePool { space, name } => {
                 Some(Command::DeletePool(pool_key(*space, *name)))
@@ -254,14 +257,15 @@ impl World {
     }
 }
 
-fn pick<T>(all: &[T], index: usize) -> Option<&T> {
+pub(super) fn pick<T>(all: &[T], index: usize) -> Option<&T> {
     all.get(index.checked_rem(all.len())?)
 }
 
-/// Thirteen names: three of their own, and each network's CIDR.
+/// Fourteen names: three of their own, each network's CIDR, and that of the group.
 fn pool_name(index: u8) -> String {
     match names::POOLS.get(usize::from(index)) {
         Some(name) => (*name).to_owned(),
+        None if index == 13 => names::GROUP.to_owned(),
         None => network(index - 3).to_string(),
     }
 }
@@ -315,6 +319,7 @@ fn pool_spec(pool: &Pool) -> PoolSpec {
         order: if pool.sequential { Order::Sequential } else { Order::Lowest },
         cool_down_ms: pool.cool_down_ms,
         disabled: false,
+        placement: Placement::default(),
     }
 }
 
@@ -348,21 +353,27 @@ fn update(pool: &Pool, revision: RevisionPick, state: &State) -> Command {
         RevisionPick::True => stored.map(|pool| pool.updated),
         RevisionPick::Other => Some(Revision { index: 1_000_000, position: 1 }),
     };
-    Command::UpdatePool { spec, keeps_disabled: true, if_revision }
+    Command::UpdatePool { pool: as_of_first_release(spec), if_revision }
+}
+
+/// A definition without the fields that later releases have added.
+fn as_of_first_release(spec: PoolSpec) -> DeclaredPool {
+    let spec = PoolSpec { disabled: false, placement: Placement::default(), ..spec };
+    DeclaredPool { spec, keeps_disabled: true, keeps_placement: true }
 }
 
 fn switch(index: usize, state: &State) -> Option<Command> {
     let all: Vec<_> = state.pools(None, None).collect();
     let mut spec = pick(&all, index).filter(|_| state.cluster().version >= 2)?.spec.clone();
     spec.disabled ^= true;
-    Some(Command::UpdatePool { spec, keeps_disabled: false, if_revision: None })
+    Some(Command::UpdatePool { pool: spec.into(), if_revision: None })
 }
 
 fn widen(index: usize, to: u8, state: &State) -> Option<Command> {
     let named: Vec<_> =
         state.pools(None, None).filter(|pool| !pool.spec.key.name.contains('/')).collect();
     let spec = PoolSpec { cidr: network(to), ..pick(&named, index)?.spec.clone() };
-    Some(Command::UpdatePool { spec, keeps_disabled: true, if_revision: None })
+    Some(Command::UpdatePool { pool: as_of_first_release(spec), if_revision: None })
 }
 
 fn unreserve(index: usize, state: &State) -> Option<Command> {

@@ -162,7 +162,7 @@ impl Site {
     pub(super) fn declare(&mut self, cool_down_ms: Option<u64>) {
         let key = PoolKey { space: SPACE.into(), name: "lan".into() };
         let pool = |cool_down_ms| PoolSpec { cool_down_ms, ..PoolSpec::of(key, RANGE) };
-        let pools = cool_down_ms.map(pool).map(|spec| DeclaredPool { spec, keeps_disabled: false });
+        let pools = cool_down_ms.map(pool).map(DeclaredPool::from);
         let pools = Vec::from_iter(pools);
         let declared =
             Declaration { pools, prune: !self.is_recovering(), ..Declaration::default() };

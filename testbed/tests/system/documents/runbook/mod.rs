@@ -74,6 +74,7 @@ pages! {
     spreadsheets
     takeover
     threat_model
+    topology
     uninstall
     upgrade
     values

@@ -95,6 +95,7 @@ impl<'a> Run<'a> {
             let dns = v1::Dns { nameservers: pool.nameservers.clone(), ..v1::Dns::default() };
             let spec = v1::PoolSpec {
                 disabled: None,
+                placement: None,
                 space: self.names.fill(pool.space.as_deref().unwrap_or("{row}")),
                 name: pool.name.clone(),
                 cidr: pool.cidr.clone(),

@@ -1,0 +1,69 @@
+//! Labels, namespaces, and the prefix and indexes of subnets.
+
+use quorate_proto::v1;
+
+use super::ParseError;
+
+/// `KEY=VALUE`. The value may be empty, as in Kubernetes.
+pub fn label(text: &str) -> Result<v1::Label, ParseError> {
+    let pair = text.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
+    match pair.filter(|(key, value)| !key.is_empty() && !value.contains([',', '='])) {
+        Some((key, value)) => Ok(v1::Label { key: key.to_owned(), value: value.to_owned() }),
+        None => Err(ParseError::Pair("KEY=VALUE, such as rack=r12")),
+    }
+}
+
+/// `NAMESPACE` or `CLUSTER/NAMESPACE`, checked and kept.
+pub fn namespace(text: &str) -> Result<String, ParseError> {
+    let text = text.trim();
+    if text.split('/').any(str::is_empty) || text.matches('/').count() > 1 {
+        return Err(ParseError::Pair("NAMESPACE or CLUSTER/NAMESPACE"));
+    }
+    Ok(text.to_owned())
+}
+
+/// A prefix length, with or without its slash.
+pub fn prefix(text: &str) -> Result<u32, ParseError> {
+    let digits = text.trim();
+    let length = digits.strip_prefix('/').unwrap_or(digits).parse().ok();
+    length
+        .filter(|length| (1..=128).contains(length))
+        .ok_or(ParseError::Pair("a prefix length, such as 31 or /64"))
+}
+
+/// The position of an address in its subnet.
+pub fn index(text: &str) -> Result<u32, ParseError> {
+    text.trim().parse().or(Err(ParseError::Pair("a number: 0 is the first address of a subnet")))
+}
+
+/// `INDEX` or `FIRST-LAST`.
+pub fn indexes(text: &str) -> Result<v1::IndexRange, ParseError> {
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (index(first), index(last)) {
+        (Ok(first), Ok(last)) if first <= last => Ok(v1::IndexRange { first, last }),
+        _ => Err(ParseError::Pair("an index or FIRST-LAST, such as 2 or 2-5")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_may_have_blanks_around_them() {
+        let rack = v1::Label { key: "example.com/rack".into(), value: "r12".into() };
+        assert_eq!(label(" example.com/rack = r12 "), Ok(rack));
+        assert_eq!(label("gpu=").map(|it| it.value), Ok(String::new()));
+        assert_eq!((prefix(" /31"), prefix("64")), (Ok(31), Ok(64)));
+        assert_eq!(indexes("2 - 5"), Ok(v1::IndexRange { first: 2, last: 5 }));
+        assert_eq!(namespace(" east/shop"), Ok("east/shop".into()));
+    }
+
+    #[test]
+    fn other_forms_are_refused() {
+        assert!(["rack", "=r12", "a=b,c=d", "a==b"].iter().all(|text| label(text).is_err()));
+        assert!(["", "0", "129", "255.255.255.0"].iter().all(|text| prefix(text).is_err()));
+        assert!(["", "-1", "5-2", "1-2-3", "10.0.0.1"].iter().all(|text| indexes(text).is_err()));
+        assert!(["", "/shop", "east/", "a/b/c"].iter().all(|text| namespace(text).is_err()));
+    }
+}

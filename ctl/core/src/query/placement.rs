@@ -1,0 +1,88 @@
+//! The labels and the subnets of nodes.
+
+use ipnet::IpNet;
+use quorate_proto::v1;
+
+use super::{pages, spaces, standing};
+use crate::error::{Error, PartError, Result};
+use crate::session::Session;
+
+/// The first cluster version with groups, limits and subnets.
+const VERSION: u32 = 3;
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "groups, limits and perNode need cluster version {VERSION}. Install release 0.3.0 on all replicas, then run \
+     `quoratectl cluster upgrade`"
+)]
+struct TooOld;
+
+impl PartError for TooOld {}
+
+/// Refuses pools with a group or limits unless the cluster knows of those. Replicas of earlier releases would store the
+/// pools without them, and give their addresses to every pod.
+pub async fn check_version(session: &Session, pools: &[v1::PoolSpec]) -> Result<()> {
+    let is_placed =
+        |spec: &v1::PoolSpec| spec.placement.iter().any(|it| *it != v1::Placement::default());
+    if pools.iter().any(is_placed) && standing(session).await?.1 < VERSION {
+        return Err(TooOld.into());
+    }
+    Ok(())
+}
+
+/// The nodes whose labels have been set: all, or those that fit `node`.
+pub async fn labels(session: &Session, node: Option<&v1::Node>) -> Result<Vec<v1::NodeLabels>> {
+    pages::all(session.budget(), |page_token, left| async move {
+        let request = v1::ListLabelsRequest {
+            node: node.cloned(),
+            consistency: session.consistency,
+            page_size: pages::PAGE_SIZE,
+            page_token,
+        };
+        let page = session.client.list_labels(request, left).await;
+        let page = page.map_err(Error::call("labels were not listed"))?;
+        Ok((page.nodes, page.next_page_token))
+    })
+    .await
+}
+
+/// The subnets that fit a request, by space, parent and address.
+pub async fn subnets(
+    session: &Session,
+    request: v1::ListPoolsRequest,
+) -> Result<Vec<v1::PoolStatus>> {
+    let request = v1::ListPoolsRequest { subnets: true, ..request };
+    let mut all = spaces::pools_by(session, request, session.budget()).await?;
+    // Earlier releases list their pools instead.
+    all.retain(|pool| pool.is_subnet);
+    all.sort_by_cached_key(|pool| {
+        let spec = pool.spec.as_ref()?;
+        Some((spec.space.clone(), group_of(pool).to_owned(), spec.cidr.parse::<IpNet>().ok()))
+    });
+    Ok(all)
+}
+
+/// The labels of a node, if they have been set, and its subnets. Earlier releases have neither.
+pub async fn of_node(
+    session: &Session,
+    node: &v1::Node,
+) -> Result<(Option<Vec<v1::Label>>, Vec<v1::PoolStatus>)> {
+    let labels = match labels(session, Some(node)).await {
+        Err(Error::Call { source, .. }) if source.code == tonic::Code::Unimplemented => {
+            return Ok(Default::default());
+        }
+        other => other?.pop().map(|it| it.labels),
+    };
+    let request = v1::ListPoolsRequest { node: Some(node.clone()), ..Default::default() };
+    Ok((labels, subnets(session, request).await?))
+}
+
+/// The group of a pool, or the parent of a subnet; empty if it has none.
+pub fn group_of(pool: &v1::PoolStatus) -> &str {
+    placement_of(pool).map_or("", |placement| &placement.group)
+}
+
+/// The group and the limits of a pool, if it has any.
+pub fn placement_of(pool: &v1::PoolStatus) -> Option<&v1::Placement> {
+    pool.spec.as_ref()?.placement.as_ref()
+}

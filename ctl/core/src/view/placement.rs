@@ -1,0 +1,113 @@
+//! Which pods a pool is for.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::v1;
+use serde::Serialize;
+
+use super::parts::some;
+
+/// The keys of a pool that `quoratectl apply` reads. Empty ones are left out, so that release 0.2.0 can apply a file
+/// with other pools.
+#[derive(Clone, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Placement {
+    /// Its group, or the parent of a subnet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    node_labels: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    namespaces: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    per_node: Option<PerNode>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PerNode {
+    prefix: u32,
+    gateway_index: Option<u32>,
+    exclude: Vec<String>,
+    assign: bool,
+}
+
+impl From<&v1::PoolSpec> for Placement {
+    fn from(spec: &v1::PoolSpec) -> Placement {
+        let v1::Placement { group, nodes, node_labels, namespaces, per_node } =
+            spec.placement.clone().unwrap_or_default();
+        let indexes = |v1::IndexRange { first, last }| match first == last {
+            true => first.to_string(),
+            false => format!("{first}-{last}"),
+        };
+        Placement {
+            group: some(group),
+            nodes: nodes.iter().map(node_name).collect(),
+            node_labels: labels(node_labels),
+            namespaces,
+            per_node: per_node.map(|it| PerNode {
+                prefix: it.prefix,
+                gateway_index: it.gateway_index,
+                exclude: it.exclude.into_iter().map(indexes).collect(),
+                assign: !it.declared_only,
+            }),
+        }
+    }
+}
+
+impl Placement {
+    /// Each setting for people, not escaped; empty if it is not set.
+    pub fn rows(&self) -> [(&'static str, String); 8] {
+        let per_node =
+            |text: fn(&PerNode) -> String| self.per_node.as_ref().map(text).unwrap_or_default();
+        [
+            ("Group", self.group.clone().unwrap_or_default()),
+            ("Only nodes", self.nodes.join(", ")),
+            ("Only nodes with", labels_text(&self.node_labels)),
+            ("Only namespaces", self.namespaces.join(", ")),
+            ("Subnet of each node", per_node(|it| format!("/{}", it.prefix))),
+            (
+                "Gateway index",
+                per_node(|it| it.gateway_index.map(|at| at.to_string()).unwrap_or_default()),
+            ),
+            ("Excluded indexes", per_node(|it| it.exclude.join(", "))),
+            ("Assigns subnets", per_node(|it| it.assign.to_string())),
+        ]
+    }
+
+    /// Its limits in a few words, not escaped; empty if it has none.
+    pub fn limits(&self) -> String {
+        let named = |noun: &str, names: &[String]| match names {
+            [] => String::new(),
+            [one] => format!("{noun} {one}"),
+            _ => format!("{noun}s {}", names.join(",")),
+        };
+        let all = [
+            named("node", &self.nodes),
+            labels_text(&self.node_labels),
+            named("namespace", &self.namespaces),
+        ];
+        all.into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ")
+    }
+}
+
+/// `CLUSTER/NODE`, or `NODE` if it stands for that name in every cluster.
+pub fn node_name(node: &v1::Node) -> String {
+    if node.cluster.is_empty() {
+        node.name.clone()
+    } else {
+        format!("{}/{}", node.cluster, node.name)
+    }
+}
+
+/// Labels by their keys.
+pub fn labels(all: Vec<v1::Label>) -> BTreeMap<String, String> {
+    all.into_iter().map(|label| (label.key, label.value)).collect()
+}
+
+/// Labels as `kubectl` shows them, not escaped.
+pub fn labels_text(labels: &BTreeMap<String, String>) -> String {
+    labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
+}

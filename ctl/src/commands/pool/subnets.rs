@@ -1,0 +1,144 @@
+//! `quoratectl pool subnets`
+
+use clap::Args;
+use quorate_ctl_core::error::{Error, PartError, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output::{Cell, Column, List, Row};
+use quorate_ctl_core::parse;
+use quorate_ctl_core::query::placement::{self, group_of, placement_of};
+use quorate_ctl_core::query::spaces;
+use quorate_ctl_core::view::parts::some;
+use quorate_ctl_kube::connect;
+use quorate_proto::space::DEFAULT_SPACE;
+use quorate_proto::v1;
+use serde::Serialize;
+
+use crate::verb::Verb;
+
+/// List which node has which subnet
+///
+/// These are the subnets of pools with --per-node, by pool and address. For a script that sets up switches, use -o json
+/// or -o csv. A subnet without a node has addresses in use that no node may assign again, and ends with the last one.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  quoratectl pool subnets rail0 -o csv")]
+pub(crate) struct Subnets {
+    /// Only the subnets of this pool
+    name: Option<String>,
+    /// Only those of this address space
+    #[arg(long)]
+    space: Option<String>,
+    /// Only those of this node
+    #[arg(long, value_name = "[CLUSTER/]NODE", value_parser = parse::any_node)]
+    node: Option<v1::Node>,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("there is no pool {0} with a subnet for each node: `quoratectl pool list` shows the pools")]
+struct NoParent(String);
+
+impl PartError for NoParent {}
+
+impl Verb for Subnets {
+    const IS_LIST: bool = true;
+    const CAN_BE_STALE: bool = true;
+
+    async fn run(self, options: &Options) -> Result<()> {
+        let session = &connect(options).await?;
+        let (space, group) = (self.space.unwrap_or_default(), self.name.unwrap_or_default());
+        let request = v1::ListPoolsRequest {
+            space: space.clone(),
+            group: group.clone(),
+            node: self.node,
+            ..Default::default()
+        };
+        let subnets =
+            Vec::from_iter(placement::subnets(session, request).await?.iter().map(Subnet::from));
+        // A script must not take a mistyped name for a pool without subnets, and remove all routes.
+        if subnets.is_empty() && !group.is_empty() {
+            let is_parent = |pool: &v1::PoolStatus| {
+                pool.subnets.is_some() && pool.spec.iter().any(|it| it.name == group)
+            };
+            if !spaces::pools(session, &space, session.budget()).await?.iter().any(is_parent) {
+                return Err(Error::from(NoParent(group)));
+            }
+        }
+        Subnet::fitted(List::new(session.output), &subnets).write_all(&subnets)
+    }
+}
+
+/// A subnet with its node.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Subnet {
+    space: String,
+    pool: String,
+    cluster: Option<String>,
+    node: Option<String>,
+    cidr: String,
+    gateway: Option<String>,
+    /// Whether an operator has declared it. It then stays when its node is retired.
+    declared: bool,
+    allocated: u64,
+    capacity: u64,
+    /// What `pool show` and `pool delete` take.
+    name: String,
+}
+
+impl From<&v1::PoolStatus> for Subnet {
+    fn from(status: &v1::PoolStatus) -> Subnet {
+        let v1::PoolSpec { space, name, cidr, gateway, .. } =
+            status.spec.clone().unwrap_or_default();
+        let node = placement_of(status).and_then(|placement| placement.nodes.first()).cloned();
+        let (cluster, node) = node.map(|node| (node.cluster, node.name)).unzip();
+        Subnet {
+            space,
+            pool: group_of(status).to_owned(),
+            cluster,
+            node,
+            cidr,
+            gateway: some(gateway),
+            declared: !status.inline,
+            allocated: status.allocated,
+            capacity: status.capacity,
+            name,
+        }
+    }
+}
+
+impl Subnet {
+    /// Leaves the columns that say nothing out of a table.
+    pub(crate) fn fitted(list: List<Subnet>, all: &[Subnet]) -> List<Subnet> {
+        list.column_if("SPACE", all.iter().any(|subnet| subnet.space != DEFAULT_SPACE))
+    }
+}
+
+impl Row for Subnet {
+    const KEY: &'static str = "subnets";
+    const EMPTY: &'static str = "no subnets";
+    const COLUMNS: &'static [Column<Self>] = &[
+        Column::new("SPACE", |subnet| Cell::Name(subnet.space.clone())),
+        Column::new("POOL", |subnet| Cell::Name(subnet.pool.clone())),
+        Column::new("CLUSTER", |subnet: &Self| {
+            Cell::Name(subnet.cluster.clone().unwrap_or_default())
+        })
+        .optional(),
+        Column::new("NODE", |subnet| Cell::Node(subnet.node.clone().unwrap_or_default())),
+        Column::new("CIDR", |subnet| Cell::whole(&subnet.cidr)),
+        Column::new("GATEWAY", |subnet| Cell::Whole(subnet.gateway.clone().unwrap_or_default())),
+        Column::new("DECLARED", |subnet: &Self| Cell::whole(subnet.declared)).optional(),
+        Column::narrow("IN USE", |subnet| {
+            Cell::Whole(format!(
+                "{} of {}",
+                subnet.allocated,
+                super::view::short(&subnet.capacity.to_string())
+            ))
+        }),
+        Column::wide("ALLOCATED", |subnet| Cell::whole(subnet.allocated)),
+        Column::wide("CAPACITY", |subnet| Cell::whole(subnet.capacity)),
+        Column::wide("NAME", |subnet| Cell::Name(subnet.name.clone())),
+    ];
+
+    fn name(&self) -> String {
+        self.name.clone()
+    }
+}

@@ -1,0 +1,260 @@
+//! The pools that the names and ranges of a slot stand for, on one node and in one namespace
+//! (docs/develop/semantics.md#groups-and-limits). Changes nothing.
+
+use std::net::IpAddr;
+
+use crate::apply::availability::asked;
+use crate::apply::choice::{Choice, inline};
+use crate::command::{Allocate, InlineRange, PoolChoice, PoolSpec, Slot};
+use crate::groups::Group;
+use crate::number::Span;
+use crate::outcome::{Refusal, Unfit};
+use crate::placement::{Asker, Misfit};
+use crate::pools::PoolEntry;
+use crate::record::{Allocation, Assigned};
+use crate::state::State;
+use crate::types::PoolKey;
+
+/// A pool for a request, or the pool or group that does not fit it.
+pub(super) type Offer = Result<Choice, (PoolKey, Misfit)>;
+
+impl Allocate {
+    pub(super) fn asker(&self) -> Asker<'_> {
+        Asker { node: &self.attachment.node, namespace: &self.pod.namespace }
+    }
+}
+
+/// Looks up the choices of each slot. Those of a slot are empty if no pool fits.
+pub(super) fn resolve(state: &State, request: &Allocate) -> Result<Vec<Vec<Choice>>, Refusal> {
+    let of_slot = |slot| Ok(usable(state.offers_of_slot(request, slot)?));
+    request.slots.iter().map(of_slot).collect()
+}
+
+/// The offers that fit. None counts after one that waits for labels: with them, it might come first.
+pub(super) fn usable(offers: Vec<Offer>) -> Vec<Choice> {
+    let known = offers.into_iter().take_while(|offer| !waits_for_labels(offer));
+    known.flatten().collect()
+}
+
+pub(super) fn waits_for_labels(offer: &Offer) -> bool {
+    matches!(offer, Err((_, Misfit::LabelsUnknown)))
+}
+
+/// For each slot, its choices that have the address of another allocation at that position,
+/// whatever their limits are.
+pub(super) fn resolve_held(
+    state: &State,
+    request: &Allocate,
+    held: &Allocation,
+) -> Vec<Vec<Choice>> {
+    let of_slot = |(slot, held): (&Slot, &Assigned)| {
+        let space = request.space_of(slot);
+        let of_choice = |choice: &PoolChoice| match choice {
+            PoolChoice::Named(name) => state.answering_to(space, name, held.address.addr()),
+            PoolChoice::Inline(range) => state.any_for_range(space, range).into_iter().collect(),
+        };
+        slot.choices.iter().flat_map(of_choice).collect()
+    };
+    request.slots.iter().zip(held.own()).map(of_slot).collect()
+}
+
+/// Refuses a request with a slot that no pool fits.
+pub(super) fn check(
+    state: &State,
+    request: &Allocate,
+    slots: &[Vec<Choice>],
+) -> Result<(), Refusal> {
+    for (position, slot) in request.slots.iter().enumerate() {
+        if slots.get(position).is_some_and(Vec::is_empty) {
+            let mut offers = state.offers_of_slot(request, slot)?;
+            // Labels may still come, and the other reasons do not go away by themselves.
+            offers.sort_by_key(|offer| !waits_for_labels(offer));
+            if let Some((pool, why)) = offers.into_iter().find_map(Result::err) {
+                return Err(unfit(state, request, position, pool, why));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The refusal of a request that a pool does not fit.
+pub(super) fn unfit(
+    state: &State,
+    request: &Allocate,
+    slot: usize,
+    pool: PoolKey,
+    why: Misfit,
+) -> Refusal {
+    let (node, namespace) = (request.attachment.node.clone(), request.pod.namespace.clone());
+    let labels = state.labels(&node).cloned();
+    Refusal::NoPoolFits(Box::new(Unfit { slot, pool, node, labels, namespace, why }))
+}
+
+impl State {
+    pub(super) fn offers_of_slot(
+        &self,
+        request: &Allocate,
+        slot: &Slot,
+    ) -> Result<Vec<Offer>, Refusal> {
+        let mut offers = Vec::with_capacity(slot.choices.len());
+        for choice in &slot.choices {
+            self.add_offers(&mut offers, request.space_of(slot), choice, request.asker())?;
+        }
+        Ok(offers)
+    }
+
+    /// Adds what one name or range stands for: at least one offer.
+    pub(super) fn add_offers(
+        &self,
+        offers: &mut Vec<Offer>,
+        space: &str,
+        choice: &PoolChoice,
+        asker: Asker<'_>,
+    ) -> Result<(), Refusal> {
+        if let PoolChoice::Inline(range) = choice {
+            offers.push(self.offer_for_range(space, range, asker)?);
+            return Ok(());
+        }
+        let key = asked(space, choice);
+        match (self.pools.get(&key), self.group(&key)) {
+            (Some(entry), _) => offers.push(self.offer(entry, asker)),
+            (None, Some(group)) => offers.append(&mut self.offers_of_group(key, group, asker)),
+            (None, None) => return Err(Refusal::PoolNotFound(key)),
+        }
+        Ok(())
+    }
+
+    /// A pool, or for a parent the subnet of the node.
+    pub(super) fn offer(&self, entry: &PoolEntry, asker: Asker<'_>) -> Offer {
+        let PoolSpec { key, placement, .. } = &entry.pool.spec;
+        let misfit = |why| (key.clone(), why);
+        self.check_entry(entry, asker).map_err(misfit)?;
+        let Some(per_node) = &placement.per_node else { return Ok(self.choice_of(entry)) };
+        if let Some(subnet) = self.subnet_entry(key, asker.node) {
+            return Ok(Choice::of(subnet, Some(&entry.pool)));
+        }
+        if !per_node.assign {
+            return Err(misfit(Misfit::NoSubnetDeclared));
+        }
+        let new =
+            self.next_subnet(entry, asker.node).ok_or_else(|| misfit(Misfit::NoSubnetLeft))?;
+        Ok(Choice { new_subnet: Some(new.pool.clone()), ..Choice::of(&new, Some(&entry.pool)) })
+    }
+
+    /// A subnet has the limits of its parent too.
+    fn check_entry(&self, entry: &PoolEntry, asker: Asker<'_>) -> Result<(), Misfit> {
+        if entry.is_unclaimed() {
+            return Err(Misfit::Node);
+        }
+        let spec = &entry.pool.spec;
+        self.check_fit(&spec.placement, asker)?;
+        let parent = entry.is_subnet.then(|| self.parent_of(spec)).flatten();
+        parent.map_or(Ok(()), |parent| self.check_fit(&parent.spec.placement, asker))
+    }
+
+    fn choice_of(&self, entry: &PoolEntry) -> Choice {
+        Choice::of(entry, entry.is_subnet.then(|| self.parent_of(&entry.pool.spec)).flatten())
+    }
+
+    /// First the pools that name the node, then those with labels, then the rest, each by name.
+    fn offers_of_group(&self, key: PoolKey, group: &Group, asker: Asker<'_>) -> Vec<Offer> {
+        let labels = self.labels(asker.node);
+        let names = group.candidates(asker, labels.map(AsRef::as_ref));
+        let mut entries: Vec<_> =
+            names.into_iter().filter_map(|name| self.pools.get(&key.beside(name))).collect();
+        let names_nodes = |entry: &PoolEntry| !entry.pool.spec.placement.nodes.is_empty();
+        entries.sort_by_key(|entry| {
+            (
+                !names_nodes(entry),
+                !names_nodes(entry) && entry.pool.spec.placement.node_labels.is_empty(),
+            )
+        });
+        let waits = labels.is_none() && group.depends_on_labels();
+        let entries = entries.into_iter().filter(|entry| !waits || names_nodes(entry));
+        let mut offers: Vec<_> = entries.map(|entry| self.offer(entry, asker)).collect();
+        // The pods of a node need not hear of the pools of others.
+        offers.retain(|offer| {
+            !matches!(offer, Err((_, Misfit::Node | Misfit::Namespace | Misfit::Label(..))))
+        });
+        if waits || offers.is_empty() {
+            offers.push(Err((key, if waits { Misfit::LabelsUnknown } else { Misfit::Group })));
+        }
+        offers
+    }
+
+    /// A range uses a pool with its network: one without limits, or else one that fits. It may take
+    /// the addresses of all that fit.
+    fn offer_for_range(
+        &self,
+        space: &str,
+        range: &InlineRange,
+        asker: Asker<'_>,
+    ) -> Result<Offer, Refusal> {
+        let is_open =
+            |entry: &PoolEntry| !entry.is_subnet && !entry.pool.spec.placement.is_limited();
+        let fits = |entry: &PoolEntry| {
+            entry.pool.spec.placement.per_node.is_none() && self.check_entry(entry, asker).is_ok()
+        };
+        let (own, stored) = self.pools_of_range(space, range);
+        let fitting = stored.iter().copied().filter(|entry| !is_open(entry) && fits(entry));
+        let used =
+            stored.iter().copied().find(|entry| is_open(entry)).or_else(|| fitting.clone().next());
+        let is_taken = used.is_none() && self.pools.contains_key(&own);
+        let mut choice = inline(range, own, used.map(|entry| self.choice_of(entry)))?;
+        choice.opens = fitting.flat_map(|entry| self.choice_of(entry).opens).collect();
+        Ok(if is_taken { Err((choice.pool, Misfit::Range)) } else { Ok(choice) })
+    }
+
+    /// The choice of a range for an address that has an owner already, so that limits do not count.
+    pub(super) fn any_for_range(
+        &self,
+        space: &str,
+        range: &InlineRange,
+    ) -> Result<Choice, Refusal> {
+        let (own, stored) = self.pools_of_range(space, range);
+        inline(range, own, stored.first().map(|entry| self.choice_of(entry)))
+    }
+
+    /// The key that is named after the network of a range, and the pools with that network: first the
+    /// one with this key, then by name.
+    pub(super) fn pools_of_range(
+        &self,
+        space: &str,
+        range: &InlineRange,
+    ) -> (PoolKey, Vec<&PoolEntry>) {
+        let (cidr, net) = (range.cidr.trunc(), Span::of_net(range.cidr));
+        let own = PoolKey { space: space.to_owned(), name: cidr.to_string() };
+        let stored =
+            self.side(space, net.family).and_then(|side| side.cidrs.get(cidr.prefix_len(), net));
+        let mut names: Vec<_> = stored.into_iter().flat_map(|cidr| cidr.names()).collect();
+        names.sort_unstable_by_key(|name| (*name != own.name, *name));
+        let entry = |name: &str| {
+            if name == own.name { self.pools.get(&own) } else { self.pools.get(&own.beside(name)) }
+        };
+        let entries = names.into_iter().filter_map(entry).collect();
+        (own, entries)
+    }
+
+    /// Whether a request names a pool around an address, on whatever node.
+    pub(super) fn is_asked_for(&self, request: &Allocate, held: &Assigned) -> bool {
+        let (space, address) = (&held.pool.space, held.address.addr());
+        let slots = request.slots.iter().filter(|slot| request.space_of(slot) == space);
+        slots.flat_map(|slot| &slot.choices).any(|choice| match choice {
+            PoolChoice::Named(name) => !self.answering_to(space, name, address).is_empty(),
+            PoolChoice::Inline(range) => range.cidr.contains(&address),
+        })
+    }
+
+    /// The pools around an address that a name stands for on any node.
+    fn answering_to(&self, space: &str, name: &str, address: IpAddr) -> Vec<Choice> {
+        let is_meant = |spec: &PoolSpec| spec.key.name == name || spec.placement.group == name;
+        let around = self.pools_of_address(space, address);
+        let entries = around.iter().filter_map(|key| self.pools.get(key)).filter(|entry| {
+            let spec = &entry.pool.spec;
+            spec.placement.per_node.is_none()
+                && (is_meant(spec)
+                    || self.parent_of(spec).is_some_and(|parent| is_meant(&parent.spec)))
+        });
+        entries.map(|entry| self.choice_of(entry)).collect()
+    }
+}

@@ -1,0 +1,153 @@
+//! A limited pool shares no address with another pool. Otherwise that one would silently lose them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::command::PoolSpec;
+use crate::layout::{Breach, Layout, invalid};
+use crate::number::{Family, Span, number};
+use crate::outcome::Refusal;
+use crate::placement::Placement;
+use crate::pools::PoolEntry;
+use crate::subnets::Division;
+use crate::types::PoolKey;
+
+/// Addresses of a pool. They sort by space, family and first number.
+#[derive(Clone, Copy)]
+struct Part<'a> {
+    span: Span,
+    spec: &'a PoolSpec,
+}
+
+impl<'a> Part<'a> {
+    fn at(self, number: u128) -> (&'a str, Family, u128) {
+        (&self.spec.key.space, self.span.family, number)
+    }
+}
+
+impl<'a> Layout<'a> {
+    pub(super) fn check_overlaps(&self) -> Result<(), Box<Breach>> {
+        let (mut limited, mut open, mut subnets) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for spec in self.around().into_values() {
+            if self.parent(spec).is_some() {
+                // It lies inside its parent, which stands for it.
+                let place = (&spec.key.space, &spec.placement.group, spec.cidr);
+                if let Some(other) = subnets.insert(place, spec) {
+                    return Err(self.breach(spec, other));
+                }
+                continue;
+            }
+            let parts = PoolEntry::of(spec.clone(), None).parts();
+            let all = if spec.placement.is_limited() { &mut limited } else { &mut open };
+            all.extend(parts.into_iter().map(|span| Part { span, spec }));
+        }
+        limited.sort_by_key(|part| part.at(part.span.first));
+        for (one, next) in limited.iter().zip(limited.iter().skip(1)) {
+            if next.at(next.span.first) <= one.at(one.span.last) {
+                return Err(self.breach(one.spec, next.spec));
+            }
+        }
+        for part in open {
+            let from = limited.partition_point(|it| it.at(it.span.last) < part.at(part.span.first));
+            let over = limited[from..]
+                .iter()
+                .take_while(|it| it.at(it.span.first) <= part.at(part.span.last));
+            for closing in over {
+                self.check_overlap(closing.spec, part.spec)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The changed pools that can overlap a limited one, and the stored ones whose networks overlap theirs.
+    fn around(&self) -> BTreeMap<&'a PoolKey, &'a PoolSpec> {
+        let has_limits = self.changed().any(|spec| spec.placement.is_limited());
+        let (mut found, mut networks) = (BTreeMap::new(), BTreeSet::new());
+        for spec in self.changed() {
+            let net = Span::of_net(spec.cidr);
+            let side = self.state.side(&spec.key.space, net.family);
+            if !has_limits && side.is_none_or(|side| side.closed.is_empty()) {
+                continue;
+            }
+            found.insert(&spec.key, spec);
+            if let Some(side) = side.filter(|_| networks.insert((&spec.key.space, spec.cidr))) {
+                let names = side.cidrs.overlapping(spec.cidr).flat_map(|cidr| cidr.names());
+                let stored = names.filter_map(|name| self.staying(&spec.key.beside(name)));
+                found.extend(stored.map(|spec| (&spec.key, spec)));
+            }
+        }
+        found
+    }
+
+    /// Ranges and recoveries make pools that nobody has asked for, and that cannot be deleted while
+    /// they are in use. Those may overlap a limited pool, which closes its addresses to them.
+    fn check_overlap(&self, limited: &PoolSpec, open: &PoolSpec) -> Result<(), Box<Breach>> {
+        if self.overlapped_before(limited, open) {
+            return Ok(());
+        }
+        if open.key.name != open.cidr.to_string() || open.placement != Placement::default() {
+            return Err(self.breach(limited, open));
+        }
+        let (state, space) = (self.state, &open.key.space);
+        let is_recovering = state.cluster.recovering.is_some();
+        let is_inline = state.pool(&open.key).is_some_and(|pool| pool.inline);
+        match Division::of(limited) {
+            Some(parent) if is_inline && parent.has_room_for(open.cidr) => {
+                // It becomes a subnet, unless one with its network is declared.
+                let side = state.side(space, Span::of_net(open.cidr).family);
+                if let Some(address) =
+                    parent.gateway_of(open.cidr).filter(|_| !limited.allocate_gateway)
+                    && let Some(owner) = side.and_then(|side| side.owners.get(number(address)))
+                {
+                    let holder = owner.attachment().to_string();
+                    return Err(Box::new((
+                        limited.key.clone(),
+                        Refusal::GatewayInUse { address, holder },
+                    )));
+                }
+                if is_recovering || state.nodes_in(space, open.cidr, |_| true).len() <= 1 {
+                    return Ok(());
+                }
+            }
+            None if open.cidr == limited.cidr => return Ok(()),
+            _ if is_recovering => return Ok(()),
+            _ => {}
+        }
+        Err(self.breach(limited, open))
+    }
+
+    fn overlapped_before(&self, limited: &PoolSpec, open: &PoolSpec) -> bool {
+        let old =
+            self.state.pools.get(&open.key).filter(|old| !old.pool.spec.placement.is_limited());
+        let was_alike = self.state.pool(&limited.key).is_some_and(|old| {
+            old.spec.placement.per_node.is_some() == limited.placement.per_node.is_some()
+        });
+        let is_closed = |part: &Span| {
+            let side = self.state.side(&open.key.space, part.family);
+            let mut closed =
+                side.into_iter().flat_map(|side| side.closed.within(part.first, part.last));
+            closed.any(|(.., pool)| pool == limited.key.name)
+        };
+        was_alike && old.is_some_and(|old| old.parts().iter().any(is_closed))
+    }
+
+    /// Blames the one that has changed.
+    fn breach(&self, one: &PoolSpec, other: &PoolSpec) -> Box<Breach> {
+        let (own, other) =
+            if self.changes.contains_key(&one.key) { (one, other) } else { (other, one) };
+        let name = &other.key.name;
+        let problem = match (self.parent(own), &other.placement.nodes[..]) {
+            (Some(_), [node]) => {
+                format!("is already the subnet of {node}: choose another, or delete pool {name}")
+            }
+            (Some(_), _) => {
+                format!("is already the subnet {name}: choose another, or change that one")
+            }
+            (None, _) => format!(
+                "overlaps pool {name} ({}), but a pool with limits or perNode shares no address with another: \
+                 exclude the common addresses from one of them, or delete it",
+                other.cidr
+            ),
+        };
+        Box::new((own.key.clone(), invalid("cidr", &own.cidr, &problem)))
+    }
+}

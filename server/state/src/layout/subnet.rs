@@ -1,0 +1,148 @@
+//! The rules for a parent and for its subnets.
+
+use crate::command::PoolSpec;
+use crate::layout::{Layout, invalid};
+use crate::outcome::Refusal;
+use crate::subnets::Division;
+
+impl<'a> Layout<'a> {
+    pub(super) fn check_parent(&self, parent: Division<'a>) -> Result<(), Refusal> {
+        parent.check()?;
+        let key = &parent.spec.key;
+        let old = self.state.pool(key).and_then(|old| Division::of(&old.spec));
+        let taken_once = |it: Division<'_>| {
+            (it.per_node.prefix, it.per_node.gateway_index, it.spec.allocate_gateway)
+        };
+        let Some(member) = self.staying_in(key).next() else { return Ok(()) };
+        let Some(old) = old else {
+            let problem = format!(
+                "is the group of pool {}: choose another name, or create a pool with perNode before its subnets",
+                member.key.name
+            );
+            return Err(invalid("name", &key.name, &problem));
+        };
+        if taken_once(old) != taken_once(parent) {
+            let problem = "cannot get another prefix, gatewayIndex or allocateGateway while it has subnets: delete \
+                           the pool with them, and create it again";
+            return Err(invalid("pool", &key.name, problem));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_subnet(
+        &self,
+        spec: &PoolSpec,
+        parent: Division<'_>,
+    ) -> Result<(), Refusal> {
+        let PoolSpec { key, cidr, placement, .. } = spec;
+        let PoolSpec { key: of, cidr: around, .. } = parent.spec;
+        if !parent.has_room_for(*cidr) {
+            let prefix = parent.per_node.prefix;
+            let problem =
+                format!("is no subnet of pool {}: use a /{prefix} inside {around}", of.name);
+            return Err(invalid("cidr", cidr, &problem));
+        }
+        let for_parent = [
+            ("perNode", placement.per_node.is_some()),
+            ("nodeLabels", !placement.node_labels.is_empty()),
+            ("namespaces", !placement.namespaces.is_empty()),
+            ("coolDown", spec.cool_down_ms != 0),
+        ];
+        if let Some((setting, _)) = for_parent.iter().find(|(_, is_set)| *is_set) {
+            let problem = format!(
+                "is a subnet of {}, and has no {setting} of its own: leave that out",
+                of.name
+            );
+            return Err(invalid("pool", &key.name, &problem));
+        }
+        if self
+            .state
+            .pools
+            .get(key)
+            .is_some_and(|old| old.is_subnet && old.pool.spec.placement == *placement)
+        {
+            return Ok(());
+        }
+        let node = match &placement.nodes[..] {
+            [node] if !node.cluster.is_empty() => node,
+            _ => {
+                let problem = format!(
+                    "is a subnet of {}: give it exactly one node, as CLUSTER/NODE",
+                    of.name
+                );
+                return Err(invalid("pool", &key.name, &problem));
+            }
+        };
+        match self.state.nodes_in(&key.space, *cidr, |_| true).iter().find(|user| *user != node) {
+            None => Ok(()),
+            Some(user) => {
+                let problem = format!(
+                    "cannot become the subnet of {node} while pods of {user} have addresses in it"
+                );
+                Err(invalid("cidr", cidr, &problem))
+            }
+        }
+    }
+}
+
+/// The refusal of a subnet whose node has another one.
+pub(super) fn second(spec: &PoolSpec, other: &str) -> Refusal {
+    let node = spec.placement.nodes.first().cloned().unwrap_or_default();
+    let group = &spec.placement.group;
+    invalid(
+        "node",
+        &node,
+        &format!("already has the subnet {other} of pool {group}: delete that one first"),
+    )
+}
+
+impl Division<'_> {
+    /// Refuses a definition that cannot be divided in this way.
+    pub(crate) fn check(self) -> Result<(), Refusal> {
+        let PoolSpec { key, cidr, first, last, gateway, .. } = self.spec;
+        let (prefix, index) = (self.per_node.prefix, self.per_node.gateway_index);
+        if key.name == cidr.to_string() {
+            return Err(invalid(
+                "name",
+                &key.name,
+                "is a CIDR: give a pool with perNode a name of its own",
+            ));
+        }
+        if prefix <= cidr.prefix_len() || prefix > cidr.max_prefix_len() {
+            let problem = format!(
+                "must be longer than that of {cidr}, and at most {}",
+                cidr.max_prefix_len()
+            );
+            return Err(invalid("perNode.prefix", &prefix, &problem));
+        }
+        if let Some((field, bound)) = first.map(|it| ("first", it)).or(last.map(|it| ("last", it)))
+        {
+            return Err(invalid(field, &bound, "cannot be set with perNode: use exclude"));
+        }
+        // All subnets can have the same link-local one.
+        if let Some(gateway) = gateway.filter(|it| cidr.contains(it) || index.is_some()) {
+            return Err(invalid(
+                "gateway",
+                &gateway,
+                "would be that of all subnets: set only perNode.gatewayIndex",
+            ));
+        }
+        let margin = u128::from(!self.uses_whole_prefix());
+        let (lowest, highest) = (margin, self.last_index() - margin);
+        if let Some(index) = index.filter(|it| !(lowest..=highest).contains(&u128::from(*it))) {
+            let problem = format!("must be from {lowest} to {highest} in a /{prefix}");
+            return Err(invalid("perNode.gatewayIndex", &index, &problem));
+        }
+        let is_outside =
+            |(first, last): &&(u32, u32)| first > last || u128::from(*last) > self.last_index();
+        if let Some((first, last)) = self.per_node.exclude.iter().find(is_outside) {
+            let problem = format!("must be a range from 0 to {} in a /{prefix}", self.last_index());
+            return Err(invalid("perNode.exclude", &format!("{first}-{last}"), &problem));
+        }
+        if self.indexes().is_empty() {
+            let problem = "leaves no address for pods beside the gateway and the exclusions: use a shorter one";
+            return Err(invalid("perNode.prefix", &prefix, problem));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,217 @@
+//! The pools that a name or a range stands for, on one node and in one namespace.
+
+use std::net::IpAddr;
+
+use quorate_state::command::{Allocate, InlineRange, PoolChoice, PoolSpec};
+use quorate_state::placement::Placement;
+use quorate_state::types::{Order, PoolKey};
+
+use super::range::{Bounds, Choice};
+use super::{Kind, Model};
+
+/// Why there is no choice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum No {
+    Never,
+    /// The labels of the node are unknown.
+    Waits,
+}
+
+pub(super) type Offer = Result<Choice, No>;
+
+pub(super) fn has_limits(spec: &PoolSpec) -> bool {
+    spec.placement != Placement { group: spec.placement.group.clone(), ..Placement::default() }
+}
+
+/// The choices up to the first offer that waits for labels.
+pub(super) fn usable(offers: Vec<Offer>) -> Vec<Choice> {
+    offers.into_iter().take_while(|offer| !matches!(offer, Err(No::Waits))).flatten().collect()
+}
+
+impl Model {
+    pub(super) fn specs(&self, space: &str) -> Vec<&PoolSpec> {
+        self.pools.values().map(|pool| &pool.spec).filter(|spec| spec.key.space == space).collect()
+    }
+
+    /// The limited pool that has an address. For one in a subnet, that is the parent.
+    pub(super) fn closer(&self, space: &str, address: IpAddr) -> Option<&PoolSpec> {
+        self.specs(space).into_iter().find(|spec| {
+            has_limits(spec) && self.parent(spec).is_none() && self.offered(spec).contains(&address)
+        })
+    }
+
+    fn fits(&self, spec: &PoolSpec, ask: &Allocate) -> Result<(), No> {
+        let (node, namespace) = (&ask.attachment.node, &ask.pod.namespace);
+        let Placement { nodes, node_labels, namespaces, .. } = &spec.placement;
+        let is_node = nodes
+            .iter()
+            .any(|it| it.name == node.name && ["", &node.cluster].contains(&&*it.cluster));
+        let is_namespace = namespaces.contains(namespace)
+            || namespaces.contains(&format!("{}/{namespace}", node.cluster));
+        if let Some(parent) = self.parent(spec) {
+            return if is_node { self.fits(parent, ask) } else { Err(No::Never) };
+        }
+        if !nodes.is_empty() && !is_node || !namespaces.is_empty() && !is_namespace {
+            return Err(No::Never);
+        }
+        for (key, value) in node_labels {
+            if self.labels.get(node).ok_or(No::Waits)?.get(key) != Some(value) {
+                return Err(No::Never);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn offers(
+        &self,
+        space: &str,
+        choice: &PoolChoice,
+        ask: &Allocate,
+    ) -> Result<Vec<Offer>, Kind> {
+        let name = match choice {
+            PoolChoice::Named(name) => name,
+            PoolChoice::Inline(range) => return Ok(vec![self.offer_for_range(space, range, ask)?]),
+        };
+        let key = PoolKey { space: space.to_owned(), name: name.clone() };
+        if let Some(pool) = self.pools.get(&key) {
+            return Ok(vec![self.offer(&pool.spec, ask)]);
+        }
+        let members = self.members(&key);
+        if members.is_empty() {
+            return Err(Kind::PoolNotFound(key));
+        }
+        let (by_node, others): (Vec<_>, Vec<_>) =
+            members.into_iter().partition(|it| !it.placement.nodes.is_empty());
+        let (by_label, rest): (Vec<_>, Vec<_>) =
+            others.into_iter().partition(|it| !it.placement.node_labels.is_empty());
+        let offers = |specs: Vec<&PoolSpec>| {
+            Vec::from_iter(specs.into_iter().map(|spec| self.offer(spec, ask)))
+        };
+        let waits = !by_label.is_empty() && !self.labels.contains_key(&ask.attachment.node);
+        let wait = Vec::from_iter(waits.then_some(Err(No::Waits)));
+        Ok([offers(by_node), wait, offers(by_label), offers(rest)].concat())
+    }
+
+    fn offer(&self, spec: &PoolSpec, ask: &Allocate) -> Offer {
+        self.fits(spec, ask)?;
+        let Some(per_node) = &spec.placement.per_node else { return Ok(self.named(spec)) };
+        let node = &ask.attachment.node;
+        if let Some(own) =
+            self.members(&spec.key).into_iter().find(|it| it.placement.nodes.contains(node))
+        {
+            return Ok(self.named(own));
+        }
+        let new = self.next_subnet(spec, node).filter(|_| per_node.assign).ok_or(No::Never)?;
+        let gateway = new.gateway.filter(|_| !new.allocate_gateway);
+        Ok(Choice { gateway, to_make: Some(new.clone()), ..self.named(&new) })
+    }
+
+    fn named(&self, spec: &PoolSpec) -> Choice {
+        let outer = self.parent(spec).unwrap_or(spec);
+        let routes = if spec.routes.is_empty() { &outer.routes } else { &spec.routes };
+        Choice {
+            pool: spec.key.clone(),
+            cidr: spec.cidr,
+            order: if outer.order == Order::Sequential { outer.order } else { spec.order },
+            disabled: spec.disabled || outer.disabled,
+            cursor: self.pools.get(&spec.key).and_then(|pool| pool.cursor),
+            addresses: self.offered(spec),
+            closed: Vec::new(),
+            gateway: None,
+            routers: (routes.iter().filter_map(|route| route.gw.parse().ok()))
+                .chain(spec.gateway.or(outer.gateway))
+                .collect(),
+            to_make: None,
+        }
+        .without_closed(self, &[outer])
+    }
+
+    /// The pools with the network of a range: the one that is named after it, then by name.
+    pub(super) fn pools_of_range(&self, space: &str, range: &InlineRange) -> Vec<&PoolSpec> {
+        let mut all = self.specs(space);
+        all.retain(|spec| spec.cidr == range.cidr);
+        all.sort_by_key(|spec| spec.key.name != range.cidr.to_string());
+        all
+    }
+
+    fn offer_for_range(
+        &self,
+        space: &str,
+        range: &InlineRange,
+        ask: &Allocate,
+    ) -> Result<Offer, Kind> {
+        let all = self.pools_of_range(space, range);
+        let (mut fitting, open): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|it| has_limits(it) || self.parent(it).is_some());
+        fitting.retain(|spec| spec.placement.per_node.is_none() && self.fits(spec, ask).is_ok());
+        let used = open.first().or(fitting.first()).copied();
+        let choice = self.inline(space, range, used)?;
+        if used.is_none() && self.pools.contains_key(&choice.pool) {
+            return Ok(Err(No::Never));
+        }
+        let opens = Vec::from_iter(fitting.iter().map(|spec| self.parent(spec).unwrap_or(spec)));
+        Ok(Ok(choice.without_closed(self, &opens)))
+    }
+
+    fn inline(
+        &self,
+        space: &str,
+        range: &InlineRange,
+        pool: Option<&PoolSpec>,
+    ) -> Result<Choice, Kind> {
+        let addresses = Bounds {
+            cidr: range.cidr,
+            first: range.first,
+            last: range.last,
+            exclude: &range.exclude,
+            // A gateway of the other address family is left out of the result, and is not an error
+            // (W30).
+            gateway: None,
+            whole_prefix: range.whole_prefix,
+            lenient: range.lenient,
+        }
+        .addresses()?;
+        let key = PoolKey { space: space.to_owned(), name: range.cidr.to_string() };
+        let new = PoolSpec { whole_prefix: range.whole_prefix, ..PoolSpec::of(key, range.cidr) };
+        let spec = pool.unwrap_or(&new);
+        let gateway =
+            range.gateway.or(spec.gateway).or(self.parent(spec).and_then(|it| it.gateway));
+        Ok(Choice {
+            addresses,
+            closed: Vec::new(),
+            gateway: range.gateway,
+            routers: Vec::from_iter(gateway),
+            to_make: pool.is_none().then(|| new.clone()),
+            ..self.named(spec)
+        })
+    }
+
+    /// What a choice stands for around an address, on any node and in any namespace.
+    pub(super) fn around(&self, space: &str, choice: &PoolChoice, address: IpAddr) -> Vec<Choice> {
+        let name = match choice {
+            PoolChoice::Named(name) => name,
+            PoolChoice::Inline(range) => {
+                let pool = self.pools_of_range(space, range).first().copied();
+                return Vec::from_iter(self.inline(space, range, pool));
+            }
+        };
+        let meant = self.specs(space).into_iter().filter(|spec| {
+            let outer = self.parent(spec).unwrap_or(spec);
+            [&spec.key.name, &spec.placement.group, &outer.placement.group].contains(&name)
+                && spec.placement.per_node.is_none()
+                && spec.cidr.contains(&address)
+        });
+        meant.map(|spec| self.named(spec)).collect()
+    }
+}
+
+impl Choice {
+    /// Marks the addresses of all limited pools but these as closed.
+    fn without_closed(mut self, model: &Model, opens: &[&PoolSpec]) -> Choice {
+        let is_closed = |address: &IpAddr| {
+            model.closer(&self.pool.space, *address).is_some_and(|it| !opens.contains(&it))
+        };
+        self.closed = self.addresses.iter().copied().filter(is_closed).collect();
+        self
+    }
+}
