@@ -8,6 +8,7 @@
 //! | `subnet`, `rangeStart`, `rangeEnd` | host-local | one slot, unless `range` is the same network |
 //! | `ranges`, `runtimeConfig.ipRanges` | host-local | a slot for each set, whose ranges are tried in order |
 //! | `pools` | Quorate | `["a"]` or `[["a", "b"], ["v6"]]`: a slot for each element, whose pools are tried in order |
+//! | `args.cni.pools` | Quorate | the pod's choice among `pools` |
 //! | `network_name`, `space` | whereabouts, Quorate | the address space |
 //! | `enable_overlapping_ranges` | whereabouts | if false, each range gets its own address space |
 //! | `exclude` | whereabouts | applies to all ranges, but not to pools (see `pool_conflicts`) |
@@ -31,7 +32,7 @@ use super::remark::Remark;
 use super::requested::{self, Requested};
 use super::reserved::{PoolConflicts, Reserved};
 use super::slots::{Origin, Slots};
-use super::{identity, ignored_keys, result_fields, whereabouts};
+use super::{identity, ignored_keys, pool_choice, result_fields, whereabouts};
 use crate::cni::Version;
 use crate::cni::args::Args;
 use crate::cni::result::{self, Dns, Ip, Route};
@@ -123,6 +124,8 @@ impl Addressing {
         let gateway = slots.subnet(ipam, gateway);
         slots.sets(ipam, "ranges", Origin::Sets);
         slots.pools(ipam);
+        let chosen = pool_choice::narrow(&mut slots, &mut of_pod);
+        slots.keep(chosen);
         let args_gateways = if by_args { gateways.clone() } else { Vec::new() };
         let mut reserved = Reserved::new(gateway, args_gateways, top);
         reserved.exclude(&exclude, has_range, &mut slots);

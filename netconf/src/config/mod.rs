@@ -25,6 +25,7 @@ pub mod hostlocal;
 pub mod identity;
 pub mod ignored_keys;
 mod network;
+mod pool_choice;
 pub mod pool_conflicts;
 pub mod prev_result;
 pub mod range;

@@ -232,7 +232,7 @@ fn again(field: String, first: &str) -> Remark {
     Remark::warning(field, text)
 }
 
-fn pool_names(field: &str, value: Value) -> Result<Vec<Choice>, Error> {
+pub(super) fn pool_names(field: &str, value: Value) -> Result<Vec<Choice>, Error> {
     let names = match value {
         Value::String(name) => vec![Value::String(name)],
         Value::Array(names) if (1..=MAX_SLOTS).contains(&names.len()) => names,
