@@ -44,6 +44,33 @@ tests:
               summary: Range a-b of network blue in pool p is 95% full.
               runbook: docs/operate/alerts.md#quoratepoolnearlyfull
 
+  - name: nodes take nearly all subnets, and one fills its own; those of a rail are always full
+    interval: 1m
+    input_series:
+      - { series: 'quorate_pool_subnets_capacity{space="s", pool="p"}', values: 100x20 }
+      - { series: 'quorate_pool_subnets_assigned{space="s", pool="p"}', values: 90x9 95x10 }
+      - { series: 'quorate_pool_subnet_addresses{space="s", pool="p"}', values: 20x20 }
+      - { series: 'quorate_pool_fullest_subnet_used{space="s", pool="p"}', values: 18x9 19x10 }
+      - { series: 'quorate_pool_subnet_addresses{space="s", pool="rail"}', values: 1x20 }
+      - { series: 'quorate_pool_fullest_subnet_used{space="s", pool="rail"}', values: 1x20 }
+    alert_rule_test:
+      - { alertname: QuorateFewSubnetsLeft, eval_time: 14m, exp_alerts: [] }
+      - { alertname: QuorateSubnetNearlyFull, eval_time: 14m, exp_alerts: [] }
+      - alertname: QuorateFewSubnetsLeft
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, space: s, pool: p }
+            exp_annotations:
+              summary: Pool p has given 95% of its subnets to nodes.
+              runbook: docs/operate/alerts.md#quoratefewsubnetsleft
+      - alertname: QuorateSubnetNearlyFull
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, space: s, pool: p }
+            exp_annotations:
+              summary: The subnet of a node in pool p is 95% full.
+              runbook: docs/operate/alerts.md#quoratesubnetnearlyfull
+
   - name: a pool without addresses is not full
     interval: 1m
     input_series:

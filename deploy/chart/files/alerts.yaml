@@ -125,6 +125,29 @@ groups:
             {{ $labels.pool }} will be full within a day if its trend continues.
           runbook: docs/operate/alerts.md#quoratepoolfillingup
 
+      - alert: QuorateFewSubnetsLeft
+        expr: |
+          quantile by (namespace, space, pool) (0.5, quorate_pool_subnets_assigned / quorate_pool_subnets_capacity) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Pool {{ $labels.pool }} has given {{ $value | humanizePercentage }} of its subnets to nodes.
+          runbook: docs/operate/alerts.md#quoratefewsubnetsleft
+
+      # A smaller subnet, such as that of a rail, is meant to be full.
+      - alert: QuorateSubnetNearlyFull
+        expr: |
+          quantile by (namespace, space, pool) (
+            0.5, quorate_pool_fullest_subnet_used / (quorate_pool_subnet_addresses >= 10)
+          ) > 0.9
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The subnet of a node in pool {{ $labels.pool }} is {{ $value | humanizePercentage }} full.
+          runbook: docs/operate/alerts.md#quoratesubnetnearlyfull
+
       # The first reasons have alerts of their own. The second ones are normal while pods and replicas come and go.
       - alert: QuorateAllocationsFailing
         expr: |

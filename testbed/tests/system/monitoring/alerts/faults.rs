@@ -133,6 +133,32 @@ pub(crate) async fn a_pool_fills_steadily(quorate: &mut Installation) -> Result<
     Ok(())
 }
 
+pub(crate) async fn nodes_take_all_subnets(quorate: &mut Installation) -> Result<()> {
+    quorate.cluster.ctl_line("pool create rail --cidr 10.8.0.0/27 --per-node 28")?;
+    for (subnets, network) in [(1.0, "10.8.0.0"), (2.0, "10.8.0.16")] {
+        quorate.recording.healthy_so_far();
+        let line = format!(
+            "pool create n{subnets} --cidr {network}/28 --group rail --nodes local/n{subnets}"
+        );
+        quorate.cluster.ctl_line(&line)?;
+        quorate.record(10, |now| now.sum("pool_subnets_assigned") == 3.0 * subnets).await?;
+    }
+    Ok(())
+}
+
+pub(crate) async fn a_subnet_is_full(quorate: &mut Installation) -> Result<()> {
+    quorate.cluster.ctl_line("pool create rail --cidr 10.8.0.0/24 --per-node 28")?;
+    let binary = quorate.cluster.binaries().plugin();
+    let plugin =
+        quorate.node.plugin_with(binary, "rail", serde_json::json!({"pools": ["rail"]}))?;
+    for (pods, used) in [(0..12, 12.0), (12..13, 13.0)] {
+        quorate.recording.healthy_so_far();
+        pods.into_iter().try_for_each(|pod| plugin.add(&format!("rail-{pod}")).map(drop))?;
+        quorate.record(10, |now| now.sum("pool_fullest_subnet_used") == 3.0 * used).await?;
+    }
+    Ok(())
+}
+
 pub(crate) async fn a_pool_is_exhausted(quorate: &mut Installation) -> Result<()> {
     (1..CAPACITY).try_for_each(|pod| quorate.call("ADD", pod)?.succeeded())?;
     for minute in 0..8 {

@@ -43,6 +43,8 @@ faults! {
     a_pool_is_nearly_full(3) => QuoratePoolNearlyFull;
     a_range_is_full(3) => QuoratePoolNearlyFull;
     a_pool_fills_steadily(3) => QuoratePoolFillingUp;
+    nodes_take_all_subnets(3) => QuorateFewSubnetsLeft;
+    a_subnet_is_full(3) => QuorateSubnetNearlyFull;
     a_pool_is_exhausted(3) => QuorateAllocationsFailing + QuoratePoolNearlyFull;
     the_agent_dies(3) => QuorateAgentSilent;
     a_release_waits(3) => QuorateReleasesStuck;
