@@ -256,6 +256,20 @@ impl Machine {
             .with_context(|| format!("{program} {arguments:?} on {}", self.name))
     }
 
+    /// Connects its uplink to another machine, where that port gets this name.
+    ///
+    /// # Errors
+    /// One of them is off.
+    pub(crate) fn plug_into(&self, other: &Machine, port: &str) -> Result<()> {
+        let pid = |machine: &Machine| machine.on.as_ref().map(|on| on.holder.id());
+        let (own, others) = pid(self).zip(pid(other)).context("a machine is off")?;
+        // From outside, since a machine does not see the processes of another.
+        let mut command = Command::new("nsenter");
+        command.arg(format!("--net=/proc/{own}/ns/net")).args(["ip", "link", "set", "uplink1"]);
+        output_of(command.args(["netns", &others.to_string(), "name", port]))?;
+        other.output("ip", &["link", "set", port, "up"]).map(drop)
+    }
+
     /// Starts a program that keeps running, and logs to a file of that name.
     ///
     /// # Errors

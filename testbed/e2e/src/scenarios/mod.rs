@@ -9,6 +9,7 @@ mod full;
 mod identities;
 mod podman;
 mod pods;
+mod racks;
 mod reboot;
 mod runtime;
 mod same_ids;
@@ -63,6 +64,8 @@ scenarios! {
         "pods with an IPv4 and an IPv6 address reach each other";
     "three-interfaces" => pods::three_interfaces():
         "pods on two bridges and a macvlan network at once";
+    "two-racks" => racks::two_racks():
+        "one definition for two racks behind a router: pods reach each other by the gateways of their pools";
     "stateful-set" => identities::stateful_set(), quick:
         "db-0 is made again ten times on two nodes, and has its address each time";
     "migration" => identities::migration(), quick:

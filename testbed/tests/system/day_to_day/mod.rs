@@ -7,3 +7,4 @@ mod find;
 mod pools;
 mod site;
 mod takeover;
+mod topology;

@@ -11,7 +11,7 @@ use quorate_testbed::requests;
 use serde_json::{Value, json};
 
 /// `quoratectl` of a build, in the cluster's folder.
-fn command(cluster: &Cluster, build: &Binaries, line: &str) -> Command {
+pub(super) fn command(cluster: &Cluster, build: &Binaries, line: &str) -> Command {
     let mut command = Command::new(build.ctl());
     command.args(["--insecure", "--timeout=30s", "--endpoints", &cluster.endpoint(0).to_string()]);
     command.args(line.split(' ')).current_dir(cluster.folder());
@@ -19,25 +19,25 @@ fn command(cluster: &Cluster, build: &Binaries, line: &str) -> Command {
 }
 
 /// The stdout and stderr of a command that succeeds.
-fn run(cluster: &Cluster, line: &str) -> Result<(String, String)> {
+pub(super) fn run(cluster: &Cluster, line: &str) -> Result<(String, String)> {
     let output = command(cluster, cluster.binaries(), line).output()?;
     let notes = String::from_utf8(output.stderr)?;
     ensure!(output.status.success(), "{line}: {notes}");
     Ok((String::from_utf8(output.stdout)?, notes))
 }
 
-fn values(cluster: &Cluster, line: &str, keys: &str) -> Result<Value> {
+pub(super) fn values(cluster: &Cluster, line: &str, keys: &str) -> Result<Value> {
     let all: Value = serde_json::from_str(&run(cluster, &format!("{line} -o json"))?.0)?;
     Ok(keys.split(' ').map(|key| all.pointer(&format!("/{key}")).cloned()).collect())
 }
 
-fn refused(cluster: &Cluster, line: &str, why: &str) -> Result<()> {
+pub(super) fn refused(cluster: &Cluster, line: &str, why: &str) -> Result<()> {
     let error = run(cluster, line).err().with_context(|| format!("{line} succeeded"))?;
     ensure!(error.to_string().contains(why), "{error}");
     Ok(())
 }
 
-fn save(cluster: &Cluster, text: &str) -> Result<()> {
+pub(super) fn save(cluster: &Cluster, text: &str) -> Result<()> {
     Ok(std::fs::write(cluster.folder().join("f.yaml"), text)?)
 }
 
@@ -53,7 +53,7 @@ async fn with_pool(binaries: Option<Binaries>) -> Result<Cluster> {
     Ok(cluster)
 }
 
-const COUNTS: &str = "created changed deleted unchanged";
+pub(super) const COUNTS: &str = "created changed deleted unchanged";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_shown_can_be_applied_again() -> Result<()> {

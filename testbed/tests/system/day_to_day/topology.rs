@@ -1,0 +1,238 @@
+//! Pools by rack and namespace, and a subnet for each node, with the real plugin, `quoratectl` and console.
+
+use anyhow::{Context, Result, ensure};
+use quorate_proto::v1;
+use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::console::Console;
+use quorate_testbed::http;
+use quorate_testbed::plugin::{Call, Node, Outcome, Plugin};
+use quorate_testbed::wait::until;
+use quorate_testbed::worker::{Namespace, Worker};
+use serde_json::{Value, json};
+
+use super::pools::{COUNTS, command, refused, run, save, values};
+
+const POOLS: &str = "version: 1
+pools:
+  - {name: r1, group: racks, nodeLabels: {rack: r1}, cidr: 10.1.0.0/24, gateway: 10.1.0.1}
+  - {name: r2, group: racks, nodeLabels: {rack: r2}, cidr: 10.2.0.0/24, gateway: 10.2.0.1}
+  - {name: bank, namespaces: [bank], cidr: 10.3.0.0/24}
+  - {name: rail, cidr: 10.4.0.0/28, perNode: {prefix: 30, gatewayIndex: 1}, routes: [dst: 10.4.0.0/16]}
+";
+
+async fn with_pools() -> Result<Cluster> {
+    let cluster = Cluster::single().await?;
+    save(&cluster, POOLS)?;
+    run(&cluster, "apply -f f.yaml")?;
+    Ok(cluster)
+}
+
+fn plugin(node: &Node, build: &Binaries, pools: &[&str]) -> Result<Plugin> {
+    node.plugin_with(build.plugin(), &pools.concat(), json!({"pools": [pools]}))
+}
+
+/// The ADD of a pod, which is given as `NAMESPACE/NAME`.
+fn add(plugin: &Plugin, pod: &str) -> Result<Outcome> {
+    let (namespace, name) = pod.split_once('/').context("no namespace")?;
+    let args = &format!("K8S_POD_NAMESPACE={namespace};K8S_POD_NAME={name};K8S_POD_UID={name}");
+    plugin.run(Call { args, ..Call::new("ADD", name) })
+}
+
+/// The address with its gateway.
+fn got(outcome: &Outcome) -> Result<String> {
+    outcome.succeeded()?;
+    let ip = serde_json::from_str::<Value>(&outcome.stdout)?["ips"][0].take();
+    let text = |key: &str| ip[key].as_str().unwrap_or("none").to_owned();
+    Ok(format!("{} via {}", text("address"), text("gateway")))
+}
+
+fn has(text: &str, words: &[&str]) -> Result<()> {
+    words.iter().try_for_each(|word| {
+        text.contains(word).then_some(()).with_context(|| format!("no {word} in {text}"))
+    })
+}
+
+fn subnets(cluster: &Cluster) -> Result<Vec<String>> {
+    let listed = values(cluster, "pool subnets rail", "subnets")?;
+    let line = |one: &Value| {
+        format!("{} {} {}", one["node"], one["cidr"], one["gateway"]).replace('"', "")
+    };
+    Ok(listed[0].as_array().context("no list")?.iter().map(line).collect())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_gets_addresses_of_its_rack_once_it_has_labels() -> Result<()> {
+    let cluster = with_pools().await?;
+    let node = cluster.node("n")?;
+    let racks = plugin(&node, cluster.binaries(), &["racks"])?;
+    let early = add(&racks, "shop/a")?;
+    assert_eq!(early.error_code()?, 11);
+    has(&early.stdout, &["NO_POOL_FITS", "node label"])?;
+    let explained = command(&cluster, cluster.binaries(), "explain shop/a").output()?;
+    has(&String::from_utf8(explained.stdout)?, &["NO_POOL_FITS", "labels"])?;
+
+    run(&cluster, "node label local/n rack=r2")?;
+    assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1");
+    let direct = add(&plugin(&node, cluster.binaries(), &["r1"])?, "shop/b")?;
+    has(&direct.stdout, &["NO_POOL_FITS", "rack=r1", "rack=r2"])?;
+
+    run(&cluster, "node label local/n rack=r1")?;
+    assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1", "a repeated ADD");
+    assert_eq!(got(&add(&racks, "shop/c")?)?, "10.1.0.2/24 via 10.1.0.1");
+    let (_, metrics) = http::get(cluster.http(0), "/metrics").await?;
+    has(&metrics, &["reason=\"NO_POOL_FITS\""])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_range_and_no_other_pool_takes_the_addresses_of_a_tenant() -> Result<()> {
+    let cluster = with_pools().await?;
+    let node = cluster.node("n")?;
+    let named = plugin(&node, cluster.binaries(), &["bank"])?;
+    assert_eq!(got(&add(&named, "bank/a")?)?, "10.3.0.1/24 via none");
+    has(&add(&named, "shop/b")?.stdout, &["NO_POOL_FITS", "namespace"])?;
+    let wider = node.plugin(cluster.binaries().plugin(), "wider", "10.3.0.0/23")?;
+    assert_eq!(add(&wider, "shop/c")?.addresses()?, ["10.3.0.255"]);
+    let same = node.plugin(cluster.binaries().plugin(), "same", "10.3.0.0/24")?;
+    has(&add(&same, "shop/d")?.stdout, &["POOL_EXHAUSTED", "bank"])?;
+    refused(&cluster, "pool create twin --cidr 10.3.0.0/25", "overlaps pool bank")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_chooses_among_the_pools_of_its_network() -> Result<()> {
+    let cluster = with_pools().await?;
+    let node = cluster.node("n")?;
+    let choosing = |pool: &str| {
+        let ipam =
+            json!({"type": "quorate", "nodeFile": node.node_file(), "pools": [["rail", "bank"]]});
+        let config = json!({"cniVersion": "1.0.0", "name": "n", "type": "bridge", "ipam": ipam,
+            "args": {"cni": {"pools": [pool]}}});
+        Plugin::new(cluster.binaries().plugin(), node.folder().join("choice.json"), &config)
+    };
+    assert_eq!(add(&choosing("bank")?, "bank/a")?.addresses()?, ["10.3.0.1"]);
+    has(&add(&choosing("r1")?, "bank/b")?.stdout, &["args.cni.pools", "rail, bank"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn subnets_are_listed_saved_measured_and_shown() -> Result<()> {
+    let cluster = with_pools().await?;
+    for (name, expected) in [("a", "10.4.0.2/30 via 10.4.0.1"), ("b", "10.4.0.6/30 via 10.4.0.5")] {
+        let added = add(&plugin(&cluster.node(name)?, cluster.binaries(), &["rail"])?, "shop/p")?;
+        assert_eq!(got(&added)?, expected);
+        has(&added.stdout, &["10.4.0.0/16"])?;
+    }
+    assert_eq!(subnets(&cluster)?, ["a 10.4.0.0/30 10.4.0.1", "b 10.4.0.4/30 10.4.0.5"]);
+    assert_eq!(run(&cluster, "pool list -o name")?.0, "bank\nr1\nr2\nrail\n");
+    refused(&cluster, "pool subnets rial", "there is no pool rial")?;
+    assert_eq!(values(&cluster, "apply -f f.yaml --prune", COUNTS)?, json!([0, 0, 0, 4]));
+
+    let (_, metrics) = http::get(cluster.http(0), "/metrics").await?;
+    has(&metrics, &["quorate_pool_subnets_assigned{space=\"default\",pool=\"rail\"} 2"])?;
+    ensure!(!metrics.contains("10.4.0.4/30"), "a subnet has metrics");
+
+    let console = Console::start(&cluster, &["--no-browser"]).await?;
+    let (_, closed) = console.get("").await?;
+    has(&closed, &["2 of 4 subnets", "racks", "2 pools"])?;
+    ensure!(!closed.contains("10.4.0.4/30") && !closed.contains("10.2.0.0/24"), "{closed}");
+    has(&console.get("?open=rail").await?.1, &["10.4.0.4/30"])?;
+    has(&console.get("?open=racks").await?.1, &["10.2.0.0/24", "rack=r2"])?;
+    has(&console.get("pool?name=rail&colour=subnet").await?.1, &["10.4.0.4/30"])?;
+    has(&console.get("node?cluster=local&name=b").await?.1, &["10.4.0.4/30"])?;
+
+    // Once they are declared, a retired node keeps its subnet.
+    run(&cluster, "node retire local/a --yes --force")?;
+    save(&cluster, &run(&cluster, "pool list --subnets -o yaml")?.0)?;
+    assert_eq!(values(&cluster, "apply -f f.yaml", "created changed deleted")?, json!([0, 1, 0]));
+    run(&cluster, "node retire local/b --yes --force")?;
+    assert_eq!(subnets(&cluster)?, ["b 10.4.0.4/30 10.4.0.5"]);
+    Ok(())
+}
+
+/// `b` gets its subnet after the backup, and it is not the lowest free one afterwards.
+async fn keeps_its_subnet(has_backup: bool) -> Result<()> {
+    let mut cluster = with_pools().await?;
+    let backup = cluster.backup()?;
+    add(&plugin(&cluster.node("a")?, cluster.binaries(), &["rail"])?, "shop/p")?.succeeded()?;
+    let (worker, namespace) =
+        (Worker::start(&cluster, "b", "10.9.0.0/24").await?, Namespace::create()?);
+    let rail = plugin(&worker.node, cluster.binaries(), &["rail"])?;
+    let netns = &namespace.path();
+    let start =
+        |sandbox| rail.run(Call { netns, args: "K8S_POD_UID=1", ..Call::new("ADD", sandbox) });
+    start("first")?.succeeded()?;
+    if has_backup {
+        cluster.restore_backup(&backup)?;
+        cluster.ready().await?;
+    } else {
+        cluster.wipe(0)?;
+        cluster.restart_and_wait(0).await?;
+        cluster.ctl_line("cluster init")?;
+        run(&cluster, "apply -f f.yaml")?;
+    }
+    std::fs::write(cluster.folder().join("nodes"), "local/b\n")?;
+    until("the report", PATIENCE, async || cluster.ctl_line("recovery finish --yes --nodes nodes"))
+        .await?;
+    assert_eq!(subnets(&cluster)?, ["b 10.4.0.4/30 10.4.0.5"]);
+    let next = until("the new pin", PATIENCE, async || got(&start("second")?)).await?;
+    assert_eq!(next, "10.4.0.6/30 via 10.4.0.5");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subnet_survives_a_restore() -> Result<()> {
+    keeps_its_subnet(true).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subnet_survives_a_recovery_without_a_backup() -> Result<()> {
+    keeps_its_subnet(false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn released_programs_use_groups_and_subnets_and_remove_no_limit() -> Result<()> {
+    for release in Release::ALL {
+        let (cluster, old) = (with_pools().await?, &release.binaries()?);
+        let node = cluster.node("n")?;
+        let racks = plugin(&node, old, &["racks"])?;
+        let early = add(&racks, "shop/a")?;
+        assert_eq!(early.error_code()?, 101);
+        has(&early.stdout, &["labels"])?;
+        ensure!(node.files("spool")?.is_empty(), "the plugin takes the outcome for unknown");
+        run(&cluster, "node label local/n rack=r2")?;
+        assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1");
+        assert_eq!(
+            got(&add(&plugin(&node, old, &["rail"])?, "shop/b")?)?,
+            "10.4.0.2/30 via 10.4.0.1"
+        );
+
+        ensure!(command(&cluster, old, "pool update r1 --cool-down 1m").output()?.status.success());
+        assert_eq!(
+            values(&cluster, "pool show r1", "group nodeLabels/rack")?,
+            json!(["racks", "r1"])
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn limits_wait_for_the_upgrade() -> Result<()> {
+    let binaries = Some(Release::V0_2.binaries()?);
+    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
+    cluster.use_binaries(&Binaries::find()?);
+    save(&cluster, POOLS)?;
+    let lines = [
+        "apply -f f.yaml",
+        "pool create x --cidr 10.8.0.0/24 --namespaces x",
+        "node label local/n a=b",
+    ];
+    lines[..2].iter().try_for_each(|line| refused(&cluster, line, "cluster upgrade"))?;
+    refused(&cluster, lines[2], "too old")?;
+    cluster.terminate(0).await?;
+    cluster.restart(0)?;
+    cluster.ready().await?;
+    lines.iter().try_for_each(|line| refused(&cluster, line, "cluster upgrade"))?;
+    cluster.client().upgrade_cluster(v1::UpgradeClusterRequest::default(), PATIENCE).await?;
+    lines.iter().try_for_each(|line| run(&cluster, line).map(drop))
+}
