@@ -21,8 +21,8 @@ impl Item {
     }
 }
 
-/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 25 minutes.
-pub const FULL: [Item; 23] = [
+/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 27 minutes.
+pub const FULL: [Item; 25] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -34,6 +34,8 @@ pub const FULL: [Item; 23] = [
     Item::new("exhaust", &["clock", "kill-leader"], 50),
     Item::new("reads", &["partition-leader", "pause-leader", "leader"], 50),
     Item::new("names", &["partition-leader", "power-all", "wipe-leader"], 45),
+    Item::new("racks", &["partition", "kill-leader"], 45),
+    Item::new("racks", &["power-all", "wipe-leader", "rollback"], 55),
     Item::new("admin", &["disk"], 60),
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },
@@ -49,7 +51,7 @@ pub const FULL: [Item; 23] = [
 ];
 
 /// A few runs that test every change. They take about three minutes.
-pub const QUICK: [Item; 10] = [
+pub const QUICK: [Item; 11] = [
     Item::new("allocate", &["partition-leader", "kill-leader", "pause-leader"], 30),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring"], 15) },
     Item::new("churn", &["link-lossy", "power-all"], 25),
@@ -57,6 +59,7 @@ pub const QUICK: [Item; 10] = [
     Item::new("exhaust", &["clock-jump"], 15),
     Item::new("reads", &["partition-leader", "transfer"], 25),
     Item::new("names", &["kill-all"], 15),
+    Item::new("racks", &["kill-leader"], 15),
     Item::new("admin", &["disk-full", "fsync-error"], 25),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader"], 15) },
     Item::new("takeover", &["kill-leader"], 15),
@@ -82,7 +85,7 @@ pub struct Planted {
 }
 
 /// The planted bugs that a short run finds.
-pub const PLANTED: [Planted; 11] = [
+pub const PLANTED: [Planted; 14] = [
     Planted {
         bug: "address-on-timeout",
         breaks: &["G1", "G2"],
@@ -125,6 +128,17 @@ pub const PLANTED: [Planted; 11] = [
         item: Item::new("allocate", &["none"], 15),
     },
     Planted { bug: "waits-briefly", breaks: &["G12"], item: Item::new("names", &["none"], 6) },
+    Planted { bug: "leaves-limits-open", breaks: &["G16"], item: Item::new("racks", &["none"], 6) },
+    Planted {
+        bug: "takes-unknown-labels-for-any",
+        breaks: &["G16"],
+        item: Item::new("racks", &["none"], 6),
+    },
+    Planted {
+        bug: "assigns-idle-subnet",
+        breaks: &["G16"],
+        item: Item::new("racks", &["none"], 6),
+    },
     Planted { bug: "releases-shared", breaks: &["G7"], item: Item::new("names", &["none"], 6) },
 ];
 

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 /// Nanoseconds since the run began, by the simulation's own clock, which no fault changes.
 pub type Moment = u64;
 
@@ -71,7 +73,7 @@ pub enum RunEvent {
         /// The lasting name of its pod.
         identity: Option<Identity>,
     },
-    /// whereabouts has a range, which ADDs of Quorate can name too.
+    /// ADDs can name these addresses without a `CreatePool`: the range of whereabouts, or a pool or range with racks.
     RangeDefined(Pool),
     /// Somebody else than `quoratectl` changes which plugin gives the addresses of that range.
     DefinitionChanged,
@@ -274,6 +276,8 @@ pub enum Action {
         attachment: Attachment,
         /// Uid of its pod; empty if the runtime gives none.
         pod_uid: String,
+        /// Namespace of its pod.
+        namespace: String,
         /// The lasting name of its pod, if it has one.
         identity: Option<Identity>,
         /// Its network lets launcher pods share addresses.
@@ -315,6 +319,17 @@ pub enum Action {
     },
     /// Creation of a pool.
     CreatePool(Pool),
+    /// Declaration of the pools with limits, which may exist already.
+    Declare(Vec<LimitedPool>),
+    /// Change of a node's labels.
+    Label {
+        /// Its name.
+        node: String,
+        /// Its rack. `None` makes its labels unknown.
+        rack: Option<&'static str>,
+    },
+    /// Deletion of a subnet, whichever node has it.
+    DeleteSubnet(IpNet),
     /// Change of the handover of the range that whereabouts has.
     SetHandover(HandoverStep),
     /// Retirement of a dead node, which releases its addresses.
@@ -349,6 +364,33 @@ pub struct Pool {
     pub addresses: BTreeSet<IpAddr>,
     /// Cool-down, in milliseconds.
     pub cool_down_ms: u64,
+}
+
+/// A pool that is not for all pods.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LimitedPool {
+    /// Its name.
+    pub name: &'static str,
+    /// Its network.
+    pub cidr: IpNet,
+    /// Who may have its addresses.
+    pub limit: Limit,
+}
+
+/// Who may have the addresses of a pool.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Limit {
+    /// The nodes that are labelled with this rack.
+    Rack(&'static str),
+    /// One node.
+    Node(&'static str),
+    /// The pods of one namespace.
+    Namespace(&'static str),
+    /// Each node has a subnet.
+    Subnets {
+        /// Prefix length of a subnet.
+        prefix: u8,
+    },
 }
 
 /// Position of a change in the log.

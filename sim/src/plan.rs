@@ -70,6 +70,19 @@ pub struct Plan {
     /// If set, a second network begins with whereabouts, and an operator moves it to Quorate and back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whereabouts: Option<Whereabouts>,
+    /// If set, another network has pools for racks, a node and a namespace, and a subnet for each node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub racks: Option<Racks>,
+}
+
+/// The network with racks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Racks {
+    /// Number of pods that each node runs in it at a time.
+    pub pods: usize,
+    /// Prefix length of a node's subnet.
+    pub prefix: u8,
 }
 
 /// The network of whereabouts. It comes with a spare node, which runs only one pod of this network.
@@ -160,6 +173,10 @@ impl Plan {
             "whereabouts.addresses must be 2 to 250"
         );
         ensure!(
+            self.racks.is_none_or(|racks| (29..=31).contains(&racks.prefix)),
+            "racks.prefix must be 29 to 31"
+        );
+        ensure!(
             ranges.iter().all(|(low, high)| low <= high),
             "syncUs and delayUs need the lower value first"
         );
@@ -214,31 +231,58 @@ impl Plan {
             faults: faults(rng, load_ms),
             disaster: None,
             whereabouts: None,
+            racks: None,
         };
-        // New draws go to the end, so that a seed keeps everything that it drew before they were added.
-        plan.disaster = match rng.random_range(0..16) {
+        plan.add_parts(rng);
+        plan.faults.sort_by_key(|fault| fault.at_ms);
+        plan.drop_faults_beyond_the_guarantees();
+        plan
+    }
+
+    /// Adds what only some runs have. New draws go to the end, so that a seed keeps everything that it drew before they
+    /// were added.
+    fn add_parts(&mut self, rng: &mut SmallRng) {
+        self.disaster = match rng.random_range(0..16) {
             0 => Some(Disaster::Initialized),
-            1 => Some(Disaster::Restored { backup_ms: rng.random_range(100..load_ms) }),
+            1 => Some(Disaster::Restored { backup_ms: rng.random_range(100..self.load_ms) }),
             _ => None,
         };
         for kind in FaultKind::SINGLE {
             if rng.random_bool(0.1) {
-                plan.faults.push(fault(rng, kind, load_ms));
+                self.faults.push(fault(rng, kind, self.load_ms));
             }
         }
         if rng.random_bool(0.5) {
-            plan.add_names(rng);
+            self.add_names(rng);
         }
         if rng.random_bool(0.25) {
-            plan.add_whereabouts(rng);
+            self.add_whereabouts(rng);
         }
-        if plan.vms > 0 && plan.whereabouts.is_none() && rng.random_bool(0.3) {
-            plan.change_launchers(rng);
+        if self.vms > 0 && self.whereabouts.is_none() && rng.random_bool(0.3) {
+            self.change_launchers(rng);
         }
-        plan.enrols = rng.random_bool(0.3);
-        plan.faults.sort_by_key(|fault| fault.at_ms);
-        plan.drop_faults_beyond_the_guarantees();
-        plan
+        self.enrols = rng.random_bool(0.3);
+        if self.whereabouts.is_none() && !self.changes_launchers && rng.random_bool(0.4) {
+            self.add_racks(rng);
+        }
+    }
+
+    /// Gives half of the plans a disaster.
+    fn draw_disaster(&mut self, rng: &mut SmallRng) {
+        let at_ms = rng.random_range(100..self.load_ms);
+        match rng.random_range(0..10) {
+            0 => self.disaster = Some(Disaster::Initialized),
+            1 | 2 => self.disaster = Some(Disaster::Restored { backup_ms: at_ms }),
+            3 | 4 => self.disaster = Some(Disaster::OldVolumes { copy_ms: at_ms }),
+            _ => {}
+        }
+    }
+
+    /// Adds the network with racks, and more often a disaster, after which nodes must have their subnets back.
+    fn add_racks(&mut self, rng: &mut SmallRng) {
+        let (pods, prefix) = (rng.random_range(1..=2), rng.random_range(29..=31));
+        self.racks = Some(Racks { pods, prefix });
+        self.draw_disaster(rng);
     }
 
     fn drop_faults_beyond_the_guarantees(&mut self) {
@@ -308,13 +352,7 @@ impl Plan {
             let hangs = Fault { kind: FaultKind::AgentHangs, at_ms, lasts_ms: 1_800, pick };
             self.faults.extend([hangs, Fault { kind: FaultKind::Transfer, lasts_ms: 20, ..hangs }]);
         }
-        let at_ms = rng.random_range(100..self.load_ms);
-        match rng.random_range(0..10) {
-            0 => self.disaster = Some(Disaster::Initialized),
-            1 | 2 => self.disaster = Some(Disaster::Restored { backup_ms: at_ms }),
-            3 | 4 => self.disaster = Some(Disaster::OldVolumes { copy_ms: at_ms }),
-            _ => {}
-        }
+        self.draw_disaster(rng);
         if let Some(network) = self.whereabouts.as_mut().filter(|_| rng.random_bool(0.6)) {
             network.has_vm = true;
             network.addresses += rng.random_range(2..=6);

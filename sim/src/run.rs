@@ -115,6 +115,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.record_leader();
     crate::client::start(&cluster);
     cluster.start_takeovers();
+    cluster.start_racks();
     cluster.start_enrolments();
     cluster.start_succession();
     let disaster = cluster.plan().disaster;

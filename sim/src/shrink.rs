@@ -53,6 +53,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     }
     add(&|plan| plan.disaster = None);
     add(&|plan| plan.whereabouts = None);
+    add(&|plan| plan.racks = None);
     add(&|plan| plan.load_ms = (plan.load_ms / 2).max(500));
     add(&|plan| plan.nodes = plan.nodes.div_ceil(2));
     add(&|plan| plan.pods = plan.pods.div_ceil(2));
@@ -84,7 +85,11 @@ mod tests {
             let lasts: u64 = plan.faults.iter().map(|fault| fault.lasts_ms).sum();
             let drifts = plan.drift_ppm.iter().filter(|drift| **drift != 0).count();
             let has = [plan.disaster.is_some(), plan.whereabouts.is_some(), plan.enrols];
-            let all = has.into_iter().chain([plan.changes_launchers, plan.skips_dead_nodes]);
+            let all = has.into_iter().chain([
+                plan.changes_launchers,
+                plan.skips_dead_nodes,
+                plan.racks.is_some(),
+            ]);
             let parts = all.filter(|has| *has).count();
             (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + parts) as u64
                 + u64::from(plan.addresses_v6 + plan.services + plan.vms)

@@ -111,7 +111,7 @@ fn describe<'a>(
         RunEvent::LauncherKeeps { attachment, addresses } => {
             (&attachment.node, format!("{} keeps {addresses:?}", short(attachment)))
         }
-        RunEvent::RangeDefined(pool) => ("whereabouts", format!("has the range {}", pool.name)),
+        RunEvent::RangeDefined(pool) => ("== PHASE", format!("ADDs can name {}", pool.name)),
         RunEvent::DefinitionChanged => ("** FAULT", "somebody changes the definition".to_owned()),
         RunEvent::RoundEnded { node, began } => {
             (node, format!("ends the round that began at {}", clock(*began).trim_start()))
@@ -182,6 +182,9 @@ fn verb(action: &Action) -> &'static str {
         Action::Collect { .. } => "collect",
         Action::List { .. } => "list",
         Action::CreatePool(_) => "create pool",
+        Action::Declare(_) => "declare",
+        Action::Label { .. } => "label",
+        Action::DeleteSubnet(_) => "delete subnet",
         Action::RetireNode { .. } => "retire",
         Action::SkipNode { .. } => "skip",
         Action::SetHandover(_) => "set handover",
@@ -190,9 +193,9 @@ fn verb(action: &Action) -> &'static str {
 
 fn details(action: &Action) -> String {
     match action {
-        Action::Add { attachment, pod_uid, stamp, .. } => {
-            let (epoch, ns) = (stamp.epoch, stamp.ns);
-            format!(" {}, stamp {epoch}:{ns}, pod uid {pod_uid:?}", short(attachment))
+        Action::Add { attachment, pod_uid, stamp, slots, .. } => {
+            let (epoch, ns, pools) = (stamp.epoch, stamp.ns, slots.concat().join(" and "));
+            format!(" {} from {pools}, stamp {epoch}:{ns}, pod uid {pod_uid:?}", short(attachment))
         }
         Action::Del { attachment, stamp, spooled }
         | Action::Abort { attachment, stamp, spooled } => {
@@ -206,6 +209,9 @@ fn details(action: &Action) -> String {
         }
         Action::List { node } => format!(" {}", node.as_deref().unwrap_or("all")),
         Action::CreatePool(pool) => format!(" {}", pool.name),
+        Action::Declare(pools) => pools.iter().map(|pool| format!(" {}", pool.name)).collect(),
+        Action::Label { node, rack } => format!(" {node}: rack {}", rack.unwrap_or("unknown")),
+        Action::DeleteSubnet(subnet) => format!(" {subnet}"),
         Action::RetireNode { node } | Action::SkipNode { node } => format!(" {node}"),
         Action::SetHandover(step) => format!(" ({step:?})"),
     }

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | every run | [`listings`], [`evidence`] |
 //! | ADDs, DELs and aborts | [`answers`], [`ownership`], [`accounting`], [`witness`], [`linear`] |
-//! | the subject of the workload of that name | [`exhaust`], [`names`], [`reads`], [`admin`], [`deployment`], [`takeover`] |
+//! | the subject of the workload of that name | [`exhaust`], [`names`], [`racks`], [`reads`], [`admin`], [`deployment`], [`takeover`] |
 //!
 //! `model` has what several checkers derive from a history, and `tests` what only tests use.
 
@@ -21,6 +21,7 @@ pub mod linear;
 pub mod listings;
 pub mod names;
 pub mod ownership;
+pub mod racks;
 pub mod reads;
 pub mod takeover;
 pub mod witness;

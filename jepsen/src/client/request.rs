@@ -6,11 +6,11 @@ use quorate_client::{CallError, Client};
 use quorate_proto::v1::{self, pool_choice::Choice};
 use quorate_testbed::plugin::CLUSTER;
 
-use crate::history::call::{Answer, Call, Owner, Pool, Read, Revision, Stamp};
+use crate::history::call::{Answer, Call, Limit, Owner, Pool, Read, Revision, Stamp};
 use crate::history::listing::Listing;
 
-/// The namespace of all pods.
-const NAMESPACE: &str = "default";
+/// The key of the label that names a rack.
+const RACK: &str = "example.com/rack";
 /// The size of a page. This is the largest that the service allows, so that one page shows a whole small pool at one
 /// moment.
 const PAGE: u32 = 1_000;
@@ -44,6 +44,7 @@ pub(super) async fn send(client: &Client, call: &Call, budget: Duration) -> Sent
         Call::CreatePool { .. }
         | Call::UpdatePool { .. }
         | Call::DeletePool { .. }
+        | Call::Label { .. }
         | Call::Reserve { .. }
         | Call::Unreserve { .. } => send_as_operator(client, call, budget).await,
         Call::Plugin { .. } | Call::Site(_) => Err(Failure::Malformed("a client runs no program")),
@@ -114,6 +115,16 @@ async fn send_as_operator(client: &Client, call: &Call, budget: Duration) -> Sen
             let request = v1::DeletePoolRequest { space: String::new(), name: pool.clone() };
             let response = client.delete_pool(request, budget).await?;
             Ok(Answer::DeletePool { revision: revision(response.header)? })
+        }
+        Call::Label { node, rack } => {
+            let request = v1::LabelNodeRequest {
+                node: Some(node_of(node)),
+                set: rack.as_deref().map(label_of).into_iter().collect(),
+                forget: rack.is_none(),
+                ..v1::LabelNodeRequest::default()
+            };
+            let response = client.label_node(request, budget).await?;
+            Ok(Answer::Label { revision: revision(response.header)? })
         }
         Call::Reserve { first, last, identity } => {
             let reservation = v1::Reservation {
@@ -196,9 +207,17 @@ fn revision(header: Option<v1::Header>) -> Result<Revision, Failure> {
     Ok(Revision { index, position })
 }
 
+fn node_of(name: &str) -> v1::Node {
+    v1::Node { cluster: CLUSTER.to_owned(), name: name.to_owned() }
+}
+
+fn label_of(rack: &str) -> v1::Label {
+    v1::Label { key: RACK.to_owned(), value: rack.to_owned() }
+}
+
 fn attachment_of(owner: &Owner) -> v1::Attachment {
     v1::Attachment {
-        node: Some(v1::Node { cluster: CLUSTER.to_owned(), name: owner.node().to_owned() }),
+        node: Some(node_of(owner.node())),
         network: owner.network().to_owned(),
         container_id: owner.container().to_owned(),
         ifname: owner.ifname().to_owned(),
@@ -215,7 +234,13 @@ fn stamp_of(stamp: Stamp) -> v1::Stamp {
 }
 
 fn slot_of(pools: &[String]) -> v1::Slot {
-    let choice = |pool: &String| v1::PoolChoice { choice: Some(Choice::Pool(pool.clone())) };
+    let choice = |pool: &String| {
+        let choice = match pool.contains('/') {
+            true => Choice::Range(v1::InlineRange { cidr: pool.clone(), ..Default::default() }),
+            false => Choice::Pool(pool.clone()),
+        };
+        v1::PoolChoice { choice: Some(choice) }
+    };
     v1::Slot { choices: pools.iter().map(choice).collect(), ..v1::Slot::default() }
 }
 
@@ -229,7 +254,7 @@ fn pod_of(owner: &Owner, uid: &str) -> v1::Pod {
         Some((name, _number)) => (name.to_owned(), None),
         None => (uid.to_owned(), Some(String::new())),
     };
-    v1::Pod { namespace: NAMESPACE.to_owned(), name, uid: uid.to_owned(), identity }
+    v1::Pod { namespace: owner.namespace().to_owned(), name, uid: uid.to_owned(), identity }
 }
 
 fn spec_of(pool: &Pool) -> v1::PoolSpec {
@@ -242,7 +267,22 @@ fn spec_of(pool: &Pool) -> v1::PoolSpec {
         exclude: pool.exclude.clone(),
         order: order.into(),
         cool_down_ms: Some(pool.cool_down_ms),
+        placement: pool.limit.as_ref().map(placement_of),
         ..v1::PoolSpec::default()
+    }
+}
+
+fn placement_of(limit: &Limit) -> v1::Placement {
+    let member = v1::Placement { group: Limit::GROUP.to_owned(), ..v1::Placement::default() };
+    match limit {
+        Limit::Rack(rack) => v1::Placement { node_labels: vec![label_of(rack)], ..member },
+        Limit::Node(name) => v1::Placement { nodes: vec![node_of(name)], ..member },
+        Limit::Namespace(name) => v1::Placement { namespaces: vec![name.clone()], ..member },
+        Limit::Subnets(prefix) => {
+            let (prefix, gateway_index) = ((*prefix).into(), Some(1));
+            let per_node = Some(v1::PerNode { prefix, gateway_index, ..Default::default() });
+            v1::Placement { per_node, ..v1::Placement::default() }
+        }
     }
 }
 

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::listing::Listing;
 use super::site::Act;
 
+/// The only namespace beside `default`.
+pub const TENANT: &str = "bank";
+
 /// The owner of addresses, as `node/network/container/interface`. No name in a run contains a slash.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -47,6 +50,11 @@ impl Owner {
     /// The name of its virtual machine: an identity that begins with `vm`.
     pub fn vm(&self) -> Option<&str> {
         self.identity().filter(|name| name.starts_with("vm"))
+    }
+
+    /// The namespace of its pod: [`TENANT`] if the container's id begins with that.
+    pub fn namespace(&self) -> &'static str {
+        if self.container().starts_with(TENANT) { TENANT } else { "default" }
     }
 
     /// Whether both count as one owner: they are equal, or launcher pods of one virtual machine.
@@ -107,7 +115,7 @@ pub enum Call {
     Allocate {
         /// The owner.
         owner: Owner,
-        /// The names of each slot's pools, in order.
+        /// The names of each slot's pools, in order. A network stands for an inline range.
         slots: Vec<Vec<String>>,
         /// Addresses that are requested by name.
         requested: Vec<String>,
@@ -158,6 +166,13 @@ pub enum Call {
     DeletePool {
         /// The name of the pool.
         pool: String,
+    },
+    /// Moves a node to a rack.
+    Label {
+        /// The name of the node.
+        node: String,
+        /// Its rack. `None` makes its labels unknown.
+        rack: Option<String>,
     },
     /// Reserves a range of addresses.
     Reserve {
@@ -210,6 +225,28 @@ pub struct Pool {
     pub cool_down_ms: u64,
     /// Whether the order is `sequential`, and not `lowest`.
     pub sequential: bool,
+    /// Who may have its addresses, if not all pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<Limit>,
+}
+
+/// Who may have the addresses of a pool. The pools with the first three limits are in the group [`Limit::GROUP`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Limit {
+    /// The nodes that are labelled with this rack.
+    Rack(String),
+    /// One node.
+    Node(String),
+    /// The pods of one namespace.
+    Namespace(String),
+    /// Each node has a subnet with this prefix length.
+    Subnets(u8),
+}
+
+impl Limit {
+    /// The name of the group.
+    pub const GROUP: &str = "racks";
 }
 
 /// The answer to a successful call.
@@ -269,6 +306,11 @@ pub enum Answer {
     },
     /// Answer to [`Call::DeletePool`].
     DeletePool {
+        /// The position of the change in the log.
+        revision: Revision,
+    },
+    /// Answer to [`Call::Label`].
+    Label {
         /// The position of the change in the log.
         revision: Revision,
     },
@@ -370,6 +412,7 @@ impl Answer {
             | Answer::CreatePool { revision }
             | Answer::UpdatePool { revision }
             | Answer::DeletePool { revision }
+            | Answer::Label { revision }
             | Answer::Reserve { revision }
             | Answer::Unreserve { revision }
             | Answer::Reservations { revision, .. } => Some(*revision),

@@ -8,6 +8,7 @@ pub mod deployment;
 pub mod exhaust;
 pub mod names;
 pub mod pools;
+pub mod racks;
 pub mod reads;
 pub mod takeover;
 #[cfg(test)]
@@ -84,6 +85,7 @@ pub fn all() -> Vec<Workload> {
         churn::WORKLOAD,
         exhaust::WORKLOAD,
         names::WORKLOAD,
+        racks::WORKLOAD,
         reads::WORKLOAD,
         admin::WORKLOAD,
         deployment::WORKLOAD,

@@ -2,13 +2,11 @@
 //! named when it began, also for its DEL.
 
 use quorate_proto::v1;
-use rand::Rng;
 
 use super::kubelet::{self, DEL_DROPPED, Network, Pod, chance, pause};
 use super::node::Node;
 use crate::cluster::Cluster;
 use crate::event::{Attachment, RunEvent};
-use crate::runtime::world;
 use crate::whereabouts::Definition;
 
 /// Percentage of the pods of whereabouts that are deleted by force, and go on running.
@@ -60,7 +58,7 @@ async fn pod(node: &Node) {
         sandbox.listed = None;
         node.record(RunEvent::Controller { name: node.name(), step: DELETED_BY_FORCE });
     }
-    live(node, is_lasting || chance(STAYS)).await;
+    kubelet::live(node, is_lasting || chance(STAYS)).await;
     sandbox.tear_down(node).await;
 }
 
@@ -112,11 +110,4 @@ async fn try_whereabouts(node: &Node, pod: &Pod, read: Definition) -> Option<Att
     };
     node.up_foreign(&attachment, pod, address);
     Some(attachment)
-}
-
-async fn live(node: &Node, stays: bool) {
-    let until = world::now() + world::rng(|rng| rng.random_range(50_000_000..1_500_000_000));
-    while !node.is_winding_down() && (stays || world::now() < until) {
-        pause(20, 100).await;
-    }
 }

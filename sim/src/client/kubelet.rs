@@ -41,6 +41,8 @@ pub(super) struct Pod {
     /// What the judge expects the cluster to make of that.
     pub identity: Option<Identity>,
     pub network: Network,
+    /// In [`Network::Racks`]: the pool, group or range of each slot.
+    pub slots: Vec<String>,
     /// Its interface has the other name.
     pub is_renamed: bool,
     /// It has [`Definition::Stray`](whereabouts::Definition::Stray).
@@ -55,13 +57,15 @@ pub enum Network {
     Storage,
     /// Its pods name the range that whereabouts has at first.
     Blue,
+    /// Its pods name pools with limits.
+    Racks,
 }
 
 impl Network {
     /// The next hops of its routes.
     pub(super) fn routers(self) -> Vec<String> {
         match self {
-            Network::Storage => Vec::new(),
+            Network::Storage | Network::Racks => Vec::new(),
             Network::Blue => vec![whereabouts::ROUTER.to_string()],
         }
     }
@@ -189,6 +193,14 @@ async fn pod(node: &Node, name: &str) {
     tear_down(node, &attachment).await;
 }
 
+/// Waits while a pod runs: for a while, or if it `stays`, until its node winds down.
+pub(super) async fn live(node: &Node, stays: bool) {
+    let until = world::now() + world::rng(|rng| rng.random_range(50_000_000..1_500_000_000));
+    while !node.is_winding_down() && (stays || world::now() < until) {
+        pause(20, 100).await;
+    }
+}
+
 /// Tries new sandboxes until one is set up. `None` if the node winds down first.
 async fn set_up(node: &Node, pod: &Pod) -> Option<Attachment> {
     let mut back_off = 20;
@@ -222,8 +234,11 @@ pub(super) async fn try_sandbox(node: &Node, pod: &Pod) -> Option<Attachment> {
 pub(super) fn sandbox(node: &Node, pod: &Pod) -> Attachment {
     let container = node.new_container();
     node.make_netns(&container);
-    let network =
-        if pod.network == Network::Blue { whereabouts::NETWORK } else { NETWORK }.to_owned();
+    let network = String::from(match pod.network {
+        Network::Storage => NETWORK,
+        Network::Blue => whereabouts::NETWORK,
+        Network::Racks => "racks",
+    });
     let ifname = if pod.is_renamed { RENAMED } else { IFNAME }.to_owned();
     Attachment { node: node.name(), network, container, ifname }
 }

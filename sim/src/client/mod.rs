@@ -8,7 +8,7 @@
 //! - `files`: the files of plugin and agent.
 //! - `plugin`: ADD and DEL; `rewind`: how it handles a boot clock that went back.
 //! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
-//! - `blue`: pods of the network that begins with whereabouts.
+//! - `blue`: pods of the network that begins with whereabouts; `racks`: those of the network with racks.
 //! - `agent`: delivers the spool, and releases the addresses of containers that are gone; `watch`: records the addresses
 //!   from whereabouts.
 
@@ -24,6 +24,7 @@ mod files;
 mod kubelet;
 pub mod node;
 mod plugin;
+mod racks;
 mod rewind;
 pub(crate) mod watch;
 

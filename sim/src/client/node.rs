@@ -12,7 +12,7 @@ use quorate_proto::v1::ipam_client::IpamClient;
 use super::files::NodeFiles;
 use super::kubelet::Pod;
 use super::watch::{self, CachedResult};
-use super::{Network, agent, blue, kubelet, node_to_wire};
+use super::{Network, agent, blue, kubelet, node_to_wire, racks};
 use crate::cluster::Cluster;
 use crate::event::{Action, Answer, Attachment, CallId, Moment, RunEvent, Stamp};
 use crate::network::Wire;
@@ -169,6 +169,9 @@ impl Node {
             world::spawn(process, kubelet::run(self.clone(), pod));
         }
         world::spawn(process, agent::run(self.clone()));
+        for _ in 0..self.0.cluster.plan().racks.map_or(0, |racks| racks.pods) {
+            self.add_place(racks::run(self.clone()));
+        }
         let Some(network) = self.0.cluster.plan().whereabouts else { return };
         world::spawn(process, watch::release_deleted(self.clone()));
         for _ in 0..if self.is_spare() { 1 } else { network.pods } {

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use quorate_proto::reason::Effect;
 use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
+use quorate_proto::v1::pool_choice::Choice;
 use quorate_state::planted;
 use tonic::Status;
 
@@ -82,6 +83,7 @@ pub(super) async fn add(
         let action = Action::Add {
             attachment: attachment.clone(),
             pod_uid: pod.names.uid.clone(),
+            namespace: pod.names.namespace.clone(),
             identity: pod.identity.clone(),
             live_migration: !node.cluster().plan().no_live_migration,
             stamp,
@@ -231,10 +233,11 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
 }
 
 /// The pools from which a pod asks for an address.
-fn pools(node: &Node, pod: &Pod) -> &'static [&'static str] {
+fn pools<'a>(node: &Node, pod: &'a Pod) -> Vec<&'a str> {
     match pod.network {
-        Network::Storage => node.cluster().pools(),
-        Network::Blue => &[whereabouts::CIDR],
+        Network::Storage => node.cluster().pools().to_vec(),
+        Network::Blue => vec![whereabouts::CIDR],
+        Network::Racks => pod.slots.iter().map(String::as_str).collect(),
     }
 }
 
@@ -254,8 +257,11 @@ fn blue_range(node: &Node) -> v1::InlineRange {
 fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1::AllocateRequest {
     let slot = |pool: &&str| {
         let choice = match pod.network {
-            Network::Storage => v1::pool_choice::Choice::Pool((*pool).to_owned()),
-            Network::Blue => v1::pool_choice::Choice::Range(blue_range(node)),
+            Network::Blue => Choice::Range(blue_range(node)),
+            _ if pool.contains('/') => {
+                Choice::Range(v1::InlineRange { cidr: (*pool).to_owned(), ..Default::default() })
+            }
+            _ => Choice::Pool((*pool).to_owned()),
         };
         let choices = vec![v1::PoolChoice { choice: Some(choice) }];
         v1::Slot { choices, ..v1::Slot::default() }

@@ -3,7 +3,7 @@
 //!
 //! - `seat`: one process of a replica, from its start to its end; `dial`: its connections to the others.
 //! - `members`: changes of the membership; `operator`: everything else that an operator does.
-//! - `takeover`, `upkeep`: the operator of a run with whereabouts.
+//! - `takeover`, `upkeep`: the operator of a run with whereabouts; `racks`: that of a run with racks.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `holdings`: the state of the replicas, for the judge.
@@ -33,6 +33,7 @@ pub(crate) mod enrolment;
 mod holdings;
 mod members;
 pub mod operator;
+pub(crate) mod racks;
 mod rollback;
 mod seat;
 pub(crate) mod successor;

@@ -20,7 +20,7 @@ const POOLS: [&str; 2] = ["pods", "pods-v6"];
 /// Name of the operator in the network and in events.
 pub(super) const NAME: &str = "operator";
 /// Deadline of a call.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 /// Number of attempts.

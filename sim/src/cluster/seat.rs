@@ -7,6 +7,7 @@ use clap::{CommandFactory, FromArgMatches};
 use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::ipam_server::IpamServer;
+use quorate_proto::v1::labels_server::LabelsServer;
 use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
@@ -103,6 +104,7 @@ fn services(replica: &Replica<SimRuntime>) -> Service {
         .max_encoding_message_size(MAX_PEER_MESSAGE);
     let routes = Routes::new(raft)
         .add_service(IpamServer::new(edge.clone()))
+        .add_service(LabelsServer::new(edge.clone()))
         .add_service(AdminServer::new(edge));
     Service::new(routes.prepare())
 }

@@ -6,12 +6,12 @@ use std::fmt;
 use strum::VariantArray;
 
 use crate::client::{agent, blue, controller, watch};
-use crate::cluster::{disaster, enrolment, successor, takeover, upkeep};
+use crate::cluster::{disaster, enrolment, racks, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
 
 /// Answers and events that a campaign must have seen: if one of them never happened, its handling was not tested.
-const REQUIRED: [&str; 17] = [
+const REQUIRED: [&str; 22] = [
     "ADD: new address",
     "ADD: repeated, same address",
     "ADD: address inherited from the pod's older sandbox",
@@ -29,6 +29,11 @@ const REQUIRED: [&str; 17] = [
     "node skipped in a recovery",
     "pool created",
     "all disks lost",
+    "limited pools declared",
+    "node labelled",
+    "subnet deleted",
+    "ADD: address of a group",
+    "ADD: address of a subnet",
 ];
 
 /// Counts of what happened.
@@ -121,6 +126,16 @@ fn took_over<'a>(pods: &mut Pods<'a>, action: &'a Action, answer: &'a Answer) ->
 
 fn name(action: &Action, answer: &Answer) -> Option<&'static str> {
     Some(match (action, answer) {
+        (Action::Add { slots, .. }, Answer::Allocated { fresh: true, .. })
+            if *slots == [[racks::GROUP]] =>
+        {
+            "ADD: address of a group"
+        }
+        (Action::Add { slots, .. }, Answer::Allocated { fresh: true, .. })
+            if *slots == [[racks::RAIL]] =>
+        {
+            "ADD: address of a subnet"
+        }
         (Action::Add { .. }, Answer::Allocated { fresh: true, .. }) => "ADD: new address",
         (Action::Add { .. }, Answer::Allocated { .. }) => "ADD: repeated, same address",
         (Action::Add { .. }, Answer::Refused { .. }) => "ADD: refused",
@@ -142,6 +157,9 @@ fn name(action: &Action, answer: &Answer) -> Option<&'static str> {
         (Action::RetireNode { .. }, Answer::Done { .. }) => "node retired",
         (Action::SkipNode { .. }, Answer::Done { .. }) => "node skipped in a recovery",
         (Action::CreatePool(_), Answer::Done { .. }) => "pool created",
+        (Action::Declare(_), Answer::Done { .. }) => "limited pools declared",
+        (Action::Label { .. }, Answer::Done { .. }) => "node labelled",
+        (Action::DeleteSubnet(_), Answer::Done { .. }) => "subnet deleted",
         _ => return None,
     })
 }

@@ -415,7 +415,11 @@ impl RunHistory {
                 self.outage.take_if(|_| *step == HandoverStep::Return);
                 self.range.handover_begins(*step);
             }
-            Action::List { .. } | Action::SkipNode { .. } => {}
+            Action::List { .. }
+            | Action::SkipNode { .. }
+            | Action::Declare(_)
+            | Action::Label { .. }
+            | Action::DeleteSubnet(_) => {}
         }
         let (action, known_before) = (action.clone(), self.newest);
         self.calls.insert(id, Call { id, action, began: at, within, known_before, ended: None });

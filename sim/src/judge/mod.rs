@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_unique` to `g15_enrolled`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_unique` to `g16_limited`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -33,6 +33,7 @@ mod g12_steady;
 mod g13_watchful;
 mod g14_guest;
 mod g15_enrolled;
+mod g16_limited;
 mod guests;
 mod history;
 mod liveness;
@@ -47,7 +48,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G15`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G16`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -76,6 +77,7 @@ pub fn promise(guarantee: &str) -> &'static str {
         }
         "G14" => "no other pod gets an address that a running virtual machine has had",
         "G15" => "a node can renew its certificate, unless that was revoked, retired or replaced",
+        "G16" => "a limited pool gives no address to others, and a subnet belongs to one node",
         "cool-down" => "a released address cools down for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
@@ -91,6 +93,7 @@ pub fn promise(guarantee: &str) -> &'static str {
 pub struct Judge {
     history: RunHistory,
     enrolments: g15_enrolled::Enrolments,
+    limits: g16_limited::Limits,
     /// Findings for [`Judge::finish`]: `observe` returns at most one for each event.
     more: Vec<Finding>,
 }
@@ -115,6 +118,7 @@ impl Judge {
             liveness::on_event,
         ];
         self.more.extend(self.enrolments.observe(event));
+        self.more.extend(self.limits.observe(&self.history, event));
         if event.kind == RunEvent::AllDisksLost {
             // The revisions of the next cluster start again at 0, so the answers of the lost one are checked now.
             let lost = self.history.end_of_cluster();

@@ -126,6 +126,7 @@ pub(crate) fn stable(operations: &[Operation]) -> BTreeMap<String, Assignable> {
             | Call::Abort { .. }
             | Call::List { .. }
             | Call::Count { .. }
+            | Call::Label { .. }
             | Call::Reservations { .. }
             | Call::Plugin { .. }
             | Call::Site(_) => {}

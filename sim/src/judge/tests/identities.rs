@@ -19,6 +19,7 @@ fn start_in(
     let action = Action::Add {
         attachment: container(name),
         pod_uid: name.to_owned(),
+        namespace: "shop".to_owned(),
         identity: Some(identity.clone()),
         live_migration,
         stamp: stamp(index),

@@ -13,6 +13,7 @@ use crate::event::{
 mod coverage;
 mod durability;
 mod identities;
+mod limits;
 mod liveness;
 mod ownership;
 mod release;
@@ -189,6 +190,7 @@ fn add_from(owner: &Attachment, uid: &str, ns: u64, pools: &[&str]) -> Action {
     Action::Add {
         attachment,
         pod_uid,
+        namespace: "shop".to_owned(),
         identity: None,
         live_migration: true,
         stamp: stamp(ns),

@@ -1,0 +1,53 @@
+//! Pods of the network with racks. They ask for every pool in every way, also for those that are not theirs.
+
+use quorate_proto::v1;
+use rand::Rng;
+use rand::seq::IndexedRandom;
+
+use super::kubelet::{self, Network, Pod, chance, pause};
+use super::node::Node;
+use crate::cluster::racks::{GROUP, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT};
+use crate::runtime::world;
+
+/// Sandboxes that are tried for one pod. Its labels or its namespace may never fit.
+const TRIES: usize = 3;
+/// Percentage of pods that run until the end of the load.
+const STAYS: u32 = 8;
+
+/// Runs pods in one place of a node, one after the other, until the node winds down.
+pub(super) async fn run(node: Node) {
+    // Some nodes get their subnet only after the backup.
+    pause(0, if chance(50) { 100 } else { node.cluster().plan().load_ms / 2 }).await;
+    while !node.is_winding_down() {
+        pod(&node).await;
+        pause(1, 400).await;
+    }
+    node.pod_ended();
+}
+
+async fn pod(node: &Node) {
+    let name = format!("job-{}-x{}", node.name(), node.new_container());
+    let namespace = if chance(30) { TENANT } else { "shop" }.to_owned();
+    let names = v1::Pod { namespace, uid: format!("uid-{name}"), name, identity: None };
+    let pod = Pod { names, network: Network::Racks, slots: slots(node), ..Pod::default() };
+    for _ in 0..TRIES {
+        if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
+            kubelet::live(node, chance(STAYS)).await;
+            return kubelet::tear_down(node, &attachment).await;
+        }
+        pause(10, 80).await;
+    }
+}
+
+fn slots(node: &Node) -> Vec<String> {
+    // A cluster that has lost the parent lets a range take the gateways of its subnets.
+    let keeps_parent = node.cluster().plan().disaster.is_none();
+    world::rng(|rng| match rng.random_range(0..12) {
+        0..3 => vec![GROUP.to_owned()],
+        3 | 4 => MEMBERS.choose(rng).map(|name| (*name).to_owned()).into_iter().collect(),
+        5 => vec![OVER_RACKS.to_string()],
+        6 if keeps_parent => vec![OVER_RAIL.to_string()],
+        7 => vec![GROUP.to_owned(), RAIL.to_owned()],
+        _ => vec![RAIL.to_owned()],
+    })
+}

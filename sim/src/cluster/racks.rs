@@ -1,0 +1,154 @@
+//! The operator of a run with racks: declares limited pools and a subnet for each node, moves nodes between racks, and
+//! deletes subnets, so that they go to other nodes.
+
+use ipnet::Ipv4Net;
+use quorate_proto::v1;
+use quorate_proto::v1::admin_client::AdminClient;
+use quorate_proto::v1::labels_client::LabelsClient;
+use rand::Rng;
+use rand::seq::IndexedRandom;
+use tonic::{Code, Status};
+
+use super::Cluster;
+use super::operator::{NAME, PATIENCE, revision, timed};
+use crate::client::{chance, node_to_wire, pause};
+use crate::event::{Action, Answer, Limit, LimitedPool, Pool, RunEvent};
+use crate::plan::Racks;
+use crate::runtime::world;
+
+/// The group of all limited pools but the parent.
+pub(crate) const GROUP: &str = "racks";
+/// The parent.
+pub(crate) const RAIL: &str = "rail";
+/// The namespace with a pool of its own.
+pub(crate) const TENANT: &str = "bank";
+/// The names of the pools in the group.
+pub(crate) const MEMBERS: [&str; 4] = ["rack-a", "rack-b", "first-node", "tenant"];
+/// An inline range over the pools of both racks, which has some addresses beside them.
+pub(crate) const OVER_RACKS: Ipv4Net = network(20, 0, 27);
+/// An inline range over the first subnets.
+pub(crate) const OVER_RAIL: Ipv4Net = network(21, 0, 28);
+/// The network of the parent.
+const PARENT: Ipv4Net = network(21, 0, 26);
+/// The key of the label.
+const RACK: &str = "example.com/rack";
+
+const fn network(second: u8, last: u8, prefix: u8) -> Ipv4Net {
+    Ipv4Net::new_assert(std::net::Ipv4Addr::new(10, second, 0, last), prefix)
+}
+
+fn pools(plan: Racks) -> Vec<LimitedPool> {
+    let limits = [
+        (network(20, 0, 29), Limit::Rack("a")),
+        (network(20, 8, 29), Limit::Rack("b")),
+        (network(20, 32, 30), Limit::Node("node-0")),
+        (network(20, 40, 29), Limit::Namespace(TENANT)),
+    ];
+    let members = MEMBERS.into_iter().zip(limits);
+    let all = members.chain([(RAIL, (PARENT, Limit::Subnets { prefix: plan.prefix }))]);
+    all.map(|(name, (cidr, limit))| LimitedPool { name, cidr: cidr.into(), limit }).collect()
+}
+
+fn to_wire(pool: &LimitedPool, cool_down_ms: u64) -> v1::PoolSpec {
+    let mut placement = v1::Placement { group: GROUP.to_owned(), ..v1::Placement::default() };
+    match pool.limit {
+        Limit::Rack(rack) => placement.node_labels.push(label(rack)),
+        Limit::Node(name) => placement.nodes.push(node_to_wire(name)),
+        Limit::Namespace(name) => placement.namespaces.push(name.to_owned()),
+        Limit::Subnets { prefix } => {
+            placement.group.clear();
+            let (prefix, gateway_index) = (prefix.into(), Some(1));
+            placement.per_node = Some(v1::PerNode { prefix, gateway_index, ..Default::default() });
+        }
+    }
+    v1::PoolSpec {
+        name: pool.name.to_owned(),
+        cidr: pool.cidr.to_string(),
+        cool_down_ms: Some(cool_down_ms),
+        placement: Some(placement),
+        ..v1::PoolSpec::default()
+    }
+}
+
+fn label(rack: &str) -> v1::Label {
+    v1::Label { key: RACK.to_owned(), value: rack.to_owned() }
+}
+
+impl Cluster {
+    /// Starts the operator, if the plan has racks.
+    pub fn start_racks(&self) {
+        let Some(plan) = self.plan().racks else { return };
+        let named = pools(plan).into_iter().flat_map(|pool| {
+            let group = (pool.name != RAIL).then(|| (GROUP.to_owned(), pool.cidr));
+            group.into_iter().chain([(pool.name.to_owned(), pool.cidr)])
+        });
+        let ranges = [OVER_RACKS, OVER_RAIL].map(|range| (range.to_string(), range.into()));
+        for (name, cidr) in named.chain(ranges) {
+            let addresses = cidr.subnets(32).into_iter().flatten().map(|one| one.addr()).collect();
+            // A restored state may lack the pool, and its cool-down with it.
+            self.record(RunEvent::RangeDefined(Pool { name, addresses, cool_down_ms: 0 }));
+        }
+        let cluster = self.clone();
+        world::spawn(0, async move { Box::pin(cluster.tend_racks(plan)).await });
+    }
+
+    /// The pools are declared again and again, as by GitOps. That fails until the cluster is upgraded.
+    async fn tend_racks(&self, plan: Racks) {
+        self.declare(plan).await;
+        while !self.is_winding_down() {
+            match world::rng(|rng| rng.random_range(0..10)) {
+                0 | 1 => self.declare(plan).await,
+                2..5 => self.delete_subnet(plan).await,
+                _ => self.relabel().await,
+            }
+            pause(20, 250).await;
+        }
+    }
+
+    async fn declare(&self, plan: Racks) {
+        let declared = pools(plan);
+        let pools = declared.iter().map(|pool| to_wire(pool, self.plan().cool_down_ms)).collect();
+        let call = self.begin(Action::Declare(declared));
+        let request = v1::ApplyPoolsRequest { pools, ..Default::default() };
+        let answer = self.ask(request, AdminClient::apply_pools).await;
+        self.end_change(call, answer.map(|done| done.header));
+    }
+
+    async fn delete_subnet(&self, plan: Racks) {
+        // A node gets the lowest free subnet.
+        let used = PARENT.subnets(plan.prefix).into_iter().flatten().take(self.plan().nodes);
+        let used: Vec<_> = used.collect();
+        let Some(&subnet) = world::rng(|rng| used.choose(rng)) else { return };
+        let call = self.begin(Action::DeleteSubnet(subnet.into()));
+        let request = v1::DeletePoolRequest { name: subnet.to_string(), ..Default::default() };
+        let answer = self.ask(request, AdminClient::delete_pool).await;
+        self.end_change(call, answer.map(|done| done.header));
+    }
+
+    async fn relabel(&self) {
+        let Some(node) = world::rng(|rng| self.node_names().choose(rng).cloned()) else { return };
+        let rack = chance(80).then(|| if chance(50) { "a" } else { "b" });
+        let request = v1::LabelNodeRequest {
+            node: Some(node_to_wire(&node)),
+            set: rack.map(label).into_iter().collect(),
+            forget: rack.is_none(),
+            ..Default::default()
+        };
+        let call = self.begin(Action::Label { node, rack });
+        let seat = world::rng(|rng| rng.random_range(0..self.size()));
+        let mut labels = LabelsClient::new(self.net().channel(0, NAME, &self.address(seat)));
+        let answer = labels.label_node(timed(request, PATIENCE)).await;
+        self.end_change(call, answer.map(|done| done.into_inner().header));
+    }
+
+    fn end_change(&self, call: u64, answer: Result<Option<v1::Header>, Status>) {
+        let answer = match answer {
+            Ok(header) => Answer::Done { revision: revision(header) },
+            Err(status) if [Code::NotFound, Code::FailedPrecondition].contains(&status.code()) => {
+                Answer::NotDone { why: status.message().to_owned() }
+            }
+            Err(status) => Answer::Unknown { why: status.message().to_owned() },
+        };
+        self.record(RunEvent::CallEnded { call, answer });
+    }
+}
