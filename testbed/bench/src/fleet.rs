@@ -23,6 +23,7 @@ use crate::cgroup::{Cgroup, Limits};
 mod meter;
 mod nodes;
 mod pods;
+mod rails;
 mod report;
 mod reports;
 
@@ -50,23 +51,31 @@ pub(crate) struct Plan {
     /// The number of single ADDs, by the plugin as a program.
     #[arg(long, default_value_t = 1_000, value_parser = Count::new().range(1..=100_000))]
     adds: usize,
+    /// Only compare plain pools with a subnet for each node, on 8 rails and up to 1000 nodes.
+    #[arg(long)]
+    only_rails: bool,
 }
 
-/// Measures a cluster with no or one node, a weak one, and then a new one with each fleet.
+/// Measures rails, a cluster with no or one node, a weak one, and then a new one with each fleet.
 ///
 /// # Errors
 /// A phase does not end in time, or an address is assigned twice or lost.
 pub(crate) async fn run(plan: &Plan, output: Output) -> Result<Report> {
+    let most = plan.nodes.iter().copied().max().unwrap_or(1);
+    let rails = Box::pin(rails::measure(most.min(rails::NODES))).await?;
+    show(output, &rails.table())?;
+    if plan.only_rails {
+        return Ok(Report::new(Vec::new(), rails));
+    }
     show(output, report::HEAD)?;
     let time = Duration::from_secs(plan.seconds);
     let mut phases = Stage::new(0, output).await?.alone(plan.adds, time).await?;
-    let overloading = plan.nodes.iter().copied().max().unwrap_or(1).min(OVERLOADING);
-    phases.extend(overload(overloading, time / 3, output).await?);
+    phases.extend(overload(most.min(OVERLOADING), time / 3, output).await?);
     for &nodes in &plan.nodes {
         phases
             .extend(Box::pin(Stage::new(nodes, output).await?.with_fleet(plan.pods, time)).await?);
     }
-    Ok(Report::new(phases))
+    Ok(Report::new(phases, rails))
 }
 
 /// Measures nothing if this system allows no control groups.

@@ -49,7 +49,7 @@ enum Load {
     /// The latency of one allocation and the throughput of many, compared with etcd.
     Allocation(allocation::Plan),
     /// What thousands of nodes cost the replicas: at rest, in an overload, a cold start, a fail-over, a rolling restart and a
-    /// recovery.
+    /// recovery, and with a subnet for each node.
     ///
     /// Exits with 1 if an ADD fails outside the overload, an address is assigned twice or lost, or a phase takes more than
     /// 15 minutes. It needs three open files for each node, 5 KB in /dev/shm for each pod, and root for the overload.

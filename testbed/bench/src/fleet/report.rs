@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::OVERLOADING;
 use super::meter::Used;
+use super::rails::Rails;
 use crate::goal::Limit::AtMost;
 use crate::goal::{Goal, verdicts};
 
@@ -126,12 +127,14 @@ impl Phase {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Report {
     phases: Vec<Phase>,
+    rails: Rails,
     goals: Vec<Goal>,
 }
 
 impl Report {
-    pub(super) fn new(phases: Vec<Phase>) -> Report {
-        Report { goals: phases.iter().flat_map(Phase::goals).collect(), phases }
+    pub(super) fn new(phases: Vec<Phase>, rails: Rails) -> Report {
+        let goals = phases.iter().flat_map(Phase::goals).chain(rails.goals()).collect();
+        Report { phases, rails, goals }
     }
 
     /// Whether every ADD has succeeded that had to.

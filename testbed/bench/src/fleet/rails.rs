@@ -1,0 +1,164 @@
+//! What a subnet for each node costs. Two clusters take turns: in one each rail is a plain pool, in the other a parent.
+//!
+//! The ADDs share one connection, since a handshake for each would hide the difference.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::console::Console;
+use quorate_testbed::latency::summary;
+use quorate_testbed::program::check_interrupted;
+use quorate_testbed::{http, requests};
+use serde::Serialize;
+
+use super::meter::Meter;
+use crate::goal::Limit::AtMost;
+use crate::goal::{Goal, Spread};
+
+/// Most nodes.
+pub(super) const NODES: usize = 1_000;
+const RAILS: u64 = 8;
+/// In each, every node starts a pod on every rail. The first one makes the subnets.
+const ROUNDS: u64 = 8;
+const AT_A_TIME: usize = 32;
+/// How often each list and screen is read.
+const READS: usize = 9;
+/// Two runs of the same code differ by about this factor.
+const NOISE: f64 = 1.1;
+/// A list or screen may take so much longer, in milliseconds.
+const UNNOTICED_MS: f64 = 10.0;
+
+/// What is read. A screen of the console begins with `/`.
+const LISTS: [&str; 13] = [
+    "pool list",
+    "pool show rail7",
+    "pool map rail7",
+    "address list --limit 50",
+    "node list",
+    "node show local/worker-0000",
+    "doctor",
+    "metrics",
+    "/",
+    "/?open=rail7",
+    "/pool?name=rail7&colour=node",
+    "/nodes",
+    "/node?cluster=local&name=worker-0000",
+];
+
+/// Pairs have the plain pools first.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Rails {
+    nodes: usize,
+    /// For each round, the processor time of all replicas for an ADD, in milliseconds.
+    add_ms: Vec<[f64; 2]>,
+    /// The median time of each list and screen, in milliseconds.
+    list_ms: Vec<(&'static str, [f64; 2])>,
+    /// The time of `pool subnets`, which lists all of them.
+    subnets_ms: f64,
+}
+
+pub(super) async fn measure(nodes: usize) -> Result<Rails> {
+    let both = [Side::start("").await?, Side::start(" --per-node 28 --gateway-index 1").await?];
+    let mut add_ms = Vec::new();
+    for round in 0..ROUNDS {
+        let mut times = [0.0; 2];
+        for at in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
+            times[at] = both[at].start_pods(nodes as u64, round).await?;
+        }
+        add_ms.push(times);
+    }
+    let mut list_ms = Vec::new();
+    for list in LISTS {
+        let mut times = [Vec::new(), Vec::new()];
+        for at in (0..2 * READS).map(|turn| turn % 2) {
+            times[at].push(both[at].read(list).await.context(list)?);
+        }
+        list_ms.push((list, times.map(|all| summary(all).p50_ms)));
+    }
+    let started = Instant::now();
+    let subnets = both[1].cluster.ctl_line("pool subnets -o name")?.lines().count();
+    let subnets_ms = 1e3 * started.elapsed().as_secs_f64();
+    ensure!(subnets as u64 == nodes as u64 * RAILS, "there are {subnets} subnets");
+    Ok(Rails { nodes, add_ms, list_ms, subnets_ms })
+}
+
+struct Side {
+    console: Console,
+    cluster: Cluster,
+}
+
+impl Side {
+    async fn start(flags: &str) -> Result<Side> {
+        let cluster = Cluster::start(Config { tls: true, ..Config::as_deployed() }).await?;
+        for rail in 0..RAILS {
+            cluster.ctl_line(&format!("pool create rail{rail} --cidr 10.{rail}.0.0/16{flags}"))?;
+        }
+        Ok(Side { console: Console::start(&cluster, &["--no-browser"]).await?, cluster })
+    }
+
+    /// Returns the processor time for an ADD.
+    async fn start_pods(&self, nodes: u64, round: u64) -> Result<f64> {
+        check_interrupted()?;
+        let meter = Meter::start(&self.cluster)?;
+        let adds = stream::iter(0..nodes * RAILS).map(|add| {
+            let (pod, rail) = (round * nodes + add / RAILS, format!("rail{}", add % RAILS));
+            self.cluster.client().allocate(requests::of_numbered_pod(pod, nodes, &rail), PATIENCE)
+        });
+        adds.buffer_unordered(AT_A_TIME).map_ok(drop).try_collect::<()>().await?;
+        // The checkpoint belongs to the work.
+        tokio::time::sleep(super::SETTLE).await;
+        let used: f64 = meter.finish(&self.cluster)?.iter().map(|used| used.processor_s).sum();
+        Ok(1e3 * used / (nodes * RAILS) as f64)
+    }
+
+    async fn read(&self, list: &str) -> Result<Duration> {
+        let started = Instant::now();
+        let text = match list.strip_prefix('/') {
+            Some(screen) => self.console.get(screen).await?.1,
+            None if list == "metrics" => http::get(self.cluster.http(0), "/metrics").await?.1,
+            // `doctor` exits with 1, since no agent runs.
+            None => {
+                let output = self.cluster.ctl_command().args(list.split(' ')).output()?;
+                String::from_utf8(output.stdout)?
+            }
+        };
+        ensure!(["rail", "worker-", "10."].iter().any(|word| text.contains(word)), "{text}");
+        Ok(started.elapsed())
+    }
+}
+
+impl Rails {
+    pub(super) fn table(&self) -> String {
+        let head = format!("{} nodes with {RAILS} rails, in ms", self.nodes);
+        let line = |name: &str, [plain, divided]: [f64; 2]| {
+            format!("{name:<44}{plain:>12.3}{divided:>10.3}\n")
+        };
+        let later = |at: usize| Spread::of(self.add_ms.iter().skip(1).map(|it| it[at])).median;
+        let mut text = format!("\n{head:<44}{:>12}{:>10}\n", "plain pools", "subnets");
+        text.extend(
+            self.add_ms.first().map(|it| line("processor time of a node's first ADD", *it)),
+        );
+        text += &line("processor time of a later ADD", [later(0), later(1)]);
+        text.extend(self.list_ms.iter().map(|(name, times)| line(name, *times)));
+        text + &format!("{:<56}{:>10.3}", "pool subnets", self.subnets_ms)
+    }
+
+    pub(super) fn goals(&self) -> [Goal; 2] {
+        let ratios = self.add_ms.iter().skip(1).map(|[plain, divided]| divided / plain);
+        let more = self.list_ms.iter().map(|(_, [plain, divided])| divided - plain);
+        [
+            Goal::new(
+                "an ADD in a subnet, to one in a plain pool",
+                Spread::of(ratios),
+                AtMost(NOISE),
+            ),
+            Goal::new(
+                "the most that subnets add to a list or screen, ms",
+                more.fold(0.0, f64::max),
+                AtMost(UNNOTICED_MS),
+            ),
+        ]
+    }
+}
