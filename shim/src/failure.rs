@@ -85,6 +85,7 @@ fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure
     // An event has both texts, and must give its long advice only once.
     if error.reason == Some(Reason::PoolExhausted) {
         all.drain(..error.message.len() + 1);
+        all = all.replacen(Reason::PoolExhausted.as_str(), reason, 1);
     }
     Failure::new(code(error), msg).because(reason).with_details(all)
 }

@@ -11,8 +11,16 @@ use super::fields::Fields;
 use super::remark::Remark;
 use super::slots::{Choice, Origin, Slots, pool_names};
 
+/// What a pod that was written for nv-ipam may have.
+const OF_NV_IPAM: [&str; 3] = ["poolNames", "allocateIPWithIndex", "allocateDefaultGateway"];
+
 /// Keeps only the pools that the pod names, in the order of the network. A slot without any is dropped.
 pub(super) fn narrow(slots: &mut Slots, of_pod: &mut Fields) -> Result<(), Error> {
+    for key in OF_NV_IPAM {
+        let text = "is a key of nv-ipam, and is ignored: see docs/operate/topology.md";
+        let field = of_pod.name(key);
+        slots.remarks.extend(of_pod.take(key).map(|value| Remark::warning(field, text).of(value)));
+    }
     let field = of_pod.name("pools");
     let offered: Vec<_> =
         slots.slots.iter().flat_map(|slot| &slot.choices).filter_map(name).collect();
@@ -82,6 +90,14 @@ mod tests {
         let refused = chosen(ipam(), json!(["a", "secret"])).unwrap_err();
         assert!(refused.contains("args.cni.pools") && refused.contains("a, b, c, v6"), "{refused}");
         assert!(chosen(ipam(), json!("a")).is_err() && chosen(ipam(), json!([7])).is_err());
+    }
+
+    #[test]
+    fn the_keys_of_nv_ipam_are_warned_of() {
+        let config = json!({"cniVersion": "1.0.0", "name": "n", "ipam": {"pools": ["a"]}, "args": {"cni": {"poolNames": ["a"]}}});
+        let mut network = Network::parse(Verb::Add, config.to_string().as_bytes()).unwrap();
+        Addressing::parse(&mut network, &Args::default()).unwrap();
+        assert!(format!("{:?}", network.remarks).contains("args.cni.poolNames"));
     }
 
     #[test]

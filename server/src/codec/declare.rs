@@ -1,6 +1,8 @@
 //! The request and the response of `ApplyPools`.
 
 use prost::Message;
+use std::collections::BTreeSet;
+
 use quorate_proto::limits::{MAX_DECLARED_POOLS, MAX_DECLARED_RESERVATIONS};
 use quorate_proto::v1;
 use quorate_state::command::{Declaration, PoolSpec};
@@ -45,12 +47,25 @@ fn inside(list: &str, name: &str, error: Malformed) -> Malformed {
 pub fn diff(
     plan: &Plan,
     left_outside: impl Fn(&PoolSpec, &PoolSpec) -> u64,
+    has_stored_parent: impl Fn(&PoolSpec) -> bool,
 ) -> v1::ApplyPoolsResponse {
+    let all = plan.pools.iter().filter_map(|it| it.after().or(it.before().map(|old| &old.spec)));
+    let parents: BTreeSet<_> = all
+        .filter(|it| it.placement.per_node.is_some())
+        .map(|it| (&it.key.space, &it.key.name))
+        .collect();
+    let shown = |spec: &PoolSpec| {
+        let is_subnet =
+            parents.contains(&(&spec.key.space, &spec.placement.group)) || has_stored_parent(spec);
+        // A subnet has the cool-down of its parent.
+        let cool_down_ms = (!is_subnet).then_some(spec.cool_down_ms);
+        v1::PoolSpec { cool_down_ms, ..view::pool_spec(spec) }
+    };
     let pools = plan.pools.iter().map(|change| {
         let (before, after) = (change.before().map(|old| &old.spec), change.after());
         v1::PoolChange {
-            before: before.map(view::pool_spec),
-            after: after.map(view::pool_spec),
+            before: before.map(shown),
+            after: after.map(shown),
             left_outside: before
                 .zip(after)
                 .map_or(0, |(before, after)| left_outside(before, after)),

@@ -54,7 +54,7 @@ pub enum Misfit {
     #[error("it is for nodes with the label {0}={1}")]
     Label(String, String),
     /// The labels of the node are not known.
-    #[error("it depends on labels, and those of the node have not been set")]
+    #[error("it depends on labels, and the node's labels are not set")]
     LabelsUnknown,
     /// No pool of a group fits.
     #[error("all its pools are for other nodes or namespaces")]
@@ -78,8 +78,10 @@ impl Misfit {
     pub fn remedy(&self) -> &'static str {
         match self {
             Misfit::LabelsUnknown => "set the node's labels with `quoratectl node label`",
-            Misfit::Node | Misfit::Namespace | Misfit::Label(..) | Misfit::Group => {
-                "add a pool for such pods, or run them on other nodes"
+            Misfit::Node => "add a pool for this node, or use another node",
+            Misfit::Namespace => "add a pool for this namespace to the network",
+            Misfit::Label(..) | Misfit::Group => {
+                "check the node's labels, or add a pool for such pods"
             }
             Misfit::NoSubnetDeclared => "declare a subnet for this node with `quoratectl apply`",
             Misfit::NoSubnetLeft => "retire nodes that are gone, or widen the pool",

@@ -19,6 +19,13 @@ pub fn namespace(text: &str) -> Result<String, ParseError> {
     if text.split('/').any(str::is_empty) || text.matches('/').count() > 1 {
         return Err(ParseError::Pair("NAMESPACE or CLUSTER/NAMESPACE"));
     }
+    // Any other name would never fit, since Kubernetes allows none.
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    if !text.rsplit('/').take(1).all(|name| name.chars().all(is_allowed)) {
+        return Err(ParseError::Pair(
+            "the name of one namespace, in lower case and without wildcards",
+        ));
+    }
     Ok(text.to_owned())
 }
 
@@ -64,6 +71,10 @@ mod tests {
         assert!(["rack", "=r12", "a=b,c=d", "a==b"].iter().all(|text| label(text).is_err()));
         assert!(["", "0", "129", "255.255.255.0"].iter().all(|text| prefix(text).is_err()));
         assert!(["", "-1", "5-2", "1-2-3", "10.0.0.1"].iter().all(|text| indexes(text).is_err()));
-        assert!(["", "/shop", "east/", "a/b/c"].iter().all(|text| namespace(text).is_err()));
+        assert!(
+            ["", "/shop", "east/", "a/b/c", "team-*", "Bank", "a,b"]
+                .iter()
+                .all(|text| namespace(text).is_err())
+        );
     }
 }

@@ -130,8 +130,11 @@ type Rows = Vec<(&'static str, String)>;
 
 fn differences(before: Rows, after: Rows) -> impl Iterator<Item = String> {
     let changed = before.into_iter().zip(after).filter(|(old, new)| old != new);
-    let word = |value: String| if value == "-" { "none".to_owned() } else { value };
-    changed.map(move |((name, old), (_, new))| format!("{name}: {} -> {}", word(old), word(new)))
+    changed.map(|((name, old), (_, new))| {
+        let unset = if name.starts_with("Only ") { "no limit" } else { "none" };
+        let [old, new] = [&old, &new].map(|value| if value == "-" { unset } else { value });
+        format!("{name}: {old} -> {new}")
+    })
 }
 
 impl<T> ObjectDiff<T> {

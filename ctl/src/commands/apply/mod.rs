@@ -47,6 +47,11 @@ File:
   version: 1
   pools:
     - {name: prod, cidr: 10.20.0.0/16, gateway: 10.20.0.1}
+    - {cidr: 10.12.0.0/24, group: racks, nodeLabels: {rack: r12}}
+    - name: rail
+      cidr: 172.16.0.0/16
+      perNode: {prefix: 28, gatewayIndex: 1}
+      routes: [{dst: 172.16.0.0/12}]
   reservations:
     - {first: 10.20.0.32, last: 10.20.0.39, note: printers}")]
 pub(crate) struct Apply {

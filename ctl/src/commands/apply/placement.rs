@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::values::{Advice, Given, Parsed, Scalar, Several, values};
+use super::values::{Advice, Given, Parsed, Scalar, Several, value, values};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -48,12 +48,18 @@ impl<'de> Visitor<'de> for Labels {
     }
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut entries: A) -> Result<Self, A::Error> {
-        while let Some((key, value)) = entries.next_entry::<Parsed<String>, Parsed<String>>()? {
+        while let Some(Parsed::<String>(key)) = entries.next_key()? {
+            if key.contains('=') || ["matchLabels", "matchExpressions"].contains(&key.as_str()) {
+                return Err(de::Error::custom(
+                    "write nodeLabels as keys with values, such as {rack: r12}",
+                ));
+            }
+            // The labels of roles have no value.
+            let value: String = value(entries.next_value()?);
             if self.0.len() == MAX_LABELS {
                 return Err(de::Error::custom(format!("a pool has more than {MAX_LABELS} labels")));
             }
-            self.0
-                .push(v1::Label { key: key.0.trim().to_owned(), value: value.0.trim().to_owned() });
+            self.0.push(v1::Label { key: key.trim().to_owned(), value: value.trim().to_owned() });
         }
         Ok(self)
     }

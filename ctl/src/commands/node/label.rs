@@ -8,9 +8,12 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{Cell, Column, List, Row, print_note};
 use quorate_ctl_core::parse::{self, ParseError};
 use quorate_ctl_core::query;
+use quorate_ctl_core::query::placement::placement_of;
+use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::placement::{labels, labels_text, node_name};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
+use quorate_text::words::escape;
 use serde::Serialize;
 
 use crate::verb::{self, Verb};
@@ -64,9 +67,12 @@ impl Verb for Label {
 
     fn check(&self, options: &Options) -> Result<()> {
         let node = self.node.clone().unwrap_or_default();
-        if node.name.contains('=') || self.is_change() && node.cluster.is_empty() {
+        if node.name.contains('=') {
+            return Err(Error::Usage("the node is missing: write it first, as CLUSTER/NODE"));
+        }
+        if self.is_change() && node.cluster.is_empty() {
             return Err(Error::Usage(
-                "write the node first, as CLUSTER/NODE; `quoratectl node list` shows the clusters",
+                "the cluster is missing: write CLUSTER/NODE; `quoratectl node list` shows the clusters",
             ));
         }
         if self.is_change() && options.stale {
@@ -99,7 +105,27 @@ impl Verb for Label {
             print_note(&format!("The labels of {name} are unknown now."));
             return Ok(());
         }
+        if let Some(own) = answer.labels.as_ref().filter(|own| !own.labels.is_empty()) {
+            warn_if_unused(session, &own.labels).await;
+        }
         List::new(session.output).write_all(&Vec::from_iter(answer.labels.map(Labelled::from)))
+    }
+}
+
+/// With a mistyped label, the node's pods would get the addresses that are for all other nodes.
+async fn warn_if_unused(session: &Session, own: &[v1::Label]) {
+    // The labels are set, so the command succeeds without this.
+    let pools = query::spaces::pools(session, "", session.budget()).await.unwrap_or_default();
+    let limits = pools.iter().filter_map(placement_of).map(|it| &it.node_labels);
+    let mut wanted = limits.filter(|labels| !labels.is_empty());
+    let fits = |labels: &Vec<v1::Label>| labels.iter().all(|label| own.contains(label));
+    if let Some(first) = wanted.next().filter(|first| !fits(first))
+        && !wanted.any(fits)
+    {
+        let example = escape(&labels_text(&labels(first.clone())));
+        print_note(&format!(
+            "warning: no pool asks for these labels. One asks for {example}, and `quoratectl pool list` shows all"
+        ));
     }
 }
 

@@ -1,5 +1,7 @@
 //! `quoratectl pool subnets`
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
@@ -51,16 +53,21 @@ impl Verb for Subnets {
             node: self.node,
             ..Default::default()
         };
-        let subnets =
+        let mut subnets =
             Vec::from_iter(placement::subnets(session, request).await?.iter().map(Subnet::from));
+        let pools = spaces::pools(session, &space, session.budget()).await?;
+        let parents =
+            pools.iter().filter(|pool| pool.subnets.is_some()).flat_map(|pool| &pool.spec);
+        let parents: BTreeMap<_, _> =
+            parents.map(|it| ((&it.space, &it.name), &it.gateway)).collect();
         // A script must not take a mistyped name for a pool without subnets, and remove all routes.
-        if subnets.is_empty() && !group.is_empty() {
-            let is_parent = |pool: &v1::PoolStatus| {
-                pool.subnets.is_some() && pool.spec.iter().any(|it| it.name == group)
-            };
-            if !spaces::pools(session, &space, session.budget()).await?.iter().any(is_parent) {
-                return Err(Error::from(NoParent(group)));
-            }
+        if !group.is_empty() && !parents.keys().any(|(_, name)| **name == group) {
+            return Err(Error::from(NoParent(group)));
+        }
+        // All subnets can have the link-local gateway of their parent.
+        for subnet in subnets.iter_mut().filter(|subnet| subnet.gateway.is_none()) {
+            let gateway = parents.get(&(&subnet.space, &subnet.pool));
+            subnet.gateway = gateway.and_then(|gateway| some((*gateway).clone()));
         }
         Subnet::fitted(List::new(session.output), &subnets).write_all(&subnets)
     }
@@ -80,14 +87,11 @@ pub(crate) struct Subnet {
     declared: bool,
     allocated: u64,
     capacity: u64,
-    /// What `pool show` and `pool delete` take.
-    name: String,
 }
 
 impl From<&v1::PoolStatus> for Subnet {
     fn from(status: &v1::PoolStatus) -> Subnet {
-        let v1::PoolSpec { space, name, cidr, gateway, .. } =
-            status.spec.clone().unwrap_or_default();
+        let v1::PoolSpec { space, cidr, gateway, .. } = status.spec.clone().unwrap_or_default();
         let node = placement_of(status).and_then(|placement| placement.nodes.first()).cloned();
         let (cluster, node) = node.map(|node| (node.cluster, node.name)).unzip();
         Subnet {
@@ -100,7 +104,6 @@ impl From<&v1::PoolStatus> for Subnet {
             declared: !status.inline,
             allocated: status.allocated,
             capacity: status.capacity,
-            name,
         }
     }
 }
@@ -135,10 +138,9 @@ impl Row for Subnet {
         }),
         Column::wide("ALLOCATED", |subnet| Cell::whole(subnet.allocated)),
         Column::wide("CAPACITY", |subnet| Cell::whole(subnet.capacity)),
-        Column::wide("NAME", |subnet| Cell::Name(subnet.name.clone())),
     ];
 
     fn name(&self) -> String {
-        self.name.clone()
+        self.cidr.clone()
     }
 }

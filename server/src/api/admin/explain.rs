@@ -74,11 +74,12 @@ fn complete_add(
 fn only_cluster_of(machine: &StateMachine, name: &str) -> Result<String, Malformed> {
     let mut clusters = machine.read(|state| state.clusters_for(name));
     if clusters.len() > 1 {
-        return Err(Malformed::new(
-            "node",
-            name,
-            "could be in several clusters; give it as CLUSTER/NODE",
-        ));
+        let problem = if name.is_empty() {
+            "is needed, since there are several clusters; give it as CLUSTER/NODE"
+        } else {
+            "could be in several clusters; give it as CLUSTER/NODE"
+        };
+        return Err(Malformed::new("node", name, problem));
     }
     Ok(clusters.pop_first().unwrap_or_else(|| UNKNOWN.to_owned()))
 }

@@ -139,9 +139,12 @@ impl Handler for v1::ApplyPoolsRequest {
             let Done::Declared(plan) = done else { return Err(status::unexpected(&done)) };
             (header, plan)
         };
-        let diff = declare::diff(&plan, |before, after| {
-            edge.replica.machine.read(|state| state.left_outside(before, after))
-        });
+        let machine = &edge.replica.machine;
+        let diff = declare::diff(
+            &plan,
+            |before, after| machine.read(|state| state.left_outside(before, after)),
+            |spec| machine.read(|state| state.parent_of(spec).is_some()),
+        );
         Ok(v1::ApplyPoolsResponse { header, ..diff })
     }
 }

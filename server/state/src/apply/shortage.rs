@@ -77,7 +77,7 @@ impl Shortage {
             Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
             Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
             Shortage::Closed(_) => "a pool with limits has the addresses: name it in \"pools\"",
-            Shortage::Subnet(_) => "the subnet of this node is full: run the pod on another",
+            Shortage::Subnet(_) => "the subnet of this node is full: use another node",
             Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
             Shortage::Node { .. } => "a silent node has some of them: see `quoratectl node list`",
             Shortage::Bounds(_) => "widen the pool with `quoratectl pool update`",

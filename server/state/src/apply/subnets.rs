@@ -2,6 +2,7 @@
 //! (docs/develop/semantics.md#subnets). An ADD creates one like the pool of an inline range.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -137,19 +138,36 @@ impl State {
 
     /// A pool as the subnet of a node; `None` if a pod has the address of its gateway.
     fn for_node(&self, parent: Division<'_>, pool: &Pool, node: &NodeKey) -> Option<PoolSpec> {
-        let new = Pool::of(as_subnet(parent, pool, Some(node)));
+        let mut spec = as_subnet(parent, pool, Some(node));
+        spec.gateway =
+            self.reported_gateway(&spec.key.space, spec.cidr, spec.gateway).or(spec.gateway);
+        let new = Pool::of(spec);
         let side = self.side(&pool.spec.key.space, Span::of_net(pool.spec.cidr).family)?;
         kept_out(&new).is_none_or(|it| side.owners.get(number(it)).is_none()).then_some(new.spec)
     }
 
-    /// Whether a range or a report has made a pool where the parent would have a subnet, and has none.
+    /// In a recovery: the router that the pods of a subnet use, unless they use the `expected` one. A
+    /// declared subnet can have a gateway of its own.
+    pub(crate) fn reported_gateway(
+        &self,
+        space: &str,
+        net: IpNet,
+        expected: Option<IpAddr>,
+    ) -> Option<IpAddr> {
+        self.cluster.recovering.as_ref()?;
+        let Span { family, first, last } = Span::of_net(net);
+        let routers = self.side(space, family)?.routers.range(first..=last);
+        let routers: Vec<_> = routers.map(|(number, _)| family.address(*number)).collect();
+        routers.first().copied().filter(|_| expected.is_none_or(|it| !routers.contains(&it)))
+    }
+
+    /// Whether a range or a report has made a pool where the parent would have a subnet.
     fn is_adoptable(&self, parent: Division<'_>, pool: &Pool) -> bool {
-        let PoolSpec { key, cidr, placement, .. } = &pool.spec;
+        let PoolSpec { cidr, placement, .. } = &pool.spec;
         pool.inline
             && *placement == Placement::default()
             && parent.has_room_for(*cidr)
             && !parent.keeps_back(*cidr)
-            && self.subnet_over(&key.space, cidr.addr()).is_none()
     }
 
     /// The subnets of a parent, and the pools that can become one, by address.

@@ -26,16 +26,9 @@ impl<'a> Part<'a> {
 
 impl<'a> Layout<'a> {
     pub(super) fn check_overlaps(&self) -> Result<(), Box<Breach>> {
-        let (mut limited, mut open, mut subnets) = (Vec::new(), Vec::new(), BTreeMap::new());
-        for spec in self.around().into_values() {
-            if self.parent(spec).is_some() {
-                // It lies inside its parent, which stands for it.
-                let place = (&spec.key.space, &spec.placement.group, spec.cidr);
-                if let Some(other) = subnets.insert(place, spec) {
-                    return Err(self.breach(spec, other));
-                }
-                continue;
-            }
+        let (mut limited, mut open) = (Vec::new(), Vec::new());
+        // A subnet lies inside its parent, which stands for it.
+        for spec in self.around().into_values().filter(|spec| self.parent(spec).is_none()) {
             let parts = PoolEntry::of(spec.clone(), None).parts();
             let all = if spec.placement.is_limited() { &mut limited } else { &mut open };
             all.extend(parts.into_iter().map(|span| Part { span, spec }));
@@ -92,11 +85,12 @@ impl<'a> Layout<'a> {
         let is_inline = state.pool(&open.key).is_some_and(|pool| pool.inline);
         match Division::of(limited) {
             Some(parent) if is_inline && parent.has_room_for(open.cidr) => {
-                // It becomes a subnet, unless one with its network is declared.
+                // It becomes a subnet.
                 let side = state.side(space, Span::of_net(open.cidr).family);
                 if let Some(address) =
                     parent.gateway_of(open.cidr).filter(|_| !limited.allocate_gateway)
                     && let Some(owner) = side.and_then(|side| side.owners.get(number(address)))
+                    && state.reported_gateway(space, open.cidr, Some(address)).is_none()
                 {
                     let holder = owner.attachment().to_string();
                     return Err(Box::new((
@@ -107,6 +101,14 @@ impl<'a> Layout<'a> {
                 if is_recovering || state.nodes_in(space, open.cidr, |_| true).len() <= 1 {
                     return Ok(());
                 }
+                let problem = format!(
+                    "would have {} as a subnet, but pods of several nodes use that: end them, or exclude it",
+                    open.cidr
+                );
+                return Err(Box::new((
+                    limited.key.clone(),
+                    invalid("cidr", &limited.cidr, &problem),
+                )));
             }
             None if open.cidr == limited.cidr => return Ok(()),
             _ if is_recovering => return Ok(()),
@@ -135,18 +137,14 @@ impl<'a> Layout<'a> {
         let (own, other) =
             if self.changes.contains_key(&one.key) { (one, other) } else { (other, one) };
         let name = &other.key.name;
-        let problem = match (self.parent(own), &other.placement.nodes[..]) {
-            (Some(_), [node]) => {
-                format!("is already the subnet of {node}: choose another, or delete pool {name}")
-            }
-            (Some(_), _) => {
-                format!("is already the subnet {name}: choose another, or change that one")
-            }
-            (None, _) => format!(
+        let problem = if Division::of(other).is_some_and(|parent| parent.has_room_for(own.cidr)) {
+            format!("lies inside the parent {name}: to declare a subnet, set its group to {name}")
+        } else {
+            format!(
                 "overlaps pool {name} ({}), but a pool with limits or perNode shares no address with another: \
                  exclude the common addresses from one of them, or delete it",
                 other.cidr
-            ),
+            )
         };
         Box::new((own.key.clone(), invalid("cidr", &own.cidr, &problem)))
     }

@@ -1,5 +1,7 @@
 //! The rules for a parent and for its subnets.
 
+use std::net::IpAddr;
+
 use crate::command::PoolSpec;
 use crate::layout::{Layout, invalid};
 use crate::outcome::Refusal;
@@ -39,8 +41,13 @@ impl<'a> Layout<'a> {
         if !parent.has_room_for(*cidr) {
             let prefix = parent.per_node.prefix;
             let problem =
-                format!("is no subnet of pool {}: use a /{prefix} inside {around}", of.name);
+                format!("is not a subnet of pool {}: use a /{prefix} inside {around}", of.name);
             return Err(invalid("cidr", cidr, &problem));
+        }
+        // A recovery knows only its network, and must find the same pool as the operator's file.
+        if key.name != cidr.to_string() {
+            let problem = format!("is not possible for a subnet: leave it out, or write {cidr}");
+            return Err(invalid("name", &key.name, &problem));
         }
         let for_parent = [
             ("perNode", placement.per_node.is_some()),
@@ -53,7 +60,7 @@ impl<'a> Layout<'a> {
                 "is a subnet of {}, and has no {setting} of its own: leave that out",
                 of.name
             );
-            return Err(invalid("pool", &key.name, &problem));
+            return Err(invalid("cidr", cidr, &problem));
         }
         if self
             .state
@@ -70,10 +77,17 @@ impl<'a> Layout<'a> {
                     "is a subnet of {}: give it exactly one node, as CLUSTER/NODE",
                     of.name
                 );
-                return Err(invalid("pool", &key.name, &problem));
+                return Err(invalid("cidr", cidr, &problem));
             }
         };
-        match self.state.nodes_in(&key.space, *cidr, |_| true).iter().find(|user| *user != node) {
+        if parent.keeps_back(*cidr) {
+            let problem =
+                format!("is excluded from pool {}: remove it from `exclude` there", of.name);
+            return Err(invalid("cidr", cidr, &problem));
+        }
+        // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
+        let users = self.state.nodes_in(&key.space, *cidr, |owner| self.state.is_confirmed(owner));
+        match users.iter().find(|user| *user != node) {
             None => Ok(()),
             Some(user) => {
                 let problem = format!(
@@ -124,8 +138,14 @@ impl Division<'_> {
             return Err(invalid(
                 "gateway",
                 &gateway,
-                "would be that of all subnets: set only perNode.gatewayIndex",
+                "cannot be the gateway of all subnets: set only perNode.gatewayIndex",
             ));
+        }
+        let mut hops = self.spec.routes.iter().filter_map(|route| route.gw.parse::<IpAddr>().ok());
+        if let Some(hop) = hops.find(|hop| cidr.contains(hop)) {
+            let problem =
+                "is in one subnet only: leave it out, so that each node's gateway is used";
+            return Err(invalid("routes.gw", &hop, problem));
         }
         let margin = u128::from(!self.uses_whole_prefix());
         let (lowest, highest) = (margin, self.last_index() - margin);
@@ -140,7 +160,7 @@ impl Division<'_> {
             return Err(invalid("perNode.exclude", &format!("{first}-{last}"), &problem));
         }
         if self.indexes().is_empty() {
-            let problem = "leaves no address for pods beside the gateway and the exclusions: use a shorter one";
+            let problem = "leaves no address for pods beside the gateway and perNode.exclude: use a shorter one, or exclude less";
             return Err(invalid("perNode.prefix", &prefix, problem));
         }
         Ok(())

@@ -69,10 +69,12 @@ async fn a_node_gets_addresses_of_its_rack_once_it_has_labels() -> Result<()> {
     let early = add(&racks, "shop/a")?;
     assert_eq!(early.error_code()?, 11);
     has(&early.stdout, &["NO_POOL_FITS", "node label"])?;
+    ensure!(!early.stdout.contains("POOL_EXHAUSTED"), "{}", early.stdout);
     let explained = command(&cluster, cluster.binaries(), "explain shop/a").output()?;
     has(&String::from_utf8(explained.stdout)?, &["NO_POOL_FITS", "labels"])?;
 
-    run(&cluster, "node label local/n rack=r2")?;
+    has(&run(&cluster, "node label local/n rack=R2")?.1, &["no pool asks for these labels"])?;
+    assert_eq!(run(&cluster, "node label local/n rack=r2")?.1, "");
     assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1");
     let direct = add(&plugin(&node, cluster.binaries(), &["r1"])?, "shop/b")?;
     has(&direct.stdout, &["NO_POOL_FITS", "rack=r1", "rack=r2"])?;
@@ -145,6 +147,24 @@ async fn subnets_are_listed_saved_measured_and_shown() -> Result<()> {
     assert_eq!(values(&cluster, "apply -f f.yaml", "created changed deleted")?, json!([0, 1, 0]));
     run(&cluster, "node retire local/b --yes --force")?;
     assert_eq!(subnets(&cluster)?, ["b 10.4.0.4/30 10.4.0.5"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_declared_subnet_shows_the_gateway_and_the_cool_down_of_its_parent() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let parent = "{name: rail, cidr: 'fd00::/48', gateway: 'fe80::1', perNode: {prefix: 64}}";
+    for subnet in ["fd00:0:0:1::/64", "fd00:0:0:2::/64"] {
+        save(
+            &cluster,
+            &format!(
+                "version: 1\npools: [{parent}, {{cidr: '{subnet}', group: rail, nodes: [local/a]}}]"
+            ),
+        )?;
+        let (diff, _) = run(&cluster, "apply -f f.yaml --prune")?;
+        ensure!(diff.contains(subnet) && !diff.contains("Cool-down"), "{diff}");
+        assert_eq!(subnets(&cluster)?, [format!("a {subnet} fe80::1")]);
+    }
     Ok(())
 }
 

@@ -153,7 +153,6 @@ impl Model {
             let subnets = self.members(&parent.key);
             if !self.could_be_subnet(parent, &key)
                 || self.pools[&key].spec.placement != Placement::default()
-                || subnets.iter().any(|it| it.cidr == net)
                 || addresses_of(net).iter().all(|address| is_excluded(parent, *address))
             {
                 continue;
@@ -235,11 +234,11 @@ impl Model {
         let is_as_before =
             self.pools.get(&spec.key).is_some_and(|old| old.spec.placement == spec.placement);
         let is_for_one = matches!(&nodes[..], [node] if !node.cluster.is_empty())
-            && self.users(&spec.key.space, spec.cidr).iter().all(|(user, _)| nodes.contains(user));
-        let is_rival = |it: &&PoolSpec| {
-            it.cidr == spec.cidr || !nodes.is_empty() && it.placement.nodes == nodes
-        };
+            && self.users(&spec.key.space, spec.cidr).iter().all(|(user, _)| nodes.contains(user))
+            && !addresses_of(spec.cidr).iter().all(|address| is_excluded(parent, *address));
+        let is_rival = |it: &&PoolSpec| !nodes.is_empty() && it.placement.nodes == nodes;
         networks_of(parent).contains(&spec.cidr)
+            && spec.key.name == spec.cidr.to_string()
             && spec.cool_down_ms == 0
             && (is_as_before || is_for_one)
             && !self.members(&parent.key).iter().filter(|it| it.key != spec.key).any(is_rival)
@@ -264,6 +263,10 @@ impl Model {
             && spec
                 .gateway
                 .is_none_or(|it| !spec.cidr.contains(&it) && per_node.gateway_index.is_none())
+            && !spec
+                .routes
+                .iter()
+                .any(|it| it.gw.parse().is_ok_and(|hop: IpAddr| spec.cidr.contains(&hop)))
             && per_node.gateway_index.is_none_or(|index| usable.contains(&index))
             && per_node.exclude.iter().all(|(first, last)| first <= last && *last < size)
             && !capacity_of_parent(&PoolSpec { exclude: Vec::new(), ..spec.clone() }).is_empty()

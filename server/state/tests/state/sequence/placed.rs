@@ -82,7 +82,7 @@ pub(crate) fn placed(length: impl Into<SizeRange>) -> impl Strategy<Value = Step
         prop_oneof![2 => define(), 1 => label()].prop_map(Action::Place).prop_map(at_once),
         2..7,
     );
-    let subnet = (any::<usize>(), 0..3_usize, one_node(), prop::bool::weighted(0.2));
+    let subnet = (any::<usize>(), 0..3_usize, one_node(), prop::bool::weighted(0.05));
     let placing = prop_oneof![
         4 => define(),
         2 => (any::<usize>(), limits()).prop_map(|(pool, limits)| Placing::Limit(pool, limits)),

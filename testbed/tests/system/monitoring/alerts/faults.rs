@@ -137,9 +137,7 @@ pub(crate) async fn nodes_take_all_subnets(quorate: &mut Installation) -> Result
     quorate.cluster.ctl_line("pool create rail --cidr 10.8.0.0/27 --per-node 28")?;
     for (subnets, network) in [(1.0, "10.8.0.0"), (2.0, "10.8.0.16")] {
         quorate.recording.healthy_so_far();
-        let line = format!(
-            "pool create n{subnets} --cidr {network}/28 --group rail --nodes local/n{subnets}"
-        );
+        let line = format!("pool create {network}/28 --group rail --nodes local/n{subnets}");
         quorate.cluster.ctl_line(&line)?;
         quorate.record(10, |now| now.sum("pool_subnets_assigned") == 3.0 * subnets).await?;
     }
