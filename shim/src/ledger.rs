@@ -141,6 +141,9 @@ pub struct Held {
     pub space: String,
     /// The pool that it comes from.
     pub pool: String,
+    /// Its gateway; empty if it has none, and in records before 0.3.0.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub gateway: String,
 }
 
 impl Held {
@@ -156,6 +159,7 @@ impl From<&v1::Address> for Held {
             cidr: address.cidr.clone(),
             space: address.space.clone(),
             pool: address.pool.clone(),
+            gateway: address.gateway.clone(),
         }
     }
 }
@@ -323,7 +327,12 @@ mod tests {
     }
 
     fn record(network: &str, epoch: u64, boot_ns: u64, boot_id: &str) -> Record {
-        let held = |cidr: &str| Held { cidr: cidr.into(), space: "s".into(), pool: "p".into() };
+        let held = |cidr: &str| Held {
+            cidr: cidr.into(),
+            space: "s".into(),
+            pool: "p".into(),
+            gateway: String::new(),
+        };
         Record {
             attachment: attachment(network),
             addresses: vec![held("10.0.0.5/24"), held("fd00::5/64")],

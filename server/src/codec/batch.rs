@@ -84,7 +84,8 @@ fn drop_fields_of_third(command: &mut storage::command::Command) {
             for claim in &mut request.claims {
                 // The state is from before an upgrade, and would give the addresses of guests away.
                 request.unclear |= !claim.gone && !claim.kept.is_empty();
-                (claim.kept, claim.routers, claim.cluster_version) = Default::default();
+                (claim.kept, claim.routers, claim.gateways, claim.cluster_version) =
+                    Default::default();
             }
         }
         Command::SetHandover(request) => request.checked_by = None,
@@ -227,6 +228,7 @@ mod tests {
         let claim = v1::Claim {
             kept: vec![Default::default()],
             routers: routers.clone(),
+            gateways: routers.clone(),
             ..Default::default()
         };
         let report =

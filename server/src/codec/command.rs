@@ -441,6 +441,12 @@ fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Cl
             Ok((placed(field, &one.space, &one.cidr)?, why))
         })?,
         routers: routers(format_args!("{field}.routers"), &claim.routers)?,
+        gateways: parse::each(
+            format_args!("{field}.gateways"),
+            &claim.gateways,
+            MAX_SLOTS,
+            |field, text| (!text.is_empty()).then(|| parse::address(field, text)).transpose(),
+        )?,
     })
 }
 

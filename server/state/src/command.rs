@@ -331,6 +331,8 @@ pub struct Claim {
     pub kept: Vec<(Claimed, Kept)>,
     /// Its gateways and next hops.
     pub routers: Vec<IpAddr>,
+    /// The gateway of each address, as far as it is known.
+    pub gateways: Vec<Option<IpAddr>>,
 }
 
 /// An address that a node reports.

@@ -256,15 +256,24 @@ impl State {
         net: IpNet,
         wanted: impl Fn(&Allocation) -> bool,
     ) -> BTreeSet<NodeKey> {
-        let Span { family, first, last } = Span::of_net(net);
-        let Some(side) = self.side(space, family) else { return BTreeSet::new() };
         let is_inside =
             |held: &Assigned| held.pool.space == space && net.contains(&held.address.addr());
-        let owners =
-            side.owners.range(first..=last).flat_map(|(number, _)| side.all_owners(number));
-        let owners = owners.map(Packed::unpack);
-        let users = owners.filter(|owner| wanted(owner) && owner.own().any(is_inside));
+        let users =
+            self.owners_in(space, net).filter(|owner| wanted(owner) && owner.own().any(is_inside));
         users.map(|owner| owner.attachment.node.clone()).collect()
+    }
+
+    /// The owners of each address in a network.
+    pub(crate) fn owners_in(
+        &self,
+        space: &str,
+        net: IpNet,
+    ) -> impl Iterator<Item = Arc<Allocation>> {
+        let Span { family, first, last } = Span::of_net(net);
+        let all = self.side(space, family).into_iter().flat_map(move |side| {
+            side.owners.range(first..=last).flat_map(|(number, _)| side.all_owners(number))
+        });
+        all.map(Packed::unpack)
     }
 
     /// The subnet that a node would get: the lowest that nothing else has a part of, and that has an

@@ -294,6 +294,7 @@ pub fn claim(record: &Record, gone: bool) -> v1::Claim {
         attachment: Some(record.attachment.to_wire()),
         addresses: record.addresses.iter().map(|held| held.cidr.clone()).collect(),
         spaces: record.addresses.iter().map(|held| held.space.clone()).collect(),
+        gateways: record.addresses.iter().map(|held| held.gateway.clone()).collect(),
         stamp: Some(record.stamp.to_wire()),
         netns: Some(record.network_namespace()),
         boot_id: record.boot_id.clone(),

@@ -194,6 +194,7 @@ fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Cla
     v1::Claim {
         attachment: Some(to_wire(attachment)),
         addresses: record.cidrs.clone(),
+        gateways: record.gateways.clone(),
         spaces: vec![String::new(); record.cidrs.len()],
         stamp: Some(record.stamp.into()),
         netns: Some(netns(attachment)),

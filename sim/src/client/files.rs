@@ -33,6 +33,7 @@ pub(super) struct NodeFiles {
 pub(super) struct LedgerRecord {
     /// Addresses with the prefix lengths of their networks.
     pub cidrs: Vec<String>,
+    pub gateways: Vec<String>,
     pub stamp: Stamp,
     pub boot_id: String,
     pub pod: v1::Pod,
@@ -57,6 +58,7 @@ impl LedgerRecord {
     ) -> LedgerRecord {
         LedgerRecord {
             cidrs: allocation.addresses.iter().map(|held| held.cidr.clone()).collect(),
+            gateways: allocation.addresses.iter().map(|held| held.gateway.clone()).collect(),
             stamp,
             boot_id,
             pod: allocation.pod.clone().unwrap_or_default(),

@@ -13,7 +13,7 @@ use quorate_text::duration;
 use crate::error::PartError;
 
 pub use address::{OrNone, Route, address, cidr, exclusion, host, range, route};
-pub use placement::{index, indexes, label, namespace, prefix};
+pub use placement::{index, indexes, label, label_of, namespace, node_of_pool, prefix};
 pub use quorate_text::duration::parse as duration;
 pub use time::parse as time;
 

@@ -8,8 +8,27 @@ use super::ParseError;
 pub fn label(text: &str) -> Result<v1::Label, ParseError> {
     let pair = text.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
     match pair.filter(|(key, value)| !key.is_empty() && !value.contains([',', '='])) {
-        Some((key, value)) => Ok(v1::Label { key: key.to_owned(), value: value.to_owned() }),
+        Some((key, value)) => label_of(key, value),
         None => Err(ParseError::Pair("KEY=VALUE, such as rack=r12")),
+    }
+}
+
+/// A label from its parts.
+pub fn label_of(key: &str, value: &str) -> Result<v1::Label, ParseError> {
+    Ok(v1::Label { key: exact(key)?.to_owned(), value: exact(value)?.to_owned() })
+}
+
+/// A node that a pool is for: `NODE` or `CLUSTER/NODE`.
+pub fn node_of_pool(text: &str) -> Result<v1::Node, ParseError> {
+    super::any_node(exact(text)?)
+}
+
+/// A pattern would never fit.
+fn exact(text: &str) -> Result<&str, ParseError> {
+    if text.contains('*') {
+        Err(ParseError::Pair("a whole name, without wildcards"))
+    } else {
+        Ok(text.trim())
     }
 }
 
@@ -68,7 +87,10 @@ mod tests {
 
     #[test]
     fn other_forms_are_refused() {
-        assert!(["rack", "=r12", "a=b,c=d", "a==b"].iter().all(|text| label(text).is_err()));
+        assert!(
+            ["rack", "=r12", "a=b,c=d", "a==b", "rack=r1*"].iter().all(|text| label(text).is_err())
+        );
+        assert!(node_of_pool("gpu-*").is_err());
         assert!(["", "0", "129", "255.255.255.0"].iter().all(|text| prefix(text).is_err()));
         assert!(["", "-1", "5-2", "1-2-3", "10.0.0.1"].iter().all(|text| indexes(text).is_err()));
         assert!(

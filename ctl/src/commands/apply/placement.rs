@@ -59,7 +59,7 @@ impl<'de> Visitor<'de> for Labels {
             if self.0.len() == MAX_LABELS {
                 return Err(de::Error::custom(format!("a pool has more than {MAX_LABELS} labels")));
             }
-            self.0.push(v1::Label { key: key.trim().to_owned(), value: value.trim().to_owned() });
+            self.0.push(parse::label_of(&key, &value).map_err(de::Error::custom)?);
         }
         Ok(self)
     }
@@ -89,7 +89,7 @@ impl Scalar for v1::IndexRange {
 
 impl Scalar for v1::Node {
     fn read(text: &str) -> Result<Self, Advice> {
-        Ok(parse::any_node(text.trim())?)
+        Ok(parse::node_of_pool(text)?)
     }
 }
 

@@ -98,33 +98,32 @@ impl Verb for Label {
                 Change::Remove(key) => request.remove.push(key),
             }
         }
-        let answer = session.client.label_node(request, session.budget()).await;
+        let answer = session.client.label_node(request.clone(), session.budget()).await;
         let answer =
             answer.map_err(Error::call(format!("the labels of {name} were not changed")))?;
         if forget && session.output.is_table() {
             print_note(&format!("The labels of {name} are unknown now."));
             return Ok(());
         }
-        if let Some(own) = answer.labels.as_ref().filter(|own| !own.labels.is_empty()) {
-            warn_if_unused(session, &own.labels).await;
-        }
+        warn_if_unused(session, &request.set).await;
         List::new(session.output).write_all(&Vec::from_iter(answer.labels.map(Labelled::from)))
     }
 }
 
 /// With a mistyped label, the node's pods would get the addresses that are for all other nodes.
-async fn warn_if_unused(session: &Session, own: &[v1::Label]) {
+async fn warn_if_unused(session: &Session, set: &[v1::Label]) {
     // The labels are set, so the command succeeds without this.
     let pools = query::spaces::pools(session, "", session.budget()).await.unwrap_or_default();
-    let limits = pools.iter().filter_map(placement_of).map(|it| &it.node_labels);
-    let mut wanted = limits.filter(|labels| !labels.is_empty());
-    let fits = |labels: &Vec<v1::Label>| labels.iter().all(|label| own.contains(label));
-    if let Some(first) = wanted.next().filter(|first| !fits(first))
-        && !wanted.any(fits)
-    {
-        let example = escape(&labels_text(&labels(first.clone())));
+    let asked =
+        Vec::from_iter(pools.iter().filter_map(placement_of).flat_map(|it| &it.node_labels));
+    let text = |label: &v1::Label| escape(&format!("{}={}", label.key, label.value));
+    for label in set.iter().filter(|label| !asked.contains(label)) {
+        // Labels may be set before the first pool that asks for any.
+        let Some(other) = asked.iter().min_by_key(|other| other.key != label.key) else { return };
         print_note(&format!(
-            "warning: no pool asks for these labels. One asks for {example}, and `quoratectl pool list` shows all"
+            "warning: no pool asks for {}; one asks for {}",
+            text(label),
+            text(other)
         ));
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct PlacementFields {
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
     /// Only for pods on these nodes
-    #[arg(long, value_parser = |text: &str| or_none(text, parse::any_node), value_delimiter = ',', value_name = "[CLUSTER/]NODE,...")]
+    #[arg(long, value_parser = |text: &str| or_none(text, parse::node_of_pool), value_delimiter = ',', value_name = "[CLUSTER/]NODE,...")]
     nodes: Vec<OrNone<v1::Node>>,
     /// Only for pods on nodes with all of these labels; see quoratectl node label
     #[arg(long, value_parser = |text: &str| or_none(text, parse::label), value_delimiter = ',', value_name = "KEY=VALUE,...")]

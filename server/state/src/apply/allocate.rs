@@ -330,7 +330,7 @@ fn check_takeover(request: &Allocate, other: &Allocation) -> Result<(), Refusal>
 }
 
 /// Another sandbox's addresses as picks of this request, if each slot accepts the address at its
-/// position.
+/// position. A choice to which a limited pool closes it comes last.
 fn movable<'a>(
     state: &State,
     request: &Allocate,
@@ -340,7 +340,8 @@ fn movable<'a>(
     let gateways = own_gateways(slots);
     let accept = |(choices, assigned): (&'a Vec<Choice>, &Assigned)| {
         let address = assigned.address.addr();
-        let choice = choices.iter().find(|choice| choice.can_hold(address))?;
+        let holding = choices.iter().filter(|choice| choice.can_hold(address));
+        let choice = holding.min_by_key(|choice| !is_open(state, &Pick { choice, address }))?;
         let allowed = assigned.pool.space == choice.pool.space && !gateways.contains(&address);
         allowed.then_some(Pick { choice, address })
     };

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use crate::apply::Apply;
 use crate::apply::choice::Choice;
 use crate::command::{DeclaredPool, PoolSpec};
-use crate::layout::Layout;
+use crate::layout::{Layout, invalid};
 use crate::number::{Family, Span, number};
 use crate::outcome::{Done, Outcome, Refusal};
 use crate::range::{Bounds, check_exclusions, usable_span};
@@ -201,6 +201,11 @@ impl State {
     pub(crate) fn check_settings(&self, spec: &PoolSpec) -> Result<(), Refusal> {
         let PoolSpec { key, cidr, exclude, gateway, .. } = spec;
         let pool = &Pool::of(spec.clone());
+        let is_tiny = cidr.prefix_len() + 1 >= cidr.max_prefix_len();
+        if is_tiny && !spec.whole_prefix && !spec.placement.nodes.is_empty() {
+            let problem = "is too small for a pool: set its group to a parent if it is a subnet, or else set wholePrefix";
+            return Err(invalid("cidr", cidr, problem));
+        }
         usable_span(*cidr, Bounds::from(spec))?;
         check_exclusions(*cidr, exclude)?;
         if let Some(gateway) = gateway {
@@ -223,7 +228,7 @@ impl State {
     }
 
     /// A gateway must be inside its pool's network. That of an IPv6 pool may also be link-local.
-    fn check_gateway(&self, cidr: IpNet, gateway: IpAddr) -> Result<(), Refusal> {
+    pub(crate) fn check_gateway(&self, cidr: IpNet, gateway: IpAddr) -> Result<(), Refusal> {
         let net = Span::of_net(cidr);
         let is_link_local = matches!(gateway, IpAddr::V6(v6) if v6.is_unicast_link_local());
         let may_be_link_local = net.family == Family::V6;

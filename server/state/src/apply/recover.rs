@@ -266,7 +266,9 @@ impl Apply<'_> {
         let own = self.known_as_claimed(claim);
         let held = own.as_ref().map(|own| own.addresses.clone()).unwrap_or_default();
         let (mut addresses, mut waits) = (Vec::<Assigned>::new(), false);
-        for claimed in &claim.addresses {
+        for (at, claimed) in claim.addresses.iter().enumerate() {
+            let gateway = claim.gateways.get(at).copied().flatten();
+            let gateway = gateway.filter(|it| it.is_ipv4() == claimed.address.addr().is_ipv4());
             if addresses.iter().any(|taken| is_same_address(taken, claimed)) {
                 continue;
             }
@@ -275,7 +277,9 @@ impl Apply<'_> {
                 || self.claim_used(claimed, claim),
                 |held| ClaimResult::Granted(Box::new(Assigned { kept: None, ..held.clone() })),
             ) {
-                ClaimResult::Granted(assigned) => addresses.push(*assigned),
+                ClaimResult::Granted(assigned) => {
+                    addresses.push(Assigned { gateway: gateway.or(assigned.gateway), ..*assigned });
+                }
                 ClaimResult::Waiting => waits = true,
                 ClaimResult::Conflict => {}
             }

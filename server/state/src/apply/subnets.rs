@@ -97,8 +97,13 @@ impl Apply<'_> {
             let is_user = |owner: &Allocation| {
                 state.is_confirmed(owner) && owner.own().any(|held| held.address.trunc() == *cidr)
             };
-            let users = state.nodes_in(space, *cidr, is_user);
-            match placement.nodes.first().filter(|node| users.contains(node)) {
+            let mut users = Vec::from_iter(state.nodes_in(space, *cidr, is_user));
+            // If the backup's node and another use it, that one got it later: the pods of a skipped node
+            // are only assumed to run.
+            let is_of_backup =
+                state.cluster.recovering.is_some_and(|since| entry.pool.updated <= since);
+            users.sort_by_key(|user| placement.nodes.contains(user) == is_of_backup);
+            match placement.nodes.first().filter(|node| users.first() == Some(node)) {
                 Some(node) => served.extend([node.clone()]),
                 None => open.push((Arc::clone(&entry.pool), users)),
             }
@@ -139,15 +144,15 @@ impl State {
     /// A pool as the subnet of a node; `None` if a pod has the address of its gateway.
     fn for_node(&self, parent: Division<'_>, pool: &Pool, node: &NodeKey) -> Option<PoolSpec> {
         let mut spec = as_subnet(parent, pool, Some(node));
-        spec.gateway =
-            self.reported_gateway(&spec.key.space, spec.cidr, spec.gateway).or(spec.gateway);
+        let expected = spec.gateway.or(parent.spec.gateway);
+        spec.gateway = self.reported_gateway(&spec.key.space, spec.cidr, expected).or(spec.gateway);
         let new = Pool::of(spec);
         let side = self.side(&pool.spec.key.space, Span::of_net(pool.spec.cidr).family)?;
         kept_out(&new).is_none_or(|it| side.owners.get(number(it)).is_none()).then_some(new.spec)
     }
 
-    /// In a recovery: the router that the pods of a subnet use, unless they use the `expected` one. A
-    /// declared subnet can have a gateway of its own.
+    /// In a recovery: the gateway that the confirmed pods of a subnet have, unless some have the `expected`
+    /// one. A declared subnet can have its own.
     pub(crate) fn reported_gateway(
         &self,
         space: &str,
@@ -155,10 +160,13 @@ impl State {
         expected: Option<IpAddr>,
     ) -> Option<IpAddr> {
         self.cluster.recovering.as_ref()?;
-        let Span { family, first, last } = Span::of_net(net);
-        let routers = self.side(space, family)?.routers.range(first..=last);
-        let routers: Vec<_> = routers.map(|(number, _)| family.address(*number)).collect();
-        routers.first().copied().filter(|_| expected.is_none_or(|it| !routers.contains(&it)))
+        let mut gateways = BTreeSet::new();
+        for owner in self.owners_in(space, net).filter(|owner| self.is_confirmed(owner)) {
+            let inside = owner.own().filter(|held| held.address.trunc() == net);
+            gateways.extend(inside.filter_map(|held| held.gateway));
+        }
+        gateways.retain(|gateway| self.check_gateway(net, *gateway).is_ok());
+        gateways.first().copied().filter(|_| expected.is_none_or(|it| !gateways.contains(&it)))
     }
 
     /// Whether a range or a report has made a pool where the parent would have a subnet.

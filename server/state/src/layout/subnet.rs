@@ -46,7 +46,9 @@ impl<'a> Layout<'a> {
         }
         // A recovery knows only its network, and must find the same pool as the operator's file.
         if key.name != cidr.to_string() {
-            let problem = format!("is not possible for a subnet: leave it out, or write {cidr}");
+            let problem = format!(
+                "is not possible for a subnet, which is named after its network: use {cidr}"
+            );
             return Err(invalid("name", &key.name, &problem));
         }
         let for_parent = [

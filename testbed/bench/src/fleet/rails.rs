@@ -25,8 +25,8 @@ const ROUNDS: u64 = 8;
 const AT_A_TIME: usize = 32;
 /// How often each list and screen is read.
 const READS: usize = 9;
-/// Two runs of the same code differ by about this factor.
-const NOISE: f64 = 1.1;
+/// Finding the subnet of a node may make an ADD so much dearer.
+const LOOKUP: f64 = 1.1;
 /// A list or screen may take so much longer, in milliseconds.
 const UNNOTICED_MS: f64 = 10.0;
 
@@ -152,7 +152,7 @@ impl Rails {
             Goal::new(
                 "an ADD in a subnet, to one in a plain pool",
                 Spread::of(ratios),
-                AtMost(NOISE),
+                AtMost(LOOKUP),
             ),
             Goal::new(
                 "the most that subnets add to a list or screen, ms",

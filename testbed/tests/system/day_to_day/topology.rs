@@ -73,7 +73,10 @@ async fn a_node_gets_addresses_of_its_rack_once_it_has_labels() -> Result<()> {
     let explained = command(&cluster, cluster.binaries(), "explain shop/a").output()?;
     has(&String::from_utf8(explained.stdout)?, &["NO_POOL_FITS", "labels"])?;
 
-    has(&run(&cluster, "node label local/n rack=R2")?.1, &["no pool asks for these labels"])?;
+    has(
+        &run(&cluster, "node label local/n rack=R2")?.1,
+        &["no pool asks for rack=R2; one asks for rack=r1"],
+    )?;
     assert_eq!(run(&cluster, "node label local/n rack=r2")?.1, "");
     assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1");
     let direct = add(&plugin(&node, cluster.binaries(), &["r1"])?, "shop/b")?;
@@ -168,13 +171,14 @@ async fn a_declared_subnet_shows_the_gateway_and_the_cool_down_of_its_parent() -
     Ok(())
 }
 
-/// `b` gets its subnet after the backup, and it is not the lowest free one afterwards.
+/// The subnet of `b` is declared after the backup, with a gateway of its own. Its pod has the address of the parent's index.
 async fn keeps_its_subnet(has_backup: bool) -> Result<()> {
     let mut cluster = with_pools().await?;
     let backup = cluster.backup()?;
     add(&plugin(&cluster.node("a")?, cluster.binaries(), &["rail"])?, "shop/p")?.succeeded()?;
     let (worker, namespace) =
         (Worker::start(&cluster, "b", "10.9.0.0/24").await?, Namespace::create()?);
+    run(&cluster, "pool create 10.4.0.4/30 --group rail --nodes local/b --gateway 10.4.0.6")?;
     let rail = plugin(&worker.node, cluster.binaries(), &["rail"])?;
     let netns = &namespace.path();
     let start =
@@ -192,9 +196,11 @@ async fn keeps_its_subnet(has_backup: bool) -> Result<()> {
     std::fs::write(cluster.folder().join("nodes"), "local/b\n")?;
     until("the report", PATIENCE, async || cluster.ctl_line("recovery finish --yes --nodes nodes"))
         .await?;
-    assert_eq!(subnets(&cluster)?, ["b 10.4.0.4/30 10.4.0.5"]);
-    let next = until("the new pin", PATIENCE, async || got(&start("second")?)).await?;
-    assert_eq!(next, "10.4.0.6/30 via 10.4.0.5");
+    assert_eq!(subnets(&cluster)?, ["b 10.4.0.4/30 10.4.0.6"]);
+    for sandbox in ["first", "second"] {
+        let again = until("the new pin", PATIENCE, async || got(&start(sandbox)?)).await?;
+        assert_eq!(again, "10.4.0.5/30 via 10.4.0.6");
+    }
     Ok(())
 }
 

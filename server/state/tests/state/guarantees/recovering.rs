@@ -76,6 +76,7 @@ pub(crate) fn claim(held: &Allocation) -> Claim {
         netns: held.netns.clone(),
         gone: false,
         addresses: held.own().map(claimed).collect(),
+        gateways: held.own().map(|one| one.gateway).collect(),
         kept: held.addresses.iter().filter_map(|one| Some((claimed(one), one.kept?))).collect(),
         ..Default::default()
     }

@@ -233,10 +233,12 @@ impl Model {
             .own()
             .zip(&request.slots)
             .map(|(given, slot)| {
-                slot.iter().position(|choice| {
+                let has_it = |choice: &Choice| {
                     choice.pool.space == given.pool.space
                         && choice.addresses.contains(&given.address)
-                })
+                };
+                let is_open = |it: &Choice| has_it(it) && !it.closed.contains(&given.address);
+                slot.iter().position(is_open).or(slot.iter().position(has_it))
             })
             .collect();
         match choices {

@@ -239,7 +239,7 @@ impl Runner {
             &WHO[..],
             &[
                 "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun",
-                "imported", "foreign", "opened", "kept", "spare", "routers", "version",
+                "imported", "foreign", "opened", "kept", "spare", "routers", "gateway", "version",
             ],
         ]
         .concat();
@@ -268,6 +268,7 @@ impl Runner {
                     addresses: claimed(container)?,
                     kept: kept.clone(),
                     routers: words.list("routers")?,
+                    gateways: words.list("gateway")?.into_iter().map(Some).collect(),
                 })
             })
             .collect();

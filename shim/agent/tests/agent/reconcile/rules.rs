@@ -27,7 +27,7 @@ pub(crate) fn attachment(container: &str) -> Attachment {
 }
 
 pub(crate) fn held(address: &str) -> Held {
-    Held { cidr: address.into(), space: "default".into(), pool: "p".into() }
+    Held { cidr: address.into(), space: "default".into(), pool: "p".into(), gateway: String::new() }
 }
 
 /// A candidate that is certainly gone in [`world`].

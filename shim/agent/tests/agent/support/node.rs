@@ -169,6 +169,7 @@ pub(crate) fn record(attachment: Attachment, netns: &v1::Netns) -> Record {
     Record {
         attachment,
         addresses: vec![Held {
+            gateway: String::new(),
             cidr: "10.0.0.5/24".into(),
             space: "default".into(),
             pool: "p".into(),
