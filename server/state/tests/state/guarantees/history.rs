@@ -11,9 +11,13 @@ use crate::sequence::{judged, sequences};
 /// Whether a command can cause events of this kind.
 fn belongs(command: &Command, kind: EventKind) -> bool {
     match kind {
+        // A new parent gives its cool-down to the pools that become its subnets.
         EventKind::Lost => matches!(
             command,
-            Command::Allocate(_) | Command::UpdatePool { .. } | Command::DeletePool(_)
+            Command::Allocate(_)
+                | Command::CreatePool(_)
+                | Command::UpdatePool { .. }
+                | Command::DeletePool(_)
         ),
         // A launcher pod gets the addresses of another one that ends, or those that rest.
         EventKind::Allocated => {
