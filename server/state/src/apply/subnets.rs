@@ -145,23 +145,26 @@ impl State {
     fn for_node(&self, parent: Division<'_>, pool: &Pool, node: &NodeKey) -> Option<PoolSpec> {
         let mut spec = as_subnet(parent, pool, Some(node));
         let expected = spec.gateway.or(parent.spec.gateway);
-        spec.gateway = self.reported_gateway(&spec.key.space, spec.cidr, expected).or(spec.gateway);
+        spec.gateway = self.reported_gateway(&spec, node, expected).or(spec.gateway);
         let new = Pool::of(spec);
         let side = self.side(&pool.spec.key.space, Span::of_net(pool.spec.cidr).family)?;
         kept_out(&new).is_none_or(|it| side.owners.get(number(it)).is_none()).then_some(new.spec)
     }
 
-    /// In a recovery: the gateway that the confirmed pods of a subnet have, unless some have the `expected`
-    /// one. A declared subnet can have its own.
+    /// In a recovery: the gateway that the confirmed pods of a node have in a subnet, unless some have the
+    /// `expected` one. A declared subnet can have its own.
     pub(crate) fn reported_gateway(
         &self,
-        space: &str,
-        net: IpNet,
+        subnet: &PoolSpec,
+        node: &NodeKey,
         expected: Option<IpAddr>,
     ) -> Option<IpAddr> {
         self.cluster.recovering.as_ref()?;
+        let (space, net) = (&subnet.key.space, subnet.cidr);
+        let counts =
+            |owner: &Allocation| owner.attachment.node == *node && self.is_confirmed(owner);
         let mut gateways = BTreeSet::new();
-        for owner in self.owners_in(space, net).filter(|owner| self.is_confirmed(owner)) {
+        for owner in self.owners_in(space, net).filter(|owner| counts(owner)) {
             let inside = owner.own().filter(|held| held.address.trunc() == net);
             gateways.extend(inside.filter_map(|held| held.gateway));
         }

@@ -90,7 +90,9 @@ impl<'a> Layout<'a> {
                 if let Some(address) =
                     parent.gateway_of(open.cidr).filter(|_| !limited.allocate_gateway)
                     && let Some(owner) = side.and_then(|side| side.owners.get(number(address)))
-                    && state.reported_gateway(space, open.cidr, Some(address)).is_none()
+                    && state
+                        .reported_gateway(open, &owner.unpack().attachment.node, Some(address))
+                        .is_none()
                 {
                     let holder = owner.attachment().to_string();
                     return Err(Box::new((
