@@ -83,6 +83,9 @@ pub struct Racks {
     pub pods: usize,
     /// Prefix length of a node's subnet.
     pub prefix: u8,
+    /// When all its pods end and the operator deletes all subnets, in milliseconds since clients began to call. The nodes
+    /// then get them in another order.
+    pub drain_ms: u64,
 }
 
 /// The network of whereabouts. It comes with a spare node, which runs only one pod of this network.
@@ -281,8 +284,16 @@ impl Plan {
     /// Adds the network with racks, and more often a disaster, after which nodes must have their subnets back.
     fn add_racks(&mut self, rng: &mut SmallRng) {
         let (pods, prefix) = (rng.random_range(1..=2), rng.random_range(29..=31));
-        self.racks = Some(Racks { pods, prefix });
+        let drain_ms = rng.random_range(500..self.load_ms / 2);
+        self.racks = Some(Racks { pods, prefix, drain_ms });
         self.draw_disaster(rng);
+        // What is saved then has the subnets for other nodes than those that use them.
+        if let Some(Disaster::Restored { backup_ms: at } | Disaster::OldVolumes { copy_ms: at }) =
+            &mut self.disaster
+            && rng.random_bool(0.7)
+        {
+            *at = drain_ms;
+        }
     }
 
     fn drop_faults_beyond_the_guarantees(&mut self) {

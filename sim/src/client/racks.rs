@@ -1,25 +1,33 @@
 //! Pods of the network with racks. They ask for every pool in every way, also for those that are not theirs.
 
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::select;
 use quorate_proto::v1;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
 use super::kubelet::{self, Network, Pod, chance, pause};
 use super::node::Node;
-use crate::cluster::racks::{GROUP, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT};
+use crate::cluster::racks::{Drain, GROUP, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT};
 use crate::runtime::world;
 
 /// Sandboxes that are tried for one pod. Its labels or its namespace may never fit.
 const TRIES: usize = 3;
-/// Percentage of pods that run until the end of the load.
-const STAYS: u32 = 8;
+/// Percentage of pods that run until the drain, or until the end of the load.
+const STAYS: u32 = 30;
+/// How often a pod looks whether the drain has begun.
+const POLL: Duration = Duration::from_millis(20);
 
 /// Runs pods in one place of a node, one after the other, until the node winds down.
 pub(super) async fn run(node: Node) {
     // Some nodes get their subnet only after the backup.
     pause(0, if chance(50) { 100 } else { node.cluster().plan().load_ms / 2 }).await;
     while !node.is_winding_down() {
-        pod(&node).await;
+        if node.cluster().drain() != Drain::Running {
+            pod(&node).await;
+        }
         pause(1, 400).await;
     }
     node.pod_ended();
@@ -32,7 +40,8 @@ async fn pod(node: &Node) {
     let pod = Pod { names, network: Network::Racks, slots: slots(node), ..Pod::default() };
     for _ in 0..TRIES {
         if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
-            kubelet::live(node, chance(STAYS)).await;
+            let drained = world::until(POLL, || node.cluster().drain() == Drain::Running);
+            select(pin!(kubelet::live(node, chance(STAYS))), pin!(drained)).await;
             return kubelet::tear_down(node, &attachment).await;
         }
         pause(10, 80).await;

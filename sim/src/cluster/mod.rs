@@ -69,6 +69,8 @@ struct Shared {
     objects: Mutex<Objects>,
     /// The operator of the takeovers is at work.
     is_moving: AtomicBool,
+    /// How far the drain of the network with racks is.
+    drain: Mutex<racks::Drain>,
     /// A fault is taking away a disk or a member: see [`Cluster::lock_membership`].
     membership_locked: Mutex<bool>,
     /// Number of the next process; 0 is the simulation itself.
@@ -124,6 +126,7 @@ impl Cluster {
             holds_adds: AtomicBool::default(),
             objects: Mutex::new(Objects::new(plan.whereabouts.map_or(0, |one| one.addresses))),
             is_moving: AtomicBool::default(),
+            drain: Mutex::default(),
             membership_locked: Mutex::default(),
             next_process: AtomicU32::new(1),
         }));

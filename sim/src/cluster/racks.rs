@@ -1,6 +1,7 @@
 //! The operator of a run with racks: declares limited pools and a subnet for each node, moves nodes between racks, and
 //! deletes subnets, so that they go to other nodes.
 
+use futures::future::join_all;
 use ipnet::Ipv4Net;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
@@ -32,6 +33,15 @@ pub(crate) const OVER_RAIL: Ipv4Net = network(21, 0, 28);
 const PARENT: Ipv4Net = network(21, 0, 26);
 /// The key of the label.
 const RACK: &str = "example.com/rack";
+
+/// Once in a run, all pods of the network end, so that subnets can be deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Drain {
+    #[default]
+    Ahead,
+    Running,
+    Over,
+}
 
 const fn network(second: u8, last: u8, prefix: u8) -> Ipv4Net {
     Ipv4Net::new_assert(std::net::Ipv4Addr::new(10, second, 0, last), prefix)
@@ -94,11 +104,24 @@ impl Cluster {
 
     /// The pools are declared again and again, as by GitOps. That fails until the cluster is upgraded.
     async fn tend_racks(&self, plan: Racks) {
+        let drain_at = world::now() + plan.drain_ms * 1_000_000;
         self.declare(plan).await;
         while !self.is_winding_down() {
+            if self.drain() == Drain::Ahead && world::now() >= drain_at {
+                *self.0.drain.lock() = Drain::Running;
+                pause(100, 400).await;
+                join_all(self.used_subnets(plan).into_iter().map(|it| self.delete_subnet(it)))
+                    .await;
+                *self.0.drain.lock() = Drain::Over;
+                continue;
+            }
             match world::rng(|rng| rng.random_range(0..10)) {
                 0 | 1 => self.declare(plan).await,
-                2..5 => self.delete_subnet(plan).await,
+                2..5 => {
+                    let used = self.used_subnets(plan);
+                    self.delete_subnet(used[world::rng(|rng| rng.random_range(0..used.len()))])
+                        .await;
+                }
                 _ => self.relabel().await,
             }
             pause(20, 250).await;
@@ -114,11 +137,16 @@ impl Cluster {
         self.end_change(call, answer.map(|done| done.header));
     }
 
-    async fn delete_subnet(&self, plan: Racks) {
-        // A node gets the lowest free subnet.
-        let used = PARENT.subnets(plan.prefix).into_iter().flatten().take(self.plan().nodes);
-        let used: Vec<_> = used.collect();
-        let Some(&subnet) = world::rng(|rng| used.choose(rng)) else { return };
+    pub(crate) fn drain(&self) -> Drain {
+        *self.0.drain.lock()
+    }
+
+    /// A node gets the lowest free subnet.
+    fn used_subnets(&self, plan: Racks) -> Vec<Ipv4Net> {
+        PARENT.subnets(plan.prefix).into_iter().flatten().take(self.plan().nodes).collect()
+    }
+
+    async fn delete_subnet(&self, subnet: Ipv4Net) {
         let call = self.begin(Action::DeleteSubnet(subnet.into()));
         let request = v1::DeletePoolRequest { name: subnet.to_string(), ..Default::default() };
         let answer = self.ask(request, AdminClient::delete_pool).await;

@@ -105,6 +105,21 @@ impl Guests {
         }
     }
 
+    /// After [`Guests::launcher_starts`] for a pod that had an older sandbox. A spare address that only that one kept passes to
+    /// a launcher pod after the answer, so no ledger has it unless the answer does.
+    pub(super) fn sandbox_is_replaced(
+        &mut self,
+        (vm, pod): (&str, &Attachment),
+        answered: &BTreeSet<IpAddr>,
+    ) {
+        let Some(Guest { launchers, .. }) = self.running.get_mut(vm) else { return };
+        let Some(mut ledger) = launchers.remove(pod) else { return };
+        ledger.retain(|it| {
+            answered.contains(it) || launchers.values().any(|other| other.contains(it))
+        });
+        launchers.insert(pod.clone(), ledger);
+    }
+
     /// `address` is `None` if Quorate has given it to another pod too. Then no later launcher pod can keep it.
     pub(super) fn launcher_is_found(
         &mut self,

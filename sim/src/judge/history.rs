@@ -213,6 +213,10 @@ impl RunHistory {
                 .then(|| self.kept.get(pod).cloned().unwrap_or_default());
             self.guests.note_if_first(vm, addresses);
             self.guests.launcher_starts((vm, pod), addresses, (began, at), kept.as_ref());
+            if self.rivals_of(pod).next().is_some() {
+                let answered = addresses | &self.kept.get(pod).cloned().unwrap_or_default();
+                self.guests.sandbox_is_replaced((vm, pod), &answered);
+            }
         }
     }
 
