@@ -103,6 +103,8 @@ impl Apply<'_> {
     /// new ones. May fail half-way.
     fn take(&mut self, request: &Allocate, older: Option<&Allocation>) -> Outcome {
         let slots = resolve(self.state, request)?;
+        // Now, since the end of the older sandbox can make room for a subnet that the slots lack.
+        let fits = fit::check(self.state, request, &slots);
         let attachment = &request.attachment;
         // A changed limit or label takes no address from a pod, whichever sandbox it has.
         let held = older.map(|older| resolve_held(self.state, request, older)).unwrap_or_default();
@@ -123,7 +125,7 @@ impl Apply<'_> {
             match moved.or_else(|| of_other_launcher(self.state, request, &slots)) {
                 Some(picks) => picks.iter().map(|pick| self.assign(pick)).collect(),
                 None => {
-                    let picks = pick_new(self.state, request, &slots, self.now())?;
+                    let picks = pick_new(self.state, request, &slots, fits, self.now())?;
                     has_returned = picks.iter().any(|pick| returns_to(self.state, request, pick));
                     self.hand_out(request, &picks)
                 }
@@ -228,18 +230,20 @@ fn returns_to(state: &State, request: &Allocate, pick: &Pick<'_>) -> bool {
     state.waits_for(&rest) == state.returning_identity(attachment, pod).as_deref()
 }
 
-/// Picks addresses that the pod has not got from another sandbox or launcher pod.
+/// Picks addresses that the pod has not got from another sandbox or launcher pod. `fits` is the
+/// result of [`fit::check`].
 pub(super) fn pick_new<'a>(
     state: &State,
     request: &Allocate,
     slots: &'a [Vec<Choice>],
+    fits: Result<(), Refusal>,
     now: ClusterTime,
 ) -> Result<Vec<Pick<'a>>, Refusal> {
     if state.cluster.recovering.is_some() {
         return Err(Refusal::Recovering);
     }
     check_migration(state, request, slots)?;
-    fit::check(state, request, slots)?;
+    fits?;
     overlap_mode::check(state, &request.space, slots)?;
     pick(state, request, slots, now)
 }

@@ -8,7 +8,7 @@ use std::slice;
 use crate::apply::allocate::{of_other_launcher, pick_new};
 use crate::apply::availability::asked;
 use crate::apply::choice::Choice;
-use crate::apply::fit::{resolve, usable, waits_for_labels};
+use crate::apply::fit::{self, resolve, usable, waits_for_labels};
 use crate::apply::overlap_mode;
 use crate::apply::pick::Search;
 use crate::command::{Allocate, PoolChoice, PoolSpec, Slot};
@@ -74,9 +74,10 @@ impl State {
     /// The addresses that a pod would get which has none yet.
     pub fn would_get(&self, request: &Allocate, now: ClusterTime) -> Result<Vec<IpAddr>, Refusal> {
         let slots = resolve(self, request)?;
+        let fits = fit::check(self, request, &slots);
         let picks = match of_other_launcher(self, request, &slots) {
             Some(shared) => shared,
-            None => pick_new(self, request, &slots, self.clock().max(now))?,
+            None => pick_new(self, request, &slots, fits, self.clock().max(now))?,
         };
         Ok(picks.iter().map(|pick| pick.address).collect())
     }
