@@ -125,7 +125,7 @@ impl State {
     }
 
     fn check_counters(&self) -> Result<(), Broken> {
-        for (key, entry) in &self.pools {
+        for (key, entry) in self.pools.ordered() {
             let net = Span::of_net(entry.pool.spec.cidr);
             let owned = |space: &crate::space::Space| {
                 let side = space.side(net.family);
@@ -142,8 +142,11 @@ impl State {
 
     /// Compares each limited pool and subnet with every other.
     fn check_limited(&self) -> Result<(), Broken> {
-        let limited =
-            self.pools.values().filter(|it| it.is_subnet || it.pool.spec.placement.is_limited());
+        let limited = self
+            .pools
+            .ordered()
+            .values()
+            .filter(|it| it.is_subnet || it.pool.spec.placement.is_limited());
         for entry in limited.clone() {
             let PoolSpec { key, cidr, placement, .. } = &entry.pool.spec;
             let broken = |rule| Err(Broken::Layout(key.clone(), rule));
@@ -179,7 +182,7 @@ impl State {
     }
 
     fn check_gateways(&self) -> Result<(), Broken> {
-        for entry in self.pools.values() {
+        for entry in self.pools.ordered().values() {
             let space = &entry.pool.spec.key.space;
             let Some(address) = kept_out(&entry.pool) else { continue };
             let side = self.side(space, Family::of(address));

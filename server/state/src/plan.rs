@@ -182,7 +182,7 @@ impl State {
         groups: &BTreeSet<PoolKey>,
         plan: &mut Plan,
     ) {
-        let others = || self.pools.iter().filter(|(key, _)| !wanted.contains_key(key));
+        let others = || self.pools.ordered().iter().filter(|(key, _)| !wanted.contains_key(key));
         let (mut deleted, mut spared) = (BTreeSet::new(), BTreeSet::new());
         let subnets_last =
             others().filter(|(_, it)| !it.is_subnet).chain(others().filter(|(_, it)| it.is_subnet));

@@ -1,10 +1,12 @@
 //! A stored pool with what follows from its record, and from that of its parent.
 
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use crate::command::PoolSpec;
 use crate::groups::Group;
+use crate::hashed::Hashed;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span};
 use crate::range::{Bounds, usable_span};
@@ -68,6 +70,39 @@ impl PoolEntry {
     }
 }
 
+/// All pools, twice: by hash for an ADD, which looks up several among thousands of subnets, and in the
+/// order of their keys for lists.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pools {
+    hashed: Hashed<PoolKey, PoolEntry>,
+    ordered: BTreeMap<PoolKey, PoolEntry>,
+}
+
+impl Pools {
+    pub(crate) fn get(&self, key: &PoolKey) -> Option<&PoolEntry> {
+        self.hashed.get(key)
+    }
+
+    pub(crate) fn contains_key(&self, key: &PoolKey) -> bool {
+        self.get(key).is_some()
+    }
+
+    pub(crate) fn ordered(&self) -> &BTreeMap<PoolKey, PoolEntry> {
+        &self.ordered
+    }
+
+    /// The key must be new.
+    fn insert(&mut self, key: &PoolKey, entry: PoolEntry) {
+        self.hashed.get_or_insert(key, entry.clone());
+        self.ordered.insert(key.clone(), entry);
+    }
+
+    fn remove(&mut self, key: &PoolKey) -> Option<PoolEntry> {
+        self.hashed.remove(key);
+        self.ordered.remove(key)
+    }
+}
+
 impl PoolKey {
     /// The key of another pool in the same space.
     pub(crate) fn beside(&self, name: &str) -> PoolKey {
@@ -120,7 +155,7 @@ impl State {
                 });
             }
             self.unclaimed.extend(new.is_unclaimed().then(|| key.clone()));
-            self.pools.insert(key.clone(), new);
+            self.pools.insert(key, new);
         }
         old.map(|entry| entry.pool)
     }

@@ -54,10 +54,10 @@ impl State {
     /// All records, sorted by kind.
     pub fn records(&self) -> Box<dyn Iterator<Item = (Key, Record)> + '_> {
         let cluster = [(Key::Cluster, Record::Cluster(self.cluster.clone()))];
-        let pools = self
-            .pools
-            .iter()
-            .map(|(key, entry)| (Key::Pool(key.clone()), Record::Pool(Arc::clone(&entry.pool))));
+        let pools =
+            self.pools.ordered().iter().map(|(key, entry)| {
+                (Key::Pool(key.clone()), Record::Pool(Arc::clone(&entry.pool)))
+            });
         let cursors = self.cursors.iter();
         let cursors = cursors.map(|(key, at)| (Key::Cursor(key.clone()), Record::Cursor(*at)));
         let allocations = self.allocations.iter().map(|allocation| {
@@ -159,7 +159,7 @@ impl State {
             Some(after) if *after >= first => Bound::Excluded(after.clone()),
             _ => Bound::Included(first),
         };
-        let pools = self.pools.range((from, Bound::Unbounded));
+        let pools = self.pools.ordered().range((from, Bound::Unbounded));
         let pools = pools.take_while(move |(key, _)| space.is_none_or(|space| key.space == space));
         pools.map(|(_, entry)| entry)
     }

@@ -281,10 +281,15 @@ fn offered<'a>(state: &'a State, filter: &Filter, span: Span) -> Vec<(Span, &'a 
     let Filter { space, pool, .. } = filter;
     let key = PoolKey { space: space.clone(), name: pool.clone() };
     let pools: Vec<_> = match pool.is_empty() {
-        true => state.pools.range(&key..).take_while(|(key, _)| key.space == *space).collect(),
+        true => {
+            state.pools.ordered().range(&key..).take_while(|(key, _)| key.space == *space).collect()
+        }
         false => {
             let subnets = state.members(&key, None).map(|subnet| &subnet.spec.key);
-            subnets.chain([&key]).filter_map(|key| state.pools.get_key_value(key)).collect()
+            subnets
+                .chain([&key])
+                .filter_map(|key| state.pools.ordered().get_key_value(key))
+                .collect()
         }
     };
     let mut parts = Vec::new();

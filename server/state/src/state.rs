@@ -13,7 +13,7 @@ use crate::fences::Fences;
 use crate::number::Family;
 use crate::outcome::{Changes, Outcome};
 use crate::placement::Labels;
-use crate::pools::PoolEntry;
+use crate::pools::Pools;
 use crate::record::{Allocation, Cluster, Cooling, Key, Node, Reservation};
 use crate::space::{Side, Space};
 use crate::types::{AddressKey, ClusterTime, NodeKey, PoolKey, Revision};
@@ -86,7 +86,7 @@ pub struct State {
     pub(crate) cluster: Cluster,
     /// Sum of the fingerprints of all records but the cluster's.
     pub(crate) sum: u128,
-    pub(crate) pools: BTreeMap<PoolKey, PoolEntry>,
+    pub(crate) pools: Pools,
     /// The subnets that belong to no node.
     pub(crate) unclaimed: BTreeSet<PoolKey>,
     pub(crate) cursors: BTreeMap<PoolKey, IpAddr>,
