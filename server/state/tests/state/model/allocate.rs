@@ -417,11 +417,16 @@ impl Model {
         for (slot, taken) in request.taken.iter().enumerate() {
             let (address, index) = taken.expect("every slot is served");
             let choice = &request.slots[slot][index];
+            // An earlier slot may have made the subnet that has the network of a range.
+            let made = choice.to_make.as_ref().and(self.pools.get(&choice.pool));
+            let late = made
+                .filter(|_| choice.routers.is_empty())
+                .and_then(|it| it.spec.gateway.or(self.parent(&it.spec)?.gateway));
             given.push(Given {
                 address,
                 prefix_len: choice.cidr.prefix_len(),
                 pool: choice.pool.clone(),
-                routers: (choice.routers.iter().copied())
+                routers: (choice.routers.iter().copied().chain(late))
                     .filter(|router| router.is_ipv4() == address.is_ipv4())
                     .collect(),
                 kept: None,
