@@ -345,8 +345,10 @@ impl Apply<'_> {
         None
     }
 
-    /// Claims an address that an interface or a guest uses. That counts for more than a spare one.
+    /// Claims an address that an interface or a guest uses. That counts for more than a spare one, and
+    /// for more than the gateway of a stored subnet.
     fn claim_used(&mut self, claimed: &Claimed, claim: &Claim) -> ClaimResult {
+        self.give_up_subnet_with_gateway(&claimed.space, claimed.address.addr());
         self.take_spare(&claimed.space, claimed.address.addr(), &claim.attachment, &claim.pod);
         self.claim_address(claimed, claim)
     }

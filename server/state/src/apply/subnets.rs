@@ -56,6 +56,15 @@ impl Apply<'_> {
         unused.iter().for_each(|key| self.remove_pool(key));
     }
 
+    /// In a recovery: a pod that uses the address of a subnet's gateway proves that the subnet has
+    /// changed since the backup. The reports then decide its node and gateway.
+    pub(super) fn give_up_subnet_with_gateway(&mut self, space: &str, address: IpAddr) {
+        let subnet = self.state.subnet_over(space, address);
+        if let Some(outdated) = subnet.filter(|pool| kept_out(pool) == Some(address)) {
+            self.give_up(PoolSpec { gateway: None, ..outdated.spec.clone() });
+        }
+    }
+
     /// In a recovery: makes the pool of a reported address the subnet of its node, unless that has
     /// one. Everything else waits for [`Apply::settle_all_subnets`].
     pub(super) fn adopt_reported(&mut self, held: &Assigned, node: &NodeKey) {
