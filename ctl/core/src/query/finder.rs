@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use quorate_proto::v1::{self, AddressOrder};
 
-use super::{pages, spaces};
+use super::{pages, placement, spaces};
 use crate::error::{Error, PartError, Result};
 use crate::session::Session;
 use crate::time;
@@ -44,7 +44,9 @@ impl<'a> Finder<'a> {
             return Err(Error::NoSuchSpace(request.space));
         }
         if !request.pool.is_empty() {
+            let subnets = placement::subnets_named(session, &pools, &request.pool).await?;
             pools.retain(|pool| pool.spec.as_ref().is_some_and(|spec| spec.name == request.pool));
+            pools.extend(subnets);
             if pools.is_empty() {
                 let space = Some(request.space).filter(|space| !space.is_empty());
                 return Err(Error::NoSuchPool { pool: request.pool, space });

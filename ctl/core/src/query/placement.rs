@@ -62,6 +62,27 @@ pub async fn subnets(
     Ok(all)
 }
 
+/// The subnets with a name, in the parents among `pools`.
+pub(super) async fn subnets_named(
+    session: &Session,
+    pools: &[v1::PoolStatus],
+    name: &str,
+) -> Result<Vec<v1::PoolStatus>> {
+    let parents =
+        pools.iter().filter(|it| placement_of(it).is_some_and(|it| it.per_node.is_some()));
+    let mut found = Vec::new();
+    for space in spaces::names(parents) {
+        let request =
+            v1::GetPoolRequest { space, name: name.to_owned(), consistency: session.consistency };
+        match session.client.get_pool(request, session.budget()).await {
+            Err(error) if error.code == tonic::Code::NotFound => {}
+            answer => found.extend(answer.map_err(Error::call("the subnet was not read"))?.pool),
+        }
+    }
+    found.retain(|pool| pool.is_subnet);
+    Ok(found)
+}
+
 /// The labels of a node, if they have been set, and its subnets. Earlier releases have neither.
 pub async fn of_node(
     session: &Session,

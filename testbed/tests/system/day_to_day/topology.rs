@@ -129,6 +129,8 @@ async fn subnets_are_listed_saved_measured_and_shown() -> Result<()> {
     assert_eq!(subnets(&cluster)?, ["a 10.4.0.0/30 10.4.0.1", "b 10.4.0.4/30 10.4.0.5"]);
     assert_eq!(run(&cluster, "pool list -o name")?.0, "bank\nr1\nr2\nrail\n");
     refused(&cluster, "pool subnets rial", "there is no pool rial")?;
+    assert_eq!(run(&cluster, "address list --pool 10.4.0.4/30 -o name")?.0, "10.4.0.6\n");
+    refused(&cluster, "address list --pool 10.4.0.8/30", "there is no pool")?;
     assert_eq!(values(&cluster, "apply -f f.yaml --prune", COUNTS)?, json!([0, 0, 0, 4]));
 
     let (_, metrics) = http::get(cluster.http(0), "/metrics").await?;
