@@ -10,7 +10,7 @@ use quorate_proto::v1;
 #[command(next_help_heading = "Which pods it is for")]
 pub(crate) struct PlacementFields {
     /// A name for this pool and others, which networks can use like that of a pool. If it is that of a pool with
-    /// --per-node, this pool is the subnet of the one node in --nodes
+    /// --per-node, this pool is the subnet of the one CLUSTER/NODE in --nodes
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
     /// Only for pods on these nodes
