@@ -108,10 +108,13 @@ impl Apply<'_> {
             };
             let mut users = Vec::from_iter(state.nodes_in(space, *cidr, is_user));
             // If the backup's node and another use it, that one got it later: the pods of a skipped node
-            // are only assumed to run.
+            // are only assumed to run. If the subnet has lost its node, a pod has that node's gateway.
             let is_of_backup =
                 state.cluster.recovering.is_some_and(|since| entry.pool.updated <= since);
-            users.sort_by_key(|user| placement.nodes.contains(user) == is_of_backup);
+            users.sort_by_cached_key(|user| {
+                let has_no_gateway = state.for_node(parent, &entry.pool, user).is_none();
+                (placement.nodes.contains(user) == is_of_backup, has_no_gateway)
+            });
             match placement.nodes.first().filter(|node| users.first() == Some(node)) {
                 Some(node) => served.extend([node.clone()]),
                 None => open.push((Arc::clone(&entry.pool), users)),
