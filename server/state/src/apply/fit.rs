@@ -41,19 +41,26 @@ pub(super) fn waits_for_labels(offer: &Offer) -> bool {
 }
 
 /// For each slot, its choices that have the address of another allocation at that position,
-/// whatever their limits are.
+/// whatever their limits are. The subnet of another node is none, unless the address is from there: its
+/// gateway is on another link.
 pub(super) fn resolve_held(
     state: &State,
     request: &Allocate,
     held: &Allocation,
 ) -> Vec<Vec<Choice>> {
+    let node = &held.attachment.node;
+    let is_elsewhere =
+        |it: &PoolEntry| it.is_subnet && !it.pool.spec.placement.nodes.contains(node);
     let of_slot = |(slot, held): (&Slot, &Assigned)| {
         let space = request.space_of(slot);
         let of_choice = |choice: &PoolChoice| match choice {
             PoolChoice::Named(name) => state.answering_to(space, name, held.address.addr()),
             PoolChoice::Inline(range) => state.any_for_range(space, range).into_iter().collect(),
         };
-        slot.choices.iter().flat_map(of_choice).collect()
+        let counts = |choice: &Choice| {
+            choice.pool == held.pool || !state.pools.get(&choice.pool).is_some_and(is_elsewhere)
+        };
+        slot.choices.iter().flat_map(of_choice).filter(counts).collect()
     };
     request.slots.iter().zip(held.own()).map(of_slot).collect()
 }

@@ -94,27 +94,20 @@ impl Apply<'_> {
     pub(super) fn settle_subnets(&mut self, parent: &PoolSpec, may_move: bool) {
         let Some(parent) = Division::of(parent) else { return };
         planted!(KeepsSubnetsOfBackup => let may_move = false);
-        let (state, space) = (&*self.state, &parent.spec.key.space);
+        let state = &*self.state;
         // The nodes whose subnet is decided, and the pools that are not.
         let (mut served, mut open) = (BTreeSet::new(), Vec::new());
         for entry in state.sized_like_subnets(parent) {
-            let PoolSpec { cidr, placement, .. } = &entry.pool.spec;
+            let placement = &entry.pool.spec.placement;
             if entry.is_subnet && !may_move {
                 served.extend(placement.nodes.first().cloned());
                 continue;
             }
-            let is_user = |owner: &Allocation| {
-                state.is_confirmed(owner) && owner.own().any(|held| held.address.trunc() == *cidr)
-            };
-            let mut users = Vec::from_iter(state.nodes_in(space, *cidr, is_user));
-            // If the backup's node and another use it, that one got it later: the pods of a skipped node
-            // are only assumed to run. If the subnet has lost its node, a pod has that node's gateway.
-            let is_of_backup =
-                state.cluster.recovering.is_some_and(|since| entry.pool.updated <= since);
-            users.sort_by_cached_key(|user| {
-                let has_no_gateway = state.for_node(parent, &entry.pool, user).is_none();
-                (placement.nodes.contains(user) == is_of_backup, has_no_gateway)
-            });
+            let users = state.users_by_right(parent, &entry.pool);
+            // Nodes can share a range in what the parent excludes. Only a recovery has to choose one.
+            if users.len() > 1 && state.cluster.recovering.is_none() {
+                continue;
+            }
             match placement.nodes.first().filter(|node| users.first() == Some(node)) {
                 Some(node) => served.extend([node.clone()]),
                 None => open.push((Arc::clone(&entry.pool), users)),
@@ -151,6 +144,32 @@ impl State {
         let Span { family, first, last } = Span::of_net(pool.spec.cidr);
         self.side(&key.space, family)
             .is_some_and(|side| side.owners.range(first..=last).next().is_some())
+    }
+
+    /// The nodes whose confirmed pods use the network of a pool, first the one that should have it as a
+    /// subnet.
+    fn users_by_right(&self, parent: Division<'_>, pool: &Pool) -> Vec<NodeKey> {
+        let PoolSpec { key, cidr, placement, .. } = &pool.spec;
+        let using = |counts: &dyn Fn(IpAddr) -> bool| {
+            let is_inside =
+                |held: &Assigned| held.address.trunc() == *cidr && counts(held.address.addr());
+            self.nodes_in(&key.space, *cidr, |it| self.is_confirmed(it) && it.own().any(is_inside))
+        };
+        let mut users = Vec::from_iter(using(&|_| true));
+        if users.len() < 2 {
+            return users;
+        }
+        // An address that the parent excludes may be from any other pool.
+        let of_parent = using(&|it| !parent.spec.exclude.iter().any(|net| net.contains(&it)));
+        // If the backup's node and another use it, that one got it later: the pods of a skipped node
+        // are only assumed to run. If the subnet has lost its node, a pod has that node's gateway.
+        let is_of_backup = self.cluster.recovering.is_some_and(|since| pool.updated <= since);
+        users.sort_by_cached_key(|user| {
+            let has_no_gateway = self.for_node(parent, pool, user).is_none();
+            let is_outdated = placement.nodes.contains(user) == is_of_backup;
+            (!of_parent.contains(user), is_outdated, has_no_gateway)
+        });
+        users
     }
 
     /// A pool as the subnet of a node; `None` if a pod has the address of its gateway.

@@ -154,10 +154,15 @@ impl Model {
 
     /// The request with the addresses of another sandbox, if it could have them without any limits.
     fn beyond_limits<'a>(&self, ask: &'a Allocate, old: &AttachmentKey) -> Option<Request<'a>> {
+        let is_of_another = |key: &PoolKey| {
+            let subnet = self.pools.get(key).filter(|it| self.parent(&it.spec).is_some());
+            subnet.is_some_and(|it| it.spec.placement.nodes != [old.node.clone()])
+        };
         let of_slot = |(slot, given): (&Slot, &Given)| {
             slot.choices
                 .iter()
                 .flat_map(|it| self.around(space_of(ask, slot), it, given.address))
+                .filter(|choice| choice.pool == given.pool || !is_of_another(&choice.pool))
                 .collect()
         };
         let mut request = Request::new(

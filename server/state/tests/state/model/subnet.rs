@@ -161,6 +161,9 @@ impl Model {
                 |node: &&NodeKey| !subnets.iter().any(|it| it.placement.nodes.contains(node));
             let users = self.users(&key.space, net);
             let is_of_range = |node: &&NodeKey| users.contains(&(*node, net.prefix_len()));
+            if users.iter().filter(|(_, prefix)| *prefix == net.prefix_len()).count() > 1 {
+                continue;
+            }
             let node = users.iter().map(|(node, _)| *node).filter(is_of_range).find(has_none);
             let is_blocked = !parent.allocate_gateway
                 && gateway_in(parent, net).is_some_and(|it| self.owner(&key.space, it).is_some());
