@@ -328,6 +328,13 @@ pub enum Action {
         /// Its rack. `None` makes its labels unknown.
         rack: Option<&'static str>,
     },
+    /// Creation of a subnet with a gateway of its own.
+    DeclareSubnet {
+        /// Its network.
+        subnet: IpNet,
+        /// The name of its node.
+        node: String,
+    },
     /// Deletion of a subnet, whichever node has it.
     DeleteSubnet(IpNet),
     /// Change of the handover of the range that whereabouts has.

@@ -71,6 +71,8 @@ pub enum Bug {
     AssignsIdleSubnet,
     /// After a restore, a subnet stays with the node that had it in the backup.
     KeepsSubnetsOfBackup,
+    /// In a recovery, a subnet does not get back the gateway that its pods use.
+    ForgetsOwnGateway,
 }
 
 impl Bug {

@@ -172,6 +172,9 @@ impl Node {
         for _ in 0..self.0.cluster.plan().racks.map_or(0, |racks| racks.pods) {
             self.add_place(racks::run(self.clone()));
         }
+        if self.0.cluster.plan().racks.is_some() && self.0.cluster.plan().disaster.is_some() {
+            self.add_place(racks::outlast_disaster(self.clone()));
+        }
         let Some(network) = self.0.cluster.plan().whereabouts else { return };
         world::spawn(process, watch::release_deleted(self.clone()));
         for _ in 0..if self.is_spare() { 1 } else { network.pods } {

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::future::select;
+use futures::future::{join, select};
 use quorate_proto::v1;
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -26,22 +26,45 @@ pub(super) async fn run(node: Node) {
     pause(0, if chance(50) { 100 } else { node.cluster().plan().load_ms / 2 }).await;
     while !node.is_winding_down() {
         if node.cluster().drain() != Drain::Running {
-            pod(&node).await;
+            pod(&node, slots(&node), chance(STAYS)).await;
         }
         pause(1, 400).await;
     }
     node.pod_ended();
 }
 
-async fn pod(node: &Node) {
+/// Runs a pod in the subnet that the node gets after the drain, and another one after the recovery. Chance alone would seldom
+/// show whether a node has got its subnet back.
+pub(super) async fn outlast_disaster(node: Node) {
+    let cluster = node.cluster();
+    let before = async {
+        world::until(POLL, || cluster.drain() == Drain::Over || node.is_winding_down()).await;
+        if !node.is_winding_down() {
+            pod(&node, vec![RAIL.to_owned()], true).await;
+        }
+    };
+    let after = async {
+        for wanted in [true, false] {
+            world::until(POLL, || cluster.is_recovering() == wanted || node.is_winding_down())
+                .await;
+        }
+        if !node.is_winding_down() {
+            pod(&node, vec![RAIL.to_owned()], false).await;
+        }
+    };
+    join(before, after).await;
+    node.pod_ended();
+}
+
+async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
     let name = format!("job-{}-x{}", node.name(), node.new_container());
     let namespace = if chance(30) { TENANT } else { "shop" }.to_owned();
     let names = v1::Pod { namespace, uid: format!("uid-{name}"), name, identity: None };
-    let pod = Pod { names, network: Network::Racks, slots: slots(node), ..Pod::default() };
+    let pod = Pod { names, network: Network::Racks, slots, ..Pod::default() };
     for _ in 0..TRIES {
         if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
             let drained = world::until(POLL, || node.cluster().drain() == Drain::Running);
-            select(pin!(kubelet::live(node, chance(STAYS))), pin!(drained)).await;
+            select(pin!(kubelet::live(node, stays)), pin!(drained)).await;
             return kubelet::tear_down(node, &attachment).await;
         }
         pause(10, 80).await;

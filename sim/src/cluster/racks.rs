@@ -1,5 +1,5 @@
 //! The operator of a run with racks: declares limited pools and a subnet for each node, moves nodes between racks, and
-//! deletes subnets, so that they go to other nodes.
+//! deletes subnets, so that they go to other nodes. Some it declares, with a gateway of their own.
 
 use futures::future::join_all;
 use ipnet::Ipv4Net;
@@ -7,7 +7,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::labels_client::LabelsClient;
 use rand::Rng;
-use rand::seq::IndexedRandom;
+use rand::seq::SliceRandom;
 use tonic::{Code, Status};
 
 use super::Cluster;
@@ -80,6 +80,11 @@ fn to_wire(pool: &LimitedPool, cool_down_ms: u64) -> v1::PoolSpec {
     }
 }
 
+/// The list must not be empty.
+fn any_of<T: Clone>(all: &[T]) -> T {
+    all[world::rng(|rng| rng.random_range(0..all.len()))].clone()
+}
+
 fn label(rack: &str) -> v1::Label {
     v1::Label { key: RACK.to_owned(), value: rack.to_owned() }
 }
@@ -112,16 +117,18 @@ impl Cluster {
                 pause(100, 400).await;
                 join_all(self.used_subnets(plan).into_iter().map(|it| self.delete_subnet(it)))
                     .await;
+                let mut nodes = self.node_names();
+                world::rng(|rng| nodes.shuffle(rng));
+                let cabled = self.used_subnets(plan).into_iter().zip(nodes).filter(|_| chance(50));
+                join_all(cabled.map(|(subnet, node)| self.declare_subnet(subnet, node))).await;
                 *self.0.drain.lock() = Drain::Over;
                 continue;
             }
-            match world::rng(|rng| rng.random_range(0..10)) {
+            let subnet = any_of(&self.used_subnets(plan));
+            match world::rng(|rng| rng.random_range(0..11)) {
                 0 | 1 => self.declare(plan).await,
-                2..5 => {
-                    let used = self.used_subnets(plan);
-                    self.delete_subnet(used[world::rng(|rng| rng.random_range(0..used.len()))])
-                        .await;
-                }
+                2..5 => self.delete_subnet(subnet).await,
+                5 => self.declare_subnet(subnet, any_of(&self.node_names())).await,
                 _ => self.relabel().await,
             }
             pause(20, 250).await;
@@ -153,8 +160,31 @@ impl Cluster {
         self.end_change(call, answer.map(|done| done.header));
     }
 
+    /// Its gateway is not the one at the parent's index, so the first pod gets that address. This is refused if the
+    /// subnet exists, or the node has another one.
+    async fn declare_subnet(&self, subnet: Ipv4Net, node: String) {
+        let mut hosts = subnet.hosts();
+        let gateway = if subnet.prefix_len() == 31 { hosts.next() } else { hosts.next_back() };
+        let placement = v1::Placement {
+            group: RAIL.to_owned(),
+            nodes: vec![node_to_wire(&node)],
+            ..v1::Placement::default()
+        };
+        let spec = v1::PoolSpec {
+            name: subnet.to_string(),
+            cidr: subnet.to_string(),
+            gateway: gateway.map(|it| it.to_string()).unwrap_or_default(),
+            placement: Some(placement),
+            ..v1::PoolSpec::default()
+        };
+        let call = self.begin(Action::DeclareSubnet { subnet: subnet.into(), node });
+        let request = v1::CreatePoolRequest { spec: Some(spec) };
+        let answer = self.ask(request, AdminClient::create_pool).await;
+        self.end_change(call, answer.map(|done| done.header));
+    }
+
     async fn relabel(&self) {
-        let Some(node) = world::rng(|rng| self.node_names().choose(rng).cloned()) else { return };
+        let node = any_of(&self.node_names());
         let rack = chance(80).then(|| if chance(50) { "a" } else { "b" });
         let request = v1::LabelNodeRequest {
             node: Some(node_to_wire(&node)),

@@ -11,7 +11,7 @@ use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEve
 use crate::faults::FaultKind;
 
 /// Answers and events that a campaign must have seen: if one of them never happened, its handling was not tested.
-const REQUIRED: [&str; 22] = [
+const REQUIRED: [&str; 23] = [
     "ADD: new address",
     "ADD: repeated, same address",
     "ADD: address inherited from the pod's older sandbox",
@@ -31,6 +31,7 @@ const REQUIRED: [&str; 22] = [
     "all disks lost",
     "limited pools declared",
     "node labelled",
+    "subnet declared",
     "subnet deleted",
     "ADD: address of a group",
     "ADD: address of a subnet",
@@ -159,6 +160,7 @@ fn name(action: &Action, answer: &Answer) -> Option<&'static str> {
         (Action::CreatePool(_), Answer::Done { .. }) => "pool created",
         (Action::Declare(_), Answer::Done { .. }) => "limited pools declared",
         (Action::Label { .. }, Answer::Done { .. }) => "node labelled",
+        (Action::DeclareSubnet { .. }, Answer::Done { .. }) => "subnet declared",
         (Action::DeleteSubnet(_), Answer::Done { .. }) => "subnet deleted",
         _ => return None,
     })

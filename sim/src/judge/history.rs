@@ -423,6 +423,7 @@ impl RunHistory {
             | Action::SkipNode { .. }
             | Action::Declare(_)
             | Action::Label { .. }
+            | Action::DeclareSubnet { .. }
             | Action::DeleteSubnet(_) => {}
         }
         let (action, known_before) = (action.clone(), self.newest);

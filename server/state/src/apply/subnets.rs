@@ -191,6 +191,7 @@ impl State {
         expected: Option<IpAddr>,
     ) -> Option<IpAddr> {
         self.cluster.recovering.as_ref()?;
+        planted!(ForgetsOwnGateway => return None);
         let (space, net) = (&subnet.key.space, subnet.cidr);
         let counts =
             |owner: &Allocation| owner.attachment.node == *node && self.is_confirmed(owner);
