@@ -143,7 +143,7 @@ pub const PLANTED: [Planted; 14] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 8] = [
+pub const PLANTED_SLOW: [Planted; 10] = [
     Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
     Planted {
         bug: "omits-cluster",
@@ -186,6 +186,16 @@ pub const PLANTED_SLOW: [Planted; 8] = [
     Planted {
         bug: "ignores-gone-launchers",
         breaks: &["G14"],
+        item: Item::new("takeover", &["restore-backup"], 30),
+    },
+    Planted {
+        bug: "keeps-subnets-of-backup",
+        breaks: &["G16"],
+        item: Item::new("takeover", &["restore-backup"], 30),
+    },
+    Planted {
+        bug: "forgets-own-gateway",
+        breaks: &["G16"],
         item: Item::new("takeover", &["restore-backup"], 30),
     },
 ];

@@ -7,6 +7,7 @@
 pub mod enrolment;
 mod facts;
 mod guests;
+pub mod subnets;
 #[cfg(test)]
 mod tests;
 

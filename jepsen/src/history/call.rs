@@ -335,6 +335,9 @@ pub enum Answer {
     Plugin {
         /// The addresses that an ADD printed; empty for a DEL.
         addresses: Vec<String>,
+        /// The gateway of a sandbox, if it has one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        gateway: Option<String>,
     },
     /// Answer to [`Act::Survey`].
     Survey {

@@ -28,7 +28,7 @@ pub fn lifetimes(operations: &[Operation]) -> Vec<Lifetime<'_>> {
     }
     let mut lifetimes = Vec::new();
     for (add, owner, _) in plugin(operations, "ADD") {
-        let Outcome::Ok(Answer::Plugin { addresses }) = &add.outcome else { continue };
+        let Outcome::Ok(Answer::Plugin { addresses, .. }) = &add.outcome else { continue };
         let Some(from) = add.ended else { continue };
         let until = ends.get(owner).copied().unwrap_or(Nanos::MAX);
         if from < until {

@@ -30,7 +30,7 @@ impl Builder {
 
     fn printed(self, process: u32, addresses: &[&str]) -> Builder {
         let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
-        self.event(process, What::Ok(Answer::Plugin { addresses }))
+        self.event(process, What::Ok(Answer::Plugin { addresses, gateway: None }))
     }
 
     fn failed(self, process: u32, message: &str) -> Builder {

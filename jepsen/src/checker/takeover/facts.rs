@@ -16,6 +16,7 @@ pub(super) struct Sandbox<'a> {
     pub(super) owner: &'a Owner,
     pub(super) plugin: Ipam,
     pub(super) address: &'a str,
+    pub(super) gateway: Option<&'a str>,
     pub(super) start: &'a Operation,
     pub(super) from: Nanos,
     pub(super) until: Nanos,
@@ -72,11 +73,12 @@ impl<'a> Facts<'a> {
         for operation in subject.operations {
             let Call::Site(act) = &operation.call else { continue };
             match (act, operation.answer()) {
-                (Act::Start { owner, plugin }, Some(Answer::Plugin { addresses })) => {
+                (Act::Start { owner, plugin }, Some(Answer::Plugin { addresses, gateway })) => {
                     facts.sandboxes.extend(addresses.iter().map(|address| Sandbox {
                         owner,
                         plugin: *plugin,
                         address,
+                        gateway: gateway.as_deref(),
                         start: operation,
                         from: end_of(operation),
                         until: NEVER,

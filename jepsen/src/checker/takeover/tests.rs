@@ -1,6 +1,6 @@
 //! Histories written by hand. Times are in seconds, and each operation takes half a second unless it says otherwise.
 
-use super::{OLD_VOLUMES, RESTORE, check, enrolment};
+use super::{OLD_VOLUMES, RESTORE, check, enrolment, subnets};
 use crate::checker::Outcome;
 use crate::checker::tests::history::History;
 use crate::history::call::{Answer, Call, Owner};
@@ -29,7 +29,7 @@ impl Site {
     }
 
     fn start(self, time: u64, pod: &str, plugin: Ipam, address: &str) -> Site {
-        let answer = Answer::Plugin { addresses: vec![address.to_owned()] };
+        let answer = Answer::Plugin { addresses: vec![address.to_owned()], gateway: None };
         self.act(Act::Start { owner: owner(pod), plugin }, (time, time), answer)
     }
 
@@ -240,4 +240,27 @@ fn a_recovery_does_not_end_without_a_registered_cluster() {
     assert_eq!(omit(site().lose(1, RESTORE)), ["G1"]);
     assert_eq!(omit(finish(site().lose(1, RESTORE), 3, Job::FinishRecovery)), NONE);
     assert_eq!(omit(site().lose(1, OLD_VOLUMES)), NONE);
+}
+
+#[test]
+fn running_pods_share_a_subnet_and_its_gateway_exactly_with_those_of_their_node() {
+    let pod = |node, time: u64| Owner::new(node, subnets::NETWORK, &time.to_string(), "net1");
+    let start = |site: Site, time, node, address: &str, gateway: &str| {
+        let (addresses, gateway) = (vec![address.to_owned()], Some(gateway.to_owned()));
+        let act = Act::Start { owner: pod(node, time), plugin: Quorate };
+        site.act(act, (time, time), Answer::Plugin { addresses, gateway })
+    };
+    let restored = || start(site(), 1, "a", A, "10.0.0.6").lose(3, RESTORE);
+    for (node, address, gateway, is_broken) in [
+        ("a", B, "10.0.0.6", false),
+        ("b", "10.0.0.10", "10.0.0.9", false),
+        ("b", B, "10.0.0.6", true),
+        ("a", "10.0.0.10", "10.0.0.9", true),
+        ("a", B, A, true),
+    ] {
+        let broken = |site| start(site, 8, node, address, gateway).0.guarantees(subnets::check);
+        assert_eq!(broken(restored()) == ["G16"], is_broken, "{node} {address} {gateway}");
+        let stopped = restored().act(Act::Stop { owner: pod("a", 1) }, (5, 5), Answer::Done);
+        assert_eq!(broken(stopped), NONE);
+    }
 }

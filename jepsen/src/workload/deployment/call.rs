@@ -119,7 +119,7 @@ fn interpret(verb: &str, within: Duration, outcome: Outcome) -> (What, Option<Ou
         _ => Ok(Vec::new()),
     };
     match addresses {
-        Ok(addresses) => (What::Ok(Answer::Plugin { addresses }), Some(outcome)),
+        Ok(addresses) => (What::Ok(Answer::Plugin { addresses, gateway: None }), Some(outcome)),
         Err(error) => (info(format!("{NO_OUTPUT}: {error}")), None),
     }
 }

@@ -43,8 +43,8 @@ pub(super) enum Del {
     Lost,
 }
 
-/// The address of a sandbox, or why it does not start.
-pub(super) type Given = Result<IpNet, String>;
+/// The address of a sandbox and its gateway, or why it does not start.
+pub(super) type Given = Result<(IpNet, Option<String>), String>;
 
 impl Sandbox<'_> {
     pub(super) fn id(&self) -> &str {
@@ -105,15 +105,20 @@ impl Site {
         sandbox.node.create_netns(&sandbox)?;
         tokio::time::sleep(delay).await;
         let given = match sandbox.plugin() {
-            Ipam::Whereabouts => self.run(&sandbox, None)?,
+            Ipam::Whereabouts => self.run(&sandbox, None)?.map(|address| (address, None)),
             Ipam::Quorate => match self.add(&sandbox).await? {
-                Ok(address) => self.run(&sandbox, Some(address))?,
+                Ok((address, gateway)) => {
+                    self.run(&sandbox, Some(address))?.map(|address| (address, gateway))
+                }
                 refused => refused,
             },
         };
         match given {
-            Ok(address) => {
-                task.succeed(Answer::Plugin { addresses: vec![address.addr().to_string()] });
+            Ok((address, gateway)) => {
+                task.succeed(Answer::Plugin {
+                    addresses: vec![address.addr().to_string()],
+                    gateway,
+                });
                 Ok(Some(Running { sandbox, address: address.addr() }))
             }
             Err(why) => {
@@ -131,12 +136,13 @@ impl Site {
         if !outcome.success {
             return Ok(Err(result["msg"].as_str().unwrap_or_default().to_owned()));
         }
-        let address = result["ips"][0]["address"].as_str();
-        Ok(Ok(address.with_context(|| format!("no address in {result}"))?.parse()?))
+        let [address, gateway] = ["address", "gateway"].map(|key| result["ips"][0][key].as_str());
+        let address = address.with_context(|| format!("no address in {result}"))?.parse()?;
+        Ok(Ok((address, gateway.map(str::to_owned))))
     }
 
     /// Lets a sandbox run, with this address or one from whereabouts.
-    fn run(&self, sandbox: &Sandbox<'_>, address: Option<IpNet>) -> Result<Given> {
+    fn run(&self, sandbox: &Sandbox<'_>, address: Option<IpNet>) -> Result<Result<IpNet, String>> {
         let (mut api, key) = (self.api.lock(), sandbox.key());
         // A takeover relies on the kubelet's time limit being shorter than its wait, however busy the machine is.
         if let Some((network, read)) = sandbox.defined

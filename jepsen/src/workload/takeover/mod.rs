@@ -7,6 +7,7 @@
 //! | `vms` | virtual machines migrate in a pool that other pods keep full |
 //! | `amber` | two virtual machines migrate under whereabouts, also whenever the cluster stops answering |
 //! | `teal` | in runs with a restore, three launcher pods change right after the backup |
+//! | `rail` | in runs with a restore, two nodes swap their subnets right after the backup |
 //!
 //! One virtual machine migrates in `blue` too, and two in `green`. Under Quorate, `green` has `liveMigration`.
 //!
@@ -15,7 +16,7 @@
 //! many seconds.
 //!
 //! - `site`: all that the tasks share; `node`: one node. The other programs are models of the testbed.
-//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`: which ones come and go.
+//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`, `rail`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 
@@ -27,6 +28,7 @@ mod observer;
 mod operator;
 mod outdated;
 mod pods;
+mod rail;
 mod site;
 mod successor;
 
@@ -53,7 +55,11 @@ pub const WORKLOAD: Workload = Workload {
     finish: |setting| {
         async { setting.kept.take::<Site>().map(drop).context("the nodes are gone") }.boxed()
     },
-    checkers: &[checker::takeover::check, checker::takeover::enrolment::check],
+    checkers: &[
+        checker::takeover::check,
+        checker::takeover::enrolment::check,
+        checker::takeover::subnets::check,
+    ],
 };
 
 /// The namespace of all pods and definitions.
@@ -85,6 +91,7 @@ async fn prepare(setting: &Setting) -> Result<()> {
     let site = Site::create(setting).await?;
     operator::declare_pools(&site).await?;
     enrolment::register(&site).await?;
+    rail::prepare(&site).await?;
     site.last_node().pause()?;
     pods::start_lasting(&site).await?;
     setting.kept.put(site);
@@ -109,6 +116,7 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
             operator::release_and_apply(site).boxed(),
             machines::fill_pool(site).boxed(),
             outdated::run(site).boxed(),
+            rail::run(site).boxed(),
             successor::run(site).boxed(),
         ];
         let vms = (0..).zip(machines::NETWORKS);

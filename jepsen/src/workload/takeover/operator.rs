@@ -27,7 +27,7 @@ const OVERTIME: Duration = Duration::from_secs(70);
 /// Whether a command succeeded, or its error.
 type Ended = Result<(), String>;
 
-async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
+pub(super) async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
     let mut command = site.stage.ctl();
     site.kubectl.offer_to(&mut command);
     command.args(arguments).current_dir(site.folder.path());
@@ -183,7 +183,7 @@ pub(super) async fn release_and_apply(site: &Site) -> Result<()> {
 pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> {
     let mut nodes: Vec<_> =
         site.nodes.iter().map(|node| format!("{CLUSTER}/{}", node.name)).collect();
-    if site.has_silent_node {
+    if site.only_restores {
         let silent = format!("{}/{}", SILENT_NODE.0, SILENT_NODE.1);
         drop(ctl(site, &["recovery", "skip-node", "--yes", &silent]).await?);
         nodes.extend([silent, successor::line(site).await?]);

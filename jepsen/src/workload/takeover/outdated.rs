@@ -70,7 +70,7 @@ async fn migrate<'a>(site: &'a Site, task: &mut Task, vm: u8, last: u8) -> Resul
 
 /// Does nothing unless the only fault is a restore. Its pods run until the end.
 pub(super) async fn run(site: &Site) -> Result<()> {
-    if !site.has_silent_node {
+    if !site.only_restores {
         return Ok(());
     }
     let (mut first, mut second, mut third) = (site.task(), site.task(), site.task());
@@ -128,7 +128,7 @@ impl SilentPod {
         };
         task.begin(Act::Start { owner: owner.clone(), plugin: Ipam::Quorate });
         site.stage.client()?.allocate(request, PATIENCE).await?;
-        task.succeed(Answer::Plugin { addresses: vec![address(DISPUTED)] });
+        task.succeed(Answer::Plugin { addresses: vec![address(DISPUTED)], gateway: None });
         Ok(SilentPod { owner, attachment })
     }
 

@@ -47,8 +47,9 @@ pub(super) struct Site {
     pub(super) done: AtomicBool,
     /// Whether new pods may use the last node. Until then, nothing tells an operator that it has addresses.
     all_nodes: AtomicBool,
-    /// Whether [`outdated`](super::outdated) and [`successor`](super::successor) run, with their silent nodes.
-    pub(super) has_silent_node: bool,
+    /// Whether the only fault is a restore. Then [`outdated`](super::outdated) and [`successor`](super::successor) run, with
+    /// their silent nodes, and [`rail`](super::rail).
+    pub(super) only_restores: bool,
     pub(super) succession: Succession,
     tasks: AtomicU32,
     serial: AtomicU32,
@@ -99,7 +100,7 @@ impl Site {
             stop: setting.stop.clone(),
             done: AtomicBool::new(false),
             all_nodes: AtomicBool::new(false),
-            has_silent_node: setting.plan.nemesis == [RESTORE],
+            only_restores: setting.plan.nemesis == [RESTORE],
             succession: Succession::default(),
             tasks: AtomicU32::new(0),
             serial: AtomicU32::new(0),

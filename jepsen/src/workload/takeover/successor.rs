@@ -50,7 +50,7 @@ pub(super) async fn line(site: &Site) -> Result<String> {
 
 /// Does nothing unless the only fault is a restore. Its pod runs until the end.
 pub(super) async fn run(site: &Site) -> Result<()> {
-    if !site.has_silent_node {
+    if !site.only_restores {
         return Ok(());
     }
     let (mut task, old) = (site.task(), start_machine(site, 0).await?);

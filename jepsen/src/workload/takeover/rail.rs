@@ -1,0 +1,72 @@
+//! A subnet for each node. Between a backup and its restore, the first two nodes swap theirs, and one gets a gateway of its
+//! own. So the recovery finds a pod at the backup's gateway, and each subnet with another node.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use quorate_testbed::kubernetes::whereabouts::INTERFACE;
+use quorate_testbed::plugin::CLUSTER;
+use serde_json::json;
+
+use super::kubelet::{Del, Running, Sandbox};
+use super::node::Node;
+use super::operator::ctl;
+use super::site::{Site, Task};
+use crate::checker::takeover::subnets::{NETWORK, PREFIX};
+use crate::history::call::Owner;
+
+/// The subnets that the first two nodes have in the backup.
+const SUBNETS: [&str; 2] = ["10.75.0.0/29", "10.75.0.8/29"];
+
+async fn start<'a>(site: &'a Site, task: &mut Task, node: &'a Node) -> Result<Option<Running<'a>>> {
+    let (id, name) = site.names(None);
+    let config = json!({
+        "cniVersion": "1.0.0", "name": NETWORK, "type": "macvlan",
+        "ipam": {"type": "quorate", "pools": [NETWORK]},
+    });
+    let owner = Owner::new(&node.name, NETWORK, &id, INTERFACE);
+    site.start(task, Sandbox { node, owner, name, config, defined: None }, Duration::ZERO).await
+}
+
+/// Creates the parent and the subnets of the backup. Does nothing unless the only fault is a restore.
+pub(super) async fn prepare(site: &Site) -> Result<()> {
+    if !site.only_restores {
+        return Ok(());
+    }
+    let per_node = format!("--per-node={PREFIX}");
+    let settings = ["--cidr=10.75.0.0/24", &per_node, "--gateway-index=1", "--cool-down=0"];
+    let create = [&["--timeout=30s", "pool", "create", NETWORK], &settings[..]].concat();
+    ctl(site, &create).await?.map_err(|why| anyhow!(why))?;
+    let mut task = site.task();
+    for node in &site.nodes[..2] {
+        let pod = start(site, &mut task, node).await?.context("a node got no subnet")?;
+        site.stop(&mut task, pod, Del::Runs).await?;
+    }
+    Ok(())
+}
+
+/// Swaps the subnets after the backup, starts a pod in each that runs until the end, and lets others come and go. On a slow
+/// machine the cluster can be lost before any step, which the guarantee must survive too.
+pub(super) async fn run(site: &Site) -> Result<()> {
+    if !site.only_restores || !site.until_backup().await {
+        return Ok(());
+    }
+    for subnet in SUBNETS {
+        drop(ctl(site, &["pool", "delete", subnet]).await?);
+    }
+    let node = format!("--nodes={CLUSTER}/{}", site.nodes[1].name);
+    let declare = ["pool", "create", SUBNETS[0], "--group", NETWORK, &node, "--gateway=10.75.0.6"];
+    drop(ctl(site, &declare).await?);
+    let mut task = site.task();
+    for node in &site.nodes[..2] {
+        start(site, &mut task, node).await?;
+    }
+    while site.pause(&mut task, 100..300).await {
+        let node = site.schedule(&mut task);
+        if let Some(pod) = start(site, &mut task, node).await? {
+            site.pause(&mut task, 100..300).await;
+            site.stop(&mut task, pod, Del::Runs).await?;
+        }
+    }
+    Ok(())
+}
