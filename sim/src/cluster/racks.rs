@@ -117,7 +117,8 @@ impl Cluster {
                 pause(100, 400).await;
                 join_all(self.used_subnets(plan).into_iter().map(|it| self.delete_subnet(it)))
                     .await;
-                let mut nodes = self.node_names();
+                let mut nodes =
+                    if self.declare(plan).await { self.node_names() } else { Vec::new() };
                 world::rng(|rng| nodes.shuffle(rng));
                 let cabled = self.used_subnets(plan).into_iter().zip(nodes).filter(|_| chance(50));
                 join_all(cabled.map(|(subnet, node)| self.declare_subnet(subnet, node))).await;
@@ -126,22 +127,28 @@ impl Cluster {
             }
             let subnet = any_of(&self.used_subnets(plan));
             match world::rng(|rng| rng.random_range(0..11)) {
-                0 | 1 => self.declare(plan).await,
-                2..5 => self.delete_subnet(subnet).await,
-                5 => self.declare_subnet(subnet, any_of(&self.node_names())).await,
+                0..3 => {
+                    if self.declare(plan).await && chance(35) {
+                        self.declare_subnet(subnet, any_of(&self.node_names())).await;
+                    }
+                }
+                3..6 => self.delete_subnet(subnet).await,
                 _ => self.relabel().await,
             }
             pause(20, 250).await;
         }
     }
 
-    async fn declare(&self, plan: Racks) {
+    /// Returns whether that has succeeded.
+    async fn declare(&self, plan: Racks) -> bool {
         let declared = pools(plan);
         let pools = declared.iter().map(|pool| to_wire(pool, self.plan().cool_down_ms)).collect();
         let call = self.begin(Action::Declare(declared));
         let request = v1::ApplyPoolsRequest { pools, ..Default::default() };
         let answer = self.ask(request, AdminClient::apply_pools).await;
+        let is_done = answer.is_ok();
         self.end_change(call, answer.map(|done| done.header));
+        is_done
     }
 
     pub(crate) fn drain(&self) -> Drain {
@@ -161,7 +168,7 @@ impl Cluster {
     }
 
     /// Its gateway is not the one at the parent's index, so the first pod gets that address. This is refused if the
-    /// subnet exists, or the node has another one.
+    /// subnet exists, or the node has another one. The parent must exist, or it would become a plain pool.
     async fn declare_subnet(&self, subnet: Ipv4Net, node: String) {
         let mut hosts = subnet.hosts();
         let gateway = if subnet.prefix_len() == 31 { hosts.next() } else { hosts.next_back() };
