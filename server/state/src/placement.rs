@@ -66,7 +66,7 @@ pub enum Misfit {
     #[error("it has no subnet left for the node")]
     NoSubnetLeft,
     /// An inline range has the network of a pool that it cannot use.
-    #[error("a pool with limits has this network as its name")]
+    #[error("its network is that of a subnet, or of a pool with limits")]
     Range,
     /// The target of a migration cannot have this address of its virtual machine.
     #[error("the virtual machine has {0} in another pod, and cannot take it to this node")]

@@ -74,6 +74,11 @@ impl<'a> Division<'a> {
         exclusions(family, &self.spec.exclude).last_of(first).is_some_and(|end| end >= last)
     }
 
+    /// Whether a network is that of a subnet, which need not exist yet.
+    pub(crate) fn has_place_for(self, net: IpNet) -> bool {
+        self.has_room_for(net) && !self.keeps_back(net)
+    }
+
     /// The gateway of a subnet, by its index.
     pub(crate) fn gateway_of(self, net: IpNet) -> Option<IpAddr> {
         let Span { family, first, .. } = Span::of_net(net);
@@ -175,6 +180,20 @@ impl State {
         let names = self.group(parent)?.of(&Audience::node(node));
         let mut entries = names.filter_map(|name| self.pools.get(&parent.beside(name)));
         entries.find(|entry| entry.pool.spec.placement.nodes.contains(node))
+    }
+
+    /// Whether a parent has a subnet with this network, or could have.
+    pub(crate) fn is_place_of_subnet(&self, space: &str, net: IpNet) -> bool {
+        let Some(indexes) = self.spaces.get(space).filter(|it| !it.parents.is_empty()) else {
+            return false;
+        };
+        let key = |name: &String| PoolKey { space: space.to_owned(), name: name.clone() };
+        let Span { family, first, last } = Span::of_net(net);
+        // One that excludes all of it closes nothing there.
+        let closing = indexes.side(family).closed.within(first, last);
+        let mut parents =
+            closing.filter_map(|(.., name)| self.pool(&key(indexes.parents.get(name)?)));
+        parents.any(|pool| Division::of(&pool.spec).is_some_and(|it| it.has_room_for(net)))
     }
 
     /// The subnets of a node, by the spaces and names of their parents.

@@ -41,25 +41,24 @@ pub(super) fn waits_for_labels(offer: &Offer) -> bool {
 }
 
 /// For each slot, its choices that have the address of another allocation at that position,
-/// whatever their limits are. The subnet of another node is none, unless the address is from there: its
+/// whatever their limits are. A subnet that is not its node's is none, unless the address is from there: its
 /// gateway is on another link.
 pub(super) fn resolve_held(
     state: &State,
     request: &Allocate,
     held: &Allocation,
 ) -> Vec<Vec<Choice>> {
-    let node = &held.attachment.node;
-    let is_elsewhere =
-        |it: &PoolEntry| it.is_subnet && !it.pool.spec.placement.nodes.contains(node);
+    let is_elsewhere = |choice: &Choice| match state.pools.get(&choice.pool) {
+        Some(it) if it.is_subnet => !it.pool.spec.placement.nodes.contains(&held.attachment.node),
+        _ => state.is_place_of_subnet(&choice.pool.space, choice.cidr),
+    };
     let of_slot = |(slot, held): (&Slot, &Assigned)| {
         let space = request.space_of(slot);
         let of_choice = |choice: &PoolChoice| match choice {
             PoolChoice::Named(name) => state.answering_to(space, name, held.address.addr()),
             PoolChoice::Inline(range) => state.any_for_range(space, range).into_iter().collect(),
         };
-        let counts = |choice: &Choice| {
-            choice.pool == held.pool || !state.pools.get(&choice.pool).is_some_and(is_elsewhere)
-        };
+        let counts = |choice: &Choice| choice.pool == held.pool || !is_elsewhere(choice);
         slot.choices.iter().flat_map(of_choice).filter(counts).collect()
     };
     request.slots.iter().zip(held.own()).map(of_slot).collect()
@@ -190,7 +189,7 @@ impl State {
     }
 
     /// A range uses a pool with its network: one without limits, or else one that fits. It may take
-    /// the addresses of all that fit.
+    /// the addresses of all that fit. The network of a subnet is only for its node.
     fn offer_for_range(
         &self,
         space: &str,
@@ -206,7 +205,9 @@ impl State {
         let fitting = stored.iter().copied().filter(|entry| !is_open(entry) && fits(entry));
         let used =
             stored.iter().copied().find(|entry| is_open(entry)).or_else(|| fitting.clone().next());
-        let is_taken = used.is_none() && self.pools.contains_key(&own);
+        let is_taken = used.is_none() && self.pools.contains_key(&own)
+            || !used.is_some_and(|it| it.is_subnet)
+                && self.is_place_of_subnet(space, range.cidr.trunc());
         let mut choice = inline(range, own, used.map(|entry| self.choice_of(entry)))?;
         choice.opens = fitting.flat_map(|entry| self.choice_of(entry).opens).collect();
         Ok(if is_taken { Err((choice.pool, Misfit::Range)) } else { Ok(choice) })

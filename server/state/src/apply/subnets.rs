@@ -104,7 +104,7 @@ impl Apply<'_> {
                 continue;
             }
             let users = state.users_by_right(parent, &entry.pool);
-            // Nodes can share a range in what the parent excludes. Only a recovery has to choose one.
+            // Nodes can share a network by imports. Only a recovery has to choose one.
             if users.len() > 1 && state.cluster.recovering.is_none() {
                 continue;
             }
@@ -150,24 +150,16 @@ impl State {
     /// subnet.
     fn users_by_right(&self, parent: Division<'_>, pool: &Pool) -> Vec<NodeKey> {
         let PoolSpec { key, cidr, placement, .. } = &pool.spec;
-        let using = |counts: &dyn Fn(IpAddr) -> bool| {
-            let is_inside =
-                |held: &Assigned| held.address.trunc() == *cidr && counts(held.address.addr());
-            self.nodes_in(&key.space, *cidr, |it| self.is_confirmed(it) && it.own().any(is_inside))
+        let is_user = |owner: &Allocation| {
+            self.is_confirmed(owner) && owner.own().any(|held| held.address.trunc() == *cidr)
         };
-        let mut users = Vec::from_iter(using(&|_| true));
-        if users.len() < 2 {
-            return users;
-        }
-        // An address that the parent excludes may be from any other pool.
-        let of_parent = using(&|it| !parent.spec.exclude.iter().any(|net| net.contains(&it)));
+        let mut users = Vec::from_iter(self.nodes_in(&key.space, *cidr, is_user));
         // If the backup's node and another use it, that one got it later: the pods of a skipped node
         // are only assumed to run. If the subnet has lost its node, a pod has that node's gateway.
         let is_of_backup = self.cluster.recovering.is_some_and(|since| pool.updated <= since);
         users.sort_by_cached_key(|user| {
             let has_no_gateway = self.for_node(parent, pool, user).is_none();
-            let is_outdated = placement.nodes.contains(user) == is_of_backup;
-            (!of_parent.contains(user), is_outdated, has_no_gateway)
+            (placement.nodes.contains(user) == is_of_backup, has_no_gateway)
         });
         users
     }
@@ -207,10 +199,7 @@ impl State {
     /// Whether a range or a report has made a pool where the parent would have a subnet.
     fn is_adoptable(&self, parent: Division<'_>, pool: &Pool) -> bool {
         let PoolSpec { cidr, placement, .. } = &pool.spec;
-        pool.inline
-            && *placement == Placement::default()
-            && parent.has_room_for(*cidr)
-            && !parent.keeps_back(*cidr)
+        pool.inline && *placement == Placement::default() && parent.has_place_for(*cidr)
     }
 
     /// The subnets of a parent, and the pools that can become one, by address.

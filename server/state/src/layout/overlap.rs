@@ -1,4 +1,5 @@
 //! A limited pool shares no address with another pool. Otherwise that one would silently lose them.
+//! Nor can a pool have the network of a subnet: a recovery would take its pods for those of the subnet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +20,10 @@ struct Part<'a> {
 }
 
 impl<'a> Part<'a> {
+    fn all_of(spec: &'a PoolSpec) -> impl Iterator<Item = Part<'a>> {
+        PoolEntry::of(spec.clone(), None).parts().into_iter().map(move |span| Part { span, spec })
+    }
+
     fn at(self, number: u128) -> (&'a str, Family, u128) {
         (&self.spec.key.space, self.span.family, number)
     }
@@ -26,26 +31,29 @@ impl<'a> Part<'a> {
 
 impl<'a> Layout<'a> {
     pub(super) fn check_overlaps(&self) -> Result<(), Box<Breach>> {
-        let (mut limited, mut open) = (Vec::new(), Vec::new());
         // A subnet lies inside its parent, which stands for it.
-        for spec in self.around().into_values().filter(|spec| self.parent(spec).is_none()) {
-            let parts = PoolEntry::of(spec.clone(), None).parts();
-            let all = if spec.placement.is_limited() { &mut limited } else { &mut open };
-            all.extend(parts.into_iter().map(|span| Part { span, spec }));
-        }
+        let all = self.around().into_values().filter(|spec| self.parent(spec).is_none());
+        let (closing, open): (Vec<_>, Vec<_>) = all.partition(|spec| spec.placement.is_limited());
+        let mut limited = Vec::from_iter(closing.iter().flat_map(|spec| Part::all_of(spec)));
         limited.sort_by_key(|part| part.at(part.span.first));
         for (one, next) in limited.iter().zip(limited.iter().skip(1)) {
             if next.at(next.span.first) <= one.at(one.span.last) {
                 return Err(self.breach(one.spec, next.spec));
             }
         }
-        for part in open {
-            let from = limited.partition_point(|it| it.at(it.span.last) < part.at(part.span.first));
-            let over = limited[from..]
-                .iter()
-                .take_while(|it| it.at(it.span.first) <= part.at(part.span.last));
-            for closing in over {
-                self.check_overlap(closing.spec, part.spec)?;
+        let parents = Vec::from_iter(closing.iter().filter_map(|spec| Division::of(spec)));
+        for spec in closing.iter().chain(&open) {
+            let is_over = |parent: &&Division<'_>| {
+                parent.has_place_for(spec.cidr) && parent.spec.key.space == spec.key.space
+            };
+            parents.iter().filter(is_over).try_for_each(|it| self.check_overlap(it.spec, spec))?;
+            for part in Part::all_of(spec).filter(|_| !spec.placement.is_limited()) {
+                let from =
+                    limited.partition_point(|it| it.at(it.span.last) < part.at(part.span.first));
+                let mut over = limited[from..]
+                    .iter()
+                    .take_while(|it| it.at(it.span.first) <= part.at(part.span.last));
+                over.try_for_each(|it| self.check_overlap(it.spec, spec))?;
             }
         }
         Ok(())
@@ -140,7 +148,15 @@ impl<'a> Layout<'a> {
             if self.changes.contains_key(&one.key) { (one, other) } else { (other, one) };
         let name = &other.key.name;
         let problem = if Division::of(other).is_some_and(|parent| parent.has_room_for(own.cidr)) {
-            format!("lies inside the parent {name}: to declare a subnet, set its group to {name}")
+            format!(
+                "lies inside the parent {name}: to declare a subnet, set its group to {name}. For another pool, \
+                 exclude this whole network from the parent"
+            )
+        } else if Division::of(own).is_some_and(|parent| parent.has_room_for(other.cidr)) {
+            let net = other.cidr;
+            format!(
+                "would have {net} as a subnet, but that is pool {name}: exclude all of {net}, or delete that pool"
+            )
         } else {
             format!(
                 "overlaps pool {name} ({}), but a pool with limits or perNode shares no address with another: \

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use crate::command::PoolSpec;
 use crate::layout::{Layout, invalid};
 use crate::outcome::Refusal;
+use crate::record::{Allocation, Assigned};
 use crate::subnets::Division;
 
 impl<'a> Layout<'a> {
@@ -88,7 +89,15 @@ impl<'a> Layout<'a> {
             return Err(invalid("cidr", cidr, &problem));
         }
         // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
-        let users = self.state.nodes_in(&key.space, *cidr, |owner| self.state.is_confirmed(owner));
+        // Wider pools can have what the parent excludes.
+        let is_inside = |held: &Assigned| {
+            let address = held.address.addr();
+            let is_excluded = parent.spec.exclude.iter().any(|net| net.contains(&address));
+            held.address.trunc() == *cidr || cidr.contains(&address) && !is_excluded
+        };
+        let is_user =
+            |owner: &Allocation| self.state.is_confirmed(owner) && owner.own().any(is_inside);
+        let users = self.state.nodes_in(&key.space, *cidr, is_user);
         match users.iter().find(|user| *user != node) {
             None => Ok(()),
             Some(user) => {

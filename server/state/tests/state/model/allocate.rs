@@ -10,6 +10,7 @@ use quorate_state::types::{AttachmentKey, Order, Pod, PoolKey, Revision, Stamp};
 use super::fit::usable;
 use super::guest::is_namesake;
 use super::range::Choice;
+use super::subnet::is_place;
 use super::{Expected, Given, Holding, Kind, Model, NANOS_A_MS, Pool, REUSE_AFTER_MS};
 use crate::sequence::names::{are_one_vm, fits, returns_as};
 
@@ -154,15 +155,19 @@ impl Model {
 
     /// The request with the addresses of another sandbox, if it could have them without any limits.
     fn beyond_limits<'a>(&self, ask: &'a Allocate, old: &AttachmentKey) -> Option<Request<'a>> {
-        let is_of_another = |key: &PoolKey| {
-            let subnet = self.pools.get(key).filter(|it| self.parent(&it.spec).is_some());
-            subnet.is_some_and(|it| it.spec.placement.nodes != [old.node.clone()])
+        let is_of_another = |choice: &Choice| match self
+            .pools
+            .get(&choice.pool)
+            .filter(|it| self.parent(&it.spec).is_some())
+        {
+            Some(subnet) => subnet.spec.placement.nodes != [old.node.clone()],
+            None => self.specs(&choice.pool.space).iter().any(|it| is_place(it, choice.cidr)),
         };
         let of_slot = |(slot, given): (&Slot, &Given)| {
             slot.choices
                 .iter()
                 .flat_map(|it| self.around(space_of(ask, slot), it, given.address))
-                .filter(|choice| choice.pool == given.pool || !is_of_another(&choice.pool))
+                .filter(|choice| choice.pool == given.pool || !is_of_another(choice))
                 .collect()
         };
         let mut request = Request::new(

@@ -7,6 +7,7 @@ use quorate_state::placement::Placement;
 use quorate_state::types::{Order, PoolKey};
 
 use super::range::{Bounds, Choice};
+use super::subnet::is_place;
 use super::{Kind, Model};
 
 /// Why there is no choice.
@@ -146,7 +147,10 @@ impl Model {
         fitting.retain(|spec| spec.placement.per_node.is_none() && self.fits(spec, ask).is_ok());
         let used = open.first().or(fitting.first()).copied();
         let choice = self.inline(space, range, used)?;
-        if used.is_none() && self.pools.contains_key(&choice.pool) {
+        let is_for_subnet = self.specs(space).iter().any(|it| is_place(it, range.cidr));
+        if used.is_none() && self.pools.contains_key(&choice.pool)
+            || is_for_subnet && used.is_none_or(|it| self.parent(it).is_none())
+        {
             return Ok(Err(No::Never));
         }
         let opens = Vec::from_iter(fitting.iter().map(|spec| self.parent(spec).unwrap_or(spec)));

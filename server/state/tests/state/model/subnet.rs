@@ -10,7 +10,7 @@ use quorate_state::types::{NodeKey, Order, PoolKey, Revision};
 
 use super::fit::has_limits;
 use super::range::{Bounds, addresses_of};
-use super::{Kind, Model, Pool};
+use super::{Given, Kind, Model, Pool};
 
 fn is_excluded(spec: &PoolSpec, address: IpAddr) -> bool {
     spec.exclude.iter().any(|net| net.contains(&address))
@@ -52,6 +52,12 @@ fn made(parent: &PoolSpec, net: IpNet, node: Option<&NodeKey>) -> PoolSpec {
 fn networks_of(parent: &PoolSpec) -> Vec<IpNet> {
     let prefix = parent.placement.per_node.iter().map(|per_node| per_node.prefix);
     prefix.filter_map(|prefix| parent.cidr.subnets(prefix).ok()).flatten().collect()
+}
+
+/// Whether a pool is a parent that could have this subnet.
+pub(super) fn is_place(parent: &PoolSpec, net: IpNet) -> bool {
+    networks_of(parent).contains(&net)
+        && !addresses_of(net).iter().all(|it| is_excluded(parent, *it))
 }
 
 /// The addresses that the subnets of a parent would hand out if all existed.
@@ -153,7 +159,7 @@ impl Model {
             let subnets = self.members(&parent.key);
             if !self.could_be_subnet(parent, &key)
                 || self.pools[&key].spec.placement != Placement::default()
-                || addresses_of(net).iter().all(|address| is_excluded(parent, *address))
+                || !is_place(parent, net)
             {
                 continue;
             }
@@ -194,7 +200,9 @@ impl Model {
         let own = self.offered(spec);
         let mut meeting = others;
         meeting.retain(|it| {
-            self.parent(it).is_none() && self.offered(it).iter().any(|one| own.contains(one))
+            let shares = self.offered(it).iter().any(|one| own.contains(one));
+            self.parent(it).is_none()
+                && (shares || is_place(spec, it.cidr) || is_place(it, spec.cidr))
         });
         meeting.sort_by_key(|other| !has_limits(other));
         meeting.into_iter().try_for_each(|other| match (has_limits(spec), has_limits(other)) {
@@ -236,9 +244,18 @@ impl Model {
         let Placement { group, nodes, .. } = spec.placement.clone();
         let is_as_before =
             self.pools.get(&spec.key).is_some_and(|old| old.spec.placement == spec.placement);
+        let is_inside = |given: &Given| {
+            given.pool.space == spec.key.space
+                && spec.cidr.contains(&given.address)
+                && (given.prefix_len == spec.cidr.prefix_len()
+                    || !is_excluded(parent, given.address))
+        };
         let is_for_one = matches!(&nodes[..], [node] if !node.cluster.is_empty())
-            && self.users(&spec.key.space, spec.cidr).iter().all(|(user, _)| nodes.contains(user))
-            && !addresses_of(spec.cidr).iter().all(|address| is_excluded(parent, *address));
+            && self
+                .holdings
+                .iter()
+                .all(|(key, held)| nodes.contains(&key.node) || !held.own().any(is_inside))
+            && is_place(parent, spec.cidr);
         let is_rival = |it: &&PoolSpec| !nodes.is_empty() && it.placement.nodes == nodes;
         networks_of(parent).contains(&spec.cidr)
             && spec.key.name == spec.cidr.to_string()
