@@ -452,9 +452,12 @@ impl Model {
                 self.pools.insert(choice.pool.clone(), pool);
             }
         }
-        if !moved {
-            for (key, cursor) in &request.cursors {
-                self.pools.get_mut(key).expect("it gave an address").cursor = Some(*cursor);
+        // The last slot of a pool counts, even if its address was requested and so taken first.
+        for (choices, taken) in request.slots.iter().zip(&request.taken).filter(|_| !moved) {
+            let (address, index) = taken.expect("each slot has an address");
+            if choices[index].order == Order::Sequential {
+                self.pools.get_mut(&choices[index].pool).expect("it gave one").cursor =
+                    Some(address);
             }
         }
         for router in &ask.routers {
