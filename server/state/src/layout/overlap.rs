@@ -130,9 +130,11 @@ impl<'a> Layout<'a> {
     fn overlapped_before(&self, limited: &PoolSpec, open: &PoolSpec) -> bool {
         let old =
             self.state.pools.get(&open.key).filter(|old| !old.pool.spec.placement.is_limited());
-        let was_alike = self.state.pool(&limited.key).is_some_and(|old| {
-            old.spec.placement.per_node.is_some() == limited.placement.per_node.is_some()
-        });
+        let has_place = |spec| Division::of(spec).map(|parent| parent.has_place_for(open.cidr));
+        let was_alike = self
+            .state
+            .pool(&limited.key)
+            .is_some_and(|old| has_place(&old.spec) == has_place(limited));
         let is_closed = |part: &Span| {
             let side = self.state.side(&open.key.space, part.family);
             let mut closed =

@@ -29,6 +29,14 @@ impl<'a> Layout<'a> {
                            the pool with them, and create it again";
             return Err(invalid("pool", &key.name, problem));
         }
+        // Other pools could then have its network.
+        if old.spec.exclude != parent.spec.exclude
+            && let Some(subnet) = self.staying_in(key).find(|it| parent.keeps_back(it.cidr))
+        {
+            let problem =
+                "is a subnet: delete it before you exclude all of it. To drain it, disable it";
+            return Err(invalid("exclude", &subnet.cidr, problem));
+        }
         Ok(())
     }
 
@@ -65,6 +73,11 @@ impl<'a> Layout<'a> {
             );
             return Err(invalid("cidr", cidr, &problem));
         }
+        if parent.keeps_back(*cidr) {
+            let problem =
+                format!("is excluded from pool {}: remove it from `exclude` there", of.name);
+            return Err(invalid("cidr", cidr, &problem));
+        }
         if self
             .state
             .pools
@@ -83,11 +96,6 @@ impl<'a> Layout<'a> {
                 return Err(invalid("cidr", cidr, &problem));
             }
         };
-        if parent.keeps_back(*cidr) {
-            let problem =
-                format!("is excluded from pool {}: remove it from `exclude` there", of.name);
-            return Err(invalid("cidr", cidr, &problem));
-        }
         // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
         // Wider pools can have what the parent excludes.
         let is_inside = |held: &Assigned| {

@@ -219,8 +219,11 @@ impl Model {
             let mut closers =
                 self.offered(&old.spec).into_iter().filter_map(|it| self.closer(space, it));
             !has_limits(&old.spec)
-                && closers
-                    .any(|it| it.key == limited.key && it.placement.per_node.is_some() == is_parent)
+                && closers.any(|it| {
+                    it.key == limited.key
+                        && it.placement.per_node.is_some() == is_parent
+                        && is_place(it, open.cidr) == is_place(limited, open.cidr)
+                })
         };
         if self.pools.get(&open.key).is_some_and(was_closed) {
             return Ok(());
@@ -254,10 +257,9 @@ impl Model {
             && self
                 .holdings
                 .iter()
-                .all(|(key, held)| nodes.contains(&key.node) || !held.own().any(is_inside))
-            && is_place(parent, spec.cidr);
+                .all(|(key, held)| nodes.contains(&key.node) || !held.own().any(is_inside));
         let is_rival = |it: &&PoolSpec| !nodes.is_empty() && it.placement.nodes == nodes;
-        networks_of(parent).contains(&spec.cidr)
+        is_place(parent, spec.cidr)
             && spec.key.name == spec.cidr.to_string()
             && spec.cool_down_ms == 0
             && (is_as_before || is_for_one)
@@ -290,6 +292,7 @@ impl Model {
             && per_node.gateway_index.is_none_or(|index| usable.contains(&index))
             && per_node.exclude.iter().all(|(first, last)| first <= last && *last < size)
             && !capacity_of_parent(&PoolSpec { exclude: Vec::new(), ..spec.clone() }).is_empty()
+            && self.members(&spec.key).iter().all(|it| is_place(spec, it.cidr))
             && (self.members(&spec.key).is_empty()
                 || self.pools.get(&spec.key).is_some_and(|old| fixed(&old.spec) == fixed(spec)))
     }
