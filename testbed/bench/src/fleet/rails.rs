@@ -1,4 +1,5 @@
-//! What a subnet for each node costs. Two clusters take turns: in one each rail is a plain pool, in the other a parent.
+//! What a subnet for each node costs. Two clusters take turns: in one each rail is a plain pool, in the other a parent. Pods
+//! get a gateway in both.
 //!
 //! The ADDs share one connection, since a handshake for each would hide the difference.
 
@@ -22,6 +23,8 @@ pub(super) const NODES: usize = 1_000;
 const RAILS: u64 = 8;
 /// In each, every node starts a pod on every rail. The first one makes the subnets.
 const ROUNDS: u64 = 8;
+/// The clusters take turns after so many ADDs, so that a change of the machine's speed hits both.
+const TURN: u64 = 500;
 const AT_A_TIME: usize = 32;
 /// How often each list and screen is read.
 const READS: usize = 9;
@@ -60,14 +63,13 @@ pub(super) struct Rails {
 }
 
 pub(super) async fn measure(nodes: usize) -> Result<Rails> {
-    let both = [Side::start("").await?, Side::start(" --per-node 28 --gateway-index 1").await?];
+    let both = [
+        Side::start(|rail| format!("--gateway 10.{rail}.0.1")).await?,
+        Side::start(|_| "--per-node 28 --gateway-index 1".to_owned()).await?,
+    ];
     let mut add_ms = Vec::new();
     for round in 0..ROUNDS {
-        let mut times = [0.0; 2];
-        for at in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
-            times[at] = both[at].start_pods(nodes as u64, round).await?;
-        }
-        add_ms.push(times);
+        add_ms.push(start_pods(&both, nodes as u64, round).await?);
     }
     let mut list_ms = Vec::new();
     for list in LISTS {
@@ -84,33 +86,46 @@ pub(super) async fn measure(nodes: usize) -> Result<Rails> {
     Ok(Rails { nodes, add_ms, list_ms, subnets_ms })
 }
 
+/// Starts a pod on each node. Returns the processor time for an ADD.
+async fn start_pods(both: &[Side; 2], nodes: u64, round: u64) -> Result<[f64; 2]> {
+    let meters = [Meter::start(&both[0].cluster)?, Meter::start(&both[1].cluster)?];
+    let (count, mut order) = (nodes * RAILS, [0, 1]);
+    for turn in 0..count.div_ceil(TURN) {
+        check_interrupted()?;
+        let adds = (turn * TURN..count.min((turn + 1) * TURN)).map(|add| {
+            let (pod, rail) = (round * nodes + add / RAILS, format!("rail{}", add % RAILS));
+            requests::of_numbered_pod(pod, nodes, &rail)
+        });
+        for at in order {
+            let calls = stream::iter(adds.clone())
+                .map(|add| both[at].cluster.client().allocate(add, PATIENCE));
+            calls.buffer_unordered(AT_A_TIME).map_ok(drop).try_collect::<()>().await?;
+        }
+        order.reverse();
+    }
+    // The checkpoint belongs to the work.
+    tokio::time::sleep(super::SETTLE).await;
+    let mut times = [0.0; 2];
+    for ((time, meter), side) in times.iter_mut().zip(meters).zip(both) {
+        let used: f64 = meter.finish(&side.cluster)?.iter().map(|used| used.processor_s).sum();
+        *time = 1e3 * used / count as f64;
+    }
+    Ok(times)
+}
+
 struct Side {
     console: Console,
     cluster: Cluster,
 }
 
 impl Side {
-    async fn start(flags: &str) -> Result<Side> {
+    async fn start(flags: fn(u64) -> String) -> Result<Side> {
         let cluster = Cluster::start(Config { tls: true, ..Config::as_deployed() }).await?;
         for rail in 0..RAILS {
-            cluster.ctl_line(&format!("pool create rail{rail} --cidr 10.{rail}.0.0/16{flags}"))?;
+            let flags = flags(rail);
+            cluster.ctl_line(&format!("pool create rail{rail} --cidr 10.{rail}.0.0/16 {flags}"))?;
         }
         Ok(Side { console: Console::start(&cluster, &["--no-browser"]).await?, cluster })
-    }
-
-    /// Returns the processor time for an ADD.
-    async fn start_pods(&self, nodes: u64, round: u64) -> Result<f64> {
-        check_interrupted()?;
-        let meter = Meter::start(&self.cluster)?;
-        let adds = stream::iter(0..nodes * RAILS).map(|add| {
-            let (pod, rail) = (round * nodes + add / RAILS, format!("rail{}", add % RAILS));
-            self.cluster.client().allocate(requests::of_numbered_pod(pod, nodes, &rail), PATIENCE)
-        });
-        adds.buffer_unordered(AT_A_TIME).map_ok(drop).try_collect::<()>().await?;
-        // The checkpoint belongs to the work.
-        tokio::time::sleep(super::SETTLE).await;
-        let used: f64 = meter.finish(&self.cluster)?.iter().map(|used| used.processor_s).sum();
-        Ok(1e3 * used / (nodes * RAILS) as f64)
     }
 
     async fn read(&self, list: &str) -> Result<Duration> {
