@@ -52,7 +52,7 @@ pub(super) async fn outlast_disaster(node: Node) {
             pod(&node, vec![RAIL.to_owned()], false).await;
         }
     };
-    join(before, after).await;
+    Box::pin(join(before, after)).await;
     node.pod_ended();
 }
 
