@@ -1,4 +1,5 @@
-//! Watchful (G13), guest (G14), unique (G1) and no theft (G7) in the workload `takeover`, from what the sandboxes really had.
+//! Watchful (G13), guest (G14), unique (G1), no theft (G7) and limited (G16) in the workload `takeover`, from what the sandboxes
+//! really had.
 //!
 //! A sandbox certainly runs from the end of its start to the beginning of its stop. `facts` collects these times, and
 //! decides whether an address was in a window of G13. The workload declares its pools at the start, so a range is served
@@ -31,7 +32,8 @@ pub const OUTAGE: Duration = Duration::from_secs(1);
 /// Checks every two sandboxes that had one address, and every survey.
 pub fn check(subject: Subject<'_>) -> Verdict {
     let facts = Facts::of(subject);
-    let (mut findings, mut in_windows, mut known) = (Vec::new(), 0, 0);
+    let (mut findings, on_rail) = subnets::check(&facts);
+    let (mut in_windows, mut known) = (0, 0);
     for (first, second) in facts.pairs() {
         findings.extend(taken_from_guest(&facts, first, second));
         if second.from < first.until && !facts.is_shared_in_vm(second) {
@@ -75,6 +77,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         ("foreign addresses in surveys", known),
         ("foreign addresses kept for guests", kept),
         ("of these, across a restore", restored),
+        ("pairs of pods in subnets across a restore", on_rail),
         ("duplicates that no guarantee excludes", in_windows),
     ]);
     let mut moves = facts.jobs(Job::Takeover).chain(facts.jobs(Job::WayBack));

@@ -2,17 +2,17 @@
 //! and then also the same gateway.
 
 use super::facts::{Facts, Sandbox};
+use crate::checker::Finding;
 use crate::checker::model::pools::Range;
-use crate::checker::{FINDINGS, Finding, Subject, Verdict, counts};
 
 /// The network with a subnet for each node, and its parent.
 pub const NETWORK: &str = "rail";
 /// The prefix length of its subnets.
 pub const PREFIX: u8 = 29;
 
-/// Checks every two sandboxes of the network that ran at the same time.
-pub fn check(subject: Subject<'_>) -> Verdict {
-    let facts = Facts::of(subject);
+/// Checks every two sandboxes of the network that ran at the same time. Also returns how many such pairs have a restore
+/// between their starts.
+pub(super) fn check(facts: &Facts<'_>) -> (Vec<Finding>, u64) {
     let all = Vec::from_iter(facts.sandboxes.iter().filter(|one| one.owner.network() == NETWORK));
     let (mut findings, mut restored) = (Vec::new(), 0);
     for (position, second) in all.iter().enumerate() {
@@ -28,10 +28,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
             }));
         }
     }
-    findings.truncate(FINDINGS);
-    let counts =
-        counts([("pods in subnets", all.len() as u64), ("pairs across a restore", restored)]);
-    Verdict::of("subnets", findings, counts)
+    (findings, restored)
 }
 
 fn problem(first: &Sandbox<'_>, second: &Sandbox<'_>) -> Option<&'static str> {

@@ -258,7 +258,7 @@ fn running_pods_share_a_subnet_and_its_gateway_exactly_with_those_of_their_node(
         ("a", "10.0.0.10", "10.0.0.9", true),
         ("a", B, A, true),
     ] {
-        let broken = |site| start(site, 8, node, address, gateway).0.guarantees(subnets::check);
+        let broken = |site| start(site, 8, node, address, gateway).broken();
         assert_eq!(broken(restored()) == ["G16"], is_broken, "{node} {address} {gateway}");
         let stopped = restored().act(Act::Stop { owner: pod("a", 1) }, (5, 5), Answer::Done);
         assert_eq!(broken(stopped), NONE);

@@ -55,11 +55,7 @@ pub const WORKLOAD: Workload = Workload {
     finish: |setting| {
         async { setting.kept.take::<Site>().map(drop).context("the nodes are gone") }.boxed()
     },
-    checkers: &[
-        checker::takeover::check,
-        checker::takeover::enrolment::check,
-        checker::takeover::subnets::check,
-    ],
+    checkers: &[checker::takeover::check, checker::takeover::enrolment::check],
 };
 
 /// The namespace of all pods and definitions.
