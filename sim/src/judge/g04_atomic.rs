@@ -47,10 +47,13 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
                 _ => None,
             });
             let Some(first) = asked.next() else { continue };
-            // In a recovery, one claimed address can wait for another report while the other is back already.
+            // In a recovery, one claimed address can wait for another report while the other is back already. If
+            // the pod ends meanwhile, nobody claims the first one again.
             let may_wait = count < first
                 && history.survivors.contains_key(owner)
-                && history.recovered.is_none_or(|(index, _)| observation.revision.index < index);
+                && history.recovered.is_none_or(|(index, at)| {
+                    observation.revision.index < index || !history.was_up(owner, at)
+                });
             let may_lack = may_wait || count < first && history.is_in_conflict(owner);
             if first != count && !may_lack && asked.all(|slots| slots != count) {
                 let message =
