@@ -96,13 +96,13 @@ impl<'a> Layout<'a> {
                 return Err(invalid("cidr", cidr, &problem));
             }
         };
-        // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
         // Wider pools can have what the parent excludes.
         let is_inside = |held: &Assigned| {
             let address = held.address.addr();
             let is_excluded = parent.spec.exclude.iter().any(|net| net.contains(&address));
             held.address.trunc() == *cidr || cidr.contains(&address) && !is_excluded
         };
+        // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
         let is_user =
             |owner: &Allocation| self.state.is_confirmed(owner) && owner.own().any(is_inside);
         let users = self.state.nodes_in(&key.space, *cidr, is_user);
