@@ -165,6 +165,7 @@ impl Apply<'_> {
         if let Some(cluster) = omitted {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }
+        self.free_reported_gateways();
         self.keep_after_recovery();
         self.settle_all_subnets();
         self.state.cluster.recovering = None;

@@ -11,6 +11,7 @@ use crate::apply::Apply;
 use crate::command::PoolSpec;
 use crate::number::{Span, number};
 use crate::outcome::EventKind;
+use crate::packed::Packed;
 use crate::placement::Placement;
 use crate::planted;
 use crate::pools::PoolEntry;
@@ -79,6 +80,28 @@ impl Apply<'_> {
             {
                 self.put_pool(spec, None);
             }
+        }
+    }
+
+    /// When all nodes have reported: ends the allocations of the backup at gateways that the pods of
+    /// subnets use. Their nodes have reported without them, so they yield as they would to a claim.
+    pub(super) fn free_reported_gateways(&mut self) {
+        let state = &*self.state;
+        let parents = state.parents().filter_map(|parent| Division::of(&parent.spec));
+        let subnets = parents
+            .filter(|parent| !parent.spec.allocate_gateway)
+            .flat_map(|parent| state.sized_like_subnets(parent));
+        let mut ended = BTreeMap::new();
+        for PoolSpec { key, cidr, .. } in subnets.map(|entry| &entry.pool.spec) {
+            let gateways = state.gateways_in_use(&key.space, *cidr, |_| true);
+            let owners = gateways.into_iter().flat_map(|it| state.owners_of(&key.space, it));
+            // An imported owner may be alive without a ledger record.
+            let outdated =
+                owners.map(Packed::unpack).filter(|it| !state.is_confirmed(it) && !it.is_foreign());
+            ended.extend(outdated.map(|owner| (owner.attachment.clone(), owner)));
+        }
+        for owner in ended.values() {
+            self.end(owner, EventKind::Collected);
         }
     }
 
@@ -184,16 +207,25 @@ impl State {
     ) -> Option<IpAddr> {
         self.cluster.recovering.as_ref()?;
         planted!(ForgetsOwnGateway => return None);
-        let (space, net) = (&subnet.key.space, subnet.cidr);
-        let counts =
-            |owner: &Allocation| owner.attachment.node == *node && self.is_confirmed(owner);
+        let gateways = self.gateways_in_use(&subnet.key.space, subnet.cidr, |it| it == node);
+        gateways.first().copied().filter(|_| expected.is_none_or(|it| !gateways.contains(&it)))
+    }
+
+    /// The gateways that the confirmed pods of some nodes have in a network.
+    fn gateways_in_use(
+        &self,
+        space: &str,
+        net: IpNet,
+        is_wanted: impl Fn(&NodeKey) -> bool,
+    ) -> BTreeSet<IpAddr> {
+        let counts = |it: &Allocation| is_wanted(&it.attachment.node) && self.is_confirmed(it);
         let mut gateways = BTreeSet::new();
         for owner in self.owners_in(space, net).filter(|owner| counts(owner)) {
             let inside = owner.own().filter(|held| held.address.trunc() == net);
             gateways.extend(inside.filter_map(|held| held.gateway));
         }
         gateways.retain(|gateway| self.check_gateway(net, *gateway).is_ok());
-        gateways.first().copied().filter(|_| expected.is_none_or(|it| !gateways.contains(&it)))
+        gateways
     }
 
     /// Whether a range or a report has made a pool where the parent would have a subnet.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use proptest::prelude::*;
+use quorate_state::Packed;
 use quorate_state::command::{Allocate, Command, Declaration, NodeReport, PoolSpec};
 use quorate_state::placement::Placement;
 use quorate_state::record::Assigned;
@@ -160,12 +161,16 @@ fn judge_recovery(steps: &[Step], loss: Loss) -> Vec<bool> {
         let owner_in = |state: &State| {
             state.subnet_over(space, subnet.cidr.addr()).map(|it| it.spec.placement.nodes.clone())
         };
+        let may_run = |owner: &Packed| {
+            let owner = owner.unpack();
+            owner.is_foreign() || reality.allocation(&owner.attachment).is_some()
+        };
         // Ranges and declared pools can leave more than one answer, or a pod at the place of the gateway.
         let is_plain = restored.pool(&parent.key).is_some_and(|it| it.spec == *parent)
             && reality.pool(&subnet.key).is_some_and(|it| it.inline)
             // What the parent has excluded since may be the network of any other pool.
             && !parent.exclude.iter().any(|net| net.contains(&subnet.cidr.addr()))
-            && subnet.gateway.is_none_or(|it| restored.owners_of(space, it).next().is_none())
+            && subnet.gateway.is_none_or(|it| !restored.owners_of(space, it).any(may_run))
             && specs(&backup).all(|it| it.cidr != subnet.cidr || backup.parent_of(it).is_some());
         if is_plain && uses == BTreeSet::from([own]) {
             assert_eq!(owner_in(&restored), owner_in(&reality), "the node of {}", subnet.cidr);
