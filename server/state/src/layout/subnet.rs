@@ -33,8 +33,12 @@ impl<'a> Layout<'a> {
         if old.spec.exclude != parent.spec.exclude
             && let Some(subnet) = self.staying_in(key).find(|it| parent.keeps_back(it.cidr))
         {
-            let problem =
-                "is a subnet: delete it before you exclude all of it. To drain it, disable it";
+            let problem = if self.state.cluster.recovering.is_some() {
+                "is a subnet: delete it before you exclude all of it. If its pods are those of another pool, make \
+                 it a plain pool with `quoratectl pool update SUBNET --group= --nodes=`"
+            } else {
+                "is a subnet: delete it before you exclude all of it. To drain it, disable it"
+            };
             return Err(invalid("exclude", &subnet.cidr, problem));
         }
         Ok(())
