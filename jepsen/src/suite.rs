@@ -85,7 +85,7 @@ pub struct Planted {
 }
 
 /// The planted bugs that a short run finds.
-pub const PLANTED: [Planted; 14] = [
+pub const PLANTED: [Planted; 15] = [
     Planted {
         bug: "address-on-timeout",
         breaks: &["G1", "G2"],
@@ -136,6 +136,11 @@ pub const PLANTED: [Planted; 14] = [
     },
     Planted {
         bug: "assigns-idle-subnet",
+        breaks: &["G16"],
+        item: Item::new("racks", &["none"], 6),
+    },
+    Planted {
+        bug: "shares-network-of-subnet",
         breaks: &["G16"],
         item: Item::new("racks", &["none"], 6),
     },

@@ -380,6 +380,8 @@ pub struct LimitedPool {
     pub name: &'static str,
     /// Its network.
     pub cidr: IpNet,
+    /// The addresses that it leaves to other pools.
+    pub exclude: Option<IpNet>,
     /// Who may have its addresses.
     pub limit: Limit,
 }

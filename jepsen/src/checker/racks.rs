@@ -24,12 +24,17 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let is_change = |one: &&Operation| one.may_count() && one.call.owner().is_none();
     let changes: Vec<&Operation> = subject.operations.iter().filter(is_change).collect();
     let mut subnets = Subnets::default();
-    let (mut findings, mut by_label, mut in_subnets) = (Vec::new(), 0, 0);
+    let (mut findings, mut by_label, mut in_subnets, mut excluded) = (Vec::new(), 0, 0, 0);
     for given in new_addresses(subject.operations) {
         let Some((pool, limit)) = limited_pool(&changes, given.address) else { continue };
         let Given { owner, address, .. } = given;
         let mut proof = vec![given.add];
+        let is_named = given.slot.contains(&pool.name);
+        let mut exclude = pool.exclude.iter().filter_map(|net| Range::of_network(net));
+        let is_excluded = exclude.any(|net| net.contains(address));
+        let has_prefix = |prefix| given.slot.iter().any(|it| it.ends_with(&format!("/{prefix}")));
         let problem = match limit {
+            _ if is_excluded && is_named => Some("excludes it".to_owned()),
             Limit::Node(node) => (owner.node() != node).then(|| format!("is only for {node}")),
             Limit::Namespace(only) => {
                 (owner.namespace() != only).then(|| format!("is only for the namespace {only}"))
@@ -39,8 +44,10 @@ pub fn check(subject: Subject<'_>) -> Verdict {
                 let is_there = may_be_in(&changes, given, rack);
                 (!is_there).then(|| format!("is only for rack {rack}, and the node was not there"))
             }
-            Limit::Subnets(_) if !given.slot.contains(&pool.name) => {
-                Some("gives its addresses only through subnets".to_owned())
+            // A range with the network of a subnet counts as that subnet.
+            Limit::Subnets(prefix) if !is_named && !has_prefix(prefix) => {
+                excluded += u64::from(is_excluded);
+                (!is_excluded).then(|| "gives its addresses only through subnets".to_owned())
             }
             Limit::Subnets(prefix) => {
                 in_subnets += 1;
@@ -58,6 +65,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let counts = counts([
         ("addresses by label", by_label),
         ("addresses of subnets", in_subnets),
+        ("addresses that the parent excludes", excluded),
         ("subnets that moved", subnets.moves),
     ]);
     Verdict::of("racks", findings, counts)
@@ -153,11 +161,9 @@ mod tests {
     use crate::history::call::Stamp;
 
     fn limited(limit: Limit) -> History {
-        History::default().create(
-            (0, 0),
-            1,
-            Pool { limit: Some(limit), ..pool("p", "10.0.0.0/24") },
-        )
+        let exclude = vec!["10.0.0.4/31".to_owned()];
+        let limited = Pool { limit: Some(limit), exclude, ..pool("p", "10.0.0.0/24") };
+        History::default().create((0, 0), 1, limited)
     }
 
     fn give(history: History, at: u64, (node, name): (&str, &str), address: &str) -> History {
@@ -189,6 +195,19 @@ mod tests {
             (Limit::Subnets(29), "10.0.0.0/8", true),
         ] {
             assert_eq!(is_broken(&give(limited(limit), 5, ("n", name), "10.0.0.2")), broken);
+        }
+    }
+
+    #[test]
+    fn what_a_parent_excludes_is_for_wider_ranges_and_for_the_node_of_the_subnet() {
+        for (asker, broken) in [
+            (("n", "p"), true),
+            (("m", "10.0.0.0/8"), false),
+            (("n", "10.0.0.0/29"), false),
+            (("m", "10.0.0.0/29"), true),
+        ] {
+            let first = give(limited(Limit::Subnets(29)), 5, ("n", "p"), "10.0.0.2");
+            assert_eq!(is_broken(&give(first, 10, asker, "10.0.0.4")), broken, "{asker:?}");
         }
     }
 

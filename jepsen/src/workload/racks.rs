@@ -25,9 +25,11 @@ pub const WORKLOAD: Workload = Workload {
 const NODES: u32 = 8;
 /// The parent. It has room for twice as many subnets as there are nodes.
 const RAIL: &str = "rail";
+/// What the parent excludes from its first subnet.
+const EXCLUDED: &str = "10.9.0.4/31";
 /// What pods ask for: the group, its pools, the parent, and ranges over them. The first range has addresses beside the
-/// pools.
-const WANTED: [&str; 12] = [
+/// pools, and the second those that the parent excludes. The third has the network of a subnet.
+const WANTED: [&str; 13] = [
     Limit::GROUP,
     Limit::GROUP,
     "rack-a",
@@ -36,6 +38,7 @@ const WANTED: [&str; 12] = [
     "tenant",
     "10.8.0.0/26",
     "10.9.0.0/27",
+    "10.9.0.0/29",
     RAIL,
     RAIL,
     RAIL,
@@ -46,6 +49,7 @@ fn all_pools() -> Vec<Pool> {
     let pool = |(name, cidr, limit): (&str, &str, Limit)| Pool {
         name: name.to_owned(),
         cidr: cidr.to_owned(),
+        exclude: Vec::from_iter((name == RAIL).then(|| EXCLUDED.to_owned())),
         limit: Some(limit),
         ..Pool::default()
     };

@@ -254,13 +254,24 @@ fn blue_range(node: &Node) -> v1::InlineRange {
     }
 }
 
+/// Reads `NETWORK`, or `FIRST-LAST/PREFIX`.
+fn range(text: &str) -> v1::InlineRange {
+    match text.split_once('-').map(|(first, rest)| (first, rest.parse::<ipnet::IpNet>())) {
+        Some((first, Ok(last))) => v1::InlineRange {
+            cidr: last.trunc().to_string(),
+            first: first.to_owned(),
+            last: last.addr().to_string(),
+            ..v1::InlineRange::default()
+        },
+        _ => v1::InlineRange { cidr: text.to_owned(), ..v1::InlineRange::default() },
+    }
+}
+
 fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1::AllocateRequest {
     let slot = |pool: &&str| {
         let choice = match pod.network {
             Network::Blue => Choice::Range(blue_range(node)),
-            _ if pool.contains('/') => {
-                Choice::Range(v1::InlineRange { cidr: (*pool).to_owned(), ..Default::default() })
-            }
+            _ if pool.contains('/') => Choice::Range(range(pool)),
             _ => Choice::Pool((*pool).to_owned()),
         };
         let choices = vec![v1::PoolChoice { choice: Some(choice) }];

@@ -10,7 +10,10 @@ use rand::seq::IndexedRandom;
 
 use super::kubelet::{self, Network, Pod, chance, pause};
 use super::node::Node;
-use crate::cluster::racks::{Drain, GROUP, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT};
+use crate::cluster::racks::{
+    Drain, GROUP, LIKE_SUBNET, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT, WIDER_THAN_SUBNET,
+    excluded,
+};
 use crate::runtime::world;
 
 /// Sandboxes that are tried for one pod. Its labels or its namespace may never fit.
@@ -74,12 +77,17 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
 fn slots(node: &Node) -> Vec<String> {
     // A cluster that has lost the parent lets a range take the gateways of its subnets.
     let keeps_parent = node.cluster().plan().disaster.is_none();
-    world::rng(|rng| match rng.random_range(0..12) {
+    // The pool that a range makes would keep the parent from being declared.
+    let has_excluded = node.cluster().drain() == Drain::Over
+        && node.cluster().plan().racks.and_then(excluded).is_some();
+    world::rng(|rng| match rng.random_range(0..14) {
         0..3 => vec![GROUP.to_owned()],
         3 | 4 => MEMBERS.choose(rng).map(|name| (*name).to_owned()).into_iter().collect(),
         5 => vec![OVER_RACKS.to_string()],
         6 if keeps_parent => vec![OVER_RAIL.to_string()],
         7 => vec![GROUP.to_owned(), RAIL.to_owned()],
+        8 if has_excluded => vec![WIDER_THAN_SUBNET.to_owned()],
+        9 if has_excluded && keeps_parent => vec![LIKE_SUBNET.to_owned()],
         _ => vec![RAIL.to_owned()],
     })
 }

@@ -29,6 +29,12 @@ pub(crate) const MEMBERS: [&str; 4] = ["rack-a", "rack-b", "first-node", "tenant
 pub(crate) const OVER_RACKS: Ipv4Net = network(20, 0, 27);
 /// An inline range over the first subnets.
 pub(crate) const OVER_RAIL: Ipv4Net = network(21, 0, 28);
+/// What the parent excludes from its first subnet, if that is a /29.
+const EXCLUDED: Ipv4Net = network(21, 4, 31);
+/// An inline range of these addresses, in a wider network. All nodes can use it.
+pub(crate) const WIDER_THAN_SUBNET: &str = "10.21.0.4-10.21.0.5/28";
+/// The same in the network of the subnet. Only its node can use it.
+pub(crate) const LIKE_SUBNET: &str = "10.21.0.4-10.21.0.5/29";
 /// The network of the parent.
 const PARENT: Ipv4Net = network(21, 0, 26);
 /// The key of the label.
@@ -47,6 +53,11 @@ const fn network(second: u8, last: u8, prefix: u8) -> Ipv4Net {
     Ipv4Net::new_assert(std::net::Ipv4Addr::new(10, second, 0, last), prefix)
 }
 
+/// A smaller subnet has no address to spare.
+pub(crate) fn excluded(plan: Racks) -> Option<Ipv4Net> {
+    (plan.prefix == 29).then_some(EXCLUDED)
+}
+
 fn pools(plan: Racks) -> Vec<LimitedPool> {
     let limits = [
         (network(20, 0, 29), Limit::Rack("a")),
@@ -56,7 +67,11 @@ fn pools(plan: Racks) -> Vec<LimitedPool> {
     ];
     let members = MEMBERS.into_iter().zip(limits);
     let all = members.chain([(RAIL, (PARENT, Limit::Subnets { prefix: plan.prefix }))]);
-    all.map(|(name, (cidr, limit))| LimitedPool { name, cidr: cidr.into(), limit }).collect()
+    let pool = |(name, (cidr, limit)): (_, (Ipv4Net, _))| {
+        let exclude = excluded(plan).filter(|net| cidr.contains(net)).map(Into::into);
+        LimitedPool { name, cidr: cidr.into(), exclude, limit }
+    };
+    all.map(pool).collect()
 }
 
 fn to_wire(pool: &LimitedPool, cool_down_ms: u64) -> v1::PoolSpec {
@@ -74,6 +89,7 @@ fn to_wire(pool: &LimitedPool, cool_down_ms: u64) -> v1::PoolSpec {
     v1::PoolSpec {
         name: pool.name.to_owned(),
         cidr: pool.cidr.to_string(),
+        exclude: pool.exclude.iter().map(ToString::to_string).collect(),
         cool_down_ms: Some(cool_down_ms),
         placement: Some(placement),
         ..v1::PoolSpec::default()
@@ -98,7 +114,8 @@ impl Cluster {
             group.into_iter().chain([(pool.name.to_owned(), pool.cidr)])
         });
         let ranges = [OVER_RACKS, OVER_RAIL].map(|range| (range.to_string(), range.into()));
-        for (name, cidr) in named.chain(ranges) {
+        let parts = [WIDER_THAN_SUBNET, LIKE_SUBNET].map(|name| (name.to_owned(), EXCLUDED.into()));
+        for (name, cidr) in named.chain(ranges).chain(parts) {
             let addresses = cidr.subnets(32).into_iter().flatten().map(|one| one.addr()).collect();
             // A restored state may lack the pool, and its cool-down with it.
             self.record(RunEvent::RangeDefined(Pool { name, addresses, cool_down_ms: 0 }));

@@ -74,15 +74,21 @@ impl Limits {
         let pool = declared.next()?.iter().find(|pool| has(pool, address))?;
         drop(declared);
         let mut calls = vec![add.id];
+        let is_named = slots.iter().flatten().any(|name| name == pool.name);
+        let is_excluded = pool.exclude.is_some_and(|net| net.contains(&address));
+        let has_prefix =
+            |prefix: u8| slots.iter().flatten().any(|name| name.ends_with(&format!("/{prefix}")));
         let problem = match pool.limit {
+            _ if is_excluded && is_named => Some("excludes it".to_owned()),
             Limit::Node(node) => (attachment.node != node).then(|| format!("is only for {node}")),
             Limit::Namespace(only) => {
                 (namespace != only).then(|| format!("is only for the namespace {only}"))
             }
             Limit::Rack(rack) => (!self.may_be_in(history, &given, rack))
                 .then(|| format!("is only for rack {rack}, and the node was not there")),
-            Limit::Subnets { .. } if !slots.iter().flatten().any(|name| name == pool.name) => {
-                Some("gives its addresses only through subnets".to_owned())
+            // A range with the network of a subnet counts as that subnet.
+            Limit::Subnets { prefix } if !is_named && !has_prefix(prefix) => {
+                (!is_excluded).then(|| "gives its addresses only through subnets".to_owned())
             }
             Limit::Subnets { prefix } => {
                 let subnet = IpNet::new(address, prefix).ok()?.trunc();

@@ -10,6 +10,7 @@ use crate::groups::Group;
 use crate::number::Span;
 use crate::outcome::{Refusal, Unfit};
 use crate::placement::{Asker, Misfit};
+use crate::planted;
 use crate::pools::PoolEntry;
 use crate::record::{Allocation, Assigned};
 use crate::state::State;
@@ -208,6 +209,7 @@ impl State {
         let is_taken = used.is_none() && self.pools.contains_key(&own)
             || !used.is_some_and(|it| it.is_subnet)
                 && self.is_place_of_subnet(space, range.cidr.trunc());
+        planted!(SharesNetworkOfSubnet => let is_taken = is_taken && !self.is_place_of_subnet(space, range.cidr.trunc()));
         let mut choice = inline(range, own, used.map(|entry| self.choice_of(entry)))?;
         choice.opens = fitting.flat_map(|entry| self.choice_of(entry).opens).collect();
         Ok(if is_taken { Err((choice.pool, Misfit::Range)) } else { Ok(choice) })

@@ -14,7 +14,12 @@ impl ScriptedRun {
     }
 
     fn declare(&mut self, limit: Limit) {
-        let pool = LimitedPool { name: "pods", cidr: network(0, 26), limit };
+        let pool = LimitedPool {
+            name: "pods",
+            cidr: network(0, 26),
+            exclude: Some(network(60, 31)),
+            limit,
+        };
         self.change(Action::Declare(vec![pool]));
     }
 
@@ -28,8 +33,16 @@ impl ScriptedRun {
 
     /// A new container of a node gets an address.
     fn give(&mut self, node: &str, address: u8) -> Attachment {
+        self.give_from("pods", node, address)
+    }
+
+    fn give_from(&mut self, pool: &str, node: &str, address: u8) -> Attachment {
         let owner = Attachment { node: node.to_owned(), ..container(&format!("c{}", self.calls)) };
-        self.call(add(&owner, "", self.calls), allocated(&[address], self.calls + 1));
+        let mut action = add(&owner, "", self.calls);
+        if let Action::Add { slots, .. } = &mut action {
+            *slots = vec![vec![pool.to_owned()]];
+        }
+        self.call(action, allocated(&[address], self.calls + 1));
         owner
     }
 
@@ -98,5 +111,21 @@ fn a_running_pod_keeps_the_subnet_for_its_node_when_all_disks_are_lost() {
         run.declare(Limit::Subnets { prefix: 29 });
         run.give(node, address);
         assert_eq!(run.breaks_limits(), is_broken, "{node} {address}");
+    }
+}
+
+#[test]
+fn what_a_parent_excludes_is_for_wider_ranges_and_for_the_node_of_the_subnet() {
+    for (pool, node, address, is_broken) in [
+        ("pods", "n", 60, true),
+        ("10.0.0.0/24", "m", 60, false),
+        ("10.0.0.0/24", "m", 59, true),
+        ("10.0.0.56/29", "n", 60, false),
+        ("10.0.0.56/29", "m", 60, true),
+    ] {
+        let mut run = ScriptedRun::limited(Limit::Subnets { prefix: 29 });
+        run.give("n", 58);
+        run.give_from(pool, node, address);
+        assert_eq!(run.breaks_limits(), is_broken, "{pool} {node} {address}");
     }
 }
