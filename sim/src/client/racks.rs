@@ -77,7 +77,7 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
 fn slots(node: &Node) -> Vec<String> {
     // A cluster that has lost the parent lets a range take the gateways of its subnets.
     let keeps_parent = node.cluster().plan().disaster.is_none();
-    // The pool that a range makes would keep the parent from being declared.
+    // Only after the drain: until the parent exists, the pool of such a range would keep it from being declared.
     let has_excluded = node.cluster().drain() == Drain::Over
         && node.cluster().plan().racks.and_then(excluded).is_some();
     world::rng(|rng| match rng.random_range(0..14) {

@@ -1,6 +1,6 @@
 //! A subnet for each node. Between a backup and its restore, the first two nodes swap theirs, and one gets a gateway of its
-//! own. So the recovery finds a pod at the backup's gateway, and each subnet with another node. The first node also
-//! has a pod in its former subnet, from a wider range.
+//! own. So the recovery finds a pod at the backup's gateway, an ended one at the new gateway, and each subnet with another
+//! node. The first node also has a pod in its former subnet, from a wider range.
 
 use std::time::Duration;
 
@@ -64,16 +64,23 @@ pub(super) async fn prepare(site: &Site) -> Result<()> {
 /// Swaps the subnets after the backup, starts a pod in each that runs until the end, and lets others come and go. On a slow
 /// machine the cluster can be lost before any step, which the guarantee must survive too.
 pub(super) async fn run(site: &Site) -> Result<()> {
-    if !site.only_restores || !site.until_backup().await {
+    if !site.only_restores {
         return Ok(());
+    }
+    let mut task = site.task();
+    let at_new_gateway = start(site, &mut task, &site.nodes[0]).await?;
+    if !site.until_backup().await {
+        return Ok(());
+    }
+    if let Some(pod) = at_new_gateway {
+        site.stop(&mut task, pod, Del::Runs).await?;
     }
     for subnet in SUBNETS {
         drop(ctl(site, &["pool", "delete", subnet]).await?);
     }
     let node = format!("--nodes={CLUSTER}/{}", site.nodes[1].name);
-    let declare = ["pool", "create", SUBNETS[0], "--group", NETWORK, &node, "--gateway=10.75.0.6"];
+    let declare = ["pool", "create", SUBNETS[0], "--group", NETWORK, &node, "--gateway=10.75.0.2"];
     drop(ctl(site, &declare).await?);
-    let mut task = site.task();
     for node in &site.nodes[..2] {
         start(site, &mut task, node).await?;
     }
