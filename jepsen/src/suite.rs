@@ -148,7 +148,7 @@ pub const PLANTED: [Planted; 15] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 10] = [
+pub const PLANTED_SLOW: [Planted; 11] = [
     Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
     Planted {
         bug: "omits-cluster",
@@ -200,6 +200,11 @@ pub const PLANTED_SLOW: [Planted; 10] = [
     },
     Planted {
         bug: "forgets-own-gateway",
+        breaks: &["G16"],
+        item: Item::new("takeover", &["restore-backup"], 30),
+    },
+    Planted {
+        bug: "keeps-pod-at-gateway",
         breaks: &["G16"],
         item: Item::new("takeover", &["restore-backup"], 30),
     },

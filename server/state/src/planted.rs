@@ -73,6 +73,8 @@ pub enum Bug {
     KeepsSubnetsOfBackup,
     /// In a recovery, a subnet does not get back the gateway that its pods use.
     ForgetsOwnGateway,
+    /// After a restore, a pod that has ended keeps the address that its subnet now has as gateway.
+    KeepsPodAtGateway,
     /// A range of any node can have the network of a subnet.
     SharesNetworkOfSubnet,
 }

@@ -184,11 +184,10 @@ impl Cluster {
         self.end_change(call, answer.map(|done| done.header));
     }
 
-    /// Its gateway is not the one at the parent's index, so the first pod gets that address. This is refused if the
+    /// Its gateway and its first pod swap the addresses that the parent would give them. This is refused if the
     /// subnet exists, or the node has another one. The parent must exist, or it would become a plain pool.
     async fn declare_subnet(&self, subnet: Ipv4Net, node: String) {
-        let mut hosts = subnet.hosts();
-        let gateway = if subnet.prefix_len() == 31 { hosts.next() } else { hosts.next_back() };
+        let gateway = subnet.hosts().nth(usize::from(subnet.prefix_len() != 31));
         let placement = v1::Placement {
             group: RAIL.to_owned(),
             nodes: vec![node_to_wire(&node)],

@@ -73,7 +73,10 @@ pub(super) async fn run(site: &Site) -> Result<()> {
         return Ok(());
     }
     if let Some(pod) = at_new_gateway {
+        let ended = pod.sandbox.clone();
         site.stop(&mut task, pod, Del::Runs).await?;
+        // While its namespace exists, the agent leaves the backup's allocation to the recovery.
+        ended.node.create_netns(&ended)?;
     }
     for subnet in SUBNETS {
         drop(ctl(site, &["pool", "delete", subnet]).await?);

@@ -4,12 +4,15 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use proptest::prelude::*;
 use quorate_state::Packed;
-use quorate_state::command::{Allocate, Command, Declaration, NodeReport, PoolSpec};
-use quorate_state::placement::Placement;
+use quorate_state::command::{
+    Allocate, Command, Declaration, NodeReport, PoolChoice, PoolSpec, Release, Slot,
+};
+use quorate_state::placement::{PerNode, Placement};
 use quorate_state::record::Assigned;
-use quorate_state::types::{NodeKey, Revision};
+use quorate_state::types::{AttachmentKey, NodeKey, PoolKey, Revision, Stamp};
 use quorate_state::{At, Done, Outcome, State, VERSION};
 
 use super::{CASES, Scene, allocations, claim, has_same_interface, judge_each, watch};
@@ -180,6 +183,62 @@ fn judge_recovery(steps: &[Step], loss: Loss) -> Vec<bool> {
     compared
 }
 
+/// Gives a pod an address from the parent.
+fn start_pod(state: &mut State, parent: &PoolKey, node: u8, container: u8) -> AttachmentKey {
+    let attachment = names::Who { node, container, ifname: 0, network: 0 }.key();
+    let choices = vec![PoolChoice::Named(parent.name.clone())];
+    let ask = Allocate {
+        attachment: attachment.clone(),
+        stamp: Stamp { epoch: 1, boot_ns: 1 },
+        space: parent.space.clone(),
+        slots: vec![Slot { choices, ..Slot::default() }],
+        ..Allocate::default()
+    };
+    say(state, &Command::Allocate(Box::new(ask))).expect("the subnet has room");
+    attachment
+}
+
+/// The backup has `ended` pods of the first node in a subnet. That is then declared for `node`, with its gateway at
+/// `offset`, and gets `running` pods. Random sequences hardly ever do all this.
+fn judge_new_gateway(cidr: IpNet, ended: u8, node: u8, offset: u8, running: u8) {
+    let key = |name: String| PoolKey { space: names::space(0), name };
+    let (parent, subnet) = (key("rail".to_owned()), key(cidr.to_string()));
+    let per_node = PerNode {
+        prefix: cidr.prefix_len(),
+        gateway_index: Some(1),
+        exclude: Vec::new(),
+        assign: true,
+    };
+    let placement = Placement { per_node: Some(per_node), ..Placement::default() };
+    let wider = cidr.supernet().expect("it is small");
+    let spec = PoolSpec { placement, cool_down_ms: 0, ..PoolSpec::of(parent.clone(), wider) };
+    let mut reality = state_of(VERSION);
+    say(&mut reality, &Command::CreatePool(spec)).expect("it is the first pool");
+    let pods = Vec::from_iter((0..ended).map(|pod| start_pod(&mut reality, &parent, 0, pod)));
+    let backup = reality.clone();
+
+    let gateway = Some(names::address(cidr, offset));
+    let nodes = vec![names::node(node)];
+    let placement = Placement { group: parent.name.clone(), nodes, ..Placement::default() };
+    let spec = PoolSpec { gateway, placement, ..PoolSpec::of(subnet.clone(), cidr) };
+    let stamp = Stamp { epoch: 1, boot_ns: 2 };
+    let end = |attachment| Command::Release(Release { attachment, stamp, ..Release::default() });
+    for command in
+        pods.into_iter().map(end).chain([Command::DeletePool(subnet), Command::CreatePool(spec)])
+    {
+        say(&mut reality, &command).expect("nothing stands in its way");
+    }
+    for pod in ended..ended + running {
+        start_pod(&mut reality, &parent, node, pod);
+    }
+
+    let mut restored = recovered(backup, &reality, Loss::BackupAfter(0)).expect("it needs no file");
+    let next = start_pod(&mut restored, &parent, node, ended + running);
+    let next = restored.allocation(&next).expect("it has just begun");
+    let given = Vec::from_iter(next.own().map(|it| (it.address.trunc(), it.gateway)));
+    assert_eq!(given, [(cidr, gateway)]);
+}
+
 fn losses() -> impl Strategy<Value = Loss> {
     prop_oneof![
         3 => (5..40_usize).prop_map(Loss::BackupAfter),
@@ -205,9 +264,18 @@ proptest! {
     fn g16_limited_a_subnet_with_pods_survives_a_loss(steps in placed(40..100_usize), loss in losses()) {
         judged(|| drop(judge_recovery(&steps, loss)))?;
     }
+
+    #[test]
+    fn g16_limited_a_subnet_keeps_a_gateway_that_is_newer_than_the_backup(
+        cidr in prop_oneof![Just("10.0.0.0/28"), Just("fd00::/124")],
+        (ended, running) in (1..6_u8, 1..6_u8),
+        (node, offset) in (0..2_u8, 1..9_u8),
+    ) {
+        judged(|| judge_new_gateway(cidr.parse().expect("a constant"), ended, node, offset, running))?;
+    }
 }
 
-/// Otherwise the last property would prove nothing.
+/// Otherwise the property about losses would prove nothing.
 #[test]
 fn recoveries_reach_subnets_that_have_changed_their_node() {
     use proptest::strategy::ValueTree as _;
