@@ -38,7 +38,7 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
 }
 
 /// Could a backup have this owner with an address, its own or one that it keeps for a guest, that another pod has got
-/// since? The claim of that pod ends the whole allocation.
+/// since, or has as its gateway? The report of that pod ends the whole allocation.
 fn may_have_a_survivors_address(history: &RunHistory, owner: &Attachment) -> bool {
     let is_in_backup = history.adds_of(owner).any(|call| call.began < history.cluster_began);
     let of_vm =
@@ -52,7 +52,22 @@ fn may_have_a_survivors_address(history: &RunHistory, owner: &Attachment) -> boo
     };
     let mut others = history.survivors.iter().filter(|(one, _)| !history.may_share(one, owner));
     is_in_backup
-        && others.any(|(one, has)| history.kept.get(one).into_iter().flatten().chain(has).any(had))
+        && others.any(|(one, has)| {
+            history.kept.get(one).into_iter().flatten().chain(has).any(had)
+                || has
+                    .iter()
+                    .flat_map(|address| changed_gateways(history, *address))
+                    .any(|it| had(&it))
+        })
+}
+
+/// The gateways between which the subnet of an address has changed, if any: the parent's, and the declared one.
+fn changed_gateways(history: &RunHistory, address: IpAddr) -> impl Iterator<Item = IpAddr> {
+    let declared = history.calls.values().find_map(|call| match call.action {
+        Action::DeclareSubnet { subnet, .. } if subnet.contains(&address) => Some(subnet),
+        _ => None,
+    });
+    declared.into_iter().flat_map(|subnet| subnet.hosts().take(2))
 }
 
 /// When the first request began that may have ended an ownership: a DEL, an abort, a collection, the retirement of

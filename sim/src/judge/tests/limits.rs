@@ -129,3 +129,23 @@ fn what_a_parent_excludes_is_for_wider_ranges_and_for_the_node_of_the_subnet() {
         assert_eq!(run.breaks_limits(), is_broken, "{pool} {node} {address}");
     }
 }
+
+#[test]
+fn a_recovery_may_end_an_allocation_of_the_backup_only_at_a_gateway_that_has_changed() {
+    let (old, survivor) = (container("old"), container("survivor"));
+    let with_old_pod_at = |address, declared| {
+        let mut run = ScriptedRun::new();
+        run.add_and_up(&old, 1, address, 3);
+        run.down(&old);
+        run.del(&old, 2, &[address], 4);
+        run.change(Action::DeclareSubnet { subnet: network(declared, 29), node: "n".to_owned() });
+        run.add_and_up(&survivor, 3, 4, 6);
+        run.record(RunEvent::AllDisksLost);
+        run.list(&[(address, &old), (4, &survivor)], 5);
+        run.list(&[(4, &survivor)], 6);
+        run
+    };
+    with_old_pod_at(2, 0).is_fine();
+    with_old_pod_at(3, 0).breaks("G9", "was lost");
+    with_old_pod_at(10, 8).breaks("G9", "was lost");
+}
