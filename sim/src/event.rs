@@ -334,6 +334,10 @@ pub enum Action {
         subnet: IpNet,
         /// The name of its node.
         node: String,
+        /// Its gateway.
+        gateway: IpAddr,
+        /// The gateway that its parent would give it.
+        inherited: IpAddr,
     },
     /// Deletion of a subnet, whichever node has it.
     DeleteSubnet(IpNet),

@@ -86,6 +86,13 @@ pub struct Racks {
     /// When all its pods end and the operator deletes all subnets, in milliseconds since clients began to call. The nodes
     /// then get them in another order.
     pub drain_ms: u64,
+    /// Each node has a pod in its subnet until then, and the operator declares every subnet afterwards. So what is saved at
+    /// the drain has ended pods at the new gateways. In the recovery, agents only report, so those pods are left until its end.
+    #[serde(default)]
+    pub swaps_gateways: bool,
+    /// The leader dies while the operator finishes the recovery, which decides the nodes and gateways of the subnets.
+    #[serde(default)]
+    pub loses_leader: bool,
 }
 
 /// The network of whereabouts. It comes with a spare node, which runs only one pod of this network.
@@ -242,6 +249,11 @@ impl Plan {
         plan
     }
 
+    /// See [`Racks::swaps_gateways`].
+    pub(crate) fn swaps_gateways(&self) -> bool {
+        self.racks.is_some_and(|racks| racks.swaps_gateways)
+    }
+
     /// Adds what only some runs have. New draws go to the end, so that a seed keeps everything that it drew before they
     /// were added.
     fn add_parts(&mut self, rng: &mut SmallRng) {
@@ -285,15 +297,23 @@ impl Plan {
     fn add_racks(&mut self, rng: &mut SmallRng) {
         let (pods, prefix) = (rng.random_range(1..=2), rng.random_range(29..=31));
         let drain_ms = rng.random_range(500..self.load_ms / 2);
-        self.racks = Some(Racks { pods, prefix, drain_ms });
         self.draw_disaster(rng);
+        let mut swaps_gateways = false;
         // What is saved then has the subnets for other nodes than those that use them.
         if let Some(Disaster::Restored { backup_ms: at } | Disaster::OldVolumes { copy_ms: at }) =
             &mut self.disaster
             && rng.random_bool(0.7)
         {
             *at = drain_ms;
+            swaps_gateways = rng.random_bool(0.5);
         }
+        if swaps_gateways {
+            // Faults until the end of the drain would mostly keep the subnets from changing.
+            self.faults
+                .retain(|fault| fault.at_ms > drain_ms + 700 && fault.kind != FaultKind::Upgrade);
+        }
+        let loses_leader = self.disaster.is_some() && rng.random_bool(0.5);
+        self.racks = Some(Racks { pods, prefix, drain_ms, swaps_gateways, loses_leader });
     }
 
     fn drop_faults_beyond_the_guarantees(&mut self) {

@@ -212,7 +212,9 @@ fn details(action: &Action) -> String {
         Action::CreatePool(pool) => format!(" {}", pool.name),
         Action::Declare(pools) => pools.iter().map(|pool| format!(" {}", pool.name)).collect(),
         Action::Label { node, rack } => format!(" {node}: rack {}", rack.unwrap_or("unknown")),
-        Action::DeclareSubnet { subnet, node } => format!(" {subnet} for {node}"),
+        Action::DeclareSubnet { subnet, node, gateway, .. } => {
+            format!(" {subnet} for {node}, with the gateway {gateway}")
+        }
         Action::DeleteSubnet(subnet) => format!(" {subnet}"),
         Action::RetireNode { node } | Action::SkipNode { node } => format!(" {node}"),
         Action::SetHandover(step) => format!(" ({step:?})"),

@@ -64,6 +64,9 @@ pub(super) async fn run(node: Node) {
         // Agents report at other times too, and the cluster must not confuse that with a report of its recovery.
         let is_due = round.is_multiple_of(ROUNDS_PER_REPORT);
         let is_reported = !(node.cluster().is_recovering() || is_due) || report(&node).await;
+        if node.cluster().is_recovering() && node.cluster().plan().swaps_gateways() {
+            continue;
+        }
         let mut checked = None;
         let watches = node.cluster().plan().whereabouts.is_some();
         // Only the report can tell the cluster that it has lost an imported address, so it comes first.

@@ -41,6 +41,10 @@ pub(super) async fn run(node: Node) {
 pub(super) async fn outlast_disaster(node: Node) {
     let cluster = node.cluster();
     let before = async {
+        let swaps_gateways = cluster.plan().swaps_gateways();
+        while swaps_gateways && cluster.drain() == Drain::Ahead && !node.is_winding_down() {
+            pod(&node, vec![RAIL.to_owned()], true).await;
+        }
         world::until(POLL, || cluster.drain() == Drain::Over || node.is_winding_down()).await;
         if !node.is_winding_down() {
             pod(&node, vec![RAIL.to_owned()], true).await;

@@ -6,11 +6,13 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::channel::oneshot;
+use futures::future::{Either, select};
 use quorate_proto::backup::{self, Reader};
 use quorate_proto::v1;
 use quorate_server::codec::batch::VERSION;
@@ -19,14 +21,15 @@ use quorate_server::restore;
 use quorate_server::runtime::Runtime;
 use quorate_server::storage::{Disk, parse_record};
 use quorate_state::record::{Allocation, Record};
+use rand::Rng;
 
-use super::Cluster;
 use super::enrolment::{NORTH, OMISSION_REFUSED};
 use super::operator::{GaveUp, timed};
+use super::{Cluster, Crash};
 use crate::client::controller::LAUNCHER;
 use crate::client::node_to_wire;
 use crate::disk::DiskSnapshot;
-use crate::event::{ReplicaChange, RunEvent};
+use crate::event::{Moment, ReplicaChange, RunEvent};
 use crate::plan::Disaster;
 use crate::runtime::{SimRuntime, world};
 
@@ -36,11 +39,15 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const RETRY_EVERY: Duration = Duration::from_millis(100);
 /// Number of those attempts. An agent reports several times a second.
 const TRIES: usize = 600;
+/// How long a leader stays away that dies in a recovery. Another one is elected meanwhile.
+const LEADER_AWAY: Duration = Duration::from_secs(2);
 /// After so many of them, the operator also tries to upgrade the cluster.
 const UPGRADE_EVERY: usize = 10;
 
 /// The step of a cluster that has noticed by itself what its old disks lack.
 pub(crate) const NOTICED: &str = "old volumes: a report started a recovery";
+/// The step of a leader that was killed before it could answer.
+pub(crate) const LEADER_DIED: &str = "recovery: the leader dies while it is finished";
 
 /// What is left of a cluster when its disks are lost.
 #[derive(Debug)]
@@ -158,9 +165,7 @@ impl Cluster {
             if is_noticed {
                 self.record_step(NOTICED);
             }
-            if is_noticed
-                || self.nodes().iter().all(|node| node.is_dead() || node.has_reported(since))
-            {
+            if is_noticed || self.all_have_reported(since) {
                 self.record_leader();
                 self.0.holds_adds.store(false, Relaxed);
                 return Ok(());
@@ -240,6 +245,7 @@ impl Cluster {
 
     /// The operator retires or skips dead nodes, and waits for the reports of all others.
     pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
+        let began = world::now();
         self.settle_dead_nodes().await?;
         let mut seen = None;
         // Retired nodes must not be on this list: the cluster would wait for their reports.
@@ -250,13 +256,27 @@ impl Cluster {
         let mut last = String::new();
         // After old volumes, a second operator may finish the recovery with a whole list.
         let mut with_north = matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));
+        let mut loses_leader = self.plan().racks.is_some_and(|racks| racks.loses_leader);
         for at in 0..TRIES {
             self.admit_waiting().await;
             self.record_leader();
             let nodes = [nodes.clone(), self.skip_other_clusters(with_north).await].concat();
             let must_fail = !with_north && self.awaits_north();
             let request = timed(v1::FinishRecoveryRequest { nodes }, PATIENCE);
-            match self.admin(at % self.size()).finish_recovery(request).await {
+            let mut admin = self.admin(at % self.size());
+            let mut finished = pin!(admin.finish_recovery(request));
+            let answer = if loses_leader && self.all_have_reported(began) {
+                match select(finished.as_mut(), pin!(self.kill_leader_in_a_write())).await {
+                    Either::Left((answer, _)) => answer,
+                    Either::Right(((), finished)) => {
+                        loses_leader = false;
+                        finished.await
+                    }
+                }
+            } else {
+                finished.await
+            };
+            match answer {
                 Ok(_) => {
                     if must_fail {
                         self.record(RunEvent::ClusterOmitted);
@@ -282,6 +302,20 @@ impl Cluster {
             world::sleep(RETRY_EVERY).await;
         }
         Err(GaveUp { doing: "finish the recovery", tries: TRIES, last })
+    }
+
+    fn all_have_reported(&self, since: Moment) -> bool {
+        self.nodes().iter().all(|node| node.is_dead() || node.has_reported(since))
+    }
+
+    /// Kills the leader at any point of a write that is sent now: before it is logged, committed or answered.
+    async fn kill_leader_in_a_write(&self) {
+        let (delay, sync) = (self.plan().delay_us.1, self.plan().sync_us.1);
+        let us = world::rng(|rng| rng.random_range(0..=2 * delay + sync));
+        world::sleep(Duration::from_micros(us)).await;
+        if self.end(self.leader().as_slice(), Crash::Process, LEADER_AWAY) > 0 {
+            self.record_step(LEADER_DIED);
+        }
     }
 }
 

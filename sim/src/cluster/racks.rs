@@ -2,7 +2,7 @@
 //! deletes subnets, so that they go to other nodes. Some it declares, with a gateway of their own.
 
 use futures::future::join_all;
-use ipnet::Ipv4Net;
+use ipnet::{IpAdd, Ipv4Net};
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::labels_client::LabelsClient;
@@ -37,6 +37,8 @@ pub(crate) const WIDER_THAN_SUBNET: &str = "10.21.0.4-10.21.0.5/28";
 pub(crate) const LIKE_SUBNET: &str = "10.21.0.4-10.21.0.5/29";
 /// The network of the parent.
 const PARENT: Ipv4Net = network(21, 0, 26);
+/// Which address of a subnet the parent makes its gateway.
+const GATEWAY_INDEX: u32 = 1;
 /// The key of the label.
 const RACK: &str = "example.com/rack";
 
@@ -82,7 +84,7 @@ fn to_wire(pool: &LimitedPool, cool_down_ms: u64) -> v1::PoolSpec {
         Limit::Namespace(name) => placement.namespaces.push(name.to_owned()),
         Limit::Subnets { prefix } => {
             placement.group.clear();
-            let (prefix, gateway_index) = (prefix.into(), Some(1));
+            let (prefix, gateway_index) = (prefix.into(), Some(GATEWAY_INDEX));
             placement.per_node = Some(v1::PerNode { prefix, gateway_index, ..Default::default() });
         }
     }
@@ -137,7 +139,8 @@ impl Cluster {
                 let mut nodes =
                     if self.declare(plan).await { self.node_names() } else { Vec::new() };
                 world::rng(|rng| nodes.shuffle(rng));
-                let cabled = self.used_subnets(plan).into_iter().zip(nodes).filter(|_| chance(50));
+                let cabled = self.used_subnets(plan).into_iter().zip(nodes);
+                let cabled = cabled.filter(|_| plan.swaps_gateways || chance(50));
                 join_all(cabled.map(|(subnet, node)| self.declare_subnet(subnet, node))).await;
                 *self.0.drain.lock() = Drain::Over;
                 continue;
@@ -149,7 +152,8 @@ impl Cluster {
                         self.declare_subnet(subnet, any_of(&self.node_names())).await;
                     }
                 }
-                3..6 => self.delete_subnet(subnet).await,
+                // A deletion with an unknown outcome would excuse a second subnet.
+                3..6 if !plan.swaps_gateways => self.delete_subnet(subnet).await,
                 _ => self.relabel().await,
             }
             pause(20, 250).await;
@@ -187,7 +191,8 @@ impl Cluster {
     /// Its gateway and its first pod swap the addresses that the parent would give them. This is refused if the
     /// subnet exists, or the node has another one. The parent must exist, or it would become a plain pool.
     async fn declare_subnet(&self, subnet: Ipv4Net, node: String) {
-        let gateway = subnet.hosts().nth(usize::from(subnet.prefix_len() != 31));
+        let inherited = subnet.network().saturating_add(GATEWAY_INDEX);
+        let Some(gateway) = subnet.hosts().find(|host| *host != inherited) else { return };
         let placement = v1::Placement {
             group: RAIL.to_owned(),
             nodes: vec![node_to_wire(&node)],
@@ -196,11 +201,12 @@ impl Cluster {
         let spec = v1::PoolSpec {
             name: subnet.to_string(),
             cidr: subnet.to_string(),
-            gateway: gateway.map(|it| it.to_string()).unwrap_or_default(),
+            gateway: gateway.to_string(),
             placement: Some(placement),
             ..v1::PoolSpec::default()
         };
-        let call = self.begin(Action::DeclareSubnet { subnet: subnet.into(), node });
+        let (subnet, gateway, inherited) = (subnet.into(), gateway.into(), inherited.into());
+        let call = self.begin(Action::DeclareSubnet { subnet, node, gateway, inherited });
         let request = v1::CreatePoolRequest { spec: Some(spec) };
         let answer = self.ask(request, AdminClient::create_pool).await;
         self.end_change(call, answer.map(|done| done.header));

@@ -64,10 +64,12 @@ fn may_have_a_survivors_address(history: &RunHistory, owner: &Attachment) -> boo
 /// The gateways between which the subnet of an address has changed, if any: the parent's, and the declared one.
 fn changed_gateways(history: &RunHistory, address: IpAddr) -> impl Iterator<Item = IpAddr> {
     let declared = history.calls.values().find_map(|call| match call.action {
-        Action::DeclareSubnet { subnet, .. } if subnet.contains(&address) => Some(subnet),
+        Action::DeclareSubnet { subnet, gateway, inherited, .. } if subnet.contains(&address) => {
+            Some([inherited, gateway])
+        }
         _ => None,
     });
-    declared.into_iter().flat_map(|subnet| subnet.hosts().take(2))
+    declared.into_iter().flatten()
 }
 
 /// When the first request began that may have ended an ownership: a DEL, an abort, a collection, the retirement of

@@ -87,7 +87,7 @@ impl Coverage {
             .chain(upkeep::STEPS)
             .chain(enrolment::STEPS)
             .chain([successor::REMEMBERED])
-            .chain([blue::DELETED_BY_FORCE, disaster::NOTICED])
+            .chain([blue::DELETED_BY_FORCE, disaster::NOTICED, disaster::LEADER_DIED])
             .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()
     }

@@ -138,7 +138,12 @@ fn a_recovery_may_end_an_allocation_of_the_backup_only_at_a_gateway_that_has_cha
         run.add_and_up(&old, 1, address, 3);
         run.down(&old);
         run.del(&old, 2, &[address], 4);
-        run.change(Action::DeclareSubnet { subnet: network(declared, 29), node: "n".to_owned() });
+        run.change(Action::DeclareSubnet {
+            subnet: network(declared, 29),
+            node: "n".to_owned(),
+            gateway: ip(declared + 2),
+            inherited: ip(declared + 1),
+        });
         run.add_and_up(&survivor, 3, 4, 6);
         run.record(RunEvent::AllDisksLost);
         run.list(&[(address, &old), (4, &survivor)], 5);
