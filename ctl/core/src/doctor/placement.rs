@@ -53,7 +53,7 @@ pub(super) fn add_to(check: Check, survey: &Survey) -> Check {
         .find(
             Note,
             "Subnets belong to no node, but still have addresses in use. `quoratectl pool subnets` shows which.",
-            "docs/operate/topology.md#after-a-restore",
+            "docs/operate/restore-subnets.md#a-subnet-without-a-node",
             unclaimed.map(|(pool, counts, _)| format!("{}: {}", name(pool), counts.unclaimed)),
         )
         .find(

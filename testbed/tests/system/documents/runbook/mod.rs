@@ -70,6 +70,7 @@ pages! {
     pools
     replicas
     rescue_pod
+    restore_subnets
     spaces
     spreadsheets
     takeover
