@@ -28,8 +28,6 @@ const TURN: u64 = 500;
 const AT_A_TIME: usize = 32;
 /// How often each list and screen is read.
 const READS: usize = 9;
-/// Finding the subnet of a node may make an ADD so much dearer.
-const LOOKUP: f64 = 1.1;
 /// A list or screen may take so much longer, in milliseconds.
 const UNNOTICED_MS: f64 = 10.0;
 
@@ -167,7 +165,7 @@ impl Rails {
             Goal::new(
                 "an ADD in a subnet, to one in a plain pool",
                 Spread::of(ratios),
-                AtMost(LOOKUP),
+                AtMost(1.0),
             ),
             Goal::new(
                 "the most that subnets add to a list or screen, ms",
