@@ -14,7 +14,7 @@ use quorate_testbed::program::check_interrupted;
 use serde::Serialize;
 
 use crate::Count;
-use crate::host_local::{HOST_LOCAL, HostLocal, NETWORK, RANGE};
+use crate::host_local::{HOST_LOCAL, HostLocal, NETWORK, RANGE, install};
 
 /// The size of a burst.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -109,8 +109,8 @@ async fn term(cluster: &Cluster) -> Result<u64> {
 /// # Errors
 /// The plugin cannot be run, or the cluster does not answer.
 pub(crate) async fn quorate(cluster: &Cluster, plan: Plan) -> Result<Side> {
-    let plugin =
-        |n| cluster.node(&format!("node-{n}"))?.plugin(cluster.binaries().plugin(), NETWORK, RANGE);
+    let binary = install(&cluster.binaries().plugin(), cluster.folder())?;
+    let plugin = |n| cluster.node(&format!("node-{n}"))?.plugin(binary.clone(), NETWORK, RANGE);
     let plugins = (0..plan.nodes).map(plugin).collect::<Result<Vec<Plugin>>>()?;
     let left = async || anyhow::Ok(allocated::addresses(cluster.client()).await?.len());
     let before = left().await?;

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use quorate_testbed::plugin::{Plugin, files_in};
 use serde_json::json;
 
@@ -13,6 +13,15 @@ pub(crate) const HOST_LOCAL: &str = "/usr/lib/cni/host-local";
 pub(crate) const NETWORK: &str = "bench";
 /// The range of both plugins.
 pub(crate) const RANGE: &str = "10.20.0.0/16";
+
+/// Copies a plugin into a folder, as the agent does on a node. Both plugins run from such a copy, since it matters how
+/// a file got into the page cache: the one that the linker wrote takes a tenth longer for an ADD.
+pub(crate) fn install(plugin: &Path, folder: &Path) -> Result<PathBuf> {
+    let copy = folder.join("bin").join(plugin.file_name().unwrap_or_default());
+    std::fs::create_dir_all(folder.join("bin"))?;
+    std::fs::copy(plugin, &copy).with_context(|| format!("cannot copy {}", plugin.display()))?;
+    Ok(copy)
+}
 
 /// host-local with its own data folder.
 pub(crate) struct HostLocal {
@@ -31,7 +40,11 @@ impl HostLocal {
             "cniVersion": "1.0.0", "name": NETWORK, "type": "bridge",
             "ipam": {"type": "host-local", "dataDir": data, "ranges": [[{"subnet": RANGE}]]},
         });
-        let plugin = Plugin::new(HOST_LOCAL.into(), folder.join("host-local.json"), &config)?;
+        let plugin = Plugin::new(
+            install(HOST_LOCAL.as_ref(), folder)?,
+            folder.join("host-local.json"),
+            &config,
+        )?;
         Ok(Some(HostLocal { plugin, data: data.join(NETWORK) }))
     }
 

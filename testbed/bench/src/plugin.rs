@@ -16,7 +16,7 @@ use serde_json::json;
 
 use crate::cgroup::{Cgroup, Limits};
 use crate::goal::{Goal, Limit, verdicts};
-use crate::host_local::{HostLocal, NETWORK, RANGE};
+use crate::host_local::{HostLocal, NETWORK, RANGE, install};
 use crate::usage::time_of_children;
 use crate::{Count, burst};
 
@@ -102,7 +102,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
     let cluster = Cluster::start(Config { tls: !plan.insecure, ..Config::as_deployed() }).await?;
     let binary = plan.plugin.clone().unwrap_or_else(|| cluster.binaries().plugin());
     let node = cluster.node("node-0")?;
-    let ours = node.plugin(binary, NETWORK, RANGE)?;
+    let ours = node.plugin(install(&binary, node.folder())?, NETWORK, RANGE)?;
     let peer = HostLocal::find(cluster.folder())?;
     let floor = |plugin: &Plugin| {
         let outcomes: Vec<Outcome> =
