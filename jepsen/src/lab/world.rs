@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
@@ -15,6 +16,7 @@ use quorate_testbed::cluster::{Cluster, Config};
 use quorate_testbed::plugin::{CLUSTER, Node};
 use quorate_testbed::process::output_of;
 use rand::seq::SliceRandom;
+use tokio::sync::{Mutex, oneshot};
 
 use super::disk::Disk;
 use super::host::Host;
@@ -43,6 +45,9 @@ const SHORT_LOG: [&str; 8] = [
 
 /// The files of a node, and the variables with which its agent enrols.
 pub type Machine = (Node, [(&'static str, PathBuf); 3]);
+
+/// Where the operator tells a fault that a command begins, and how long it will take. `None` if no fault asks for that.
+pub type Cue = Option<oneshot::Sender<Duration>>;
 
 /// The cluster, for faults.
 pub struct World {
@@ -73,6 +78,8 @@ pub struct Stage {
     pub binaries: Binaries,
     /// A folder for other files. It is on its own disk, which is removed after the run.
     pub folder: PathBuf,
+    /// The cue for the `recovery finish` that will succeed. While a fault holds the lock, the operator waits.
+    pub finish_cue: Arc<Mutex<Cue>>,
     /// The folder for logs, which outlives the run.
     pub logs: PathBuf,
     authority: Arc<Authority>,
@@ -137,6 +144,7 @@ impl World {
             }
         }
         let stage = Stage {
+            finish_cue: Arc::default(),
             replicas,
             clients,
             endpoints: cluster.endpoints(),

@@ -1,21 +1,26 @@
 //! The whole cluster goes back in time: it is restored from a backup, or all replicas get old copies of their volumes.
 //!
 //! Acknowledged changes are lost, so only a workload with agents and an operator can have these faults. The history has
-//! their beginning when the old cluster has ended, and before the new one starts.
+//! their beginning when the old cluster has ended, and before the new one starts. The new cluster's leader is killed while the
+//! operator finishes the recovery.
 
 use std::fs;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use rand::Rng;
 use rand::rngs::StdRng;
-use tokio::time::sleep;
+use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::members::{add_member, complete_members};
+use super::network::Hosts;
 use super::replicas::{Victims, names, none_free, restore};
 use super::{Evidence, Fault, Kind};
 use crate::checker::takeover::{LOST_TIME, OLD_VOLUMES, OUTAGE, RESTORE};
-use crate::lab::world::World;
+use crate::lab::world::{Cue, World};
 
 /// The group of these faults.
 pub const GROUP: &str = "loss";
@@ -23,6 +28,11 @@ pub const GROUP: &str = "loss";
 pub const BACKUP: &str = "backup";
 /// The time for the recovery before the next fault.
 const CALM: Duration = Duration::from_secs(8);
+/// How long the kill waits for the operator. Silent nodes delay a recovery, and old volumes may not start one.
+const AWAIT_FINISH: Duration = Duration::from_secs(15);
+/// When the leader is killed, as a share of the time that `recovery finish` takes. The command sends its request late, so the
+/// kill comes shortly before, during or after the write.
+const KILL_AT: Range<f64> = 0.6..1.0;
 
 /// The kinds of faults in this file.
 pub fn kinds() -> Vec<Kind> {
@@ -47,11 +57,33 @@ struct Loss {
     replicas: Vec<usize>,
     /// The backup, or a copy of each disk. Set when the old cluster has ended.
     saved: Vec<PathBuf>,
+    /// Keeps the operator from finishing the recovery until the new cluster can survive a kill.
+    cue: Option<OwnedMutexGuard<Cue>>,
+    /// A value from [`KILL_AT`].
+    kill_at: f64,
 }
 
 impl Loss {
     fn of(name: &'static str) -> Loss {
-        Loss { name, replicas: Vec::new(), saved: Vec::new() }
+        Loss { name, replicas: Vec::new(), saved: Vec::new(), cue: None, kill_at: 0.0 }
+    }
+
+    /// Kills the leader while the operator finishes the recovery, and restarts it when there is another one. Returns whether
+    /// that happened.
+    async fn kill_at_finish(&mut self, world: &mut World) -> Result<bool> {
+        let (Some(mut cue), Some(leader)) = (self.cue.take(), Hosts::of(world).await.leader) else {
+            return Ok(false);
+        };
+        let (sender, receiver) = oneshot::channel();
+        *cue = Some(sender);
+        drop(cue);
+        let Ok(Ok(takes)) = timeout(AWAIT_FINISH, receiver).await else { return Ok(false) };
+        sleep(takes.mul_f64(self.kill_at)).await;
+        world.cluster.kill(leader)?;
+        world.cluster.leader().await?;
+        restore(world, &[leader]).await?;
+        world.cluster.ready().await?;
+        Ok(true)
     }
 }
 
@@ -91,6 +123,8 @@ impl Fault for Loss {
         sleep(LOST_TIME).await;
         self.replicas.iter().try_for_each(|replica| world.cluster.kill(*replica))?;
         self.saved = saved;
+        self.cue = Some(world.stage.finish_cue.clone().lock_owned().await);
+        self.kill_at = rng.random_range(KILL_AT);
         Ok(names(world, &self.replicas))
     }
 
@@ -115,7 +149,11 @@ impl Fault for Loss {
             "all replicas run on their old disks"
         };
         world.cluster.ready().await?;
-        sleep(CALM).await;
-        Ok(Evidence { in_force: true, text: text.to_owned() })
+        let (mut text, until) = (text.to_owned(), Instant::now() + CALM);
+        if self.kill_at_finish(world).await? {
+            text.push_str("; the leader was killed while the recovery was finished");
+        }
+        sleep_until(until).await;
+        Ok(Evidence { in_force: true, text })
     }
 }

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::process::Stdio;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use quorate_testbed::kubernetes::api::Kind;
@@ -194,10 +194,17 @@ pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> 
         nodes.push(more);
         fs::write(site.folder.path().join("nodes.txt"), nodes.join("\n"))?;
         let arguments = ["recovery", "finish", "--yes", "--nodes", "nodes.txt"];
+        let began = Instant::now();
         let Err(why) = operate(site, task, (job, ""), &arguments).await? else { break };
+        let took = began.elapsed();
         site.succession.on_refusal(&why);
         if !why.contains(NORTH) {
             break;
+        }
+        // Only the cluster was missing, so the next attempt will succeed, in about the same time.
+        if let Some(fault) = site.stage.finish_cue.lock().await.take() {
+            // The fault may have ended.
+            fault.send(took).unwrap_or_default();
         }
     }
     Ok(())
