@@ -147,7 +147,7 @@ fn remedy(error: &CallError) -> &'static str {
             Some(_) => "the node's agent must get a new certificate: read its log",
             None => "use a certificate that was issued for this node",
         },
-        Reason::GatewayInUse => "choose another gateway, or release this address",
+        Reason::GatewayInUse => "choose another gateway, or delete the pod with this address",
         Reason::PoolExists => "another pool has this name: correct one of them",
         Reason::PoolInUse => "drain it, or set enable_overlapping_ranges alike everywhere",
         Reason::RevisionMismatch

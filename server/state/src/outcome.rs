@@ -134,8 +134,8 @@ pub enum Refusal {
     /// Addresses of the range are in use under the other setting of `enable_overlapping_ranges`.
     #[error(
         "range {cidr} has {} in use in pool {pool}, which other networks use with a different \
-         enable_overlapping_ranges: set it to the same value in all networks with this range, or release those \
-         addresses first",
+         enable_overlapping_ranges: set it to the same value in all networks with this range, or delete the pods \
+         that have those addresses",
         counted(.allocated, "address", "addresses")
     )]
     RangeInUse {
@@ -322,8 +322,8 @@ pub enum Refusal {
     UnknownNode(NodeKey),
     /// The address of a gateway or next hop is in use.
     #[error(
-        "gateway {address} is in use by {holder}: release it first, choose another gateway, or let pods have the \
-         pool's gateways with --allocate-gateway"
+        "gateway {address} is in use by {holder}: choose another gateway, or delete the pod that `quoratectl address \
+         show {address}` names. If that pod is the router, use --allocate-gateway"
     )]
     GatewayInUse {
         /// The gateway, or the next hop of a route.
