@@ -1,7 +1,8 @@
 //! Reads the addresses that fit a filter, from all spaces. The service searches one space at a time.
 
-use std::collections::BTreeSet;
+use std::collections::VecDeque;
 
+use ipnet::IpNet;
 use quorate_proto::v1::{self, AddressOrder};
 
 use super::{pages, placement, spaces};
@@ -24,16 +25,19 @@ impl PartError for TooManyToSort {}
 pub struct Finder<'a> {
     session: &'a Session,
     request: v1::ListAddressesRequest,
-    /// The spaces that are not read to their end.
-    spaces: BTreeSet<String>,
+    /// The searches that have not reached their end.
+    searches: VecDeque<Search>,
     /// How many more lines are wanted.
     left: usize,
     /// The pools that are searched.
     pub pools: Vec<v1::PoolStatus>,
 }
 
+/// A space, and a pool in it or an empty name.
+type Search = (String, String);
+
 impl<'a> Finder<'a> {
-    /// An empty space in the request means every space, and a limit of 0 none.
+    /// An empty space in the request means every space, and a limit of 0 none. Its pool may be a group.
     pub async fn new(
         session: &'a Session,
         mut request: v1::ListAddressesRequest,
@@ -45,7 +49,10 @@ impl<'a> Finder<'a> {
         }
         if !request.pool.is_empty() {
             let subnets = placement::subnets_named(session, &pools, &request.pool).await?;
-            pools.retain(|pool| pool.spec.as_ref().is_some_and(|spec| spec.name == request.pool));
+            pools.retain(|pool| {
+                placement::group_of(pool) == request.pool
+                    || pool.spec.as_ref().is_some_and(|spec| spec.name == request.pool)
+            });
             pools.extend(subnets);
             if pools.is_empty() {
                 let space = Some(request.space).filter(|space| !space.is_empty());
@@ -54,7 +61,8 @@ impl<'a> Finder<'a> {
         }
         request.consistency = session.consistency;
         let left = if limit == 0 { usize::MAX } else { limit };
-        Ok(Finder { session, request, spaces: spaces::names(&pools), left, pools })
+        let searches = searches(&request, &pools);
+        Ok(Finder { session, request, searches, left, pools })
     }
 
     /// Whether several spaces are searched.
@@ -64,7 +72,7 @@ impl<'a> Finder<'a> {
 
     /// The next lines; `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Vec<v1::AddressInfo>>> {
-        if self.left == 0 || self.spaces.is_empty() {
+        if self.left == 0 || self.searches.is_empty() {
             return Ok(None);
         }
         let mut lines = match self.request.order() {
@@ -77,7 +85,8 @@ impl<'a> Finder<'a> {
     }
 
     async fn page(&mut self) -> Result<Vec<v1::AddressInfo>> {
-        self.request.space = self.spaces.first().cloned().unwrap_or_default();
+        (self.request.space, self.request.pool) =
+            self.searches.front().cloned().unwrap_or_default();
         self.request.page_size = self.left.try_into().unwrap_or(u32::MAX).min(pages::PAGE_SIZE);
         let page = self.session.client.list_addresses(self.request.clone(), self.session.budget());
         let page = page.await.map_err(Error::call("addresses were not listed"))?;
@@ -91,7 +100,7 @@ impl<'a> Finder<'a> {
             ));
         }
         if !pages::turn(&mut self.request.page_token, page.next_page_token)? {
-            self.spaces.pop_first();
+            self.searches.pop_front();
         }
         Ok(page.addresses)
     }
@@ -103,7 +112,7 @@ impl<'a> Finder<'a> {
             self.request.set_order(AddressOrder::Unspecified);
         }
         let mut lines = Vec::new();
-        while !self.spaces.is_empty() {
+        while !self.searches.is_empty() {
             let (page, now_ms) = (self.page().await?, time::now_ms());
             lines.extend(
                 page.into_iter().map(|line| (Rank::of(&line, order, now_ms), Box::new(line))),
@@ -111,13 +120,31 @@ impl<'a> Finder<'a> {
             if lines.len().min(self.left) > MAX_SORTED {
                 return Err(TooManyToSort.into());
             }
-            if lines.len() / 2 > self.left || self.spaces.is_empty() {
+            if lines.len() / 2 > self.left || self.searches.is_empty() {
                 lines.sort_by(|(one, _), (other, _)| one.cmp(other));
                 lines.truncate(self.left);
             }
         }
         Ok(lines.into_iter().map(|(_, line)| *line).collect())
     }
+}
+
+/// The searches for a request, in the order of spaces and addresses. A group needs one for each of its pools.
+fn searches(request: &v1::ListAddressesRequest, pools: &[v1::PoolStatus]) -> VecDeque<Search> {
+    if request.pool.is_empty() {
+        return spaces::names(pools).into_iter().map(|space| (space, String::new())).collect();
+    }
+    let specs = pools.iter().flat_map(|pool| &pool.spec);
+    let mut all =
+        Vec::from_iter(specs.map(|it| (&it.space, it.cidr.parse::<IpNet>().ok(), &it.name)));
+    all.sort();
+    // These two go by the pool that gave an address. All other searches read its whole network, which has the pools inside it.
+    if !request.outside && !request.given {
+        all.dedup_by(|(space, inner, _), (same, outer, _)| {
+            space == same && outer.zip(*inner).is_some_and(|(outer, inner)| outer.contains(&inner))
+        });
+    }
+    all.into_iter().map(|(space, _, name)| (space.clone(), name.clone())).collect()
 }
 
 /// The place of a line in a sorted list. Replicas sort in the same way.

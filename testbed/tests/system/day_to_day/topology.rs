@@ -119,6 +119,25 @@ async fn a_pod_chooses_among_the_pools_of_its_network() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_addresses_of_a_group_are_listed_once_each_and_in_order() -> Result<()> {
+    let cluster = with_pools().await?;
+    let node = cluster.node("n")?;
+    for (name, cidr) in [("a", "10.10.0.0/24"), ("b", "10.9.0.0/25"), ("c", "10.9.0.0/24")] {
+        run(&cluster, &format!("pool create {name} --cidr {cidr} --group open"))?;
+    }
+    for name in ["a", "b", "c", "bank"] {
+        add(&plugin(&node, cluster.binaries(), &[name])?, &format!("bank/{name}"))?.succeeded()?;
+    }
+    let list = |more: &str| run(&cluster, &format!("address list --pool open -o name{more}"));
+    assert_eq!(list("")?.0, "10.9.0.1\n10.9.0.2\n10.10.0.1\n");
+    assert_eq!(list(" --sort pod --limit 2")?.0, "10.10.0.1\n10.9.0.1\n");
+    assert_eq!(list(" --free --limit 2")?.0, "10.9.0.3\n10.9.0.4\n");
+    run(&cluster, "pool update b --exclude 10.9.0.1/32")?;
+    assert_eq!(list(" --outside")?.0, "10.9.0.1\n");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn subnets_are_listed_saved_measured_and_shown() -> Result<()> {
     let cluster = with_pools().await?;
     for (name, expected) in [("a", "10.4.0.2/30 via 10.4.0.1"), ("b", "10.4.0.6/30 via 10.4.0.5")] {
