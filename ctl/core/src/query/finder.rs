@@ -138,8 +138,8 @@ fn searches(request: &v1::ListAddressesRequest, pools: &[v1::PoolStatus]) -> Vec
     let mut all =
         Vec::from_iter(specs.map(|it| (&it.space, it.cidr.parse::<IpNet>().ok(), &it.name)));
     all.sort();
-    // These two go by the pool that gave an address. All other searches read its whole network, which has the pools inside it.
-    if !request.outside && !request.given {
+    // These go by the pool that assigns an address. All other searches read its whole network, which has the pools inside it.
+    if !(request.free || request.outside || request.given) {
         all.dedup_by(|(space, inner, _), (same, outer, _)| {
             space == same && outer.zip(*inner).is_some_and(|(outer, inner)| outer.contains(&inner))
         });

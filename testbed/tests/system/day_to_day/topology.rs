@@ -119,7 +119,7 @@ async fn a_pod_chooses_among_the_pools_of_its_network() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_addresses_of_a_group_are_listed_once_each_and_in_order() -> Result<()> {
+async fn the_addresses_of_a_group_are_listed_in_order_also_if_its_pools_overlap() -> Result<()> {
     let cluster = with_pools().await?;
     let node = cluster.node("n")?;
     for (name, cidr) in [("a", "10.10.0.0/24"), ("b", "10.9.0.0/25"), ("c", "10.9.0.0/24")] {
@@ -134,6 +134,8 @@ async fn the_addresses_of_a_group_are_listed_once_each_and_in_order() -> Result<
     assert_eq!(list(" --free --limit 2")?.0, "10.9.0.3\n10.9.0.4\n");
     run(&cluster, "pool update b --exclude 10.9.0.1/32")?;
     assert_eq!(list(" --outside")?.0, "10.9.0.1\n");
+    run(&cluster, "pool update c --last 10.9.0.2")?;
+    assert_eq!(list(" --free --limit 1")?.0, "10.9.0.3\n", "from the inner pool");
     Ok(())
 }
 
