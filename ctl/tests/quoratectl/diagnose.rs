@@ -286,7 +286,17 @@ async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
         Call::GetAddress(_) => answer(v1::GetAddressResponse::default()),
         _ => sick(call),
     };
-    release_after_election(3, true, is_released, gone).await.assert_exit(1, &["during the wait"]);
+    release_after_election(3, true, is_released, gone).await.assert_exit(1, &["lost 10.20.0.11"]);
+    let is_reported_again = |call| match call {
+        Call::GetAddress(_) => {
+            let revision = Some(v1::Revision { index: u64::MAX, position: 0 });
+            let allocation = Some(v1::Allocation { revision, ..allocation("running", "running") });
+            answer(v1::GetAddressResponse { allocation, ..Default::default() })
+        }
+        _ => sick(call),
+    };
+    let ended = release_after_election(3, true, is_reported_again, running).await;
+    ended.assert_exit(1, &["updated during the wait", "may be running"]);
 }
 
 #[tokio::test]

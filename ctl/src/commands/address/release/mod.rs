@@ -128,9 +128,13 @@ enum ReleaseError {
     )]
     NotChecked,
     #[error(
-        "nothing was released: the holder of {0} has ended or changed during the wait. `quoratectl address show {0}` shows its state"
+        "nothing was released: the holder lost {0} during the wait. `quoratectl address show {0}` shows its state"
     )]
-    Changed(IpAddr),
+    Lost(IpAddr),
+    #[error(
+        "nothing was released: the allocation of {0} was updated during the wait, as by an ADD or by a report in a recovery, so its container may be running"
+    )]
+    Renewed(IpAddr),
 }
 
 impl PartError for ReleaseError {}
@@ -151,8 +155,13 @@ async fn ask_agent(
         // After the report, which has nothing about an allocation that has ended.
         if has_waited {
             let now = holders_in(session, address, &holder.space).await?;
-            if !now.iter().any(|one| one.allocation == holder.allocation) {
-                return Err(ReleaseError::Changed(address).into());
+            let attachment = &holder.allocation.attachment;
+            match now.iter().find(|one| one.allocation.attachment == *attachment) {
+                None => return Err(ReleaseError::Lost(address).into()),
+                Some(one) if one.allocation != holder.allocation => {
+                    return Err(ReleaseError::Renewed(address).into());
+                }
+                Some(_) => {}
             }
         }
         if agent.is_some_and(|agent| agent.status.is_none() && agent.handovers_checked.is_none())
