@@ -322,9 +322,9 @@ pub enum Refusal {
     UnknownNode(NodeKey),
     /// The address of a gateway or next hop is in use.
     #[error(
-        "gateway {address} is in use by {holder}: check the gateway of this pool or subnet. If it is right, the pod \
-         that `quoratectl address show {address}` names must end first. Set allocateGateway (--allocate-gateway) only if \
-         pods may get the gateway's address"
+        "gateway {address} is in use by {holder}: check the pool's gateway and routes, or declare the subnet with its \
+         real gateway. If the address is right, the pod that `quoratectl address show {address}` names must end first. Set \
+         allocateGateway (--allocate-gateway) only if pods may get the gateway's address"
     )]
     GatewayInUse {
         /// The gateway, or the next hop of a route.
