@@ -162,7 +162,8 @@ mod tests {
 
     #[test]
     fn concurrent_runs_agree() {
-        let folder = tempfile::tempdir().unwrap();
+        // In memory if possible: a slow sync would keep the lock for too long.
+        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let dir = StateDir::new(folder.path());
         let epochs: Vec<u64> = std::thread::scope(|scope| {
             let runs: Vec<_> =

@@ -317,6 +317,7 @@ mod tests {
     use super::{begin, finish, forget, read, write};
     use crate::lock;
     use std::fs::OpenOptions;
+    use std::io;
     use std::path::PathBuf;
     use std::time::Duration;
 
@@ -408,7 +409,7 @@ mod tests {
         }
 
         /// Removes the record by an end at this time.
-        fn forget(&self, network: &str, boot_ns: u64) -> std::io::Result<()> {
+        fn forget(&self, network: &str, boot_ns: u64) -> io::Result<()> {
             let (attachment, stamp) = (&attachment(network), Stamp { epoch: 1, boot_ns });
             let released = ["10.0.0.5".to_owned(), "fd00::5".to_owned()];
             let end = End { attachment, stamp, boot_id: "now", released: &released };
@@ -458,18 +459,25 @@ mod tests {
         assert_eq!(folder.found(), None);
     }
 
+    /// Calls again, as the runtime would, while another run keeps the lock for too long. On a slow disk, a sync does.
+    fn patiently<T>(mut call: impl FnMut() -> io::Result<T>) -> T {
+        let is_locked = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
+        let mut attempts = std::iter::repeat_with(&mut call).take(300);
+        attempts.find(|result| !result.as_ref().is_err_and(is_locked)).unwrap().unwrap()
+    }
+
     /// Every ADD races with the DEL of the previous one.
     #[test]
     fn an_end_never_removes_a_record_that_is_written_meanwhile() {
         let folder = Folder::new();
         let folder = &folder;
         for now in 1..400_u64 {
-            let begun = if now % 3 == 0 { folder.begin() } else { None };
+            let mut begun = if now % 3 == 0 { folder.begin() } else { None };
             std::thread::scope(|scope| {
                 for network in ["net", "renamed"] {
-                    scope.spawn(move || folder.forget(network, now * 10 - 5).unwrap());
+                    scope.spawn(move || patiently(|| folder.forget(network, now * 10 - 5)));
                 }
-                finish(&folder.dir, begun, &record("net", 1, now * 10, "now")).unwrap();
+                patiently(|| finish(&folder.dir, begun.take(), &record("net", 1, now * 10, "now")));
             });
             assert_eq!(folder.found(), Some(now * 10));
             if now % 2 == 0 {

@@ -31,7 +31,8 @@ pub(crate) struct Outcome {
 impl Node {
     /// A node with this address as only endpoint.
     pub(crate) fn with_endpoint(address: &str) -> Node {
-        let folder = tempfile::tempdir().unwrap();
+        // In memory if possible: a slow sync would use up the short time limits of many tests.
+        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let env = [
             ("CNI_CONTAINERID", "c1"),
             ("CNI_NETNS", "/var/run/netns/none"),
