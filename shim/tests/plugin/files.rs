@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use quorate_proto::reason::Reason;
 use serde_json::{Value, json};
@@ -104,6 +105,19 @@ fn addresses_that_cannot_be_recorded_are_not_printed() {
     let [Call::Allocate(asked), Call::Abort(abort)] = &server.calls()[..] else { panic!() };
     assert_eq!((abort.stamp, abort.spooled), (asked.stamp, false));
     assert!(server.allocations().is_empty());
+}
+
+#[test]
+fn a_locked_record_is_not_taken_for_a_folder_that_is_not_writable() {
+    let server = Server::healthy();
+    let node = Node::of(&server);
+    node.add_one().assert_ok();
+    let record = node.state().join("ledger").join(&node.names("ledger")[0]);
+    let held = quorate_shim::lock::take(&record, Duration::ZERO).unwrap().unwrap();
+    let message = node.add_one().assert_error(11);
+    assert!(message.starts_with("LEDGER pool 10.0.0.0/24: check the node for a slow"), "{message}");
+    drop(held);
+    node.add_one().assert_ok();
 }
 
 #[test]
