@@ -71,13 +71,9 @@ const UNPROVEN: u8 = 2;
 
 /// Runs what the command line asks for.
 pub fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
+    let arguments = match parse() {
         Ok(arguments) => arguments,
-        Err(error) => {
-            // If this cannot be printed, nothing else can be.
-            drop(error.print());
-            return ExitCode::from(if error.use_stderr() { ABORTED } else { 0 });
-        }
+        Err(code) => return code,
     };
     tracing_subscriber::fmt()
         .with_env_filter(log_filter())
@@ -87,6 +83,22 @@ pub fn main() -> ExitCode {
     start(&arguments).unwrap_or_else(|error| {
         drop(writeln!(std::io::stderr(), "Error: {error:#}"));
         ExitCode::from(ABORTED)
+    })
+}
+
+/// Checks the command line without running anything.
+///
+/// # Errors
+/// The exit code, after the mistake or the help has been printed.
+pub fn check_arguments() -> Result<(), ExitCode> {
+    parse().map(drop)
+}
+
+fn parse() -> Result<Arguments, ExitCode> {
+    Arguments::try_parse().map_err(|error| {
+        // If this cannot be printed, nothing else can be.
+        drop(error.print());
+        ExitCode::from(if error.use_stderr() { ABORTED } else { 0 })
     })
 }
 

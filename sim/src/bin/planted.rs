@@ -34,6 +34,10 @@ fn main() -> ExitCode {
 
 /// Runs a campaign for each bug, with the arguments of this process, until the bug is found.
 fn find_all() -> ExitCode {
+    // A wrong option would otherwise make every bug look missed.
+    if let Err(code) = quorate_sim::program::check_arguments() {
+        return code;
+    }
     let mut out = std::io::stdout();
     let mut missed = Vec::new();
     for &bug in Bug::ALL {
