@@ -1,7 +1,7 @@
 //! What a subnet for each node costs. Two clusters take turns: in one each rail is a plain pool, in the other a parent. Pods
 //! get a gateway in both.
 //!
-//! The ADDs share one connection, since a handshake for each would hide the difference.
+//! The plugin's ADDs show what a pod waits. All others share one connection, so that no handshake hides what the replicas need.
 
 use std::time::{Duration, Instant};
 
@@ -10,11 +10,14 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::latency::summary;
+use quorate_testbed::plugin::Plugin;
 use quorate_testbed::program::check_interrupted;
 use quorate_testbed::{http, requests};
 use serde::Serialize;
+use serde_json::json;
 
 use super::meter::Meter;
+use super::nodes::Pod;
 use crate::goal::Limit::AtMost;
 use crate::goal::{Goal, Spread};
 
@@ -26,10 +29,14 @@ const ROUNDS: u64 = 8;
 /// The clusters take turns after so many ADDs, so that a change of the machine's speed hits both.
 const TURN: u64 = 500;
 const AT_A_TIME: usize = 32;
+/// For every so many nodes, one more is added that runs the plugin.
+const NODES_FOR_A_PLUGIN: usize = 20;
 /// How often each list and screen is read.
 const READS: usize = 9;
 /// A list or screen may take so much longer, in milliseconds.
 const UNNOTICED_MS: f64 = 10.0;
+/// The plugin's times count as the same up to this ratio, since those of the rounds vary by that much.
+const SAME: f64 = 1.02;
 
 /// What is read. A screen of the console begins with `/`.
 const LISTS: [&str; 13] = [
@@ -54,6 +61,8 @@ pub(super) struct Rails {
     nodes: usize,
     /// For each round, the processor time of all replicas for an ADD, in milliseconds.
     add_ms: Vec<[f64; 2]>,
+    /// For each round, the median time of an ADD of the plugin, in milliseconds.
+    plugin_ms: Vec<[f64; 2]>,
     /// The median time of each list and screen, in milliseconds.
     list_ms: Vec<(&'static str, [f64; 2])>,
     /// The time of `pool subnets`, which lists all of them.
@@ -81,7 +90,28 @@ pub(super) async fn measure(nodes: usize) -> Result<Rails> {
     let subnets = both[1].cluster.ctl_line("pool subnets -o name")?.lines().count();
     let subnets_ms = 1e3 * started.elapsed().as_secs_f64();
     ensure!(subnets as u64 == nodes as u64 * RAILS, "there are {subnets} subnets");
-    Ok(Rails { nodes, add_ms, list_ms, subnets_ms })
+    let plugin_ms = run_plugins(&both, nodes.div_ceil(NODES_FOR_A_PLUGIN))?;
+    Ok(Rails { nodes, add_ms, plugin_ms, list_ms, subnets_ms })
+}
+
+/// Starts pods on further nodes, one ADD after the other. Returns the median time of each round.
+fn run_plugins(both: &[Side; 2], nodes: usize) -> Result<Vec<[f64; 2]>> {
+    let plugins = [both[0].plugins(nodes)?, both[1].plugins(nodes)?];
+    let (mut medians, mut order) = (Vec::new(), [0, 1]);
+    for _round in 0..ROUNDS {
+        let mut times = [Vec::new(), Vec::new()];
+        for pair in plugins[0].iter().zip(&plugins[1]).map(<[_; 2]>::from) {
+            check_interrupted()?;
+            for at in order {
+                let outcome = pair[at].run(Pod::random().add())?;
+                outcome.succeeded()?;
+                times[at].push(outcome.elapsed);
+            }
+            order.reverse();
+        }
+        medians.push(times.map(|all| summary(all).p50_ms));
+    }
+    Ok(medians)
 }
 
 /// Starts a pod on each node. Returns the processor time for an ADD.
@@ -126,6 +156,19 @@ impl Side {
         Ok(Side { console: Console::start(&cluster, &["--no-browser"]).await?, cluster })
     }
 
+    /// The plugin for each rail of some new nodes.
+    fn plugins(&self, nodes: usize) -> Result<Vec<Plugin>> {
+        let mut all = Vec::new();
+        for number in 0..nodes {
+            let node = self.cluster.node(&format!("with-plugin-{number}"))?;
+            for rail in (0..RAILS).map(|rail| format!("rail{rail}")) {
+                let ipam = json!({"pools": [[rail]]});
+                all.push(node.plugin_with(self.cluster.binaries().plugin(), &rail, ipam)?);
+            }
+        }
+        Ok(all)
+    }
+
     async fn read(&self, list: &str) -> Result<Duration> {
         let started = Instant::now();
         let text = match list.strip_prefix('/') {
@@ -148,23 +191,33 @@ impl Rails {
         let line = |name: &str, [plain, divided]: [f64; 2]| {
             format!("{name:<44}{plain:>12.3}{divided:>10.3}\n")
         };
-        let later = |at: usize| Spread::of(self.add_ms.iter().skip(1).map(|it| it[at])).median;
         let mut text = format!("\n{head:<44}{:>12}{:>10}\n", "plain pools", "subnets");
-        text.extend(
-            self.add_ms.first().map(|it| line("processor time of a node's first ADD", *it)),
-        );
-        text += &line("processor time of a later ADD", [later(0), later(1)]);
+        for (what, rounds) in [("processor time", &self.add_ms), ("plugin's time", &self.plugin_ms)]
+        {
+            let later = |at: usize| Spread::of(rounds.iter().skip(1).map(|it| it[at])).median;
+            text.extend(
+                rounds.first().map(|it| line(&format!("{what} of a node's first ADD"), *it)),
+            );
+            text += &line(&format!("{what} of a later ADD"), [later(0), later(1)]);
+        }
         text.extend(self.list_ms.iter().map(|(name, times)| line(name, *times)));
         text + &format!("{:<56}{:>10.3}", "pool subnets", self.subnets_ms)
     }
 
-    pub(super) fn goals(&self) -> [Goal; 2] {
-        let ratios = self.add_ms.iter().skip(1).map(|[plain, divided]| divided / plain);
+    pub(super) fn goals(&self) -> [Goal; 3] {
+        let ratio = |rounds: &[[f64; 2]]| {
+            Spread::of(rounds.iter().skip(1).map(|[plain, divided]| divided / plain))
+        };
         let more = self.list_ms.iter().map(|(_, [plain, divided])| divided - plain);
         [
             Goal::new(
-                "an ADD in a subnet, to one in a plain pool",
-                Spread::of(ratios),
+                "the plugin's time for an ADD in a subnet, to one in a plain pool",
+                ratio(&self.plugin_ms),
+                AtMost(SAME),
+            ),
+            Goal::new(
+                "the replicas' processor time for it on an open connection",
+                ratio(&self.add_ms),
                 AtMost(1.0),
             ),
             Goal::new(
