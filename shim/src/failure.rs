@@ -77,6 +77,7 @@ fn failure(error: &CallError, subject: &str, cut_short: Option<&str>) -> Failure
     let known = known.map(|remedy| remedy.chars().take(MAX_REMEDY_CHARS).collect::<String>());
     let remedy = known.as_deref().unwrap_or(remedy(error));
     let details = match cut_short {
+        Some(cut_short) if details.is_empty() => cut_short.to_owned(),
         Some(cut_short) => format!("{cut_short}; {details}"),
         None => details,
     };
@@ -340,6 +341,10 @@ mod tests {
              cut short after 0.8 s because the cluster was unreachable a moment ago; attempts have their full time \
              again in 7 s; no answer within 0.8s)"
         );
+        (error.reason, error.message) = (Some(Reason::NoLeader), String::new());
+        error.metadata.clear();
+        let message = of_add(&error, "blue", Some(Duration::from_millis(6_400))).msg;
+        assert!(message.ends_with("again in 7 s)"), "{message}");
     }
 
     #[test]

@@ -330,13 +330,14 @@ impl Call {
             (session.dir.clone(), begun)
         };
         begun.and_then(|begun| ledger::finish(&dir, begun, &record)).map_err(|error| {
-            let remedy = match error.kind() {
-                io::ErrorKind::WouldBlock => {
-                    "check the node for a slow disk or a frozen plugin; the ADD is retried"
-                }
-                _ => "make the state folder writable; the ADD is retried",
+            let (remedy, path) = match error.kind() {
+                io::ErrorKind::WouldBlock => (
+                    "check the node for a slow disk or a frozen plugin; the ADD is retried",
+                    dir.ledger().join(record.attachment.file_name()),
+                ),
+                _ => ("make the state folder writable; the ADD is retried", dir.ledger()),
             };
-            let error = format!("{}: {error}", dir.ledger().display());
+            let error = format!("{}: {error}", path.display());
             failure::of_node("LEDGER", &self.pools, remedy, &error)
         })
     }

@@ -116,6 +116,7 @@ fn a_locked_record_is_not_taken_for_a_folder_that_is_not_writable() {
     let held = quorate_shim::lock::take(&record, Duration::ZERO).unwrap().unwrap();
     let message = node.add_one().assert_error(11);
     assert!(message.starts_with("LEDGER pool 10.0.0.0/24: check the node for a slow"), "{message}");
+    assert!(message.contains(record.to_str().unwrap()), "{message}");
     drop(held);
     node.add_one().assert_ok();
 }
