@@ -28,26 +28,28 @@ impl ClusterFilter {
     /// Prints a note if the cluster has no nodes, since the empty list for a mistyped name looks like an answer.
     /// Errors are left to the list itself.
     pub(crate) async fn check(&self, session: &Session) {
-        let Some(cluster) = self.cluster.clone() else { return };
-        let request = v1::ListNodesRequest {
-            cluster,
-            page_size: 1,
-            consistency: session.consistency,
-            ..Default::default()
-        };
-        if session
-            .client
-            .list_nodes(request, session.budget().min(CHECK))
-            .await
-            .is_ok_and(|page| page.nodes.is_empty())
-        {
-            note_unknown_cluster(self.name());
+        if let Some(cluster) = &self.cluster {
+            check_cluster(session, cluster).await;
         }
     }
 
     /// For requests that filter by node: one without a name stands for all of its cluster.
     pub(crate) fn nodes(self) -> Option<v1::Node> {
         self.cluster.map(|cluster| v1::Node { cluster, name: String::new() })
+    }
+}
+
+/// Prints a note if a Kubernetes cluster has no nodes, and nothing if the call fails.
+pub(crate) async fn check_cluster(session: &Session, name: &str) {
+    let request = v1::ListNodesRequest {
+        cluster: name.to_owned(),
+        page_size: 1,
+        consistency: session.consistency,
+        ..Default::default()
+    };
+    let answer = session.client.list_nodes(request, session.budget().min(CHECK)).await;
+    if answer.is_ok_and(|page| page.nodes.is_empty()) {
+        note_unknown_cluster(name);
     }
 }
 

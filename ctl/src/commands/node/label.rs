@@ -16,6 +16,7 @@ use quorate_proto::v1;
 use quorate_text::words::escape;
 use serde::Serialize;
 
+use crate::filter::check_cluster;
 use crate::verb::{self, Verb};
 
 /// Set or list the labels by which pools are limited to some nodes
@@ -105,6 +106,8 @@ impl Verb for Label {
             print_note(&format!("The labels of {name} are unknown now."));
             return Ok(());
         }
+        // The labels are set even so, since a node need not have called yet.
+        check_cluster(session, &request.node.unwrap_or_default().cluster).await;
         warn_if_unused(session, &request.set).await;
         List::new(session.output).write_all(&Vec::from_iter(answer.labels.map(Labelled::from)))
     }

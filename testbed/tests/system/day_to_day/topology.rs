@@ -77,6 +77,7 @@ async fn a_node_gets_addresses_of_its_rack_once_it_has_labels() -> Result<()> {
         &run(&cluster, "node label local/n rack=R2")?.1,
         &["no pool asks for rack=R2; one asks for rack=r1"],
     )?;
+    has(&run(&cluster, "node label locl/n rack=r2")?.1, &["no node of Kubernetes cluster locl"])?;
     assert_eq!(run(&cluster, "node label local/n rack=r2")?.1, "");
     assert_eq!(got(&add(&racks, "shop/a")?)?, "10.2.0.2/24 via 10.2.0.1");
     let direct = add(&plugin(&node, cluster.binaries(), &["r1"])?, "shop/b")?;
