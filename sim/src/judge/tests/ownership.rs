@@ -173,6 +173,37 @@ fn the_claim_of_one_address_ends_a_whole_allocation_of_the_backup() {
 }
 
 #[test]
+fn a_launcher_pod_ends_one_of_the_backup_only_if_that_has_lost_its_identity() {
+    let (old, survivor) = (container("old"), container("survivor"));
+    let recovered = |is_nameless: bool| {
+        let mut run = ScriptedRun::new();
+        let of_vm = |mut action: Action| {
+            if let Action::Add { identity, .. } = &mut action {
+                *identity = Some(Identity::Vm("web".into()));
+            }
+            action
+        };
+        let both = |index, fresh| Answer::Allocated {
+            addresses: vec![ip(10), ip(11)],
+            revision: revision(index),
+            fresh,
+        };
+        run.call(of_vm(add_from(&old, "", 1, &["pods", "pods"])), both(3, true));
+        let again = add_from(&old, "", 2, &["pods", "pods"]);
+        run.call(if is_nameless { again } else { of_vm(again) }, both(4, false));
+        run.del(&old, 3, &[10, 11], 5);
+        run.call(of_vm(add(&survivor, "", 4)), allocated(&[10], 6));
+        run.up(&survivor, &[10]);
+        run.record(RunEvent::AllDisksLost);
+        run.list(&[(10, &old), (11, &old)], 4);
+        run.list(&[(10, &survivor)], 7);
+        run
+    };
+    recovered(true).is_fine();
+    recovered(false).breaks("G9", "no request had released it");
+}
+
+#[test]
 fn a_running_container_owns_its_address_after_a_recovery() {
     let survivor = container("a");
     let recovered = |rows: &[(u8, &Attachment)]| {
