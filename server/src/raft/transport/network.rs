@@ -35,7 +35,7 @@ use crate::raft::membership::identity::Identity;
 use crate::raft::upkeep::divergence::DISPUTED;
 use crate::runtime::Runtime;
 use crate::storage::{Disk, LogStore, Snapshot};
-use crate::types::{Durable, Member, TypeConfig, Vote};
+use crate::types::{Member, TypeConfig, Vote};
 
 /// How long replication waits before it retries an unreachable peer.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -293,16 +293,12 @@ fn check_conflict(
 ) -> Result<pb::AppendResponse, tonic::Status> {
     planted!(LeavesBehind => return Ok(answer));
     let Some(append_response::Result::Conflict(at)) = &answer.result else { return Ok(answer) };
-    match seen.of(id) {
-        Some(Durable { term: of, last: Some(last) }) if of == term && last.index >= at.index => {
-            Err(tonic::Status::data_loss(format!(
-                "it lacks log entry {} but had acknowledged everything up to {}. An older copy of its volume, or an older \
-                 snapshot of its machine, was restored. Stop it, wipe its data folder and start it again",
-                at.index, last.index
-            )))
-        }
-        _ => Ok(answer),
-    }
+    let Some(last) = seen.note_conflict(id, term, at.index) else { return Ok(answer) };
+    Err(tonic::Status::data_loss(format!(
+        "it lacks log entry {} but had acknowledged everything up to {}. An older copy of its volume, or an older \
+         snapshot of its machine, was restored. Stop it, wipe its data folder and start it again",
+        at.index, last.index
+    )))
 }
 
 /// The result of an append request, for openraft.
@@ -383,10 +379,18 @@ impl<RT: Runtime> NetSnapshot<TypeConfig<RT>> for Peer<RT> {
                 answer.map_err(|status| failed(&status))?
             }
         };
-        let vote = answer.into_inner().vote.ok_or_else(|| {
+        let answer = answer.into_inner().vote.ok_or_else(|| {
             StreamingError::Network(NetworkError::from_string("the response has no vote"))
         })?;
-        Ok(SnapshotResponse { vote: codec::parse_vote(&vote) })
+        let answer = codec::parse_vote(&answer);
+        if answer == vote {
+            self.progress.note_snapshot(
+                self.target,
+                vote.leader_id.term,
+                snapshot.meta.last_log_id,
+            );
+        }
+        Ok(SnapshotResponse { vote: answer })
     }
 }
 

@@ -22,19 +22,44 @@ pub struct PeerProgress(Arc<Shared>);
 #[derive(Debug, Default)]
 struct Shared {
     replicas: Mutex<BTreeMap<u64, Durable>>,
+    /// The last snapshot that each has accepted.
+    snapshots: Mutex<BTreeMap<u64, Durable>>,
     appends: AtomicU64,
+}
+
+fn raise(all: &Mutex<BTreeMap<u64, Durable>>, id: u64, acknowledged: Durable) {
+    let mut all = all.lock();
+    if let Some(known) = all.get_mut(&id) {
+        *known = acknowledged.max(*known);
+    } else if all.len() < MAX_REPLICAS {
+        all.insert(id, acknowledged);
+    }
 }
 
 impl PeerProgress {
     /// Records what a replica has acknowledged: a vote of that term, and the log up to `last`.
     pub fn note(&self, id: u64, term: u64, last: Option<LogId>) {
-        let acknowledged = Durable { term, last };
-        let mut replicas = self.0.replicas.lock();
-        if let Some(known) = replicas.get_mut(&id) {
-            *known = acknowledged.max(*known);
-        } else if replicas.len() < MAX_REPLICAS {
-            replicas.insert(id, acknowledged);
+        raise(&self.0.replicas, id, Durable { term, last });
+    }
+
+    /// Records that a replica has accepted a snapshot up to `last` in that term. That counts as acknowledged only after
+    /// a [conflict](PeerProgress::note_conflict). A replica accepts a repeated snapshot while it still installs the first,
+    /// and would stop if it were told of it then.
+    pub(super) fn note_snapshot(&self, id: u64, term: u64, last: Option<LogId>) {
+        raise(&self.0.snapshots, id, Durable { term, last });
+    }
+
+    /// Records that a replica lacks the entry at `index`. If it has acknowledged that entry in this term, returns the last
+    /// one that it has acknowledged.
+    pub(super) fn note_conflict(&self, id: u64, term: u64, index: u64) -> Option<LogId> {
+        let covering = |known: Option<Durable>| {
+            known.filter(|known| known.term == term)?.last.filter(|last| last.index >= index)
+        };
+        let snapshot = self.0.snapshots.lock().get(&id).copied();
+        if let Some(last) = covering(snapshot) {
+            self.note(id, term, Some(last));
         }
+        covering(self.of(id))
     }
 
     /// The most that the replica with that id has acknowledged.
@@ -80,11 +105,27 @@ mod tests {
     }
 
     #[test]
+    fn a_snapshot_counts_as_acknowledged_once_the_replica_denies_it() {
+        let seen = PeerProgress::default();
+        seen.note_snapshot(7, 3, id(2, 50));
+        assert_eq!(seen.note_conflict(7, 3, 51), None, "after the snapshot");
+        assert_eq!(seen.note_conflict(7, 4, 50), None, "in another term");
+        assert_eq!(seen.note_conflict(8, 3, 50), None, "of another replica");
+        assert_eq!(seen.of(7), None);
+        assert_eq!(seen.note_conflict(7, 3, 50), id(2, 50));
+        assert_eq!(seen.of(7), Some(Durable { term: 3, last: id(2, 50) }));
+        seen.note(7, 3, id(3, 60));
+        assert_eq!(seen.note_conflict(7, 3, 55), id(3, 60));
+    }
+
+    #[test]
     fn the_number_of_replicas_is_limited() {
         let progress = PeerProgress::default();
         for replica in 0..10 * MAX_REPLICAS as u64 {
             progress.note(replica, 1, None);
+            progress.note_snapshot(replica, 1, None);
         }
+        assert_eq!(progress.0.snapshots.lock().len(), MAX_REPLICAS);
         assert_eq!(progress.0.replicas.lock().len(), MAX_REPLICAS);
     }
 }
