@@ -40,7 +40,7 @@ pub(super) struct Had<'a> {
 }
 
 impl Guests {
-    /// Any launcher pod comes up, whether the cluster must know it or not.
+    /// Any launcher pod gets an address, whether the cluster must know it or not.
     pub(super) fn vm_gets(&mut self, vm: &str, address: IpAddr, is_foreign: bool) {
         self.users.entry(address).or_default().insert(vm.to_owned());
         self.foreign.extend(is_foreign.then_some(address));

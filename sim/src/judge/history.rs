@@ -137,6 +137,7 @@ impl RunHistory {
             RunEvent::CallEnded { call, answer } => {
                 self.end(*call, answer, event.at);
                 self.note_owners_of_backup(answer);
+                self.note_answer_to_launcher(*call);
             }
             RunEvent::InterfaceUp { attachment, addresses } => {
                 for address in addresses {
@@ -250,6 +251,20 @@ impl RunHistory {
             {
                 let address = of_guests.get(&sandbox.address).copied();
                 self.guests.launcher_is_found((vm, pod), address, self.now);
+            }
+        }
+    }
+
+    /// A launcher pod owns its addresses even if it never comes up. One that counts for a guest already is no excuse.
+    fn note_answer_to_launcher(&mut self, call: CallId) {
+        let Some(call) = self.calls.get(&call) else { return };
+        if let Action::Add { identity: Some(Identity::Vm(vm)), .. } = &call.action
+            && let Some(Answer::Allocated { addresses, .. }) = call.answer()
+        {
+            for address in addresses {
+                if self.guests.addresses().all(|had| had.address != *address) {
+                    self.guests.vm_gets(vm, *address, false);
+                }
             }
         }
     }

@@ -146,6 +146,28 @@ fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher
     migrate(&[1], true, true, &[2]).is_fine();
     // Quorate had given the address to another pod too.
     migrate(&[], true, false, &[2]).is_fine();
+
+    // The same for a launcher pod of another machine that never came up, unless the guest was known by then.
+    let is_reported = |is_known| {
+        let mut run = ScriptedRun::new();
+        run.leader_holds(3, RangeService::Served, false);
+        run.foreign_up("a", 1, Some("web"));
+        if is_known {
+            look(&mut run, &[1]);
+        }
+        let mut action = add(&container("x"), "x", 1);
+        if let Action::Add { identity, .. } = &mut action {
+            *identity = Some(Identity::Vm("other".into()));
+        }
+        run.call(action, allocated(&[1], 3));
+        run.foreign_up("b", 2, Some("web"));
+        look(&mut run, &[1, 2]);
+        run.down(&container("a"));
+        look(&mut run, &[2]);
+        run.findings().iter().any(|one| one.guarantee == "G14")
+    };
+    assert!(!is_reported(false));
+    assert!(is_reported(true));
 }
 
 #[test]
