@@ -44,7 +44,7 @@ impl PeerProgress {
 
     /// Records that a replica has accepted a snapshot up to `last` in that term. That counts as acknowledged only after
     /// a [conflict](PeerProgress::note_conflict). A replica accepts a repeated snapshot while it still installs the first,
-    /// and would stop if it were told of it then.
+    /// and would stop if the leader claimed that it had the entries already.
     pub(super) fn note_snapshot(&self, id: u64, term: u64, last: Option<LogId>) {
         raise(&self.0.snapshots, id, Durable { term, last });
     }
