@@ -31,10 +31,13 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
     });
     let has_now = history.survivors.get(&owned.owner);
     // The backup has the interface as it was before its DEL.
-    let is_outdated = history.replugged.contains(&owned.owner)
-        && has_now.is_some_and(|has| !has.contains(&change.address));
+    let is_replugged = history.replugged.contains(&owned.owner);
+    let is_outdated = is_replugged && has_now.is_some_and(|has| !has.contains(&change.address));
+    // If that interface has ended since, no report corrects the backup.
+    let is_unreported = has_now.is_none() || is_replugged && !history.up.contains_key(&owned.owner);
     is_outdated
-        || (survived || may_have_a_survivors_address(history, &owned.owner)) && has_now.is_none()
+        || survived && has_now.is_none()
+        || is_unreported && may_have_a_survivors_address(history, &owned.owner)
 }
 
 /// Could a backup have this owner with an address, its own or one that it keeps for a guest, that another pod has got

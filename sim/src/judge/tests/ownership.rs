@@ -204,6 +204,32 @@ fn a_launcher_pod_ends_one_of_the_backup_only_if_that_has_lost_its_identity() {
 }
 
 #[test]
+fn an_interface_that_was_added_again_loses_its_old_allocation_only_if_it_has_ended() {
+    let (replugged, survivor) = (container("replugged"), container("survivor"));
+    let recovered = |reused: u8, has_ended: bool| {
+        let mut run = ScriptedRun::new();
+        run.add(&replugged, 1, 10, 3, true);
+        let addresses = [ip(11)].into();
+        run.record(RunEvent::LauncherKeeps { attachment: replugged.clone(), addresses });
+        run.up(&replugged, &[10]);
+        run.down(&replugged);
+        run.del(&replugged, 2, &[10], 4);
+        run.add_and_up(&replugged, 3, 10, 5);
+        run.add_and_up(&survivor, 4, reused, 6);
+        run.record(RunEvent::AllDisksLost);
+        run.list(&[(10, &replugged)], 3);
+        if has_ended {
+            run.down(&replugged);
+        }
+        run.list(&[(reused, &survivor)], 7);
+        run
+    };
+    recovered(11, true).is_fine();
+    recovered(11, false).breaks("G9", "no request had released it");
+    recovered(12, true).breaks("G9", "no request had released it");
+}
+
+#[test]
 fn a_running_container_owns_its_address_after_a_recovery() {
     let survivor = container("a");
     let recovered = |rows: &[(u8, &Attachment)]| {
