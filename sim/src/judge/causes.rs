@@ -56,7 +56,7 @@ fn may_have_a_survivors_address(history: &RunHistory, owner: &Attachment) -> boo
     // The cluster takes a launcher pod that has lost its identity for any other pod.
     let is_rival = |one: &Attachment| {
         let is_nameless = history.nameless.contains(one) || history.nameless.contains(owner);
-        is_nameless && one != owner || !history.may_share(one, owner)
+        one != owner && (is_nameless || !history.may_share(one, owner))
     };
     let mut others = history.survivors.iter().filter(|(one, _)| is_rival(one));
     is_in_backup

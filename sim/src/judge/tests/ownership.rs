@@ -225,7 +225,7 @@ fn an_interface_that_was_added_again_loses_its_old_allocation_only_if_it_has_end
         run
     };
     recovered(11, true).is_fine();
-    recovered(11, false).breaks("G9", "no request had released it");
+    recovered(11, false).breaks("G7", "which still uses it");
     recovered(12, true).breaks("G9", "no request had released it");
 }
 
