@@ -65,16 +65,37 @@ fn every_reason_has_its_code_and_an_early_remedy() {
     for (reason, code, metadata, expected, says) in rows {
         let server = Server::with(move |_| Reply::Refuse(code, reason, metadata.clone()));
         let node = Node::of(&server);
-        let outcome = node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 400}));
+        let outcome = node.add(json!({"range": "10.0.0.0/24", "addTimeoutMs": 1_000}));
         let message = outcome.assert_error(expected);
         let head: String = message.chars().take(120).collect();
         assert!(head.starts_with(reason.as_str()), "{reason:?}: {message}");
         assert!(head.contains("pool ") && head.contains(says), "{reason:?}: {message}");
         outcome.assert_within(Duration::from_secs(3));
         assert!(node.names("ledger").is_empty());
-        // An abort is only spooled if the call may have taken effect.
-        let undone = !node.names("spool").is_empty();
-        assert_eq!(undone, reason.effect() == Effect::Unknown, "{reason:?}");
+        // Other calls are repeated until the deadline, which can cut off the last attempt.
+        if reason.effect() == Effect::Refused {
+            assert!(node.names("spool").is_empty(), "{reason:?}");
+        }
+    }
+}
+
+/// A final refusal ends the call, so that no attempt is cut off by the deadline.
+#[test]
+fn an_abort_is_only_spooled_if_an_attempt_may_have_taken_effect() {
+    let rows = [(Reason::NoLeader, false), (Reason::Overloaded, false), (Reason::NoMajority, true)];
+    for (reason, is_undone) in rows {
+        let mut first = Some(reason);
+        let server = Server::with(move |call| match (call, first.take()) {
+            (Call::Allocate(_), Some(reason)) => Reply::Refuse(Code::Unavailable, reason, vec![]),
+            (Call::Allocate(_), None) => {
+                Reply::Refuse(Code::NotFound, Reason::PoolNotFound, vec![])
+            }
+            _ => Reply::Silence,
+        });
+        let node = Node::of(&server);
+        node.add_one().assert_error(7);
+        assert!(server.names().starts_with("allocate allocate"), "{reason:?}");
+        assert_eq!(node.spooled().len(), usize::from(is_undone), "{reason:?}");
     }
 }
 
