@@ -32,6 +32,22 @@ tests:
     alert_rule_test:
       - { alertname: QuorateAgentSilent, eval_time: 20m, exp_alerts: [] }
 
+  - name: a node with addresses is deleted
+    interval: 1m
+    input_series:
+      - { series: 'quorate_node_deleted{instance="0", cluster="k", node="a"}', values: _x5 1x14 stale }
+      - { series: 'quorate_node_deleted{instance="1", cluster="k", node="a"}', values: _x22 1x7 stale }
+    alert_rule_test:
+      - { alertname: QuorateNodeDeleted, eval_time: 24m, exp_alerts: [] }
+      - alertname: QuorateNodeDeleted
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: k, node: a }
+            exp_annotations:
+              summary: Node a holds addresses, but Kubernetes no longer has it.
+              runbook: docs/operate/alerts-nodes.md#quoratenodedeleted
+      - { alertname: QuorateNodeDeleted, eval_time: 33m, exp_alerts: [] }
+
   - name: a release waits for more than ten minutes
     interval: 1m
     input_series:

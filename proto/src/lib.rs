@@ -62,6 +62,10 @@ pub mod storage {
 // `Read` comes from the comment `// repeat: read`. `caller` is there if the request has that field.
 include!(concat!(env!("OUT_DIR"), "/rpcs.rs"));
 
+/// Part of the note of a reservation that a recovery has made, before the containers that use an
+/// address of another one. It is stored in the replicated state and must never change.
+pub const CONFLICT_NOTE: &str = "used without owning it, end that and then delete this:";
+
 /// Descriptors of the public services, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 

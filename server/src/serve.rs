@@ -12,6 +12,7 @@ use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::backups_server::BackupsServer;
 use quorate_proto::v1::certificates_server::CertificatesServer;
+use quorate_proto::v1::controller_server::ControllerServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use quorate_proto::v1::labels_server::LabelsServer;
 use tokio::net::{TcpListener, TcpSocket};
@@ -31,6 +32,7 @@ use crate::connection::Connection;
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
+use crate::nodes::deleted::DeletedNodes;
 use crate::raft;
 use crate::raft::replica::Replica;
 use crate::raft::start::StartError;
@@ -115,11 +117,13 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let calls = Calls::register(&mut registry);
     let secured = tls.map(|server| Secured::new(server, &settings, &replica, &mut registry));
     let access = secured.as_ref().map_or(Access::Open, |secured| {
-        Access::by_roles(secured.server.identity(), secured.validity.clone(), &mut registry)
+        let (own, validity) = (secured.server.identity(), secured.validity.clone());
+        Access::by_roles(own, validity, settings.pool_controller.clone(), &mut registry)
     });
     let mut edge = Edge::new(replica.clone(), access);
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
     edge.node_authority.clone_from(&node_authority);
+    edge.deleted = DeletedNodes::new(Duration::from_secs(settings.min_silence_s));
     edge.expects_backup_s = settings.backup_max_age_s;
     metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
@@ -256,6 +260,7 @@ async fn serve_grpc(
         )
         .add_service(IpamServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(LabelsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
+        .add_service(ControllerServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(BackupsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(
             CertificatesServer::new(edge.clone()).max_decoding_message_size(MAX_SMALL_REQUEST),

@@ -107,6 +107,16 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_REFUSE", value_name = "SUBJECT", value_delimiter = ',', value_parser = parse_subject)]
     pub refuse: Vec<String>,
 
+    /// The Kubernetes cluster whose controller may change pools and reservations. Empty for none.
+    #[arg(long, env = "QUORATE_POOL_CONTROLLER", value_name = "CLUSTER", default_value = "")]
+    pub pool_controller: String,
+
+    /// No controller can retire a node that has called within this time. Keep it above three rounds of the agents.
+    #[arg(long, env = "QUORATE_MIN_SILENCE_S", value_name = "S",
+          default_value_t = crate::nodes::deleted::MIN_SILENCE_S,
+          value_parser = clap::value_parser!(u64).range(1..=366 * 86_400))]
+    pub min_silence_s: u64,
+
     /// Serve without TLS, on loopback addresses only. Every caller is an administrator.
     #[arg(long, env = "QUORATE_INSECURE")]
     pub insecure: bool,

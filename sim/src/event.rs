@@ -125,6 +125,20 @@ pub enum RunEvent {
     RetirementHeard,
     /// The machine that has taken its name begins a report.
     SuccessorReports,
+    /// A node that Kubernetes has deleted has got an answer that needed a majority.
+    DeletedNodeHeard {
+        /// Its name.
+        node: String,
+        /// When its call began.
+        began: Moment,
+    },
+    /// A controller has retired such a node.
+    DeletedNodeRetired {
+        /// Its name.
+        node: String,
+        /// When the controller's call began.
+        began: Moment,
+    },
     /// A node boots, with a new boot id.
     NodeBooted {
         /// Its name.

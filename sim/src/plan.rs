@@ -44,6 +44,9 @@ pub struct Plan {
     /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
     #[serde(default)]
     pub enrols: bool,
+    /// Controllers retire the nodes that Kubernetes has deleted.
+    #[serde(default)]
+    pub deletes_nodes: bool,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.
@@ -227,6 +230,7 @@ impl Plan {
             changes_launchers: false,
             skips_dead_nodes: false,
             enrols: false,
+            deletes_nodes: false,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -280,6 +284,8 @@ impl Plan {
         if self.whereabouts.is_none() && !self.changes_launchers && rng.random_bool(0.4) {
             self.add_racks(rng);
         }
+        // A takeover would wait for the agents of their nodes.
+        self.deletes_nodes = self.whereabouts.is_none() && rng.random_bool(0.3);
     }
 
     /// Gives half of the plans a disaster.

@@ -118,6 +118,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.start_racks();
     cluster.start_enrolments();
     cluster.start_succession();
+    cluster.start_controllers();
     let disaster = cluster.plan().disaster;
     let ((), saved) = futures::future::join(load(&cluster), cluster.save(disaster)).await;
     if disaster.is_some() {

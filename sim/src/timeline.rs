@@ -128,6 +128,8 @@ fn describe<'a>(
         RunEvent::RecoveryFinished => ("operator", "has finished the recovery".to_owned()),
         RunEvent::RetirementHeard => ("reused", "the retired machine has reported".to_owned()),
         RunEvent::SuccessorReports => ("reused", "the successor reports".to_owned()),
+        RunEvent::DeletedNodeHeard { node, .. } => (node, "is deleted, and calls".to_owned()),
+        RunEvent::DeletedNodeRetired { node, .. } => (node, "is retired as deleted".to_owned()),
         RunEvent::ClusterOmitted => ("operator", "finishes with too short a list".to_owned()),
         RunEvent::NodeBooted { node } => (node, "boots".to_owned()),
         RunEvent::NodeDied { node, for_good: false } => (node, "loses its power".to_owned()),

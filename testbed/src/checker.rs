@@ -70,7 +70,8 @@ async fn check(client: &Client, node: &v1::Node) -> Result<()> {
     let seen = client.list_handovers(v1::ListHandoversRequest::default(), PATIENCE).await?;
     let handovers_checked = seen.header.context("no header")?.revision;
     let status = Some(v1::AgentStatus { handovers_checked, ..Default::default() });
-    let request = v1::PublishStatusRequest { node: Some(node.clone()), status };
+    let request =
+        v1::PublishStatusRequest { node: Some(node.clone()), status, ..Default::default() };
     client.publish_status(request, PATIENCE).await?;
     Ok(())
 }

@@ -150,7 +150,10 @@ impl Demo {
             };
             self.cluster
                 .client()
-                .publish_status(v1::PublishStatusRequest { node, status: Some(status) }, PATIENCE)
+                .publish_status(
+                    v1::PublishStatusRequest { node, status: Some(status), ..Default::default() },
+                    PATIENCE,
+                )
                 .await?;
         }
         Ok(())

@@ -27,12 +27,21 @@ pub enum Role {
     Backup,
     /// The jobs of one Kubernetes cluster, which keep its token keys current.
     Cluster,
+    /// The controller of one Kubernetes cluster.
+    Controller,
 }
 
 impl Role {
     /// All roles.
-    pub const ALL: [Role; 6] =
-        [Role::Peer, Role::Node, Role::Admin, Role::Viewer, Role::Backup, Role::Cluster];
+    pub const ALL: [Role; 7] = [
+        Role::Peer,
+        Role::Node,
+        Role::Admin,
+        Role::Viewer,
+        Role::Backup,
+        Role::Cluster,
+        Role::Controller,
+    ];
 
     /// The role's name in the URI.
     pub fn as_str(self) -> &'static str {
@@ -55,7 +64,7 @@ pub enum IdentityError {
     Scheme(String),
     /// The role is missing or unknown.
     #[error(
-        "{0:?} has no known role: write quorate://ROLE/NAME, with peer, node, admin, viewer, backup or cluster"
+        "{0:?} has no known role: write quorate://ROLE/NAME, with peer, node, admin, viewer, backup, cluster or controller"
     )]
     Role(String),
     /// The name is empty, too long, or has invalid characters.
@@ -109,7 +118,7 @@ impl Identity {
     /// The Kubernetes cluster to which the holder is limited, if it is.
     pub fn cluster(&self) -> Option<&str> {
         match self.role {
-            Role::Cluster => Some(&self.name),
+            Role::Cluster | Role::Controller => Some(&self.name),
             _ => self.name.split_once('/').map(|(cluster, _node)| cluster),
         }
     }
@@ -171,6 +180,7 @@ mod tests {
             "quorate://node/east/worker-17",
             "quorate://node/east/*",
             "quorate://cluster/east",
+            "quorate://controller/east",
             "quorate://admin/alice@example.org",
             "quorate://viewer/a_b~c+d",
         ] {

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query;
 use quorate_ctl_core::session::Session;
-use quorate_ctl_core::view::findings::{OUTDATED_MS, because, findings_of};
+use quorate_ctl_core::view::findings::{OUTDATED_MS, because, deletion_of, findings_of};
 use quorate_proto::v1::{AgentInfo, Node};
 use quorate_text::duration::roughly;
 
@@ -86,6 +86,7 @@ pub(crate) fn is_silent(agent: &AgentInfo) -> bool {
 /// What is wrong with a node, if anything.
 fn trouble(agent: &AgentInfo) -> Option<&'static str> {
     let status = match &agent.status {
+        _ if deletion_of(agent).is_some() => return Some("gone from Kubernetes"),
         _ if agent.age_ms >= OUTDATED_MS => return agent.has_addresses.then_some("silent"),
         None => return agent.has_addresses.then_some("no report yet"),
         Some(status) => status,
@@ -141,6 +142,7 @@ pub(crate) fn agent(agent: &AgentInfo) -> Markup {
             h2 { "Agent" }
             dl.facts {
                 dt { "State" } dd { (state(agent)) }
+                @if let Some(deletion) = deletion_of(agent) { dt { "In Kubernetes" } dd { (Text(&deletion)) } }
                 dt { "Reported" } dd { (reported(agent)) }
                 @if agent.status.is_some() { dt { "Spool" } dd { (spool(agent)) } dt { "Version" } dd { (version(agent)) } }
             }

@@ -222,6 +222,7 @@ fn nodes() -> Vec<v1::NodeInfo> {
     let machine = |machine_id: &str, attachments| v1::NodeMachine {
         machine_id: machine_id.into(),
         attachments,
+        ..Default::default()
     };
     let node = |name: &str, epoch, machines: Vec<v1::NodeMachine>| v1::NodeInfo {
         certificate: v1::CertificateKind::Enrolled.into(),
@@ -234,6 +235,7 @@ fn nodes() -> Vec<v1::NodeInfo> {
         version: if epoch > 1 { "0.1.0".into() } else { String::new() },
         last_contact_wall_ms: if epoch > 1 { 1_772_323_200_123 } else { 0 },
         retired_machines: if epoch == 1 { vec!["5d1e".into()] } else { Vec::new() },
+        ..Default::default()
     };
     let (old, new) = ("3f0c7e8a9b4d4d0f8f6f2c1a5b7e9d01", "9a41c6b2d7e84a31b0c5e6f7a8b9c007");
     vec![

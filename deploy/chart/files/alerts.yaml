@@ -183,6 +183,16 @@ groups:
           summary: Node {{ $labels.node }} holds addresses, but its agent does not report.
           runbook: docs/operate/alerts-nodes.md#quorateagentsilent
 
+      # A controller that retires nodes needs 15 minutes by default.
+      - alert: QuorateNodeDeleted
+        expr: max by (namespace, cluster, node) (last_over_time(quorate_node_deleted[3m])) > 0
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: Node {{ $labels.node }} holds addresses, but Kubernetes no longer has it.
+          runbook: docs/operate/alerts-nodes.md#quoratenodedeleted
+
       - alert: QuorateReleasesStuck
         expr: |
           max by (namespace, cluster, node) (last_over_time(quorate_node_spool_oldest_age_seconds[3m])) > 600

@@ -1,6 +1,7 @@
 //! The replica as the gRPC handlers see it: writes, linearizable reads, and the headers of responses.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft_rt_tokio::TokioRuntime;
 use quorate_proto::reason::Reason;
@@ -19,6 +20,7 @@ use crate::codec;
 use crate::enrolment::authority::NodeAuthority;
 use crate::nodes::agents::Agents;
 use crate::nodes::contacts::Contacts;
+use crate::nodes::deleted::{DeletedNodes, MIN_SILENCE_S};
 use crate::nodes::failures::Failures;
 use crate::raft::membership::bootstrap;
 use crate::raft::replica::{Leading, ReadError, Replica};
@@ -43,6 +45,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub contacts: Contacts,
     /// The last status of each agent, while this replica leads.
     pub agents: Agents,
+    /// The nodes that Kubernetes no longer has, while this replica leads.
+    pub deleted: DeletedNodes,
     /// The failed allocations of its callers.
     pub failures: Failures,
     /// The certificate of this replica, if it uses TLS.
@@ -80,6 +84,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             access: self.access.clone(),
             contacts: self.contacts.clone(),
             agents: self.agents.clone(),
+            deleted: self.deleted.clone(),
             failures: self.failures.clone(),
             certificate: self.certificate.clone(),
             node_authority: self.node_authority.clone(),
@@ -99,6 +104,7 @@ impl<RT: Runtime> Edge<RT> {
             access,
             contacts: Contacts::default(),
             agents: Agents::default(),
+            deleted: DeletedNodes::new(Duration::from_secs(MIN_SILENCE_S)),
             failures: Failures::default(),
             certificate: None,
             node_authority: None,

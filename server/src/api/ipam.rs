@@ -22,13 +22,18 @@ use crate::raft::membership::bootstrap::random_id;
 use crate::raft::replica::Leading;
 use crate::runtime::Runtime;
 
+/// Most earlier names of a node that count. An agent keeps eight.
+const MAX_EARLIER_NAMES: usize = 16;
+
 impl Handler for v1::AllocateRequest {
     fn route(&self) -> Route {
         Route::Leader
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
+        let node = node_of(&self.attachment);
+        hear(edge, &node, &self.machine_id);
+        check_caller(edge, call, &self.caller, &node)?;
         check_not_retired(edge, call)?;
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
@@ -232,6 +237,11 @@ impl Handler for v1::PublishStatusRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let node = parse::node("node", &self.node)?;
         edge.contacts.note_certificate(&node, call.caller);
+        hear(edge, &self.node, &self.machine_id);
+        // Its pods may still run under such a name, which an enrolled node cannot use in its calls.
+        for earlier in self.earlier_names.iter().take(MAX_EARLIER_NAMES) {
+            edge.deleted.hear_every_machine(&earlier.cluster, &earlier.name);
+        }
         let mut sent = self.status.unwrap_or_default();
         let (header, news) = edge.read(|state| {
             let checked = valid_check(state, &sent);
@@ -263,6 +273,8 @@ impl Handler for v1::ReportRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let report = command::report(&self)?;
         edge.contacts.note(&self.node, self.caller.as_ref(), call.caller, RT::wall_ms());
+        edge.contacts.note_machine(&report.node, &report.machine_id);
+        hear(edge, &self.node, &self.machine_id);
         edge.linearize(call).await?;
         check_for_lost_allocations(edge, &self, &report, call).await?;
         let (known, wants_foreign) =
@@ -328,12 +340,20 @@ fn check_caller<RT: Runtime>(
     node: &Option<v1::Node>,
 ) -> Result<(), Status> {
     edge.contacts.note(node, caller.as_ref(), call.caller, RT::wall_ms());
+    hear(edge, node, "");
     let given = caller.as_ref().map(|caller| caller.incarnation.as_str()).unwrap_or_default();
     let own = edge.replica.machine.read(|state| state.cluster().incarnation.clone());
     if given.is_empty() || own.is_empty() || given == own {
         return Ok(());
     }
     Err(status::wrong_incarnation(own, given.chars().take(100).collect()))
+}
+
+/// Keeps a node that calls from being retired as deleted. The machine id is empty if the call names none.
+fn hear<RT: Runtime>(edge: &Edge<RT>, node: &Option<v1::Node>, machine_id: &str) {
+    if let Some(v1::Node { cluster, name }) = node {
+        edge.deleted.hear(cluster, name, machine_id);
+    }
 }
 
 /// A fingerprint on the wire. It names the release, since another one may show more of an allocation.

@@ -159,10 +159,14 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
     answer.map(Response::new)
 }
 
-/// The refusal for an enrolled node whose certificate is too old for this RPC.
+/// The refusal for an enrolled node whose certificate is too old for this RPC. The call counts as a sign of life.
 fn has_ended<RT: Runtime>(edge: &Edge<RT>, rpc: Rpc, call: Call<'_, RT>) -> Option<Denied> {
     let caller = call.caller?;
     let why = edge.access.check_lifetime(caller).err()?;
+    // Its machine is alive, though it may be an old one of that name.
+    if let Some((cluster, name)) = caller.identity.node() {
+        edge.deleted.hear_every_machine(cluster, name);
+    }
     (why != Invalid::Expired || !rpc.accepts_expired())
         .then(|| Denied::Invalid { caller: caller.identity.clone(), why })
 }

@@ -133,6 +133,7 @@ pub fn version_of(command: &storage::Command) -> u32 {
             | Command::ForgetCluster(_)
             | Command::LabelNode(_),
         ) => THIRD,
+        Some(Command::RetireNode(retire)) if retire.silent_at.is_some() => THIRD,
         Some(Command::ApplyPools(request)) if request.pools.iter().any(placement::is_set) => THIRD,
         Some(
             Command::CreatePool(spec)
@@ -260,6 +261,10 @@ mod tests {
         let handover = Some(v1::Handover { returned: true, ..Default::default() });
         for one in [
             AgentChecked(Default::default()),
+            storage::command::Command::RetireNode(storage::RetireNode {
+                silent_at: Some(Default::default()),
+                ..Default::default()
+            }),
             SetHandover(v1::SetHandoverRequest { handover, ..Default::default() }),
         ] {
             assert_eq!(version_of(&message(one)), THIRD);

@@ -67,6 +67,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
                 all if all.is_empty() => None,
                 one => Some(one),
             },
+            silent_at: parse::revision(&retire.silent_at),
         },
         Message::AcceptNode(accept) => Command::AcceptNode {
             node: parse::node("node", &accept.node)?,

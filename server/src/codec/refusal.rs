@@ -25,6 +25,7 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::RevisionMismatch { .. }
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)
+        | Refusal::NodeInUse(_)
         | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
         Refusal::AddressTaken { .. } => (Code::AlreadyExists, Reason::AddressTaken),
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
@@ -124,6 +125,7 @@ pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         | Refusal::RevisionMismatch { .. }
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)
+        | Refusal::NodeInUse(_)
         | Refusal::HandoverChanged(_)
         | Refusal::ReservationExists { .. }
         | Refusal::ReservationNotFound { .. }

@@ -230,6 +230,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
     let machines = machines.map(|(machine_id, attachments)| v1::NodeMachine {
         machine_id: machine_id.clone(),
         attachments: *attachments,
+        newest_wall_ms: summary.newest_wall_ms.get(machine_id).copied().unwrap_or_default(),
     });
     v1::NodeInfo {
         node: Some(node(&summary.key)),
@@ -237,6 +238,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         attachments: summary.machines.values().sum::<u64>() + summary.unconfirmed,
         machines: machines.collect(),
         imported: summary.imported,
+        retired: !summary.is_active,
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {
             None => v1::ReportStanding::Unspecified,

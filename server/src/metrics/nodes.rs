@@ -65,6 +65,9 @@ pub(super) fn encode(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
     for (name, help, value) in OF_NODE {
         gauges(encoder, name, help, nodes.iter().map(|node| (labels(node, &[]), value(node))))?;
     }
+    let deleted = nodes.iter().filter(|node| node.deleted.is_some() && node.has_addresses);
+    let help = "Nodes that hold addresses although Kubernetes no longer has them; always 1";
+    gauges(encoder, "node_deleted", help, deleted.map(|node| (labels(node, &[]), 1)))?;
     let statuses = || nodes.iter().filter_map(|node| Some((node, node.status.as_ref()?)));
     for (name, help, value) in OF_STATUS {
         let series =
@@ -120,7 +123,7 @@ fn user(user: &AddressUser) -> String {
 /// Reads in pages, so that allocations go on in between.
 fn list(edge: &Edge) -> Vec<AgentInfo> {
     let (mut nodes, mut request) = (Vec::new(), ListAgentsRequest::default());
-    while let Ok((_, page)) = edge.agents.page(&edge.replica, &request) {
+    while let Ok((_, page)) = edge.agents.page(&edge.replica, &edge.deleted, &request) {
         nodes.extend(page.agents);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() || nodes.len() >= MAX_NODES {

@@ -13,6 +13,7 @@ use quorate_state::State;
 use quorate_state::record::Cluster;
 use quorate_state::types::{NodeKey, Revision};
 
+use super::deleted::DeletedNodes;
 use super::duplicates::{self, Sightings};
 use crate::codec::{Malformed, change, pages, parse, view};
 use crate::raft::replica::Replica;
@@ -88,6 +89,7 @@ impl Agents {
     pub fn page<RT: Runtime>(
         &self,
         replica: &Replica<RT>,
+        deleted: &DeletedNodes,
         request: &v1::ListAgentsRequest,
     ) -> Result<(Cluster, v1::ListAgentsResponse), Malformed> {
         let (after, mut size) = (pages::node(&request.page_token)?, pages::size(request.page_size));
@@ -127,9 +129,10 @@ impl Agents {
                 v1::AgentStatus { findings, ..one.status.clone() }
             });
             let age_ms = age.unwrap_or(now.elapsed).as_millis().try_into().unwrap_or(u64::MAX);
-            let handovers_checked = checked.map(view::revision);
+            let (node, handovers_checked) = (view::node(&node), checked.map(view::revision));
             v1::AgentInfo {
-                node: Some(view::node(&node)),
+                deleted: deleted.of(&node, now),
+                node: Some(node),
                 status,
                 age_ms,
                 has_addresses,

@@ -24,13 +24,20 @@ pub struct Contact {
     pub wall_ms: u64,
     /// The certificate with which the node itself called last.
     pub certificate: Option<Credential>,
+    /// The machine whose agent has reported last.
+    pub machine_id: String,
 }
 
 impl Contact {
-    /// Whether the node is known not to have called for long. Calls go to the leader, so only the time counts for which
-    /// this replica has `led`.
+    /// For how long the node is known not to have called. Calls go to the leader, so only the time counts for which this
+    /// replica has `led`.
+    pub fn silence(&self, now_ms: u64, led: Duration) -> Duration {
+        Duration::from_millis(now_ms.saturating_sub(self.wall_ms)).min(led)
+    }
+
+    /// Whether that is long.
     pub fn is_silent(&self, now_ms: u64, led: Duration) -> bool {
-        Duration::from_millis(now_ms.saturating_sub(self.wall_ms)).min(led) >= SILENT_AFTER
+        self.silence(now_ms, led) >= SILENT_AFTER
     }
 }
 
@@ -58,6 +65,11 @@ impl Contacts {
     /// Records only the certificate of a call.
     pub fn note_certificate(&self, node: &NodeKey, credential: Option<&Credential>) {
         self.change(node.clone(), credential, |_| {});
+    }
+
+    /// Records only the machine that reports.
+    pub fn note_machine(&self, node: &NodeKey, machine_id: &str) {
+        self.change(node.clone(), None, |contact| machine_id.clone_into(&mut contact.machine_id));
     }
 
     fn change(

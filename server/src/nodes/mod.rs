@@ -1,10 +1,12 @@
-//! What a replica remembers about nodes, for people. It is in memory only, and no decision depends on it.
+//! What a replica remembers about nodes. It is in memory only, and no decision of the state depends on it.
 //!
 //! - [`contacts`]: when each node called last.
 //! - [`agents`]: the last status of its agent; `duplicates`: the addresses that several running pods have.
+//! - [`deleted`]: those that Kubernetes no longer has, and for how long they have been silent.
 //! - [`failures`]: failed allocations.
 
 pub mod agents;
 pub mod contacts;
+pub mod deleted;
 mod duplicates;
 pub mod failures;

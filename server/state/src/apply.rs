@@ -95,8 +95,8 @@ impl Apply<'_> {
             Command::Release(release) => self.release(release),
             Command::Abort(abort) => self.abort(abort),
             Command::Collect(collect) => self.collect(collect),
-            Command::RetireNode { node, machine_id } => {
-                self.retire_node(node, machine_id.as_deref())
+            Command::RetireNode { node, machine_id, silent_at } => {
+                self.retire_node(node, machine_id.as_deref(), *silent_at)
             }
             Command::AcceptNode { node, machine_id } => self.accept_node(node, machine_id),
             Command::CreatePool(spec) => self.create_pool(spec),

@@ -77,12 +77,15 @@ pub enum Command {
     Note,
     /// Reserve a range for one pod, or for nobody.
     CreateReservation(ReservationSpec),
-    /// An operator confirms that a node, or one machine of that name, is dead.
+    /// An operator or a controller says that a node, or one machine of that name, is dead.
     RetireNode {
         /// The node.
         node: NodeKey,
         /// Release only the allocations of this machine; `None` releases all of the node's.
         machine_id: Option<String>,
+        /// Set if no operator has confirmed it: the revision at which the leader found the node
+        /// silent. The command is then refused in a recovery, and if it would end a newer allocation.
+        silent_at: Option<Revision>,
     },
     /// An operator confirms that this machine is now the node, and that the containers of its other
     /// machines no longer exist.

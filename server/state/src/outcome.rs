@@ -320,6 +320,9 @@ pub enum Refusal {
         "node {0} is unknown: it never called and has no addresses; `quoratectl node list` shows the known ones"
     )]
     UnknownNode(NodeKey),
+    /// The node has got an address after the leader had found it silent.
+    #[error("node {0} has just got an address, so it is not retired")]
+    NodeInUse(NodeKey),
     /// The address of a gateway or next hop is in use.
     #[error(
         "gateway {address} is in use by {holder}: check the pool's gateway and routes, or declare the subnet with its \

@@ -77,6 +77,8 @@ pub enum Bug {
     KeepsPodAtGateway,
     /// A range of any node can have the network of a subnet.
     SharesNetworkOfSubnet,
+    /// A node that Kubernetes has deleted is retired although it still calls.
+    RetiresHeardNode,
 }
 
 impl Bug {

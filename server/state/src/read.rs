@@ -27,12 +27,16 @@ pub struct NodeSummary {
     pub epoch: u64,
     /// Number of allocations by machine id.
     pub machines: BTreeMap<String, u64>,
+    /// When the newest allocation of each machine was made, in milliseconds since 1970.
+    pub newest_wall_ms: BTreeMap<String, u64>,
     /// Number of imported allocations that have no machine yet.
     pub unconfirmed: u64,
     /// Number of allocations whose addresses another plugin assigned.
     pub imported: u64,
     /// Retired machines of the node. They get no addresses until an operator accepts them.
     pub dead_machines: Vec<String>,
+    /// Whether it is one of the [active nodes](State::active_nodes).
+    pub is_active: bool,
     /// Whether the recovery needs the node's report; `None` if the cluster is not recovering.
     pub report_status: Option<ReportStatus>,
 }
@@ -375,7 +379,11 @@ impl State {
     /// visit every allocation.
     pub fn active_nodes(&self, after: Option<&NodeKey>) -> impl Iterator<Item = NodeKey> {
         let all = std::iter::successors(self.next_node(after), |last| self.next_node(Some(last)));
-        all.filter(|key| !self.is_retired(key) || self.checked(key).is_some())
+        all.filter(|key| self.is_active(key))
+    }
+
+    fn is_active(&self, key: &NodeKey) -> bool {
+        !self.is_retired(key) || self.checked(key).is_some()
     }
 
     /// The next node that has called or has addresses.
@@ -397,15 +405,17 @@ impl State {
     }
 
     fn summary(&self, key: NodeKey) -> NodeSummary {
-        let mut machines: BTreeMap<String, u64> = BTreeMap::new();
+        let mut machines: BTreeMap<String, (u64, u64)> = BTreeMap::new();
         let (mut unconfirmed, mut imported) = (0, 0);
         for allocation in self.allocations_of_node(&key, None) {
             imported += u64::from(allocation.is_foreign());
             match machines.get_mut(&allocation.machine_id) {
                 _ if allocation.origin == Origin::Imported => unconfirmed += 1,
-                Some(count) => *count += 1,
+                Some((count, newest)) => {
+                    (*count, *newest) = (*count + 1, allocation.made_wall_ms.max(*newest));
+                }
                 None => {
-                    machines.insert(allocation.machine_id.clone(), 1);
+                    machines.insert(allocation.machine_id.clone(), (1, allocation.made_wall_ms));
                 }
             }
         }
@@ -413,10 +423,15 @@ impl State {
         NodeSummary {
             epoch,
             dead_machines,
+            is_active: self.is_active(&key),
             report_status: self.report_status(&key),
             imported,
             key,
-            machines,
+            newest_wall_ms: machines
+                .iter()
+                .map(|(id, (_, newest))| (id.clone(), *newest))
+                .collect(),
+            machines: machines.into_iter().map(|(id, (count, _))| (id, count)).collect(),
             unconfirmed,
         }
     }

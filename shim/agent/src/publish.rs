@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_client::Effect;
 use quorate_proto::v1;
-use quorate_shim::node::NodeFile;
+use quorate_shim::node::{Name, NodeFile};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -50,6 +50,8 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
     let (handovers_checked, checked_incarnation) = agent.handovers_checked();
     let request = v1::PublishStatusRequest {
         node: Some(session.node.identity()),
+        machine_id: session.node.machine_id.clone(),
+        earlier_names: session.node.earlier_names.iter().map(Name::to_wire).collect(),
         status: Some(v1::AgentStatus {
             findings: agent.findings(),
             handovers_checked,

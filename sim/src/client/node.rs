@@ -13,7 +13,7 @@ use super::files::NodeFiles;
 use super::kubelet::Pod;
 use super::watch::{self, CachedResult};
 use super::{Network, agent, blue, kubelet, node_to_wire, racks};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, deleted};
 use crate::event::{Action, Answer, Attachment, CallId, Moment, RunEvent, Stamp};
 use crate::network::Wire;
 use crate::runtime::{ProcessId, world};
@@ -288,6 +288,9 @@ impl Node {
         let node = self.clone();
         // Not awaited: the fault must end even if there is no majority to retire the node.
         world::spawn(0, async move {
+            if cluster.plan().deletes_nodes && cluster.plan().disaster.is_none() {
+                world::sleep(deleted::HEAD_START).await;
+            }
             if cluster.retire(&node.0.name).await.is_ok() {
                 node.0.state.lock().retired = true;
             }

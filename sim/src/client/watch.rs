@@ -306,7 +306,11 @@ pub(super) async fn publish(node: &Node, checked: Option<v1::Header>) {
         checked_incarnation: incarnation,
         ..v1::AgentStatus::default()
     };
-    let request = v1::PublishStatusRequest { node: Some(node.identity()), status: Some(status) };
+    let request = v1::PublishStatusRequest {
+        node: Some(node.identity()),
+        status: Some(status),
+        ..Default::default()
+    };
     drop(call::call(node, request, deadline(), IpamClient::publish_status).await);
 }
 

@@ -229,7 +229,7 @@ impl Cluster {
         restored.map_err(|last| GaveUp { doing: "restore a backup", tries: 1, last })
     }
 
-    fn dead_nodes(&self) -> Vec<String> {
+    pub(super) fn dead_nodes(&self) -> Vec<String> {
         self.nodes().iter().filter(|node| node.is_dead()).map(|node| node.name()).collect()
     }
 

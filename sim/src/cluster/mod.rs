@@ -6,6 +6,7 @@
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts; `racks`: that of a run with racks.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
+//! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
 //! - `holdings`: the state of the replicas, for the judge.
 
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ use crate::plan::Plan;
 use crate::runtime::{ProcessId, SimRuntime, world};
 use crate::whereabouts::Objects;
 
+pub(crate) mod deleted;
 mod dial;
 pub mod disaster;
 pub(crate) mod enrolment;

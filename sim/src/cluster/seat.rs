@@ -6,11 +6,13 @@ use std::time::Duration;
 use clap::{CommandFactory, FromArgMatches};
 use quorate_proto::raft::v1::raft_server::RaftServer;
 use quorate_proto::v1::admin_server::AdminServer;
+use quorate_proto::v1::controller_server::ControllerServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use quorate_proto::v1::labels_server::LabelsServer;
 use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
+use quorate_server::nodes::deleted::DeletedNodes;
 use quorate_server::raft;
 use quorate_server::raft::replica::Replica;
 use quorate_server::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};
@@ -98,13 +100,15 @@ impl Cluster {
 }
 
 fn services(replica: &Replica<SimRuntime>) -> Service {
-    let edge = Edge::new(replica.clone(), Access::Open);
+    let mut edge = Edge::new(replica.clone(), Access::Open);
+    edge.deleted = DeletedNodes::new(super::deleted::SILENCE);
     let raft = RaftServer::new(PeerService::of(replica))
         .max_decoding_message_size(MAX_PEER_MESSAGE)
         .max_encoding_message_size(MAX_PEER_MESSAGE);
     let routes = Routes::new(raft)
         .add_service(IpamServer::new(edge.clone()))
         .add_service(LabelsServer::new(edge.clone()))
+        .add_service(ControllerServer::new(edge.clone()))
         .add_service(AdminServer::new(edge));
     Service::new(routes.prepare())
 }

@@ -47,7 +47,7 @@ impl Cluster {
         self.enrol(OLD).await;
         pause(0, self.plan().load_ms).await;
         let machine_id = OLD.to_owned();
-        let retire = RetireNode { node: self.reused_node(), machine_id };
+        let retire = RetireNode { node: self.reused_node(), machine_id, silent_at: None };
         let is_retired = matches!(self.decide(Command::RetireNode(retire)).await, Some(Ok(_)));
         // Old volumes have the incarnation that knew of the retirement, so the mark does not help.
         let mut is_news =

@@ -194,6 +194,8 @@ impl RunHistory {
             | RunEvent::RecoveryFinished
             | RunEvent::RetirementHeard
             | RunEvent::SuccessorReports
+            | RunEvent::DeletedNodeHeard { .. }
+            | RunEvent::DeletedNodeRetired { .. }
             | RunEvent::Refilled { .. } => {}
         }
         // The range was given back.

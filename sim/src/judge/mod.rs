@@ -26,6 +26,7 @@ mod g04_atomic;
 mod g05_fenced;
 mod g06_no_leak;
 mod g07_no_theft;
+mod g07_silence;
 mod g08_linearizable;
 mod g09_durable;
 mod g10_bounded;
@@ -93,6 +94,7 @@ pub fn promise(guarantee: &str) -> &'static str {
 pub struct Judge {
     history: RunHistory,
     enrolments: g15_enrolled::Enrolments,
+    silences: g07_silence::Silences,
     limits: g16_limited::Limits,
     /// Findings for [`Judge::finish`]: `observe` returns at most one for each event.
     more: Vec<Finding>,
@@ -118,6 +120,7 @@ impl Judge {
             liveness::on_event,
         ];
         self.more.extend(self.enrolments.observe(event));
+        self.more.extend(self.silences.observe(event));
         self.more.extend(self.limits.observe(&self.history, event));
         if event.kind == RunEvent::AllDisksLost {
             // The revisions of the next cluster start again at 0, so the answers of the lost one are checked now.

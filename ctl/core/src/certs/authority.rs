@@ -110,7 +110,12 @@ impl Authority {
             Role::Peer => {
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth]
             }
-            Role::Node | Role::Admin | Role::Viewer | Role::Backup | Role::Cluster => {
+            Role::Node
+            | Role::Admin
+            | Role::Viewer
+            | Role::Backup
+            | Role::Cluster
+            | Role::Controller => {
                 vec![ExtendedKeyUsagePurpose::ClientAuth]
             }
         };

@@ -16,6 +16,8 @@ pub const NODE_SECRET: &str = "quorate-node-tls";
 pub const ADMIN_SECRET: &str = "quorate-admin-tls";
 /// Name of the Secret with the certificate of the job that makes backups.
 pub const BACKUP_SECRET: &str = "quorate-backup-tls";
+/// Name of the Secret with the certificate of the controller.
+pub const CONTROLLER_SECRET: &str = "quorate-controller-tls";
 
 /// Name of the Secret with the authority for nodes. Only replicas mount it.
 pub const NODE_AUTHORITY_SECRET: &str = "quorate-node-ca";

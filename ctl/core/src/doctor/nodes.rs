@@ -7,7 +7,7 @@ use quorate_text::duration::roughly;
 use super::diagnosis::Check;
 use super::diagnosis::Severity::{Critical, Note, Warning};
 use super::survey::Survey;
-use crate::view::findings::{OUTDATED_MS, node_of};
+use crate::view::findings::{OUTDATED_MS, deletion_of, node_of};
 
 /// A release that has waited this long is stuck.
 const STUCK_S: u64 = 600;
@@ -61,7 +61,16 @@ pub(super) fn agents(survey: &Survey) -> Check {
         (replicas_known < replicas_expected)
             .then(|| format!("{replicas_known} of {replicas_expected}"))
     });
+    let deleted = survey.agents.iter().flatten();
+    let deleted =
+        deleted.filter_map(|agent| Some(format!("{}: {}", node_of(agent), deletion_of(agent)?)));
     check
+        .find(
+            Warning,
+            "Nodes that Kubernetes no longer has still hold addresses.",
+            "docs/operate/alerts-nodes.md#quoratenodedeleted",
+            deleted,
+        )
         .find(Warning, "Nodes hold addresses, and their agents are silent.", SILENT, silent)
         .find(
             Warning,

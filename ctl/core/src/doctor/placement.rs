@@ -66,7 +66,8 @@ pub(super) fn add_to(check: Check, survey: &Survey) -> Check {
 }
 
 fn without_labels(survey: &Survey) -> impl Iterator<Item = String> {
-    let nodes =
-        survey.agents.iter().flatten().filter_map(|agent| agent.node.as_ref()).map(node_name);
+    // The controller has removed the labels of deleted nodes.
+    let agents = survey.agents.iter().flatten().filter(|agent| agent.deleted.is_none());
+    let nodes = agents.filter_map(|agent| agent.node.as_ref()).map(node_name);
     nodes.filter(|node| survey.labelled.as_ref().is_some_and(|labelled| !labelled.contains(node)))
 }

@@ -81,6 +81,8 @@ pub(crate) enum RoleName {
     Backup,
     /// The jobs of the Kubernetes cluster of that name, which register it
     Cluster,
+    /// The controller of the Kubernetes cluster of that name
+    Controller,
 }
 
 impl From<RoleName> for Role {
@@ -91,6 +93,7 @@ impl From<RoleName> for Role {
             RoleName::Admin => Role::Admin,
             RoleName::Viewer => Role::Viewer,
             RoleName::Cluster => Role::Cluster,
+            RoleName::Controller => Role::Controller,
             RoleName::Backup => Role::Backup,
         }
     }

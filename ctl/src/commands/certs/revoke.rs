@@ -23,7 +23,7 @@ Every replica refuses them within seconds, and closes their connections. No addr
 
   admin/alice        every certificate of that identity, also later ones
   node/CLUSTER/NAME  that node, which cannot enrol again until --undo
-  cluster/NAME       the jobs and enrolled nodes of that Kubernetes cluster
+  cluster/NAME       the jobs, controller and enrolled nodes of that cluster
   --file FILE        only the key of that certificate
 
 A restore loses the revocations that were made after its backup. The replicas' setting --refuse, or tls.refuse in the \

@@ -97,7 +97,9 @@ pub(super) fn write_secrets(
                 drop(clients.insert(certs::ADMIN_SECRET, issued))
             }
             (Role::Backup, "backup") => drop(clients.insert(certs::BACKUP_SECRET, issued)),
-            (Role::Node | Role::Admin | Role::Viewer | Role::Backup | Role::Cluster, _) => {}
+            (Role::Node | Role::Admin | Role::Viewer | Role::Backup, _) => {}
+            // These name a cluster, and the folder may have those of several.
+            (Role::Cluster | Role::Controller, _) => {}
         }
     }
     // Agents need its ca.crt even without a shared certificate.

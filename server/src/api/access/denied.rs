@@ -37,6 +37,15 @@ pub enum Denied {
         /// The caller.
         caller: Identity,
     },
+    /// The controller of another cluster than the one that declares the pools.
+    #[error(
+        "{caller} may not manage pools and reservations, which all clusters share; declare them in the cluster that the \
+         replicas' setting --pool-controller names"
+    )]
+    Pools {
+        /// The caller.
+        caller: Identity,
+    },
     /// The certificate no longer counts.
     #[error("{caller} is refused: {why}")]
     Invalid {
@@ -83,6 +92,7 @@ impl Denied {
             Denied::Role { caller, .. }
             | Denied::OtherNode { caller, .. }
             | Denied::OtherCluster { caller }
+            | Denied::Pools { caller }
             | Denied::Invalid { caller, .. }
             | Denied::Header { caller, .. }
             | Denied::InvalidCaller { caller } => Some(caller),

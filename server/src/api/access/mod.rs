@@ -58,6 +58,8 @@ pub enum Access {
 pub struct Roles {
     own: Caller,
     validity: Arc<Validity>,
+    /// The setting `--pool-controller`.
+    pool_controller: String,
     attempts: Mutex<Attempts>,
     denied: Family<RoleLabel, Counter>,
     log: LogLimiter,
@@ -70,8 +72,14 @@ struct RoleLabel {
 }
 
 impl Access {
-    /// Authorization by roles. `own` is the identity of this replica; denied calls are counted in the registry.
-    pub fn by_roles(own: Identity, validity: Arc<Validity>, registry: &mut Registry) -> Access {
+    /// Authorization by roles. `own` is the identity of this replica, and `pool_controller` the cluster whose controller may
+    /// change pools. Denied calls are counted in the registry.
+    pub fn by_roles(
+        own: Identity,
+        validity: Arc<Validity>,
+        pool_controller: String,
+        registry: &mut Registry,
+    ) -> Access {
         let denied = Family::default();
         registry.register(
             "denied_calls",
@@ -80,7 +88,15 @@ impl Access {
         );
         let (attempts, log, denials) = Default::default();
         let own = Caller { credential: Some(Arc::new(own.into())), address: None };
-        Access::Roles(Arc::new(Roles { own, validity, attempts, denied, log, denials }))
+        Access::Roles(Arc::new(Roles {
+            own,
+            validity,
+            pool_controller,
+            attempts,
+            denied,
+            log,
+            denials,
+        }))
     }
 
     /// Gives a call of this process to itself the identity of this replica.
@@ -97,7 +113,9 @@ impl Access {
             roles.validity.replica.machine.read(|state| state.was_named(cluster, earlier))
         };
         let checked = match credential(request) {
-            Some(caller) => check_scope(&caller.identity, request.get_ref(), was_named),
+            Some(caller) => {
+                check_scope(&caller.identity, request.get_ref(), &roles.pool_controller, was_named)
+            }
             None if request.extensions().get() == Some(&Rpc::Enrol) => Ok(()),
             None => Err(Denied::NoIdentity),
         };
@@ -206,12 +224,13 @@ fn original_caller(
 fn check_scope(
     caller: &Identity,
     message: &impl Scoped,
+    pool_controller: &str,
     was_named: impl Fn(&str, &str) -> bool,
 ) -> Result<(), Denied> {
     match caller.role() {
         // For these roles the table of RPCs is enough.
         Role::Peer | Role::Admin | Role::Viewer | Role::Backup => return Ok(()),
-        Role::Node | Role::Cluster => {}
+        Role::Node | Role::Cluster | Role::Controller => {}
     }
     let is_own = |v1::Node { cluster, name }: &v1::Node| {
         caller.is_node(cluster, name)
@@ -220,7 +239,11 @@ fn check_scope(
                 .is_some_and(|own| caller.is_node(own, name) && was_named(own, cluster))
     };
     message.scopes().try_for_each(|scope| match scope {
-        Scope::Cluster(name) if caller.role() == Role::Cluster && caller.name() == name => Ok(()),
+        Scope::Pools if caller.role() == Role::Controller && caller.name() == pool_controller => {
+            Ok(())
+        }
+        Scope::Pools => Err(Denied::Pools { caller: caller.clone() }),
+        Scope::Cluster(name) if caller.role() != Role::Node && caller.name() == name => Ok(()),
         Scope::Cluster(_) => Err(Denied::OtherCluster { caller: caller.clone() }),
         // A request without a node is refused here, unless the certificate is for all nodes: then the parser refuses it.
         Scope::Node(node) if is_own(node.unwrap_or(&v1::Node::default())) => Ok(()),

@@ -51,7 +51,7 @@ quorate_proto::public_rpcs!(rpcs);
 impl Rpc {
     /// The roles that may call it, directly or through a replica that forwards the call. All others are refused.
     pub const fn roles(self) -> &'static [Role] {
-        use Role::{Admin, Node, Peer, Viewer};
+        use Role::{Admin, Controller, Node, Peer, Viewer};
         match self {
             // A node may do this only for itself, which is checked when the message is known.
             Rpc::Allocate
@@ -65,11 +65,18 @@ impl Rpc {
             | Rpc::PublishStatus => &[Node, Admin],
             // Replicas call it for their own readiness check.
             Rpc::Ping => &[Node, Admin, Peer],
+            // A controller may do this only for its own cluster, or if it is the one for pools.
+            Rpc::ListPools | Rpc::ListAddresses | Rpc::ListReservations | Rpc::ListLabels => {
+                &[Viewer, Admin, Controller]
+            }
+            Rpc::ApplyPools
+            | Rpc::DeletePool
+            | Rpc::DeleteReservation
+            | Rpc::LabelNode
+            | Rpc::PublishDeletedNodes
+            | Rpc::RetireDeletedNode => &[Admin, Controller],
             Rpc::GetPool
-            | Rpc::ListPools
-            | Rpc::ListAddresses
             | Rpc::GetAddress
-            | Rpc::ListReservations
             | Rpc::ListRevocations
             | Rpc::ListClusters
             | Rpc::ListAgents
@@ -80,21 +87,16 @@ impl Rpc {
             | Rpc::ListEvents
             | Rpc::Explain
             | Rpc::ListHandovers
-            | Rpc::ListLabels
             | Rpc::Watch
             | Rpc::Reflection(_) => &[Viewer, Admin],
             Rpc::CreatePool
             | Rpc::UpdatePool
-            | Rpc::DeletePool
-            | Rpc::ApplyPools
             | Rpc::SetHandover
             | Rpc::Import
             | Rpc::ReleaseAddress
             | Rpc::CreateReservation
-            | Rpc::DeleteReservation
             | Rpc::RetireNode
             | Rpc::AcceptNode
-            | Rpc::LabelNode
             | Rpc::InitCluster
             | Rpc::AddMember
             | Rpc::RemoveMember
@@ -113,7 +115,7 @@ impl Rpc {
             Rpc::CheckCertificate | Rpc::RenewCertificate => &[Node],
             // The jobs of a Kubernetes cluster may do this only for their own.
             Rpc::RegisterCluster => &[Admin, Role::Cluster],
-            Rpc::ListNodes => &[Viewer, Admin, Role::Cluster],
+            Rpc::ListNodes => &[Viewer, Admin, Role::Cluster, Controller],
             Rpc::Raft(_) => &[Peer],
             Rpc::Health(_) => &[Node, Viewer, Admin, Peer],
         }
@@ -146,19 +148,27 @@ mod tests {
 
     /// The table above once more, as rules, so that no permission changes by accident.
     fn expected(path: &str, method: &str) -> &'static [Role] {
-        use Role::{Admin, Backup, Node, Peer, Viewer};
+        use Role::{Admin, Backup, Controller, Node, Peer, Viewer};
         let reads =
             ["Get", "List", "Map", "Explain", "Watch"].iter().any(|verb| method.starts_with(verb));
         match path.split(['.', '/']).nth_back(1).unwrap() {
             "Ipam" if method == "Ping" => &[Node, Admin, Peer],
             "Ipam" => &[Node, Admin],
             "Admin" if method == "Backup" => &[Admin, Backup],
-            "Admin" if method == "ListNodes" => &[Viewer, Admin, Role::Cluster],
+            "Admin" if method == "ListNodes" => &[Viewer, Admin, Role::Cluster, Controller],
+            "Admin" if ["ListPools", "ListAddresses", "ListReservations"].contains(&method) => {
+                &[Viewer, Admin, Controller]
+            }
+            "Admin" if ["ApplyPools", "DeletePool", "DeleteReservation"].contains(&method) => {
+                &[Admin, Controller]
+            }
+            "Labels" if reads => &[Viewer, Admin, Controller],
+            "Labels" | "Controller" => &[Admin, Controller],
             "Certificates" if method == "Enrol" => &Role::ALL,
             "Certificates" if method.ends_with("Certificate") => &[Node],
             "Certificates" if method == "RegisterCluster" => &[Admin, Role::Cluster],
-            "Admin" | "Certificates" | "Labels" if reads => &[Viewer, Admin],
-            "Admin" | "Certificates" | "Labels" => &[Admin],
+            "Admin" | "Certificates" if reads => &[Viewer, Admin],
+            "Admin" | "Certificates" => &[Admin],
             "Backups" => &[Admin, Backup],
             "Raft" => &[Peer],
             "Health" => &[Node, Viewer, Admin, Peer],

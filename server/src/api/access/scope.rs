@@ -11,6 +11,8 @@ pub enum Scope<'a> {
     Node(Option<&'a v1::Node>),
     /// The Kubernetes cluster of this name; empty for all.
     Cluster(&'a str),
+    /// Single pools and reservations, which all clusters share.
+    Pools,
 }
 
 /// Implemented by all requests of the public services.
@@ -21,6 +23,10 @@ pub trait Scoped {
 
 fn of_attachment(attachment: &Option<v1::Attachment>) -> Scope<'_> {
     Scope::Node(attachment.as_ref().and_then(|attachment| attachment.node.as_ref()))
+}
+
+fn cluster_of(node: &Option<v1::Node>) -> Scope<'_> {
+    Scope::Cluster(node.as_ref().map_or("", |node| &node.cluster))
 }
 
 macro_rules! scoped {
@@ -43,7 +49,13 @@ scoped! { ReportRequest: |it| {
     once(Scope::Node(it.node.as_ref())).chain(claimed)
 } }
 scoped! { PingRequest: |it| it.node.iter().map(|node| Scope::Node(Some(node))) }
-scoped! { ListNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { ListNodesRequest PublishDeletedNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { LabelNodeRequest ListLabelsRequest RetireDeletedNodeRequest: |it| once(cluster_of(&it.node)) }
+// Every controller must know which labels the pools use.
+scoped! { ListPoolsRequest: |_| empty() }
+scoped! { ApplyPoolsRequest: |it| once(if it.prune { Scope::Cluster("") } else { Scope::Pools }) }
+scoped! { DeletePoolRequest DeleteReservationRequest: |_| once(Scope::Pools) }
+scoped! { ListReservationsRequest ListAddressesRequest: |_| once(Scope::Pools) }
 scoped! { RegisterClusterRequest: |it| once(Scope::Cluster(it.cluster.as_ref().map_or("", |one| &one.name))) }
 // The token or the caller's own certificate says which node is meant, if any.
 scoped! { EnrolRequest CheckCertificateRequest RenewCertificateRequest: |_| empty() }
@@ -57,6 +69,8 @@ macro_rules! about_all {
     };
     (@ Ipam $_rpcs:tt) => {};
     (@ Certificates $_rpcs:tt) => {};
+    (@ Labels $_rpcs:tt) => {};
+    (@ Controller $_rpcs:tt) => {};
     (@ $_service:ident {
         $($_rpc:ident $_name:literal $_method:ident($request:ident) -> $_response:ident $(as $_stream:ident)?
             { $($_details:tt)* })*
@@ -64,6 +78,12 @@ macro_rules! about_all {
         $(about_all!(@ $request);)*
     };
     (@ ListNodesRequest) => {};
+    (@ ListPoolsRequest) => {};
+    (@ ApplyPoolsRequest) => {};
+    (@ DeletePoolRequest) => {};
+    (@ DeleteReservationRequest) => {};
+    (@ ListReservationsRequest) => {};
+    (@ ListAddressesRequest) => {};
     (@ $request:ident) => {
         scoped! { $request: |_| once(Scope::Cluster("")) }
     };

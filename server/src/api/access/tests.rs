@@ -10,7 +10,7 @@ fn identity(uri: &str) -> Identity {
 }
 
 fn check_node(caller: &Identity, message: &impl Scoped) -> Result<(), Denied> {
-    check_scope(caller, message, |cluster, earlier| (cluster, earlier) == ("renamed", "c"))
+    check_scope(caller, message, "c", |cluster, earlier| (cluster, earlier) == ("renamed", "c"))
 }
 
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
@@ -138,4 +138,14 @@ fn a_refusal_names_the_caller_the_rpc_and_the_allowed_roles() {
         denied.to_string(),
         "quorate://viewer/anna may not call quorate.v1.Ipam/Allocate; use a certificate with role node or admin"
     );
+}
+
+#[test]
+fn a_controller_never_prunes_and_names_its_own_cluster() {
+    let controller = identity("quorate://controller/c");
+    let apply = |prune| v1::ApplyPoolsRequest { prune, ..Default::default() };
+    assert_eq!(check_node(&controller, &apply(false)), Ok(()));
+    assert!(check_node(&controller, &apply(true)).is_err());
+    assert!(check_node(&controller, &v1::ListLabelsRequest::default()).is_err());
+    assert!(check_node(&controller, &v1::PublishDeletedNodesRequest::default()).is_err());
 }

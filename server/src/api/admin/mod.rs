@@ -4,6 +4,7 @@ mod addresses;
 mod backups;
 mod certificates;
 mod cluster;
+mod deleted_nodes;
 mod explain;
 mod handovers;
 mod labels;

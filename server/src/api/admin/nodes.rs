@@ -11,9 +11,10 @@ use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
 use crate::codec::{pages, parse, view};
-use crate::nodes::contacts::Contact;
 use crate::runtime::Runtime;
 
+/// How long a call of a node counts as a sign of life: five rounds of an agent.
+const HEARD_MS: u64 = 300_000;
 /// Most nodes of a page. Fewer than in other lists, because the allocations of each node are counted.
 const MAX_NODES: usize = 250;
 
@@ -35,11 +36,14 @@ impl Handler for v1::ListNodesRequest {
                 });
             (state.cluster().recovering.is_some(), nodes)
         });
+        let (now_ms, led) = (RT::wall_ms(), edge.replica.tenure().elapsed);
         let view = |node: NodeSummary| {
-            let Contact { version, wall_ms, .. } = edge.contacts.of(&node.key);
+            let contact = edge.contacts.of(&node.key);
             v1::NodeInfo {
-                version,
-                last_contact_wall_ms: wall_ms,
+                silent_ms: contact.silence(now_ms, led).as_millis().try_into().unwrap_or(u64::MAX),
+                version: contact.version,
+                last_contact_wall_ms: contact.wall_ms,
+                last_machine_id: contact.machine_id,
                 certificate: certificate(edge, &node.key).into(),
                 ..view::node_info(&node)
             }
@@ -55,9 +59,12 @@ impl Handler for v1::ListAgentsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
-        let (cluster, mut page) = edge.agents.page(&edge.replica, &self)?;
+        let (cluster, mut page) = edge.agents.page(&edge.replica, &edge.deleted, &self)?;
         for agent in &mut page.agents {
-            agent.set_certificate(certificate(edge, &parse::node("node", &agent.node)?));
+            let key = parse::node("node", &agent.node)?;
+            agent.set_certificate(certificate(edge, &key));
+            agent.is_heard =
+                RT::wall_ms().saturating_sub(edge.contacts.of(&key).wall_ms) < HEARD_MS;
         }
         let header = Some(edge.header_of(&cluster, cluster.revision));
         Ok(v1::ListAgentsResponse { header, ..page })
@@ -92,14 +99,21 @@ impl Handler for v1::RetireNodeRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::RetireNodeRequest { node, machine_id } = self;
-        let key = parse::node("node", &node)?;
-        let command = Command::RetireNode(RetireNode { node, machine_id });
-        let (header, done) = edge.write(command, call).await?;
-        let Done::Retired(released) = done else { return Err(status::unexpected(&done)) };
-        edge.agents.forget(&key);
-        let released = released.iter().map(view::attachment).collect();
-        Ok(v1::RetireNodeResponse { header, released })
+        retire(edge, RetireNode { node, machine_id, silent_at: None }, call).await
     }
+}
+
+pub(super) async fn retire<RT: Runtime>(
+    edge: &Edge<RT>,
+    command: RetireNode,
+    call: Call<'_, RT>,
+) -> Answer<v1::RetireNodeRequest> {
+    let key = parse::node("node", &command.node)?;
+    let (header, done) = edge.write(Command::RetireNode(command), call).await?;
+    let Done::Retired(released) = done else { return Err(status::unexpected(&done)) };
+    edge.agents.forget(&key);
+    let released = released.iter().map(view::attachment).collect();
+    Ok(v1::RetireNodeResponse { header, released })
 }
 
 impl Handler for v1::AcceptNodeRequest {

@@ -21,12 +21,26 @@ impl Apply<'_> {
     /// lost epoch file, and the plugin retries with a higher one. If that is an ADD from before the
     /// retirement, the node's floor stops it. The retired machines get no addresses until an
     /// operator accepts them: their containers use addresses that may have been assigned to others.
-    pub(super) fn retire_node(&mut self, node: &NodeKey, machine_id: Option<&str>) -> Outcome {
+    pub(super) fn retire_node(
+        &mut self,
+        node: &NodeKey,
+        machine_id: Option<&str>,
+        silent_at: Option<Revision>,
+    ) -> Outcome {
         let known = self.known(node)?;
         let of_machine =
             |allocation: &Arc<Allocation>| machine_id.is_none_or(|id| allocation.machine_id == id);
         let dead = self.state.allocations_of_node(node, None).filter(of_machine);
         let dead: Vec<Arc<Allocation>> = dead.collect();
+        if let Some(silent_at) = silent_at {
+            // A recovery would stop waiting for the node. Only an operator may decide that.
+            if self.state.cluster.recovering.is_some() {
+                return Err(Refusal::Recovering);
+            }
+            if dead.iter().any(|allocation| allocation.revision > silent_at) {
+                return Err(Refusal::NodeInUse(node.clone()));
+            }
+        }
         let floor = dead.iter().map(|allocation| allocation.latest).fold(known.floor, Stamp::max);
         // One above the highest seen: requests of the next boot may already be in flight.
         let epoch = known.epoch.saturating_add(1);

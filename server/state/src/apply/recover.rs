@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use quorate_proto::CONFLICT_NOTE;
 use quorate_proto::limits::MAX_KEPT;
 
 use crate::access::AccessRefusal;
@@ -30,15 +31,12 @@ use crate::write::Write;
 /// Most nodes that an error names.
 const NAMED: usize = 5;
 
-/// Part of a reservation's note, before the containers that use an address of another one. It is
-/// stored in the replicated state and must never change.
-const USED: &str = "used without owning it, end that and then delete this:";
 /// No further containers are added to a note of this many bytes.
 const MAX_NOTE: usize = 500;
 
 /// Whether a reservation keeps back an address that a container uses without owning it.
 pub(crate) fn blocks_conflict(spec: &ReservationSpec) -> bool {
-    spec.note.contains(USED)
+    spec.note.contains(CONFLICT_NOTE)
 }
 
 /// Result of a claim to an address.
@@ -415,7 +413,7 @@ impl Apply<'_> {
         } else {
             let own = (!spec.note.is_empty()).then(|| spec.note.clone());
             let parts: Vec<String> = before.into_iter().chain(own).collect();
-            spec.note = [parts, vec![format!("{USED} {used}")]].concat().join("; ");
+            spec.note = [parts, vec![format!("{CONFLICT_NOTE} {used}")]].concat().join("; ");
         }
         let key = AddressKey { space: space.to_owned(), address: spec.first };
         let reservation = Reservation { spec, revision: self.at.revision };

@@ -11,6 +11,20 @@ fn the_first_status_is_sent_at_the_start() {
 }
 
 #[test]
+fn a_status_is_a_sign_of_life_for_the_machine_and_its_earlier_names() {
+    let (server, node) = (Server::start(), Node::new());
+    node.install(&server);
+    let mut file = node.node_file();
+    file["earlierNames"] = serde_json::json!([{"cluster": "prod", "node": "before"}]);
+    std::fs::write(node.path("node.json"), file.to_string()).unwrap();
+    let _agent = node.run_with(&server, &[]);
+    wait_for("a status", || !server.state().statuses.is_empty());
+    let (machine_id, earlier) = server.state().sender.clone();
+    assert_eq!(file["machineId"], machine_id);
+    assert_eq!(Vec::from_iter(earlier.iter().map(|name| &name.name)), ["before"]);
+}
+
+#[test]
 fn a_replica_without_the_call_causes_no_warning() {
     let (server, node) = (Server::start(), Node::new());
     let agent = node.run_with(&server, &["--status-interval", "50ms"]);

@@ -1,5 +1,6 @@
 //! The gRPC and HTTP interfaces of real replicas.
 
+mod deleted_nodes;
 mod handovers;
 mod health;
 mod nodes;

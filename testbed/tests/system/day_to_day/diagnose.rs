@@ -264,7 +264,11 @@ async fn a_pod_that_is_newer_than_the_agents_checks_is_not_released() -> Result<
     cluster.client().allocate(allocate(&attachment, "a"), PATIENCE).await?;
     // An agent leaves young attachments out of its findings.
     let status = v1::AgentStatus { findings: Some(v1::Findings::default()), ..Default::default() };
-    let request = v1::PublishStatusRequest { node: attachment.node, status: Some(status) };
+    let request = v1::PublishStatusRequest {
+        node: attachment.node,
+        status: Some(status),
+        ..Default::default()
+    };
     cluster.client().publish_status(request.clone(), PATIENCE).await?;
     let mut release = for_people(&cluster, "address release 10.1.0.1 --owner young");
     let mut release = release.stderr(Stdio::piped()).spawn()?;
@@ -298,7 +302,10 @@ async fn many_findings_are_cut_and_come_in_pages() -> Result<()> {
         });
         cluster
             .client()
-            .publish_status(v1::PublishStatusRequest { node: attachment.node, status }, PATIENCE)
+            .publish_status(
+                v1::PublishStatusRequest { node: attachment.node, status, ..Default::default() },
+                PATIENCE,
+            )
             .await?;
     }
     let first = cluster

@@ -47,7 +47,7 @@ fn of_node(name: &str, node: &str) -> String {
 fn status_of(node: &str) -> v1::PublishStatusRequest {
     let kept = vec![v1::KeptAttachments { reason: "young".into(), count: 3 }];
     let status = Some(v1::AgentStatus { kept, ..Default::default() });
-    v1::PublishStatusRequest { node: Some(requests::node(node)), status }
+    v1::PublishStatusRequest { node: Some(requests::node(node)), status, ..Default::default() }
 }
 
 /// Replica 0 leads, and a busy machine causes no election.

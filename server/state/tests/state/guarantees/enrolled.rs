@@ -64,7 +64,7 @@ impl Bench {
     }
 
     fn retire(&mut self) -> Outcome {
-        self.apply(Command::RetireNode { node: node("east"), machine_id: None })
+        self.apply(Command::RetireNode { node: node("east"), machine_id: None, silent_at: None })
     }
 
     fn enrol(&mut self, proof: Proof, key: &str) -> Result<CertificateId, Refusal> {

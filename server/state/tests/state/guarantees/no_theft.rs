@@ -43,9 +43,11 @@ fn ends(command: &Command, key: &AttachmentKey, allocation: &Allocation, version
         Command::ReleaseAddress { attachment, if_revision, .. } => {
             attachment == key && *if_revision == allocation.revision
         }
-        // An operator has named the node.
-        Command::RetireNode { node, machine_id } => {
-            *node == key.node && machine_id.as_ref().is_none_or(|id| *id == allocation.machine_id)
+        // An operator has named the node, or it has got nothing since it was found silent.
+        Command::RetireNode { node, machine_id, silent_at } => {
+            *node == key.node
+                && machine_id.as_ref().is_none_or(|id| *id == allocation.machine_id)
+                && silent_at.is_none_or(|at| allocation.revision <= at)
         }
         _ => false,
     }

@@ -92,7 +92,7 @@ proptest! {
                 *highest = stamp.epoch.max(*highest);
             }
             match (scene.command, scene.outcome) {
-                (Command::RetireNode { node, machine_id }, Ok(_)) => {
+                (Command::RetireNode { node, machine_id, .. }, Ok(_)) => {
                     judge_retirement(scene, node, machine_id.as_deref(), &sent);
                     over.insert(node.clone(), sent.get(node).copied().unwrap_or(0));
                 }

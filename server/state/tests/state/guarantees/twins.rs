@@ -219,7 +219,11 @@ impl Twins {
             Action::LoseEpochFile => self.epochs[boot] = 1,
             Action::Retire { this_machine } => {
                 let machine_id = this_machine.then(|| format!("m{boot}"));
-                drop(self.carry_out(&Command::RetireNode { node: node(), machine_id }));
+                drop(self.carry_out(&Command::RetireNode {
+                    node: node(),
+                    machine_id,
+                    silent_at: None,
+                }));
                 self.accept_the_living();
             }
             Action::Fold => self.clock_ms += FOLD_MS,

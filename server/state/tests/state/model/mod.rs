@@ -214,8 +214,8 @@ impl Model {
             Command::Release(ask) => Ok(self.release(ask)),
             Command::Abort(ask) => Ok(self.abort(ask)),
             Command::Collect(ask) => Ok(self.collect(ask)),
-            Command::RetireNode { node, machine_id } => {
-                self.retire(node, machine_id.as_deref(), at.revision)
+            Command::RetireNode { node, machine_id, silent_at } => {
+                self.retire(node, machine_id.as_deref(), *silent_at, at.revision)
             }
             Command::LabelNode { node, change } => Ok(self.label(node, change.as_ref())),
             Command::AcceptNode { node, machine_id } => self.accept(node, machine_id, at.revision),

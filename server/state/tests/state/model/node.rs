@@ -16,11 +16,15 @@ impl Model {
         &mut self,
         node: &NodeKey,
         machine: Option<&str>,
+        silent_at: Option<Revision>,
         revision: Revision,
     ) -> Result<Expected, Kind> {
         self.expect_known(node)?;
         let mut dead = self.held_by(node);
         dead.retain(|key| machine.is_none_or(|id| self.holdings[key].machine_id == id));
+        if silent_at.is_some_and(|at| dead.iter().any(|key| self.holdings[key].revision > at)) {
+            return Err(Kind::NodeInUse);
+        }
         let facts = self.nodes.entry(node.clone()).or_default();
         facts.epoch += 1;
         facts.retired = facts.epoch;

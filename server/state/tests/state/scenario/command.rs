@@ -9,7 +9,8 @@
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present
 //!   revision.
-//! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator.
+//! - `retire NODE [machine=M]`, `accept NODE machine=M`: decisions of an operator. With
+//!   `silent-at=REVISION`, a controller retires.
 //! - `pool-create NAME cidr= …`, `pool-update NAME …`, `pool-delete NAME`, with `first= last=
 //!   exclude= gateway= via=A,B (next hops of routes) route=DST allocate-gateway whole order= cool-down=
 //!   if-revision= disabled=BOOL`. An update keeps the settings that it does not name.
@@ -108,6 +109,7 @@ impl Runner {
             "retire" => self.apply(Command::RetireNode {
                 node: node(words.plain(0)?),
                 machine_id: words.text("machine").map(str::to_owned),
+                silent_at: revision(&words, "silent-at")?,
             }),
             "accept" => self.apply(Command::AcceptNode {
                 node: node(words.plain(0)?),

@@ -117,6 +117,7 @@ impl World {
             Action::Retire { node, machine, lives } => {
                 Some(self.retire(*node, *machine, *lives, state))
             }
+            Action::Deleted { node, machine, ago } => Some(deleted(*node, *machine, *ago, state)),
             Action::Accept { node: index, machine: now } => {
                 Some(Command::AcceptNode { node: node(*index), machine_id: machine(*now) })
             }
@@ -155,7 +156,7 @@ impl World {
             let known = state.node(&node).map_or(0, |node| node.epoch);
             *epoch = (known + 2).max(*epoch);
         }
-        Command::RetireNode { node, machine_id: dead.map(machine) }
+        Command::RetireNode { node, machine_id: dead.map(machine), silent_at: None }
     }
 
     fn reboot(&mut self, index: u8) {
@@ -425,4 +426,12 @@ pub(crate) fn boot(stamp: Stamp) -> String {
 /// Key to compare stamps: the boot, and the time in it.
 pub(crate) fn in_order(stamp: Stamp) -> (u64, u64) {
     (stamp.epoch / EPOCHS_A_BOOT, stamp.boot_ns)
+}
+
+/// A controller's retirement of a node that was silent `ago` entries earlier.
+fn deleted(index: u8, dead: Option<u8>, ago: u64, state: &State) -> Command {
+    let mut silent_at = state.cluster().revision;
+    silent_at.index = silent_at.index.saturating_sub(ago);
+    let (node, machine_id) = (node(index), dead.map(machine));
+    Command::RetireNode { node, machine_id, silent_at: Some(silent_at) }
 }

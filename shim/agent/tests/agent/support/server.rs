@@ -67,6 +67,8 @@ pub(crate) struct State {
     pub(crate) ends: Vec<End>,
     /// It refuses them, as a replica of release 0.1.0 does.
     pub(crate) statuses: Vec<v1::AgentStatus>,
+    /// The machine id and the earlier names in the last of them.
+    pub(crate) sender: (String, Vec<v1::Node>),
     handovers: Vec<v1::Handover>,
     /// Answers for the addresses that begin with a text. The last one that fits counts.
     service: Vec<(String, v1::Service)>,
@@ -188,6 +190,7 @@ impl State {
             other => {
                 if let Call::PublishStatus(request) = other {
                     self.statuses.extend(request.status);
+                    self.sender = (request.machine_id, request.earlier_names);
                 }
                 (Reply::Refuse(Code::Unimplemented, None), own)
             }

@@ -55,7 +55,7 @@ async fn only_pods_that_run_count_as_owners() {
     let publish = async |revision, stopped| {
         let findings = Some(v1::Findings { revision, stopped, ..Default::default() });
         let status = Some(v1::AgentStatus { findings, ..Default::default() });
-        let request = v1::PublishStatusRequest { node: node.clone(), status };
+        let request = v1::PublishStatusRequest { node: node.clone(), status, ..Default::default() };
         site.cluster.client().publish_status(request, PATIENCE).await.unwrap();
     };
     let (network, container_id, ifname) = ("blue".into(), "forced".into(), "net1".into());

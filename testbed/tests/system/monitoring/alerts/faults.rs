@@ -177,6 +177,18 @@ pub(crate) async fn the_agent_dies(quorate: &mut Installation) -> Result<()> {
     quorate.record_two_leaders(|now| now.sum("node_reported") == 0.0).await
 }
 
+/// The test calls in place of a controller. Each leader has to learn of the node.
+pub(crate) async fn kubernetes_deletes_the_node(quorate: &mut Installation) -> Result<()> {
+    let nodes = vec![v1::DeletedNode { name: NODE.into(), ..Default::default() }];
+    let request = v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: None };
+    for _ in 0..2 {
+        quorate.change_leader().await?;
+        quorate.cluster.client().publish_deleted_nodes(request.clone(), PATIENCE).await?;
+        quorate.record(15, |now| now.sum("node_deleted") * now.sum("node_reported") == 1.0).await?;
+    }
+    Ok(())
+}
+
 /// A DEL is spooled during an outage, and then another process holds the spool's lock.
 pub(crate) async fn a_release_waits(quorate: &mut Installation) -> Result<()> {
     let lock = File::create(quorate.node.state().join("spool/.lock"))?;

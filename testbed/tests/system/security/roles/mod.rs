@@ -138,7 +138,7 @@ fn about(node: &str) -> Vec<(&'static str, Vec<u8>)> {
     };
     let list = v1::ListAttachmentsRequest { node: who.clone(), ..Default::default() };
     let get = v1::GetAttachmentRequest { attachment: Some(web.clone()), ..Default::default() };
-    let status = v1::PublishStatusRequest { node: who.clone(), status: None };
+    let status = v1::PublishStatusRequest { node: who.clone(), status: None, ..Default::default() };
     let confirm =
         v1::ConfirmImportsRequest { node: who.clone(), stamp: at(), ..Default::default() };
     let report = v1::ReportRequest {

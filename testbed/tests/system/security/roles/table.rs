@@ -32,6 +32,11 @@ fn group(service: &str, method: &str) -> &'static str {
         (_, "RegisterCluster") => "register",
         (_, "ListNodes") => "nodes",
         (_, "Backup" | "RecordBackup") => "backup",
+        (_, "ListPools") => "pools",
+        (_, "ListLabels") => "labels",
+        (_, "ListAddresses" | "ListReservations") => "holders",
+        (_, "ApplyPools" | "DeletePool" | "DeleteReservation") => "declare",
+        ("Controller", _) | (_, "LabelNode") => "control",
         ("ServerReflection", _) => "read",
         _ if reads => "read",
         _ => "change",
@@ -39,13 +44,18 @@ fn group(service: &str, method: &str) -> &'static str {
 }
 
 /// Each caller, with the groups that it may call.
-const CALLERS: [(&str, &str); 22] = [
+const CALLERS: [(&str, &str); 25] = [
     ("peer/quorate-9", "enrol health ping raft"),
-    ("admin/otto", "enrol health ping addresses nodes read change register backup"),
-    ("viewer/anna", "enrol health nodes read"),
+    (
+        "admin/otto",
+        "enrol health ping addresses nodes read pools labels holders declare control change register backup",
+    ),
+    ("viewer/anna", "enrol health nodes read pools labels holders"),
     ("backup/backup", "enrol backup"),
     ("cluster/local", "enrol nodes register"),
     ("cluster/west", "enrol"),
+    ("controller/local", "enrol nodes pools labels holders declare control"),
+    ("controller/west", "enrol pools"),
     ("node/*", "enrol health ping addresses"),
     ("node/a", "enrol health ping addresses"),
     ("node/b", "enrol health ping"),
@@ -60,6 +70,7 @@ const CALLERS: [(&str, &str); 22] = [
     ("revoked admin/otto", ""),
     ("revoked viewer/anna", ""),
     ("revoked backup/backup", ""),
+    ("revoked controller/local", ""),
     ("revoked cluster/local", ""),
     ("none", "enrol"),
 ];
@@ -99,7 +110,17 @@ async fn certificate(cluster: &Cluster, caller: &str) -> Result<Client> {
 }
 
 fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
+    let node = Some(v1::Node { cluster: "local".into(), name: "a".into() });
     match method {
+        "LabelNode" => v1::LabelNodeRequest { node, ..Default::default() }.encode_to_vec(),
+        "ListLabels" => v1::ListLabelsRequest { node, ..Default::default() }.encode_to_vec(),
+        "RetireDeletedNode" => {
+            v1::RetireDeletedNodeRequest { node, ..Default::default() }.encode_to_vec()
+        }
+        "PublishDeletedNodes" => {
+            let cluster = "local".into();
+            v1::PublishDeletedNodesRequest { cluster, ..Default::default() }.encode_to_vec()
+        }
         "ListNodes" => {
             v1::ListNodesRequest { cluster: "local".into(), ..Default::default() }.encode_to_vec()
         }

@@ -1,0 +1,306 @@
+//! The nodes that Kubernetes no longer has, as each cluster's controller names them, and when one may be retired
+//! (docs/develop/semantics.md#deleted-nodes).
+//!
+//! **Invariant:** what this forgets can only delay a retirement. So it is in the leader's memory alone.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_proto::v1;
+use quorate_state::planted;
+use quorate_state::types::NodeKey;
+
+use crate::raft::upkeep::leadership::Tenure;
+
+/// Default of the setting `--min-silence-s`: five rounds of an agent.
+pub const MIN_SILENCE_S: u64 = 300;
+/// How long a list is shown. Without its controller, nobody knows whether the nodes have come back.
+const SHOWN_FOR: Duration = Duration::from_secs(300);
+
+/// The lists, by Kubernetes cluster. Clones share them.
+#[derive(Clone, Debug)]
+pub struct DeletedNodes {
+    min_silence: Duration,
+    lists: Arc<Mutex<BTreeMap<String, List>>>,
+}
+
+/// Times count from the election of the term in `received`.
+#[derive(Debug)]
+struct List {
+    received: Tenure,
+    /// When a node was last retired. An earlier leader may have retired one just before the election.
+    retired: Duration,
+    /// By name, then by machine id, which is empty for the whole node.
+    nodes: BTreeMap<String, BTreeMap<String, Wait>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    reason: v1::DeletionReason,
+    /// Since when the node has been in every list and silent. `None` if it has called since the last list.
+    since: Option<Duration>,
+}
+
+/// Why a node cannot be retired now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotDue {
+    /// No recent list has it.
+    #[error("it is not in a recent list of deleted nodes")]
+    Unlisted,
+    /// It was listed or heard too recently.
+    #[error("it has not been deleted and silent for long enough")]
+    TooEarly,
+    /// The limit on the rate of retirements.
+    #[error("the last retirement or election is too recent")]
+    TooMany,
+}
+
+impl DeletedNodes {
+    /// No node is due before it has been silent for `min_silence`, whatever a controller asks for.
+    pub fn new(min_silence: Duration) -> DeletedNodes {
+        DeletedNodes { min_silence, lists: Arc::default() }
+    }
+
+    /// Replaces the list of a cluster. The caller has made sure that this replica has a majority.
+    pub(crate) fn replace(&self, cluster: &str, nodes: &[v1::DeletedNode], now: Tenure) {
+        let mut lists = self.lists.lock();
+        let old = lists.remove(cluster).filter(|old| old.received.term == now.term);
+        if old.is_none() && nodes.is_empty() {
+            return;
+        }
+        let retired = old.as_ref().map_or(Duration::ZERO, |old| old.retired);
+        let old = old.filter(|old| self.is_recent(old, now));
+        let mut list = List { received: now, retired, nodes: BTreeMap::new() };
+        for node in nodes {
+            let since = old.as_ref().and_then(|old| old.wait(&node.name, &node.machine_id)?.since);
+            let wait = Wait { reason: node.reason(), since: since.or(Some(now.elapsed)) };
+            list.nodes.entry(node.name.clone()).or_default().insert(node.machine_id.clone(), wait);
+        }
+        lists.insert(cluster.to_owned(), list);
+    }
+
+    /// Records a call of a node. It counts for the whole node, and for the machine if the call names one.
+    pub(crate) fn hear(&self, cluster: &str, name: &str, machine_id: &str) {
+        self.restart(cluster, name, |id| id.is_empty() || id == machine_id);
+    }
+
+    /// Records a call that may be from any machine of that name.
+    pub(crate) fn hear_every_machine(&self, cluster: &str, name: &str) {
+        self.restart(cluster, name, |_| true);
+    }
+
+    /// Begins all waits of a cluster again.
+    pub(crate) fn restart_all(&self, cluster: &str) {
+        let mut lists = self.lists.lock();
+        let nodes = lists.get_mut(cluster).into_iter().flat_map(|list| list.nodes.values_mut());
+        nodes.flat_map(BTreeMap::values_mut).for_each(|wait| wait.since = None);
+    }
+
+    fn restart(&self, cluster: &str, name: &str, is_meant: impl Fn(&str) -> bool) {
+        planted!(RetiresHeardNode => return);
+        let mut lists = self.lists.lock();
+        let waits = lists.get_mut(cluster).and_then(|list| list.nodes.get_mut(name));
+        for (_, wait) in waits.into_iter().flatten().filter(|(id, _)| is_meant(id)) {
+            wait.since = None;
+        }
+    }
+
+    /// Those of the nodes that could be retired now.
+    pub(crate) fn due(
+        &self,
+        cluster: &str,
+        mut nodes: Vec<v1::DeletedNode>,
+        rule: v1::RetirementRule,
+        now: Tenure,
+    ) -> Vec<v1::DeletedNode> {
+        let lists = self.lists.lock();
+        let Some(list) = lists.get(cluster) else { return Vec::new() };
+        nodes.retain(|node| self.check(list, &node.name, &node.machine_id, rule, now).is_ok());
+        nodes
+    }
+
+    /// Counts a node as retired if it is due. That is one step, so that two controllers keep one rate.
+    pub(crate) fn take(
+        &self,
+        node: &NodeKey,
+        machine_id: &str,
+        rule: v1::RetirementRule,
+        now: Tenure,
+    ) -> Result<(), NotDue> {
+        let mut lists = self.lists.lock();
+        let list = lists.get_mut(&node.cluster).ok_or(NotDue::Unlisted)?;
+        self.check(list, &node.name, machine_id, rule, now)?;
+        list.retired = now.elapsed;
+        list.nodes.get_mut(&node.name).and_then(|waits| waits.remove(machine_id));
+        Ok(())
+    }
+
+    /// What Kubernetes says about a node, or about the first of its old machines.
+    pub(crate) fn of(&self, node: &v1::Node, now: Tenure) -> Option<v1::DeletedNode> {
+        let lists = self.lists.lock();
+        let list = lists.get(&node.cluster)?;
+        list.age(now).filter(|age| *age < SHOWN_FOR)?;
+        let (machine_id, wait) = list.nodes.get(&node.name)?.first_key_value()?;
+        let (name, machine_id) = (node.name.clone(), machine_id.clone());
+        Some(v1::DeletedNode { name, reason: wait.reason.into(), machine_id })
+    }
+
+    fn check(
+        &self,
+        list: &List,
+        name: &str,
+        machine_id: &str,
+        rule: v1::RetirementRule,
+        now: Tenure,
+    ) -> Result<(), NotDue> {
+        let wait = list.wait(name, machine_id).filter(|_| self.is_recent(list, now));
+        let since = wait.ok_or(NotDue::Unlisted)?.since.ok_or(NotDue::TooEarly)?;
+        let after = Duration::from_millis(rule.after_ms).max(self.min_silence);
+        if now.elapsed.saturating_sub(since) < after {
+            return Err(NotDue::TooEarly);
+        }
+        if now.elapsed.saturating_sub(list.retired) < Duration::from_millis(rule.apart_ms) {
+            return Err(NotDue::TooMany);
+        }
+        Ok(())
+    }
+
+    /// A list proves that the leader had a majority, so that nodes could reach it. A long pause proves nothing: the
+    /// replicas may have been down, and an agent needs a while to call again.
+    fn is_recent(&self, list: &List, now: Tenure) -> bool {
+        list.age(now).is_some_and(|age| age <= self.min_silence / 3)
+    }
+}
+
+impl List {
+    /// `None` if it is of an earlier term: another leader may have heard from the nodes since.
+    fn age(&self, now: Tenure) -> Option<Duration> {
+        (self.received.term == now.term).then(|| now.elapsed.saturating_sub(self.received.elapsed))
+    }
+
+    fn wait(&self, name: &str, machine_id: &str) -> Option<Wait> {
+        self.nodes.get(name)?.get(machine_id).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RULE: v1::RetirementRule = v1::RetirementRule { after_ms: 900_000, apart_ms: 600_000 };
+
+    /// A leader with a controller that sends its list every minute.
+    struct Leader {
+        deleted: DeletedNodes,
+        now: Tenure,
+        listed: Vec<v1::DeletedNode>,
+    }
+
+    impl Leader {
+        /// Each node is `NAME` or `NAME:MACHINE`.
+        fn new(nodes: &[&str]) -> Leader {
+            let node = |text: &&str| {
+                let (name, machine_id) = text.split_once(':').unwrap_or((text, ""));
+                let (name, machine_id) = (name.to_owned(), machine_id.to_owned());
+                v1::DeletedNode { name, machine_id, ..Default::default() }
+            };
+            Leader {
+                deleted: DeletedNodes::new(Duration::from_secs(MIN_SILENCE_S)),
+                now: Tenure { term: 1, elapsed: Duration::from_secs(7_200) },
+                listed: nodes.iter().map(node).collect(),
+            }
+        }
+
+        fn send(&mut self, lists: u32) {
+            for _ in 0..lists {
+                self.now.elapsed += Duration::from_secs(60);
+                self.deleted.replace("k", &self.listed, self.now);
+            }
+        }
+
+        fn due_by(&self, rule: v1::RetirementRule) -> Vec<String> {
+            let due = self.deleted.due("k", self.listed.clone(), rule, self.now);
+            due.into_iter().map(|node| node.name + &node.machine_id).collect()
+        }
+
+        fn take(&self, name: &str) -> Result<(), NotDue> {
+            let node = NodeKey { cluster: "k".into(), name: name.into() };
+            self.deleted.take(&node, "", RULE, self.now)
+        }
+    }
+
+    #[test]
+    fn a_node_is_due_after_the_wait_of_the_rule_or_of_the_replicas() {
+        let (mut leader, at_once) = (Leader::new(&["a"]), v1::RetirementRule::default());
+        leader.send(5);
+        assert!(leader.due_by(at_once).is_empty());
+        leader.send(1);
+        assert_eq!(leader.due_by(at_once), ["a"]);
+        leader.send(9);
+        assert_eq!(leader.take("a"), Err(NotDue::TooEarly));
+        leader.send(1);
+        assert_eq!([leader.take("b"), leader.take("a")], [Err(NotDue::Unlisted), Ok(())]);
+    }
+
+    #[test]
+    fn every_doubt_begins_the_wait_again() {
+        let doubts: [fn(&mut Leader); 5] = [
+            |leader| leader.deleted.hear("k", "a", "any"),
+            |leader| leader.deleted.restart_all("k"),
+            |leader| leader.deleted.replace("k", &[], leader.now),
+            |leader| leader.now.term += 2,
+            |leader| leader.now.elapsed += Duration::from_secs(101),
+        ];
+        for (number, doubt) in doubts.into_iter().enumerate() {
+            let mut leader = Leader::new(&["a"]);
+            leader.send(20);
+            doubt(&mut leader);
+            assert!(leader.take("a").is_err(), "{number}");
+            leader.send(15);
+            assert_eq!(leader.take("a"), Err(NotDue::TooEarly), "{number}");
+            leader.send(1);
+            assert_eq!(leader.take("a"), Ok(()), "{number}");
+        }
+    }
+
+    #[test]
+    fn a_call_counts_for_its_own_machine_and_cluster() {
+        let mut leader = Leader::new(&["a:1", "a:2", "b:1"]);
+        leader.send(16);
+        leader.deleted.hear("k", "a", "");
+        leader.deleted.hear("k", "a", "2");
+        leader.deleted.hear_every_machine("other", "b");
+        assert_eq!(leader.due_by(RULE), ["a1", "b1"]);
+        leader.deleted.hear_every_machine("k", "b");
+        assert_eq!(leader.due_by(RULE), ["a1"]);
+    }
+
+    #[test]
+    fn retirements_are_apart_also_after_an_election() {
+        let mut leader = Leader::new(&["a", "b"]);
+        leader.send(16);
+        assert_eq!([leader.take("a"), leader.take("b")], [Ok(()), Err(NotDue::TooMany)]);
+        leader.send(10);
+        assert_eq!(leader.take("b"), Ok(()));
+
+        let hourly = v1::RetirementRule { apart_ms: 3_600_000, ..RULE };
+        leader.now = Tenure { term: 2, elapsed: Duration::ZERO };
+        leader.send(59);
+        assert!(leader.due_by(hourly).is_empty());
+        leader.send(1);
+        assert_eq!(leader.due_by(hourly), ["a", "b"]);
+    }
+
+    #[test]
+    fn an_old_list_is_not_shown() {
+        let mut leader = Leader::new(&["a"]);
+        leader.send(1);
+        let node = v1::Node { cluster: "k".into(), name: "a".into() };
+        let Tenure { term, elapsed } = leader.now;
+        let is_shown = |term, elapsed| leader.deleted.of(&node, Tenure { term, elapsed }).is_some();
+        assert!(is_shown(term, elapsed + SHOWN_FOR / 2));
+        assert!(!is_shown(term, elapsed + SHOWN_FOR) && !is_shown(term + 1, elapsed));
+    }
+}

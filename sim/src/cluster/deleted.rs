@@ -1,0 +1,132 @@
+//! Two controllers name nodes as deleted, and retire them when the leader says so: the dead nodes, and further ones without
+//! pods, whose agents go on calling for a while.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use quorate_proto::v1;
+use quorate_proto::v1::controller_client::ControllerClient;
+use quorate_proto::v1::ipam_client::IpamClient;
+use rand::Rng;
+use tonic::Code;
+
+use super::Cluster;
+use super::operator::{NAME, revision, timed};
+use crate::client::{node_to_wire, pause};
+use crate::event::{Action, Answer, RunEvent};
+use crate::network::Wire;
+use crate::runtime::world;
+
+/// The replicas' `--min-silence-s`.
+pub(crate) const SILENCE: Duration = Duration::from_millis(900);
+/// How much longer the operator leaves a dead node to the controllers.
+pub(crate) const HEAD_START: Duration = Duration::from_secs(2);
+/// Deadline of a call.
+const PATIENCE: Duration = Duration::from_millis(200);
+/// It asks for less than the replicas allow.
+const RULE: v1::RetirementRule = v1::RetirementRule { after_ms: 1, apart_ms: 100 };
+
+const DEAD_RETIRED: &str = "controller: retires a node that had pods";
+const SILENT_RETIRED: &str = "controller: retires a node that has stopped calling";
+const REFUSED: &str = "controller: a retirement is refused";
+
+/// What happens here. A campaign must have seen all of it.
+pub(crate) const STEPS: [&str; 3] = [DEAD_RETIRED, SILENT_RETIRED, REFUSED];
+
+/// The names of the nodes without pods that are not known to be retired.
+type Deleted = Arc<Mutex<BTreeSet<String>>>;
+
+impl Cluster {
+    /// Starts the controllers and their nodes, if the plan has them.
+    pub fn start_controllers(&self) {
+        let deleted = Deleted::default();
+        for number in (0..2).filter(|_| self.plan().deletes_nodes) {
+            let (cluster, names) = (self.clone(), deleted.clone());
+            world::spawn(0, async move { cluster.run_controller(&names).await });
+            let (cluster, names) = (self.clone(), deleted.clone());
+            world::spawn(0, async move {
+                for turn in (0_u32..).take_while(|_| !cluster.is_winding_down()) {
+                    cluster.run_deleted_node(format!("deleted-{number}-{turn}"), &names).await;
+                }
+            });
+        }
+    }
+
+    fn any_replica(&self) -> Wire {
+        let seat = world::rng(|rng| rng.random_range(0..self.size()));
+        self.net().channel(0, NAME, &self.address(seat))
+    }
+
+    /// Repeats a DEL, which makes the node known and needs a majority, with pauses up to a little more than the silence.
+    async fn run_deleted_node(&self, name: String, deleted: &Deleted) {
+        deleted.lock().insert(name.clone());
+        let attachment = v1::Attachment {
+            node: Some(node_to_wire(&name)),
+            network: "none".to_owned(),
+            container_id: "none".to_owned(),
+            ifname: "none".to_owned(),
+        };
+        for boot_ns in 1..world::rng(|rng| rng.random_range(2..8)) {
+            let (attachment, stamp) =
+                (Some(attachment.clone()), Some(v1::Stamp { epoch: 1, boot_ns }));
+            let request =
+                timed(v1::ReleaseRequest { attachment, stamp, ..Default::default() }, PATIENCE);
+            let began = world::now();
+            if IpamClient::new(self.any_replica()).release(request).await.is_ok() {
+                self.record(RunEvent::DeletedNodeHeard { node: name.clone(), began });
+            }
+            pause(20, 1_000).await;
+        }
+    }
+
+    async fn run_controller(&self, deleted: &Deleted) {
+        while !self.is_winding_down() {
+            pause(30, 150).await;
+            let names = self.dead_nodes().into_iter().chain(deleted.lock().clone());
+            let nodes = names.map(|name| v1::DeletedNode { name, ..Default::default() }).collect();
+            let cluster = crate::client::CLUSTER.to_owned();
+            let request = v1::PublishDeletedNodesRequest { cluster, nodes, rule: Some(RULE) };
+            let mut client = ControllerClient::new(self.any_replica());
+            let Ok(answer) = client.publish_deleted_nodes(timed(request, PATIENCE)).await else {
+                continue;
+            };
+            for due in answer.into_inner().due {
+                // The node may call while a controller asks Kubernetes once more.
+                pause(0, 100).await;
+                self.retire_deleted(due.name, deleted).await;
+            }
+        }
+    }
+
+    async fn retire_deleted(&self, node: String, deleted: &Deleted) {
+        let (call, began) = (self.begin(Action::RetireNode { node: node.clone() }), world::now());
+        let request = v1::RetireDeletedNodeRequest {
+            node: Some(node_to_wire(&node)),
+            rule: Some(RULE),
+            ..Default::default()
+        };
+        let mut client = ControllerClient::new(self.any_replica());
+        let answer = match client.retire_deleted_node(timed(request, PATIENCE)).await {
+            Ok(answer) => {
+                let answer = answer.into_inner();
+                if deleted.lock().remove(&node) {
+                    self.record_step(SILENT_RETIRED);
+                } else if !answer.released.is_empty() {
+                    self.record_step(DEAD_RETIRED);
+                }
+                self.record(RunEvent::DeletedNodeRetired { node, began });
+                Answer::Done { revision: revision(answer.header) }
+            }
+            Err(status) => {
+                if status.code() == Code::Aborted {
+                    self.record_step(REFUSED);
+                }
+                // A copy of the request may have succeeded.
+                Answer::Unknown { why: status.message().to_owned() }
+            }
+        };
+        self.record(RunEvent::CallEnded { call, answer });
+    }
+}
