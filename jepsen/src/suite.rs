@@ -21,8 +21,8 @@ impl Item {
     }
 }
 
-/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 27 minutes.
-pub const FULL: [Item; 25] = [
+/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 28 minutes.
+pub const FULL: [Item; 26] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -36,6 +36,7 @@ pub const FULL: [Item; 25] = [
     Item::new("names", &["partition-leader", "power-all", "wipe-leader"], 45),
     Item::new("racks", &["partition", "kill-leader"], 45),
     Item::new("racks", &["power-all", "wipe-leader", "rollback"], 55),
+    Item::new("deleted-nodes", &["partition", "kill-leader", "pause"], 50),
     Item::new("admin", &["disk"], 60),
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },
@@ -85,7 +86,7 @@ pub struct Planted {
 }
 
 /// The planted bugs that a short run finds.
-pub const PLANTED: [Planted; 15] = [
+pub const PLANTED: [Planted; 16] = [
     Planted {
         bug: "address-on-timeout",
         breaks: &["G1", "G2"],
@@ -143,6 +144,11 @@ pub const PLANTED: [Planted; 15] = [
         bug: "shares-network-of-subnet",
         breaks: &["G16"],
         item: Item::new("racks", &["none"], 6),
+    },
+    Planted {
+        bug: "retires-heard-node",
+        breaks: &["G7"],
+        item: Item::new("deleted-nodes", &["none"], 8),
     },
     Planted { bug: "releases-shared", breaks: &["G7"], item: Item::new("names", &["none"], 6) },
 ];

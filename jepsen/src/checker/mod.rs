@@ -7,13 +7,14 @@
 //! | --- | --- |
 //! | every run | [`listings`], [`evidence`] |
 //! | ADDs, DELs and aborts | [`answers`], [`ownership`], [`accounting`], [`witness`], [`linear`] |
-//! | the subject of the workload of that name | [`exhaust`], [`names`], [`racks`], [`reads`], [`admin`], [`deployment`], [`takeover`] |
+//! | the subject of the workload of that name | [`exhaust`], [`names`], [`racks`], [`reads`], [`admin`], [`deleted`], [`deployment`], [`takeover`] |
 //!
 //! `model` has what several checkers derive from a history, and `tests` what only tests use.
 
 pub mod accounting;
 pub mod admin;
 pub mod answers;
+pub mod deleted;
 pub mod deployment;
 pub mod evidence;
 pub mod exhaust;

@@ -32,6 +32,11 @@ pub enum Act {
         /// The certificate's node.
         node: String,
     },
+    /// Repeats the ADD of a node that Kubernetes has deleted.
+    Call {
+        /// The node.
+        node: String,
+    },
     /// Does an operator's job.
     Operate {
         /// The job.
@@ -76,6 +81,8 @@ pub enum Job {
     Revoke,
     /// `quoratectl node retire`, for an enrolled node.
     Retire,
+    /// What a controller does with a deleted node.
+    RetireDeleted,
     /// Renews the certificate of a node with a copy of its disk.
     Replace,
 }
@@ -89,6 +96,7 @@ impl Act {
             Act::Stop { .. } => "stop",
             Act::Round { .. } => "round",
             Act::Renew { .. } => "renew",
+            Act::Call { .. } => "call",
             Act::Survey => "survey",
             Act::Operate { job: Job::Release, .. } => "address-release",
             Act::Operate { job, .. } => job.into(),

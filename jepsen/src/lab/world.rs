@@ -129,6 +129,7 @@ impl World {
                 .into_iter()
                 .chain(plan.has_faults().then_some(SHORT_CERTIFICATES))
                 .map(str::to_owned)
+                .chain([format!("--min-silence-s={}", crate::checker::deleted::SILENCE_S)])
                 .collect(),
             tls: true,
             locations,

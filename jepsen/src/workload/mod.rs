@@ -4,6 +4,7 @@ pub mod admin;
 pub mod allocate;
 pub mod attachment;
 pub mod churn;
+pub mod deleted;
 pub mod deployment;
 pub mod exhaust;
 pub mod names;
@@ -11,6 +12,7 @@ pub mod pools;
 pub mod racks;
 pub mod reads;
 pub mod takeover;
+mod task;
 #[cfg(test)]
 pub(crate) mod test_answers;
 
@@ -88,6 +90,7 @@ pub fn all() -> Vec<Workload> {
         racks::WORKLOAD,
         reads::WORKLOAD,
         admin::WORKLOAD,
+        deleted::WORKLOAD,
         deployment::WORKLOAD,
         takeover::WORKLOAD,
     ]

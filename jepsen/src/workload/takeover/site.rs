@@ -11,8 +11,7 @@ use parking_lot::Mutex;
 use quorate_testbed::kubernetes::api::{Api, Kind};
 use quorate_testbed::kubernetes::kubectl::Kubectl;
 use quorate_testbed::kubernetes::whereabouts::Dropped;
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::Rng;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -20,15 +19,12 @@ use super::node::Node;
 use super::successor::Succession;
 use super::{BLUE, GREEN, Network};
 use crate::checker::takeover::RESTORE;
-use crate::client::STRIDE;
-use crate::history::call::{Answer, Call, Refused, Unknown};
-use crate::history::event::{Process, What};
 use crate::history::record::Recorder;
-use crate::history::site::Act;
 use crate::lab::world::Stage;
 use crate::nemesis::loss::BACKUP;
 use crate::stop::wait_until;
 use crate::workload::Setting;
+pub(super) use crate::workload::task::Task;
 
 const NODES: usize = 3;
 
@@ -57,14 +53,6 @@ pub(super) struct Site {
     recorder: Recorder,
     pub(super) folder: tempfile::TempDir,
     pub(super) stage: Arc<Stage>,
-}
-
-/// A task's process in the history, and its random numbers.
-pub(super) struct Task {
-    pub(super) rng: StdRng,
-    recorder: Recorder,
-    process: u32,
-    name: &'static str,
 }
 
 /// The configuration of a network.
@@ -112,9 +100,7 @@ impl Site {
     }
 
     pub(super) fn task(&self) -> Task {
-        let process = self.tasks.fetch_add(1, Ordering::Relaxed);
-        let rng = StdRng::seed_from_u64(self.seed ^ (u64::from(process + 1) << 32));
-        Task { rng, recorder: self.recorder.clone(), process, name: "" }
+        Task::new(&self.recorder, self.seed, self.tasks.fetch_add(1, Ordering::Relaxed))
     }
 
     /// A number that no other pod has.
@@ -168,31 +154,5 @@ impl Site {
             self.last_node().resume()?;
         }
         Ok(())
-    }
-}
-
-impl Task {
-    pub(super) fn begin(&mut self, act: Act) {
-        self.name = act.name();
-        self.record(What::Invoke(Call::Site(act)));
-    }
-
-    pub(super) fn succeed(&self, answer: Answer) {
-        self.record(What::Ok(answer));
-    }
-
-    pub(super) fn fail(&self, message: String) {
-        let (f, reason) = (self.name.to_owned(), String::new());
-        self.record(What::Fail(Refused { f, reason, decided: false, message }));
-    }
-
-    /// Ends an operation that may have had an effect.
-    pub(super) fn give_up(&mut self, message: String) {
-        self.record(What::Info(Unknown { f: self.name.to_owned(), message }));
-        self.process = self.process.wrapping_add(STRIDE);
-    }
-
-    fn record(&self, what: What) {
-        self.recorder.record(Process::Client(self.process), what);
     }
 }
