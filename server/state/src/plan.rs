@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::apply::{blocks_conflict, check_reserved_range};
@@ -233,7 +234,11 @@ impl State {
             }
         }
         let wanted: BTreeSet<_> = declared.reservations.iter().map(place).collect();
-        for old in self.reservations(None).filter(|old| !wanted.contains(&place(&old.spec))) {
+        let stored = match declared.prune {
+            true => self.reservations(None).collect(),
+            false => self.reservations_touching(&after),
+        };
+        for old in stored.into_iter().filter(|old| !wanted.contains(&place(&old.spec))) {
             if !declared.prune {
                 after.push(&old.spec);
             } else if let Some(reason) = self.keeps_reservation(&old.spec) {
@@ -261,6 +266,28 @@ impl State {
                 ))
             }
         }
+    }
+
+    /// The stored reservations that overlap any of these, which are in order. A controller declares
+    /// thousands one by one, so the cost must not depend on the others.
+    fn reservations_touching(&self, sorted: &[&ReservationSpec]) -> Vec<&Arc<Reservation>> {
+        let mut found: Vec<&Arc<Reservation>> = Vec::new();
+        for spec in sorted {
+            let Some(side) = self.side(&spec.space, Family::of(spec.first)) else { continue };
+            let (first, last) = (number(spec.first), number(spec.last));
+            let over = side.reservation_over(first).map(|one| number(one.spec.first));
+            // Declared ones may overlap each other. No stored one is visited twice for that.
+            let visited = found.last().map(|one| &one.spec).filter(|one| {
+                one.space == spec.space && Family::of(one.first) == Family::of(spec.first)
+            });
+            let start = match visited.map(|one| number(one.first)) {
+                Some(visited) if visited >= over.unwrap_or(first) => Bound::Excluded(visited),
+                _ => Bound::Included(over.unwrap_or(first)),
+            };
+            let rest = side.reservations.range((start, Bound::Unbounded));
+            found.extend(rest.take_while(|(at, _)| **at <= last).map(|(_, one)| one));
+        }
+        found
     }
 
     /// Why a pool is not pruned.
