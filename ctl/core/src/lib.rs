@@ -2,6 +2,7 @@
 //!
 //! In reading order:
 //! - [`options`]: the flags that every verb takes; [`parse`]: single values of the command line; [`time`]: the clock.
+//! - [`declared`]: the keys of a pool and of a reservation, in a file or in an object of Kubernetes.
 //! - [`session`]: the client that is made from them; [`query`]: reads of the cluster.
 //! - [`view`]: results that several verbs show; [`output`]: writes results; [`confirm`]: asks the operator.
 //! - [`error`]: error messages and exit codes.
@@ -11,6 +12,7 @@
 
 pub mod certs;
 pub mod confirm;
+pub mod declared;
 pub mod doctor;
 pub mod error;
 pub mod initialize;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_client::Endpoint;
+use quorate_tls::Source;
 
 use crate::error::{Error, Result};
 use crate::output::{Format, Output};
@@ -132,14 +133,21 @@ impl Options {
 
     /// The certificates of the command line: all three files, or none with `--insecure`.
     pub fn tls(&self) -> Result<Option<quorate_tls::Client>> {
+        let fixed = |files: Source| quorate_tls::Client::new(&files.read()?);
+        Ok(self.tls_files()?.map(fixed).transpose()?)
+    }
+
+    /// The paths of these files.
+    pub fn tls_files(&self) -> Result<Option<Source>> {
         match (&self.tls_ca, &self.tls_cert, &self.tls_key, self.insecure) {
             (None, None, None, true) => Ok(None),
             (None, None, None, false) => Err(Error::NoSecurity),
             (_, _, _, true) => Err(Error::BothSecurities),
-            (Some(ca), Some(certificate), Some(key), false) => {
-                let pem = quorate_tls::Pem::read(ca, certificate, key)?;
-                Ok(Some(quorate_tls::Client::new(&pem)?))
-            }
+            (Some(ca), Some(certificate), Some(key), false) => Ok(Some(Source {
+                ca: ca.clone(),
+                certificate: certificate.clone(),
+                key: key.clone(),
+            })),
             (ca, certificate, _, false) => Err(Error::TlsMissing(match (ca, certificate) {
                 (None, _) => "ca",
                 (_, None) => "cert",

@@ -59,6 +59,27 @@ pub fn is_in(node: &Option<v1::Node>, cluster: &str) -> bool {
     cluster.is_empty() || node.iter().any(|node| node.cluster == cluster)
 }
 
+/// The reservations of a space, or of all.
+pub async fn reservations(
+    session: &Session,
+    space: &str,
+    every_space: bool,
+) -> Result<Vec<v1::Reservation>> {
+    let all = pages::all(session.budget(), |page_token, budget| async move {
+        let request = v1::ListReservationsRequest {
+            space: space.to_owned(),
+            consistency: session.consistency,
+            page_size: pages::PAGE_SIZE,
+            page_token,
+            every_space,
+        };
+        let answer = session.client.list_reservations(request, budget).await;
+        let answer = answer.map_err(Error::call("reservations were not listed"))?;
+        Ok((answer.reservations, answer.next_page_token))
+    });
+    all.await
+}
+
 /// The registered Kubernetes clusters.
 pub async fn registrations(session: &Session) -> Result<Vec<v1::Registration>> {
     let request = v1::ListClustersRequest { consistency: session.consistency };
@@ -97,10 +118,16 @@ pub async fn is_recovering(session: &Session) -> Result<bool> {
 
 /// Whether the cluster recovers, and its version; 0 if the replica does not say.
 pub async fn standing(session: &Session) -> Result<(bool, u32)> {
-    let one = v1::ListNodesRequest { page_size: 1, ..v1::ListNodesRequest::default() };
-    let asked = session.client.list_nodes(one, session.budget()).await;
-    let answer = asked.map_err(Error::call("the state of the recovery was not read"))?;
+    let answer = first_node(session, "").await?;
     Ok((answer.recovering, answer.header.unwrap_or_default().cluster_version))
+}
+
+/// The shortest list of a Kubernetes cluster's nodes, for the rest of the answer. The roles of that cluster may read it.
+pub async fn first_node(session: &Session, cluster: &str) -> Result<v1::ListNodesResponse> {
+    let one =
+        v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 1, ..Default::default() };
+    let asked = session.client.list_nodes(one, session.budget()).await;
+    asked.map_err(Error::call("the state of the cluster was not read"))
 }
 
 /// The newest `most` events since a time, as one page.

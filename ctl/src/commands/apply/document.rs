@@ -3,13 +3,12 @@
 use std::fmt;
 
 use prost::Message as _;
+use quorate_ctl_core::declared::{PoolEntry, ReservationEntry, Version};
 use quorate_proto::limits::{MAX_DECLARED_POOLS, MAX_DECLARED_RESERVATIONS};
 use quorate_proto::v1;
 use serde::de::value::{MapAccessDeserializer, StringDeserializer};
 use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-
-use super::objects::{PoolEntry, ReservationEntry, Version};
 
 /// Most bytes of all values in MiB: a replica takes no larger request.
 const MAX_VALUES_MIB: usize = 4;
@@ -87,7 +86,7 @@ impl<'de> Visitor<'de> for Declared {
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Declared, A::Error> {
         while let Some(key) = fields.next_key::<String>()? {
             match key.as_str() {
-                "version" => self.has_version = fields.next_value::<Version>()?.is_some(),
+                "version" => self.has_version = fields.next_value::<Option<Version>>()?.is_some(),
                 "pools" => fields.next_value_seed(List { into: &mut self, of_pools: true })?,
                 "reservations" => {
                     fields.next_value_seed(List { into: &mut self, of_pools: false })?;
@@ -95,7 +94,7 @@ impl<'de> Visitor<'de> for Declared {
                 _ if self.has_lists => return Err(Error::unknown_field(&key, KEYS)),
                 _ => {
                     let pool = PoolEntry::deserialize(Resumed { key: Some(key), fields })?;
-                    self.has_version |= pool.version.is_some();
+                    self.has_version |= pool.has_version();
                     self.has_lists = true;
                     self.add_pool(pool.into()).map_err(Error::custom)?;
                     break;

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_ctl_core::declared::explained;
 use quorate_ctl_core::error::{PartError, Result};
 use quorate_ctl_core::output::print_note;
 use quorate_proto::v1;
@@ -29,7 +30,7 @@ impl PartError for BadFile {}
 enum Problem {
     #[error(transparent)]
     Read(#[from] io::Error),
-    #[error("{}. `quoratectl apply --help` shows an example", explained(.0))]
+    #[error("{}. `quoratectl apply --help` shows an example", explained(&.0.to_string()))]
     Yaml(#[from] yaml::Error),
     #[error(transparent)]
     Table(#[from] table::Problem),
@@ -43,12 +44,6 @@ enum Problem {
         "it has neither `pools` nor `reservations`. `quoratectl apply --help` shows an example"
     )]
     Empty,
-}
-
-/// The parser's message, without the keys that are accepted only to be ignored.
-fn explained(error: &yaml::Error) -> String {
-    let text = error.to_string();
-    text.split(", version, inline").next().unwrap_or_default().to_owned()
 }
 
 /// The objects of all files. `-` is standard input.

@@ -4,10 +4,7 @@ mod diff;
 mod document;
 mod file;
 mod form;
-mod objects;
-mod placement;
 mod table;
-mod values;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

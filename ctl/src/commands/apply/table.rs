@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use csv::{ReaderBuilder, StringRecord, Trim};
+use quorate_ctl_core::declared;
 use quorate_ctl_core::output::restored;
 use quorate_ctl_core::parse::{self, ParseError};
 use quorate_proto::limits::MAX_TEXT_BYTES;
@@ -10,7 +11,7 @@ use quorate_proto::v1;
 use quorate_text::words::{excerpt, some_of};
 
 use super::document::{Declared, Excess};
-use super::{form, objects};
+use super::form;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The row with the names of the columns must be among so many lines.
@@ -172,7 +173,7 @@ impl<'a> Table<'a> {
                 space: cell(space).to_owned(),
                 identity: cell(identity).to_owned(),
                 note: restored(note.unwrap_or_default()),
-                ..objects::reservation(range, last.0)
+                ..declared::reservation(range, last.0)
             })?;
         }
         Ok(declared)

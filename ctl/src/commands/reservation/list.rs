@@ -4,11 +4,9 @@ use clap::Args;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output;
-use quorate_ctl_core::query::{pages, spaces};
-use quorate_ctl_core::session::Session;
+use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::view::FileVersion;
 use quorate_ctl_kube::connect;
-use quorate_proto::v1;
 
 use super::view::Reservation;
 use crate::verb::Verb;
@@ -37,11 +35,11 @@ impl Verb for List {
         let mut unlisted = spaces::names(&pools);
         let first = space.clone().unwrap_or_else(|| "default".to_owned());
         unlisted.remove(&first);
-        let mut reservations = read(session, &first, space.is_none()).await?;
+        let mut reservations = query::reservations(session, &first, space.is_none()).await?;
         // Replicas of 0.1.0 list one space at a time.
         if reservations.iter().all(|reservation| reservation.space == first) {
             for space in unlisted {
-                reservations.extend(read(session, &space, false).await?);
+                reservations.extend(query::reservations(session, &space, false).await?);
             }
             reservations.sort_by(|one, other| one.space.cmp(&other.space));
         }
@@ -53,21 +51,4 @@ impl Verb for List {
         list.write(&rows)?;
         list.finish_with(&FileVersion::CURRENT)
     }
-}
-
-/// The reservations of a space, or of all.
-async fn read(session: &Session, space: &str, every_space: bool) -> Result<Vec<v1::Reservation>> {
-    let all = pages::all(session.budget(), |page_token, budget| async move {
-        let request = v1::ListReservationsRequest {
-            space: space.to_owned(),
-            consistency: session.consistency,
-            page_size: pages::PAGE_SIZE,
-            page_token,
-            every_space,
-        };
-        let answer = session.client.list_reservations(request, budget).await;
-        let answer = answer.map_err(Error::call("reservations were not listed"))?;
-        Ok((answer.reservations, answer.next_page_token))
-    });
-    all.await
 }

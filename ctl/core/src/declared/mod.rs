@@ -1,61 +1,120 @@
-//! The keys and values of a file of pools and reservations.
+//! The keys and values of a pool and of a reservation, in a file of `quoratectl apply` or in an object of Kubernetes.
+//!
+//! The comments of the fields are the descriptions in the CRDs, which `kubectl explain` shows.
+
+mod placement;
+mod values;
 
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_ctl_core::parse;
 use quorate_netconf::addresses::Span;
 use quorate_proto::v1;
 use quorate_text::duration;
+use schemars::{JsonSchema, Schema, json_schema};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::placement::{Labels, Namespace, PerNodeEntry};
-use super::values::{Advice, Given, Parsed, Scalar, Several, Short, value, values};
+use crate::parse;
+use placement::{Labels, Namespace, PerNodeEntry};
+use values::{Advice, Given, Parsed, Scalar, Several, Short, text_with_rule, value, values};
 
-#[derive(Deserialize)]
+/// The settings of a pool. One that is left out gets its default, except `disabled`.
+#[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct PoolEntry {
+pub struct PoolEntry {
+    /// Address space. Separate networks with the same numbers need separate spaces. Default: `default`.
     space: Given<String>,
+    /// The name by which networks ask for the pool. Default: the name of the object, or the CIDR for a pool with a group
+    /// and one node.
     name: Given<String>,
+    /// The network, such as 10.20.0.0/16. It can only be widened.
     cidr: Parsed<IpNet>,
+    /// The first address that may be assigned. Default: the first usable one.
     first: Given<AddressOrNone>,
+    /// The last address that may be assigned. Default: the last usable one.
     last: Given<AddressOrNone>,
+    /// Addresses and networks that the pool does not assign.
     exclude: Several<Exclusion>,
+    /// The gateway of the pods.
     gateway: Given<AddressOrNone>,
+    /// Let pods get the address of the gateway or of a next hop.
     allocate_gateway: Given<bool>,
+    /// Assign the network and broadcast addresses too.
     whole_prefix: Given<bool>,
+    /// The routes of the pods.
     routes: Option<Short<RouteEntry>>,
+    /// The DNS settings of the pods.
     dns: Option<DnsEntry>,
+    /// Which free address is assigned next: the lowest, which is the default, or the one after the last.
     order: Given<v1::Order>,
+    /// How long a released address is not assigned again, such as 5m. Default: 30s.
     cool_down: Given<Milliseconds>,
+    /// The same in milliseconds. It counts only without coolDown.
     cool_down_ms: Option<u64>,
+    /// Assign no new addresses. If it is left out, the pool stays as `quoratectl pool drain` or `pool enable` has left it.
     disabled: Given<bool>,
+    /// A name by which networks ask for several pools at once. If it is that of a pool with perNode, this is a subnet of it.
     group: Given<String>,
+    /// Only for pods on these nodes, each as NODE or CLUSTER/NODE. A subnet needs CLUSTER/NODE.
     nodes: Several<v1::Node>,
+    /// Only for pods on nodes that have all these labels.
     node_labels: Option<Labels>,
+    /// Only for pods in these namespaces, each as NAMESPACE or CLUSTER/NAMESPACE.
     namespaces: Several<Namespace>,
+    /// Give each node a subnet of this pool.
     per_node: Option<PerNodeEntry>,
     // The other keys of `pool show`. Counts must be numbers: `cooling: 5m` must not pass for a setting.
-    pub(super) version: Version,
+    #[schemars(skip)]
+    version: Option<Version>,
+    #[schemars(skip)]
     _inline: Ignored,
+    #[schemars(skip)]
     _capacity: Given<Count>,
+    #[schemars(skip)]
     _capacity_text: Ignored,
+    #[schemars(skip)]
     _allocated: Given<Count>,
+    #[schemars(skip)]
     _cooling: Given<Count>,
+    #[schemars(skip)]
     _resting: Given<Count>,
+    #[schemars(skip)]
     _reserved: Given<Count>,
+    #[schemars(skip)]
     _reserved_text: Ignored,
+    #[schemars(skip)]
     _free: Given<Count>,
+    #[schemars(skip)]
     _free_text: Ignored,
+    #[schemars(skip)]
     _used_percent: Ignored,
+    #[schemars(skip)]
     _outside: Given<Count>,
+    #[schemars(skip)]
     _ranges: Ignored,
+    #[schemars(skip)]
     _subnets: Option<SubnetCounts>,
+    #[schemars(skip)]
     created: Ignored,
+    #[schemars(skip)]
     updated: Ignored,
+    #[schemars(skip)]
     _changed_at: Ignored,
+    #[schemars(skip)]
     _changed_by: Ignored,
+}
+
+impl PoolEntry {
+    /// Whether it has the key `version`, as a document with a single pool must.
+    pub fn has_version(&self) -> bool {
+        self.version.is_some()
+    }
+}
+
+/// The parser's message, without the keys that are accepted only to be ignored.
+pub fn explained(message: &str) -> String {
+    message.split(", version, inline").next().unwrap_or_default().to_owned()
 }
 
 /// A list of subnets must not pass for this, and be ignored.
@@ -70,36 +129,54 @@ struct SubnetCounts {
     _assigned: Parsed<Count>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RouteEntry {
+    /// The destination, such as 0.0.0.0/0.
     dst: Parsed<Destination>,
+    /// The next hop. Default: the gateway of the pool.
     gw: Given<AddressOrNone>,
+    /// The MTU on the way to the destination.
     mtu: Option<u32>,
+    /// The maximum segment size that TCP announces there.
     advmss: Option<u32>,
+    /// The metric of the route. The lowest one wins.
     priority: Option<u32>,
+    /// The number of the routing table.
     table: Option<u32>,
+    /// The scope: 0 for global, 253 for link, 254 for host.
     scope: Option<u32>,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct DnsEntry {
+    /// The addresses of the name servers.
     nameservers: Several<IpAddr>,
+    /// The local domain.
     domain: Given<String>,
+    /// The domains in which short names are looked up.
     search: Several<String>,
+    /// Options of the resolver.
     options: Several<String>,
 }
 
-#[derive(Deserialize)]
+/// Addresses that are reserved for one pod, or kept from all pods.
+#[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub(super) struct ReservationEntry {
+pub struct ReservationEntry {
+    /// Address space. Default: `default`.
     space: Given<String>,
+    /// An address, a range such as 10.20.0.32-10.20.0.39, or a network.
     #[serde(alias = "address")]
     first: Parsed<Span>,
+    /// The last address. Default: the end of what `first` names.
     last: Given<AddressOrNone>,
+    /// The pod that may get the addresses, as NAMESPACE/NAME or CLUSTER/NAMESPACE/NAME. Default: no pod.
     identity: Given<String>,
+    /// Why they are reserved, for people.
     note: Given<String>,
+    #[schemars(skip)]
     _revision: Ignored,
 }
 
@@ -161,13 +238,18 @@ impl From<ReservationEntry> for v1::Reservation {
 }
 
 /// A reservation of a range, or from its start to `last`.
-pub(super) fn reservation(range: Span, last: Option<IpAddr>) -> v1::Reservation {
+pub fn reservation(range: Span, last: Option<IpAddr>) -> v1::Reservation {
     let last = last.or(Some(range.last).filter(|last| *last != range.first));
     let (first, last) = (range.first.to_string(), AddressOrNone(last).text());
     v1::Reservation { first, last, ..Default::default() }
 }
 
-pub(super) type Version = Given<FirstVersion>;
+/// The value of a file's key `version`.
+#[derive(Deserialize)]
+#[serde(transparent)]
+pub struct Version {
+    _first: Parsed<FirstVersion>,
+}
 
 type Ignored = Option<IgnoredAny>;
 
@@ -179,11 +261,19 @@ impl Scalar for v1::Order {
             _ => Err("write lowest or sequential".into()),
         }
     }
+
+    fn schema() -> Schema {
+        json_schema!({"type": "string", "enum": ["lowest", "sequential"]})
+    }
 }
 
 impl Scalar for IpNet {
     fn read(text: &str) -> Result<Self, Advice> {
         Ok(parse::cidr(text)?)
+    }
+
+    fn schema() -> Schema {
+        text_with_rule("[.:].*[/ ].*[0-9]", "write a network, such as 10.20.0.0/16")
     }
 }
 
@@ -246,9 +336,18 @@ impl Scalar for Milliseconds {
     fn read(text: &str) -> Result<Self, Advice> {
         Ok(Self(duration::parse(text)?.as_millis().try_into()?))
     }
+
+    fn schema() -> Schema {
+        let rule = "type(self) == int ? self == 0 : self.matches('^ *0 *$|[0-9] *[A-Za-z]')";
+        let message = "write a number with a unit, such as 30s or 5m";
+        schemars::json_schema!({
+            "x-kubernetes-int-or-string": true,
+            "x-kubernetes-validations": [{"rule": rule, "message": message}],
+        })
+    }
 }
 
-pub(super) struct FirstVersion;
+struct FirstVersion;
 
 impl Scalar for FirstVersion {
     fn read(text: &str) -> Result<Self, Advice> {

@@ -1,10 +1,12 @@
 //! Reads the single values and the lists of a file.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
 use quorate_proto::limits::{MAX_LIST, MAX_TEXT_BYTES};
 use quorate_text::words::excerpt;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
@@ -35,6 +37,16 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for Short<T> {
     }
 }
 
+impl<T: JsonSchema> JsonSchema for Short<T> {
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        json_schema!({"type": "array", "maxItems": MAX_LIST, "items": T::json_schema(generator)})
+    }
+}
+
 /// A value that is read from the text of a scalar, whatever type YAML would give it. Its error has a line number.
 pub(super) struct Parsed<T>(pub(super) T);
 
@@ -53,6 +65,30 @@ pub(super) fn values<T>(given: Several<T>) -> impl Iterator<Item = T> {
 pub(super) trait Scalar: Sized {
     /// The error says what to write instead.
     fn read(text: &str) -> Result<Self, Advice>;
+
+    /// What Kubernetes accepts as the value. `read` judges the rest.
+    fn schema() -> Schema {
+        json_schema!({"type": "string", "maxLength": MAX_TEXT_BYTES})
+    }
+}
+
+/// A text in which Kubernetes must find the pattern. Unlike `pattern`, a rule can give advice.
+pub(super) fn text_with_rule(pattern: &str, advice: &str) -> Schema {
+    json_schema!({
+        "type": "string",
+        "maxLength": MAX_TEXT_BYTES,
+        "x-kubernetes-validations": [{"rule": format!("self.matches('{pattern}')"), "message": advice}],
+    })
+}
+
+impl<T: Scalar> JsonSchema for Parsed<T> {
+    fn schema_name() -> Cow<'static, str> {
+        std::any::type_name::<Self>().into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        T::schema()
+    }
 }
 
 pub(super) type Advice = Box<dyn std::error::Error>;
@@ -94,5 +130,9 @@ impl Scalar for bool {
             "false" | "no" | "off" => Ok(false),
             _ => Err("write true or false".into()),
         }
+    }
+
+    fn schema() -> Schema {
+        json_schema!({"type": "boolean"})
     }
 }

@@ -1,21 +1,27 @@
 //! The keys of a file that say which pods a pool is for.
 
+use std::borrow::Cow;
 use std::fmt;
 
-use quorate_ctl_core::parse;
 use quorate_proto::limits::MAX_LABELS;
 use quorate_proto::v1;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::values::{Advice, Given, Parsed, Scalar, Several, value, values};
+use crate::parse;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct PerNodeEntry {
+    /// The prefix length of each subnet, such as 28.
     prefix: Parsed<Prefix>,
+    /// The position of the gateway in each subnet. The first address has 0.
     gateway_index: Given<Index>,
+    /// Positions that no subnet assigns, such as 2 or 2-5.
     exclude: Several<v1::IndexRange>,
+    /// Give a node the lowest free subnet with its first pod, which is the default. If false, each subnet must be declared.
     assign: Given<bool>,
 }
 
@@ -65,11 +71,26 @@ impl<'de> Visitor<'de> for Labels {
     }
 }
 
+impl JsonSchema for Labels {
+    fn schema_name() -> Cow<'static, str> {
+        "Labels".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let value = json_schema!({"type": "string", "maxLength": 63});
+        json_schema!({"type": "object", "maxProperties": MAX_LABELS, "additionalProperties": value})
+    }
+}
+
 struct Prefix(u32);
 
 impl Scalar for Prefix {
     fn read(text: &str) -> Result<Self, Advice> {
         Ok(Self(parse::prefix(text)?))
+    }
+
+    fn schema() -> Schema {
+        json_schema!({"type": "integer", "minimum": 1, "maximum": 128})
     }
 }
 
@@ -79,11 +100,19 @@ impl Scalar for Index {
     fn read(text: &str) -> Result<Self, Advice> {
         Ok(Self(parse::index(text)?))
     }
+
+    fn schema() -> Schema {
+        json_schema!({"type": "integer", "minimum": 0})
+    }
 }
 
 impl Scalar for v1::IndexRange {
     fn read(text: &str) -> Result<Self, Advice> {
         Ok(parse::indexes(text)?)
+    }
+
+    fn schema() -> Schema {
+        json_schema!({"x-kubernetes-int-or-string": true})
     }
 }
 
