@@ -18,6 +18,11 @@ skip() {
 
 skip "takes minutes: \`make takeover\`"
 [ -n "${LONG:-}" ] || skip "takes long" "\`make test-long\` runs them."
+if ! type -P kube-apiserver etcd kubectl helm >/dev/null; then
+  for reason in "needs Kubernetes" "needs Kubernetes, and takes long"; do skip "$reason" "scripts/setup.sh kubernetes installs it."; done
+elif [ -z "${LONG:-}" ]; then
+  skip "needs Kubernetes, and takes long" "\`make test-long\` runs them."
+fi
 [ "$(id -u)" -eq 0 ] || skip "needs root" "Run them as root."
 [ -f ../shared/cases/real-cluster.tar.xz ] ||
   skip "needs the files of a real cluster" "They are in ../shared/cases, which is not part of this repository."

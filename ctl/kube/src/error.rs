@@ -70,6 +70,11 @@ impl KubernetesError {
         }
     }
 
+    /// Whether the object was changed or deleted since it was read.
+    pub(crate) fn is_outdated(&self) -> bool {
+        matches!(self, KubernetesError::Refused { code: 404 | 409, .. })
+    }
+
     /// Whether the user's roles do not allow the request.
     pub(crate) fn is_forbidden(&self) -> bool {
         matches!(self, KubernetesError::Refused { code: FORBIDDEN, .. })

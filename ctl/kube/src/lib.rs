@@ -3,8 +3,10 @@
 //! In reading order: `kubeconfig` finds the API server, and `proxy` the way to it; `login` logs in, also with
 //! `old_certificates`; this file finds the objects, `forward` reaches the replicas,
 //! `secrets` reads and writes certificates, `marker` remembers whether Quorate was installed before, `error` has the
-//! error messages. [`registration`] reads the keys of its tokens. [`hook`] has the jobs of the Helm chart.
+//! error messages. [`registration`] reads the keys of its tokens. [`hook`] has the jobs of the Helm chart, and
+//! [`controller`] its controller.
 
+pub mod controller;
 mod error;
 mod forward;
 pub mod hook;

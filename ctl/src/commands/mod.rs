@@ -8,6 +8,7 @@ mod certs;
 mod cluster;
 mod completion;
 mod console;
+mod controller;
 mod doctor;
 mod explain;
 mod history;
@@ -86,6 +87,7 @@ verbs! {
         Certs(certs::Certs),
         #[command(subcommand)]
         Kubernetes(kubernetes::Kubernetes),
+        Controller(quorate_ctl_kube::controller::ControllerArgs),
         Hook(quorate_ctl_kube::hook::HookArgs),
         Completion(completion::Completion),
         Names(names::Names),

@@ -7,6 +7,7 @@
 
 mod api;
 mod compatibility;
+mod controller;
 mod day_to_day;
 mod documents;
 mod kubernetes;

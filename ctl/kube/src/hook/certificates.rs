@@ -3,9 +3,10 @@
 //! **Invariant:** an authority signs only if every Secret trusts it already. Pods get changed Secrets at different
 //! times, and would otherwise refuse each other meanwhile.
 
+use clap::{Args, value_parser};
 use quorate_ctl_core::certs::{
-    self, ADMIN_SECRET, Authority, BACKUP_SECRET, Issued, NODE_AUTHORITY_SECRET, NODE_SECRET,
-    SERVER_SECRET, certificate_file,
+    self, ADMIN_SECRET, Authority, BACKUP_SECRET, CONTROLLER_SECRET, Issued, NODE_AUTHORITY_SECRET,
+    NODE_SECRET, SERVER_SECRET, certificate_file,
 };
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::output::print_note;
@@ -18,13 +19,29 @@ use crate::{Kubernetes, NAME, SecretFiles};
 /// Its `tls.crt` has the trusted authorities, and its `tls.key` the key of the first one, which signs.
 const AUTHORITY_SECRET: &str = "quorate-ca";
 
+/// The certificates that the chart needs.
+#[derive(Debug, Args)]
+pub(crate) struct Wanted {
+    /// Number of replicas
+    #[arg(long, value_name = "COUNT")]
+    replicas: u8,
+    /// Lifetime of a certificate. It is renewed when a third is left
+    #[arg(long, value_parser = value_parser!(u32).range(1..=3650))]
+    days: u32,
+    /// Also the certificate of the job that makes backups
+    #[arg(long)]
+    backup: bool,
+    /// Also the certificate of the controller, for the Kubernetes cluster of this name
+    #[arg(long, value_name = "CLUSTER")]
+    controller: Option<String>,
+}
+
 pub(super) async fn run(
     kubernetes: &Kubernetes,
-    replicas: u8,
-    days: u32,
-    backup: bool,
+    wanted: &Wanted,
     enrolment: Option<Shared>,
 ) -> Result<()> {
+    let Wanted { replicas, days, backup, ref controller } = *wanted;
     let mut own = SecretFiles::read(kubernetes, AUTHORITY_SECRET).await?;
     let mut server = SecretFiles::read(kubernetes, SERVER_SECRET).await?;
     let mut node = SecretFiles::read(kubernetes, NODE_SECRET).await?;
@@ -64,10 +81,13 @@ pub(super) async fn run(
     for secret in [&mut server, &mut node, &mut admin] {
         secret.save(kubernetes).await?;
     }
-    // Each job reads it again, so it does not matter whom it has trusted so far.
-    if backup {
-        let mut secret = SecretFiles::read(kubernetes, BACKUP_SECRET).await?;
-        renewal.keep_valid(&mut secret, "tls", (Role::Backup, "backup"), Vec::new())?;
+    // Their holders only call, and try again. So it does not matter whom they have trusted so far.
+    let backup = backup.then_some((BACKUP_SECRET, (Role::Backup, "backup")));
+    let controller =
+        controller.as_deref().map(|name| (CONTROLLER_SECRET, (Role::Controller, name)));
+    for (name, holder) in backup.into_iter().chain(controller) {
+        let mut secret = SecretFiles::read(kubernetes, name).await?;
+        renewal.keep_valid(&mut secret, "tls", holder, Vec::new())?;
         secret.save(kubernetes).await?;
     }
     if enrolment.is_some() {

@@ -14,7 +14,7 @@ mod uninstall;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum, value_parser};
+use clap::{Args, Subcommand, ValueEnum};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
@@ -74,17 +74,7 @@ pub(crate) struct ThisCluster {
 pub(crate) enum HookCommand {
     /// Create the Secrets with certificates, and renew those that end soon
     #[command(after_help = "Example:\n  quoratectl hook certificates --replicas 3 --days 365")]
-    Certificates {
-        /// Number of replicas
-        #[arg(long, value_name = "COUNT")]
-        replicas: u8,
-        /// Lifetime of a certificate. It is renewed when a third is left
-        #[arg(long, value_parser = value_parser!(u32).range(1..=3650))]
-        days: u32,
-        /// Also the certificate of the job that makes backups
-        #[arg(long)]
-        backup: bool,
-    },
+    Certificates(certificates::Wanted),
     /// Record whether there was a cluster before; fail if a replica is missing
     #[command(after_help = "Example:\n  quoratectl hook prepare")]
     Prepare {
@@ -127,12 +117,10 @@ pub async fn run(options: &Options, arguments: &HookArgs) -> Result<()> {
     let hook = Hook { options, arguments, started: Instant::now() };
     let here = || Kubernetes::of_this_pod(options);
     match &arguments.command {
-        HookCommand::Certificates { replicas, days, backup } => {
+        HookCommand::Certificates(wanted) => {
             let kubernetes = here()?;
-            hook.retry(async || {
-                certificates::run(&kubernetes, *replicas, *days, *backup, arguments.enrolment).await
-            })
-            .await
+            hook.retry(async || certificates::run(&kubernetes, wanted, arguments.enrolment).await)
+                .await
         }
         HookCommand::Prepare { skip_replica_check } => {
             prepare::run(&hook, *skip_replica_check).await

@@ -5,7 +5,6 @@ use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::query::{self, WATCHING_VERSION};
 use quorate_ctl_core::session::Session;
-use quorate_proto::v1;
 
 use super::Hook;
 use super::error::HookError;
@@ -17,7 +16,7 @@ const ACCOUNT: &str = "quorate-agent";
 /// Registers the cluster. Before `cluster upgrade` there is nothing to do yet.
 pub(super) async fn refresh(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<()> {
     let session = kubernetes.session(hook.options).await?;
-    if first_page(&session, cluster).await?.header.unwrap_or_default().cluster_version
+    if query::first_node(&session, cluster).await?.header.unwrap_or_default().cluster_version
         < WATCHING_VERSION
     {
         print_note("nodes can enrol after `quoratectl cluster upgrade`");
@@ -38,7 +37,7 @@ pub(super) async fn join(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str
 pub(super) async fn leave(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> Result<()> {
     let unknown = |why: Error| HookError::UseUnknown(why.to_string());
     let session = kubernetes.session(hook.options).await.map_err(unknown)?;
-    if first_page(&session, cluster).await.map_err(unknown)?.recovering {
+    if query::first_node(&session, cluster).await.map_err(unknown)?.recovering {
         return Err(HookError::UseUnknown("the cluster is recovering".to_owned()).into());
     }
     let nodes = query::node_infos_of(&session, cluster).await.map_err(unknown)?;
@@ -62,15 +61,4 @@ async fn register(
     let account = (kubernetes.namespace.as_str(), ACCOUNT);
     print_note(&registration::register(hook.options, session, cluster, account).await?);
     Ok(())
-}
-
-/// The only read that the role `cluster` may make.
-async fn first_page(session: &Session, cluster: &str) -> Result<v1::ListNodesResponse> {
-    let request =
-        v1::ListNodesRequest { cluster: cluster.to_owned(), page_size: 1, ..Default::default() };
-    session
-        .client
-        .list_nodes(request, session.budget())
-        .await
-        .map_err(Error::call("nodes were not listed"))
 }

@@ -2,15 +2,17 @@
 
 mod forget;
 mod list;
+mod objects;
 mod register;
 
 use crate::verb::verbs;
 
 verbs! {
-    /// List and register the Kubernetes clusters that use this Quorate
+    /// List and register the Kubernetes clusters that use this Quorate; print pools as objects
     enum Kubernetes {
         List(list::List),
         Register(register::Register),
         Forget(forget::Forget),
+        Objects(objects::Objects),
     }
 }

@@ -1,0 +1,203 @@
+//! Tells the leader which nodes Kubernetes no longer has, and retires them if that is switched on.
+//!
+//! The leader decides when one is due (docs/develop/semantics.md#deleted-nodes). This task keeps no time.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{Node, ObjectReference};
+use kube::api::ListParams;
+use kube::runtime::events::EventType;
+use quorate_client::Reason;
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::query;
+use quorate_proto::limits::MAX_NODES;
+use quorate_proto::v1::{self, DeletionReason};
+use quorate_text::words::counted;
+use tokio::time::{sleep, timeout};
+
+use super::nodes::NODES;
+use super::{Controller, ControllerError, RETRY};
+
+/// An operator sets this taint to say that the machine is switched off.
+const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+/// Most whole Nodes that one round reads. In an outage, all nodes are silent.
+const MAX_READS: usize = 100;
+
+/// What the metadata of a Node does not say.
+#[derive(Clone, Debug, Default)]
+struct Details {
+    resource_version: String,
+    created_ms: u64,
+    is_out_of_service: bool,
+    machine_id: String,
+}
+
+impl From<Node> for Details {
+    fn from(node: Node) -> Details {
+        let taints = node.spec.and_then(|spec| spec.taints).unwrap_or_default();
+        let created = node.metadata.creation_timestamp.map(|time| time.0.as_millisecond());
+        let machine = node.status.and_then(|status| status.node_info);
+        Details {
+            resource_version: node.metadata.resource_version.unwrap_or_default(),
+            created_ms: created.and_then(|ms| ms.try_into().ok()).unwrap_or_default(),
+            is_out_of_service: taints.iter().any(|taint| taint.key == OUT_OF_SERVICE),
+            machine_id: machine.map(|info| info.machine_id).unwrap_or_default(),
+        }
+    }
+}
+
+pub(super) async fn run(controller: &Controller) {
+    let (mut known, mut nodes) = (BTreeMap::new(), controller.nodes.subscribe());
+    loop {
+        // A missing listing is a failure, but none that a second report would explain better.
+        drop(nodes.wait_for(Option::is_some).await);
+        let result = round(controller, &mut known).await;
+        sleep(controller.end_round("deleted_nodes", result)).await;
+    }
+}
+
+/// `known` has the details that earlier rounds have read.
+async fn round(controller: &Controller, known: &mut BTreeMap<String, Details>) -> Result<()> {
+    let Controller { kubernetes, session, settings, .. } = controller;
+    controller.standing().await?;
+    // First, so that the listing has every node that is new in Quorate.
+    let mut infos = query::node_infos_of(session, &settings.cluster).await?;
+    infos.retain(|info| !info.retired);
+    infos.sort_by_key(|info| info.attachments == 0);
+    // A watch is silent too if the API server hangs.
+    let (api, one) = (kubernetes.cluster_api::<Node>(), ListParams::default().limit(1));
+    kubernetes.request("list nodes".into(), api.list_metadata(&one)).await?;
+    // They are listed again whenever pools use other labels.
+    drop(timeout(RETRY, controller.nodes.subscribe().wait_for(Option::is_some)).await);
+    let nodes = controller.nodes.listing(NODES)?;
+    if nodes.is_empty() {
+        return Err(ControllerError::Unlisted(NODES).into());
+    }
+    known.retain(|name, _| nodes.contains_key(name));
+    let (mut deleted, mut reads) = (Vec::new(), 0..MAX_READS);
+    let after_ms = settings.retire_after.as_millis().try_into().unwrap_or(u64::MAX);
+    for info in &infos {
+        let Some(node) = nodes.get(name_of(info)) else {
+            deleted.extend(judge(info, None));
+            continue;
+        };
+        let details = known.get(name_of(info));
+        let is_current = details.is_some_and(|it| it.resource_version == node.resource_version);
+        let is_suspect = info.silent_ms >= after_ms / 5
+            || other_machines(info).next().is_some()
+            || details.is_some_and(|it| it.is_out_of_service);
+        if is_suspect && !is_current && reads.next().is_some() {
+            let now = read(controller, name_of(info)).await?.unwrap_or_default();
+            known.insert(name_of(info).to_owned(), now);
+        }
+        deleted.extend(known.get(name_of(info)).into_iter().flat_map(|it| judge(info, Some(it))));
+    }
+    deleted.truncate(MAX_NODES);
+    controller.health.set_nodes(nodes.len(), deleted.len());
+    let rule = v1::RetirementRule { after_ms, apart_ms: 3_600_000 / settings.retire_per_hour };
+    let rule = settings.retire_nodes.then_some(rule);
+    let cluster = settings.cluster.clone();
+    let request = v1::PublishDeletedNodesRequest { cluster, nodes: deleted, rule };
+    let answer = session.client.publish_deleted_nodes(request, session.budget()).await;
+    let due = answer.map_err(Error::call("the deleted nodes were not published"))?.due;
+    let Some(due) = due.first() else { return Ok(()) };
+    // Whatever the mirror says, the API server has the last word.
+    let now = read(controller, &due.name).await?;
+    let info = infos.iter().find(|info| name_of(info) == due.name);
+    if info.is_some_and(|info| judge(info, now.as_ref()).contains(due)) {
+        retire(controller, due, rule).await?;
+    }
+    Ok(())
+}
+
+fn name_of(info: &v1::NodeInfo) -> &str {
+    info.node.as_ref().map_or("", |node| &node.name)
+}
+
+async fn read(controller: &Controller, name: &str) -> Result<Option<Details>> {
+    let (kubernetes, what) = (&controller.kubernetes, format!("read Node {name}"));
+    let api = kubernetes.cluster_api::<Node>();
+    Ok(kubernetes.request(what, api.get_opt(name)).await?.map(Details::from))
+}
+
+/// The machines that hold addresses of the node, other than the one whose agent reports.
+fn other_machines(info: &v1::NodeInfo) -> impl Iterator<Item = &v1::NodeMachine> {
+    let present = &info.last_machine_id;
+    let is_other = move |id: &String| !present.is_empty() && !id.is_empty() && id != present;
+    info.machines.iter().filter(move |machine| is_other(&machine.machine_id))
+}
+
+/// What Kubernetes no longer has of a node. `node` is `None` if it has no Node of that name.
+fn judge(info: &v1::NodeInfo, node: Option<&Details>) -> Vec<v1::DeletedNode> {
+    let entry = |reason: DeletionReason, machine_id: &str| v1::DeletedNode {
+        name: name_of(info).to_owned(),
+        reason: reason.into(),
+        machine_id: machine_id.to_owned(),
+    };
+    match node {
+        None => vec![entry(DeletionReason::Unspecified, "")],
+        Some(node) if node.is_out_of_service => vec![entry(DeletionReason::OutOfService, "")],
+        // A kubelet may read another id than the agent, and a running machine can get a new one. Neither is a new machine.
+        Some(node) if node.machine_id != info.last_machine_id => Vec::new(),
+        Some(node) => other_machines(info)
+            .filter(|old| (1..node.created_ms).contains(&old.newest_wall_ms))
+            .map(|old| entry(DeletionReason::Replaced, &old.machine_id))
+            .collect(),
+    }
+}
+
+async fn retire(
+    controller: &Controller,
+    due: &v1::DeletedNode,
+    rule: Option<v1::RetirementRule>,
+) -> Result<()> {
+    let (session, node) = (&controller.session, Some(controller.node(&due.name)));
+    let request = v1::RetireDeletedNodeRequest { node, machine_id: due.machine_id.clone(), rule };
+    let released = match session.client.retire_deleted_node(request, session.budget()).await {
+        Ok(answer) => counted(answer.released.len(), "attachment"),
+        // The node has called, or another controller was faster.
+        Err(error) if error.reason == Some(Reason::RevisionMismatch) => return Ok(()),
+        Err(error) => return Err(Error::call(format!("node {} was not retired", due.name))(error)),
+    };
+    controller.health.count("node_retired");
+    let what = match due.machine_id.as_str() {
+        "" => "the node".to_owned(),
+        id => format!("its earlier machine {id}"),
+    };
+    let (api_version, kind, name) =
+        (Some("v1".into()), Some("Node".into()), Some(due.name.clone()));
+    let about = ObjectReference { api_version, kind, name, ..Default::default() };
+    let note = format!("Quorate has retired {what}, and released {released}");
+    controller.announce(&about, EventType::Normal, "Retired", &note).await;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_machine_needs_a_newer_node_whose_agent_reports() {
+        let machine = |id: &str, newest_wall_ms| v1::NodeMachine {
+            machine_id: id.into(),
+            attachments: 1,
+            newest_wall_ms,
+        };
+        let machines = vec![machine("", 5), machine("old", 5), machine("new", 20)];
+        for (reports, kubelet, created_ms, expected) in [
+            ("new", "new", 10, &["old"][..]),
+            ("new", "new", 4, &[]),
+            ("new", "other", 10, &[]),
+            ("old", "new", 10, &[]),
+            ("", "new", 10, &[]),
+            ("", "", 10, &[]),
+        ] {
+            let (machines, last_machine_id) = (machines.clone(), reports.to_owned());
+            let info = v1::NodeInfo { machines, last_machine_id, ..Default::default() };
+            let node = Details { created_ms, machine_id: kubelet.into(), ..Details::default() };
+            let found =
+                Vec::from_iter(judge(&info, Some(&node)).into_iter().map(|it| it.machine_id));
+            assert_eq!(found, expected, "{reports} {kubelet} {created_ms}");
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Copies the labels of the Nodes that pools use, and removes all others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use k8s_openapi::api::core::v1::Node;
+use quorate_client::Reason;
+use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::query::{placement, spaces};
+use quorate_ctl_core::view;
+use quorate_proto::v1;
+
+use super::nodes::{Labels, NODES, labels_of};
+use super::{AT_ONCE, Controller, Keys, keys_of, set_keys, wait};
+
+pub(super) async fn run(controller: &Controller) {
+    let (mut nodes, mut keys) =
+        (controller.nodes.subscribe(), controller.declared_keys.subscribe());
+    loop {
+        // The watch reports its own failures.
+        drop(nodes.wait_for(Option::is_some).await);
+        keys.mark_unchanged();
+        let pause = controller.end_round("labels", round(controller).await);
+        let change = async {
+            tokio::select! {
+                _ = nodes.changed() => {}
+                _ = keys.changed() => {}
+            }
+        };
+        wait(pause, change).await;
+    }
+}
+
+async fn round(controller: &Controller) -> Result<()> {
+    let session = &controller.session;
+    controller.standing().await?;
+    let pools = spaces::pools(session, "", session.budget()).await?;
+    let mut keys: Keys =
+        pools.iter().filter_map(|pool| pool.spec.as_ref()).flat_map(keys_of).collect();
+    keys.extend(controller.declared_keys.borrow().iter().cloned());
+    if *controller.watched_keys.borrow() != keys {
+        controller.nodes.clear();
+        set_keys(&controller.watched_keys, &keys);
+        // The new listing begins the next round.
+        return Ok(());
+    }
+    let nodes = controller.nodes.listing(NODES)?;
+    // A second controller may know of an object that this one has not seen yet. So without keys, it removes nothing.
+    if keys.is_empty() {
+        set_keys(&controller.copied_keys, &keys);
+        return Ok(());
+    }
+    let stored = placement::labels(session, Some(&controller.node(""))).await?;
+    let stored: BTreeMap<String, Labels> = stored
+        .into_iter()
+        .map(|one| (one.node.unwrap_or_default().name, view::placement::labels(one.labels)))
+        .collect();
+    let names: BTreeSet<&String> = nodes.keys().chain(stored.keys()).collect();
+    let differing =
+        names.into_iter().filter(|name| nodes.get(*name).map(|it| &it.labels) != stored.get(*name));
+    let copies = differing.map(|name| copy(controller, name, &keys, stored.get(name)));
+    let refusals: Vec<_> = stream::iter(copies).buffer_unordered(AT_ONCE).try_collect().await?;
+    set_keys(&controller.copied_keys, &keys);
+    refusals.into_iter().flatten().next().map_or(Ok(()), Err)
+}
+
+/// Gives Quorate the present labels of a Node. Those of a deleted one become unknown, since the next of its name may stand
+/// in another rack. A refusal that concerns only this node is returned, so that the others go on.
+async fn copy(
+    controller: &Controller,
+    name: &str,
+    keys: &Keys,
+    stored: Option<&Labels>,
+) -> Result<Option<Error>> {
+    let Controller { kubernetes, session, health, .. } = controller;
+    let api = kubernetes.cluster_api::<Node>();
+    let node = kubernetes.request(format!("read Node {name}"), api.get_metadata_opt(name)).await?;
+    let labels = node.map(|node| labels_of(node.metadata, keys));
+    if labels.as_ref() == stored {
+        return Ok(None);
+    }
+    let set = labels.clone().into_iter().flatten().map(|(key, value)| v1::Label { key, value });
+    let request = v1::LabelNodeRequest {
+        node: Some(controller.node(name)),
+        set: set.collect(),
+        replace: labels.is_some(),
+        forget: labels.is_none(),
+        ..Default::default()
+    };
+    let failed = Error::call(format!("the labels of node {name} were not copied"));
+    match session.client.label_node(request, session.budget()).await {
+        Ok(_) => {
+            match labels.as_ref().map(view::placement::labels_text) {
+                Some(labels) => tracing::info!(node = name, labels, "copied the labels"),
+                None => tracing::info!(node = name, "removed the labels of a deleted Node"),
+            }
+            health.count("labels_copied");
+            Ok(None)
+        }
+        Err(error) if error.reason == Some(Reason::InvalidArgument) => Ok(Some(failed(error))),
+        Err(error) => Err(failed(error)),
+    }
+}

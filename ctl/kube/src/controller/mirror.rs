@@ -1,0 +1,137 @@
+//! What a watch knows of one kind of object: a few facts of each, by its name.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use kube::runtime::watcher::{self, DefaultBackoff, Event};
+use kube::{Api, Resource, ResourceExt as _};
+use serde::de::DeserializeOwned;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::ControllerError;
+use super::health::Health;
+use crate::PAGE_SIZE;
+
+/// Time limit of a page, and of a watch, which is then continued. It also ends connections that have died silently.
+const LIMIT_S: u32 = 60;
+
+/// The facts of all objects.
+pub(super) type Listing<T> = BTreeMap<String, Arc<T>>;
+
+/// What is kept of an object.
+pub(super) trait Facts {
+    /// Whether a task has work because of the difference.
+    fn is_news(&self, before: &Self) -> bool;
+}
+
+/// It has no listing until one is complete, and none after any error: "unknown" must not pass for "deleted".
+pub(super) struct Mirror<T>(watch::Sender<Option<Listing<T>>>);
+
+impl<T> Default for Mirror<T> {
+    fn default() -> Self {
+        Mirror(watch::Sender::new(None))
+    }
+}
+
+/// The library's text for a refusal is a dump of its fields.
+fn explained(error: &watcher::Error) -> String {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    let (InitialListFailed(kube::Error::Api(status))
+    | WatchStartFailed(kube::Error::Api(status))
+    | WatchFailed(kube::Error::Api(status))
+    | WatchError(status)) = error
+    else {
+        return error.to_string();
+    };
+    match status.code {
+        404 => "their CRD is missing: run `helm upgrade`".to_owned(),
+        _ => status.message.clone(),
+    }
+}
+
+impl<T: Facts> Mirror<T> {
+    /// The present listing. `plural` is for the error.
+    pub(super) fn listing(&self, plural: &'static str) -> Result<Listing<T>, ControllerError> {
+        self.0.borrow().clone().ok_or(ControllerError::Unlisted(plural))
+    }
+
+    /// Wakes its holder for news.
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<Listing<T>>> {
+        self.0.subscribe()
+    }
+
+    /// Drops the listing.
+    pub(super) fn clear(&self) {
+        self.0.send_if_modified(|listing| {
+            *listing = None;
+            false
+        });
+    }
+
+    /// Lists and watches for ever.
+    pub(super) async fn follow<K>(
+        &self,
+        (health, plural): (&Health, &'static str),
+        api: impl Fn() -> Api<K>,
+        facts: impl Fn(K) -> T,
+    ) where
+        K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
+    {
+        health.expect_watch(plural);
+        for pause in DefaultBackoff::default() {
+            let why = self.follow_once(api(), &facts, || health.record_watch(plural, None)).await;
+            self.clear();
+            health.record_watch(plural, Some(format!("cannot watch {plural}: {why}")));
+            sleep(pause).await;
+        }
+    }
+
+    /// Returns the first error. The watcher could go on after it, but would not say when it is up to date again.
+    async fn follow_once<K>(
+        &self,
+        api: Api<K>,
+        facts: impl Fn(K) -> T,
+        on_listed: impl Fn(),
+    ) -> String
+    where
+        K: Resource + Clone + Debug + DeserializeOwned + Send + 'static,
+    {
+        let config = watcher::Config::default().page_size(PAGE_SIZE).timeout(LIMIT_S);
+        let (mut events, mut partial) = (pin!(watcher::watcher(api, config)), None);
+        loop {
+            let limit = partial.as_ref().map_or(u32::MAX, |_| LIMIT_S);
+            let event = match timeout(Duration::from_secs(limit.into()), events.next()).await {
+                Ok(Some(Ok(event))) => event,
+                Ok(Some(Err(error))) => return explained(&error),
+                Ok(None) | Err(_) => return format!("no answer within {LIMIT_S} s"),
+            };
+            match event {
+                Event::Init => partial = Some(Listing::new()),
+                Event::InitApply(object) => {
+                    partial.get_or_insert_default().insert(object.name_any(), facts(object).into());
+                }
+                Event::InitDone => {
+                    self.0.send_replace(partial.take());
+                    on_listed();
+                }
+                Event::Apply(object) => self.set(object.name_any(), Some(facts(object))),
+                Event::Delete(object) => self.set(object.name_any(), None),
+            }
+        }
+    }
+
+    fn set(&self, name: String, facts: Option<T>) {
+        self.0.send_if_modified(|listing| match (listing, facts.map(Arc::new)) {
+            (Some(all), Some(now)) => {
+                all.insert(name, Arc::clone(&now)).is_none_or(|before| now.is_news(&before))
+            }
+            (Some(all), None) => all.remove(&name).is_some(),
+            (None, _) => false,
+        });
+    }
+}

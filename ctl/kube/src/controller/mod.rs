@@ -1,0 +1,242 @@
+//! `quoratectl controller`: keeps Quorate in step with one Kubernetes cluster. No address depends on it.
+//!
+//! - `mirror`: what a watch knows of one kind of object; `nodes`: that of the Nodes.
+//! - `objects`, `labels`, `deleted`: the three tasks. Each works in rounds, and begins each round by reading Quorate.
+//! - `health`: the result of the last rounds, over HTTP.
+//!
+//! **Invariant:** a mirror only decides what to look at. Before a task changes Quorate, it asks the API server again. So
+//! a controller that lags behind does not undo the work of a second one, and none needs to be elected.
+
+mod deleted;
+mod health;
+mod labels;
+mod mirror;
+mod nodes;
+mod objects;
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{Args, value_parser};
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::runtime::events::{Event, EventType, Recorder};
+use quorate_ctl_core::error::{Error, PartError, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::parse;
+use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::session::Session;
+use quorate_metrics::log::{self, LogFormat};
+use quorate_proto::v1;
+use quorate_tls::Role;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use crate::Kubernetes;
+use health::Health;
+use mirror::Mirror;
+
+/// The `apiVersion` of Pools and Reservations.
+pub const API_VERSION: &str = "ipam.quorate.io/v1";
+/// Longest name of such an object. The names of its events are longer.
+pub const MAX_OBJECT_NAME: usize = 200;
+
+/// Most objects or nodes that a task works on at the same time.
+const AT_ONCE: usize = 8;
+/// Pause after a change, so that one round sees all objects of a file.
+const GATHER: Duration = Duration::from_millis(250);
+/// Longest pause after a round that failed.
+const RETRY: Duration = Duration::from_secs(5);
+/// Longest note of an event in bytes. Kubernetes refuses a longer one.
+const MAX_NOTE: usize = 1024;
+
+/// Run the controller of a Kubernetes cluster; the Helm chart does this for you
+///
+/// It makes pools and reservations match their objects, copies the labels of nodes that pools use, and
+/// reports the nodes that Kubernetes no longer has. See docs/operate/controller.md in the manual.
+#[derive(Debug, Args)]
+// The chart's `extraArgs` can repeat a flag.
+#[command(
+    args_override_self = true,
+    after_help = "Example:\n  quoratectl controller --cluster kubernetes"
+)]
+pub struct ControllerArgs {
+    /// The agents' name for this Kubernetes cluster
+    #[arg(long, value_name = "NAME")]
+    cluster: String,
+    /// Ignore Pool and Reservation objects
+    #[arg(long)]
+    no_pools: bool,
+    /// Leave the labels of nodes as quoratectl node label has set them
+    #[arg(long)]
+    no_labels: bool,
+    /// Retire deleted nodes. Only for machines that are destroyed with their Node
+    #[arg(long)]
+    retire_nodes: bool,
+    /// How long a node must have been deleted and silent before it is retired
+    #[arg(long, default_value = "15m", value_parser = parse::duration, value_name = "DURATION")]
+    retire_after: Duration,
+    /// Maximum number of nodes to retire in an hour
+    #[arg(long, default_value_t = 6, value_parser = value_parser!(u64).range(1..=3600), value_name = "COUNT")]
+    retire_per_hour: u64,
+    /// Time between two rounds while nothing changes in Kubernetes, from 100ms to 1m
+    #[arg(long, default_value = "30s", value_parser = parse::duration, value_name = "DURATION")]
+    interval: Duration,
+    /// Address for /metrics, /livez and /readyz
+    #[arg(long, default_value = "127.0.0.1:7603", value_name = "IP:PORT")]
+    http_listen: SocketAddr,
+    /// Format of the log
+    #[arg(long, value_enum, default_value_t = LogFormat::Text)]
+    log_format: LogFormat,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ControllerError {
+    #[error("cannot listen on {0}: {1}. Give another --http-listen")]
+    Listen(SocketAddr, #[source] std::io::Error),
+    #[error("cannot wait for signals: {0}")]
+    Signals(#[source] std::io::Error),
+    #[error(
+        "the certificate is for the Kubernetes cluster {certificate}, but --cluster is {given}: use the certificate of \
+         this cluster"
+    )]
+    OtherCluster { certificate: String, given: String },
+    #[error(
+        "the controller needs cluster version {WATCHING_VERSION}. Install release 0.3.0 on all replicas, then run \
+         `quoratectl cluster upgrade`"
+    )]
+    TooOld,
+    #[error("Kubernetes has not listed its {0} yet")]
+    Unlisted(&'static str),
+}
+
+impl PartError for ControllerError {}
+
+/// What the tasks share.
+struct Controller {
+    settings: ControllerArgs,
+    kubernetes: Kubernetes,
+    session: Session,
+    health: Arc<Health>,
+    nodes: Mirror<nodes::NodeFacts>,
+    /// The keys of the labels that Pool objects use, that `nodes` keeps, and that every node has got in Quorate.
+    declared_keys: watch::Sender<Keys>,
+    watched_keys: watch::Sender<Keys>,
+    copied_keys: watch::Sender<Keys>,
+}
+
+/// Keys of labels.
+type Keys = BTreeSet<String>;
+
+/// Runs the controller until it gets a signal. It may be killed at any point.
+pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
+    // The leader takes a longer pause between two lists for an outage.
+    if !(Duration::from_millis(100)..=Duration::from_secs(60)).contains(&settings.interval) {
+        return Err(Error::Usage("--interval must be from 100ms to 1m"));
+    }
+    let kubernetes = Kubernetes::of_this_pod(options)?;
+    let session = connect(options, &kubernetes, &settings.cluster).await?;
+    let address = settings.http_listen;
+    let listener = TcpListener::bind(address).await;
+    let listener = listener.map_err(|why| ControllerError::Listen(address, why))?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(ControllerError::Signals)?;
+    log::start(settings.log_format, "info");
+    tracing::info!(?settings, "the controller starts");
+    let (health, nodes, declared_keys, watched_keys, copied_keys) = Default::default();
+    let controller = &Controller {
+        settings,
+        kubernetes,
+        session,
+        health,
+        nodes,
+        declared_keys,
+        watched_keys,
+        copied_keys,
+    };
+    let ControllerArgs { no_pools, no_labels, .. } = controller.settings;
+    tokio::select! {
+        _ = terminate.recv() => {}
+        () = Box::pin(nodes::follow(controller)) => {}
+        () = Box::pin(deleted::run(controller)) => {}
+        () = Box::pin(labels::run(controller)), if !no_labels => {}
+        () = Box::pin(objects::run(controller)), if !no_pools => {}
+        served = controller.health.serve(listener) => {
+            served.map_err(|why| ControllerError::Listen(address, why))?;
+        }
+    }
+    Ok(())
+}
+
+/// Unlike other commands, it runs for longer than a certificate lasts.
+async fn connect(options: &Options, kubernetes: &Kubernetes, cluster: &str) -> Result<Session> {
+    if options.endpoints.is_empty() {
+        return Box::pin(kubernetes.session(options)).await;
+    }
+    let tls = options.tls_files()?.map(quorate_tls::Client::watch).transpose()?;
+    let holder = tls.as_ref().map(quorate_tls::Client::identity);
+    if let Some(other) = holder.filter(|it| it.role() == Role::Controller && it.name() != cluster) {
+        let (certificate, given) = (other.name().to_owned(), cluster.to_owned());
+        return Err(ControllerError::OtherCluster { certificate, given }.into());
+    }
+    Session::new(options, options.endpoints.clone(), tls)
+}
+
+impl Controller {
+    /// Records the result of a round, and returns the pause until the next one.
+    fn end_round(&self, task: &'static str, result: Result<()>) -> Duration {
+        let pause = if result.is_ok() { Duration::MAX } else { RETRY };
+        self.health.record(task, result.err().map(|error| error.to_string()));
+        pause.min(self.settings.interval)
+    }
+
+    /// The first page of this cluster's nodes, for its header and the state of the recovery. Replicas of earlier releases
+    /// would store pools without their limits.
+    async fn standing(&self) -> Result<v1::ListNodesResponse> {
+        let first = query::first_node(&self.session, &self.settings.cluster).await?;
+        match first.header.as_ref().map_or(0, |header| header.cluster_version) {
+            ..WATCHING_VERSION => Err(ControllerError::TooOld.into()),
+            _ => Ok(first),
+        }
+    }
+
+    /// A node of this cluster.
+    fn node(&self, name: &str) -> v1::Node {
+        v1::Node { cluster: self.settings.cluster.clone(), name: name.to_owned() }
+    }
+
+    /// Logs what has happened to an object, and makes it an event. A lost event is not worth another round.
+    async fn announce(&self, about: &ObjectReference, type_: EventType, reason: &str, note: &str) {
+        let (kind, name) = (about.kind.as_deref(), about.name.as_deref());
+        tracing::info!(kind, name, reason, "{note}");
+        let note = Some(note[..note.floor_char_boundary(MAX_NOTE)].to_owned());
+        let (reason, action) = (reason.to_owned(), "Reconcile".to_owned());
+        let event = Event { type_, reason, note, action, secondary: None };
+        // One that remembers would show the first note for all later events of that reason.
+        let recorder = Recorder::new(self.kubernetes.login.client(), "quorate-controller".into());
+        let sent =
+            self.kubernetes.request("create an event".into(), recorder.publish(&event, about));
+        if let Err(error) = sent.await {
+            tracing::warn!(%error, "an event is lost");
+        }
+    }
+}
+
+/// Waits for the pause, or for a change and those that follow it at once.
+async fn wait(pause: Duration, change: impl Future) {
+    if tokio::time::timeout(pause, change).await.is_ok() {
+        sleep(GATHER).await;
+    }
+}
+
+/// Stores keys, and wakes those who wait for them if they differ.
+fn set_keys(place: &watch::Sender<Keys>, keys: &Keys) {
+    place.send_if_modified(|old| std::mem::replace(old, keys.clone()) != *keys);
+}
+
+/// The keys of the labels that a pool asks for.
+fn keys_of(pool: &v1::PoolSpec) -> impl Iterator<Item = String> {
+    pool.placement.iter().flat_map(|it| &it.node_labels).map(|label| label.key.clone())
+}

@@ -1,0 +1,148 @@
+//! Makes Quorate match one object.
+
+use kube::runtime::events::EventType;
+use quorate_client::{CallError, Effect, Reason};
+use quorate_ctl_core::error::{Error, Result};
+use quorate_proto::v1;
+use quorate_text::words::counted;
+
+use super::api::Outdated;
+use super::object::{Declared, Kind, Object};
+use super::status::{Status, Why};
+use super::{Round, Verdict};
+use crate::controller::keys_of;
+
+/// Sends the object alone, so that its mistakes block no other.
+pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verdict> {
+    let (controller, kubernetes) = (round.controller, &round.controller.kubernetes);
+    let declared = match object.declared.clone() {
+        Ok(declared) => declared,
+        Err(mistake) => return Ok(Verdict::Condition(Why::Invalid, mistake)),
+    };
+    let mut request = v1::ApplyPoolsRequest { dry_run: true, ..declared.request() };
+    let mut diff = send(round, request.clone()).await;
+    let subnets = if diff.is_err() { waiting_subnets(round, object) } else { Vec::new() };
+    if !subnets.is_empty() {
+        request.pools.extend(subnets.iter().filter_map(|subnet| subnet.pool().cloned()));
+        diff = send(round, request.clone()).await;
+    }
+    let diff = match diff {
+        Ok(diff) => diff,
+        Err(error) => return refused(object, error),
+    };
+    let is_equal = diff.created + diff.changed == 0;
+    let wait = wait_for_labels(round, object).or_else(|| wait_for_parent(round, object));
+    if let Some(message) = wait.filter(|_| !is_equal) {
+        return Ok(Verdict::Condition(Why::Waiting, message));
+    }
+    // Before the change, so that the object cannot be deleted without it.
+    object.set_finalizer(kubernetes, true).await?;
+    if object.status.declares.is_none() {
+        let status = Status { declares: Some(declared.key()), ..object.status.clone() };
+        object.set_status(kubernetes, &status).await?;
+        controller.health.count("status_written");
+    }
+    if is_equal {
+        return Ok(Verdict::Equal);
+    }
+    // After the dry run: if another controller applies a newer spec, either this or the id of the diff shows it.
+    object.confirm(kubernetes).await?;
+    for subnet in subnets {
+        subnet.clone().confirm(kubernetes).await?;
+    }
+    let request = v1::ApplyPoolsRequest { if_diff: diff.diff, dry_run: false, ..request };
+    let done = match send(round, request).await {
+        Ok(done) => done,
+        Err(error) => return refused(object, error),
+    };
+    controller.health.count("applied");
+    let (type_, reason, note) = event(round, object, &declared, &done);
+    controller.announce(&object.reference(), type_, reason, &note).await;
+    Ok(Verdict::Changed)
+}
+
+async fn send(
+    round: &Round<'_>,
+    request: v1::ApplyPoolsRequest,
+) -> Result<v1::ApplyPoolsResponse, CallError> {
+    let session = &round.controller.session;
+    session.client.apply_pools(request, session.budget()).await
+}
+
+/// A node whose labels lack a new key would not fit the pool, and would get its addresses from another one.
+fn wait_for_labels(round: &Round<'_>, object: &Object) -> Option<String> {
+    let pool = object.pool().filter(|_| !round.controller.settings.no_labels)?;
+    let copied = round.controller.copied_keys.borrow();
+    let key = keys_of(pool).find(|key| !copied.contains(key))?;
+    Some(format!(
+        "the nodes' label {key} is not copied yet; if that lasts, see the controller's log"
+    ))
+}
+
+/// The subnets that wait for this object. A parent alone is refused if a pod has the address at its `gatewayIndex`, and
+/// only the pod's subnet says that the gateway is elsewhere.
+fn waiting_subnets<'a>(round: &Round<'a>, object: &Object) -> Vec<&'a Object> {
+    let Some(key) = object.key().filter(|_| object.is_parent()) else { return Vec::new() };
+    let subnets = round.owners.values().filter(|it| it.parent().as_ref() == Some(&key));
+    subnets.filter(|it| wait_for_parent(round, it).is_some()).copied().collect()
+}
+
+/// Without its parent, a subnet would become a plain pool with no gateway, and its group would take the parent's name.
+fn wait_for_parent(round: &Round<'_>, object: &Object) -> Option<String> {
+    let parent = object.parent()?;
+    let exists = round.stored.pools.get(&parent).is_some_and(|pool| pool.subnets.is_some());
+    let is_declared =
+        round.owners.get(&(Kind::Pool, parent.clone())).is_some_and(|it| it.is_parent());
+    (!exists && (is_declared || !object.is_named)).then(|| {
+        format!("this subnet waits for its parent {parent}. If it is a plain pool of a group, set spec.name")
+    })
+}
+
+/// A refusal is about the object. Any other error ends the round.
+fn refused(object: &Object, error: CallError) -> Result<Verdict> {
+    match (error.effect, error.reason) {
+        (_, Some(Reason::RevisionMismatch)) => Err(Outdated.into()),
+        (Effect::Refused, Some(_)) => Ok(Verdict::Condition(Why::Refused, error.message)),
+        _ => Err(Error::call(format!("{} {} was not applied", object.kind.noun(), object.name))(
+            error,
+        )),
+    }
+}
+
+/// Tells a change of the object from one that was made in Quorate and is now undone.
+fn event(
+    round: &Round<'_>,
+    object: &Object,
+    declared: &Declared,
+    done: &v1::ApplyPoolsResponse,
+) -> (EventType, &'static str, String) {
+    let (noun, key) = (object.kind.noun(), declared.key());
+    let was_ready = matches!(object.status.about(object.generation), Some((Why::Applied, _)));
+    let pool = round.stored.pools.get(&key).filter(|_| object.kind == Kind::Pool);
+    let editor = pool.map(|pool| pool.changed_by.as_str()).filter(|name| !name.is_empty());
+    let (type_, reason, mut note) = match (was_ready, done.created > 0) {
+        (false, true) => (EventType::Normal, "Created", format!("created {noun} {key}")),
+        (false, false) => (EventType::Normal, "Changed", format!("changed {noun} {key}")),
+        (true, true) => (
+            EventType::Warning,
+            "Restored",
+            format!("created {noun} {key} again, since Quorate did not have it"),
+        ),
+        (true, false) if round.stored.is_recovering => {
+            let note = format!("updated {noun} {key}, since Quorate had an old state of it");
+            (EventType::Warning, "Restored", note)
+        }
+        (true, false) => {
+            let by = editor.map(|name| format!(" by {name}")).unwrap_or_default();
+            let note = format!("reverted a change{by} to {noun} {key}");
+            (EventType::Warning, "Reverted", note)
+        }
+    };
+    if let outside @ 1.. = done.pools.iter().map(|change| change.left_outside).sum::<u64>() {
+        note += &format!(
+            ". That leaves {} in use outside it; pods keep their addresses",
+            counted(outside, "address")
+        );
+    }
+    (type_, reason, note)
+}

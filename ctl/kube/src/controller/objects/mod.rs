@@ -1,0 +1,345 @@
+//! Makes pools and reservations match their objects, and writes the result into each object's status.
+//!
+//! - `object`, `status`: the objects; `api`: reads and writes of one; `definitions`: their CRDs.
+//! - `stored`: what Quorate has.
+//! - `apply`, `delete`: the work on one object. This file decides the order, and which object stands for what.
+
+mod api;
+mod apply;
+#[cfg(test)]
+mod definitions;
+mod delete;
+mod object;
+mod status;
+mod stored;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kube::runtime::events::EventType;
+use quorate_client::Reason;
+use quorate_ctl_core::error::{Error, Result};
+use tokio::time::Instant;
+
+use super::mirror::Mirror;
+use super::{AT_ONCE, Controller, ControllerError, keys_of, set_keys, wait};
+use crate::KubernetesError;
+use object::{Kind, Object};
+use status::{Key, Status, Why};
+use stored::{Stored, Version};
+
+/// Pause before another round if this one has met a newer object than it knew, or has changed something.
+const SOON: Duration = Duration::from_secs(1);
+
+/// What became of an object.
+#[derive(Debug, PartialEq)]
+enum Verdict {
+    /// Quorate had what it says.
+    Equal,
+    /// Quorate has that now.
+    Changed,
+    /// Why it is not ready.
+    Condition(Why, String),
+    /// Its status stays as it is, or it is gone.
+    Nothing,
+    /// It has changed meanwhile.
+    Outdated,
+    /// Kubernetes refuses a request for this object, as an admission policy can.
+    Failed(String),
+}
+
+/// What the task keeps between its rounds.
+struct Task<'a> {
+    controller: &'a Controller,
+    /// For each uid, the generation and the version in Quorate that were found equal. So a round at rest asks nothing.
+    equal: BTreeMap<String, (i64, Version)>,
+    /// When a change of the counts alone is written again.
+    usage_due: Instant,
+    is_due_soon: bool,
+}
+
+/// What one round knows.
+struct Round<'a> {
+    controller: &'a Controller,
+    stored: Stored,
+    /// The object that stands for each pool and reservation. Deleted objects do not count.
+    owners: BTreeMap<(Kind, Key), &'a Object>,
+    /// The names of the objects in each group, also deleted ones.
+    groups: BTreeMap<Key, Vec<&'a str>>,
+}
+
+pub(super) async fn run(controller: &Controller) {
+    let mirrors = Kind::ALL.map(|kind| (kind, Mirror::default()));
+    let watches = mirrors.iter().map(|(kind, mirror)| {
+        let api = || api::of_kind(&controller.kubernetes, *kind);
+        mirror.follow((&controller.health, kind.plural()), api, |raw| Object::new(*kind, raw))
+    });
+    let rounds = async {
+        let [mut reservations, mut pools] =
+            mirrors.each_ref().map(|(_, mirror)| mirror.subscribe());
+        let mut keys = controller.copied_keys.subscribe();
+        let (equal, usage_due) = (BTreeMap::new(), Instant::now());
+        let mut task = Task { controller, equal, usage_due, is_due_soon: false };
+        loop {
+            // The watches report their own failures.
+            drop(reservations.wait_for(Option::is_some).await);
+            drop(pools.wait_for(Option::is_some).await);
+            keys.mark_unchanged();
+            let pause = controller.end_round("objects", task.round(&mirrors).await);
+            let change = async {
+                tokio::select! {
+                    _ = reservations.changed() => {}
+                    _ = pools.changed() => {}
+                    _ = keys.changed() => {}
+                }
+            };
+            wait(if task.is_due_soon { pause.min(SOON) } else { pause }, change).await;
+        }
+    };
+    futures::future::join(futures::future::join_all(watches), Box::pin(rounds)).await;
+}
+
+impl Task<'_> {
+    async fn round(&mut self, mirrors: &[(Kind, Mirror<Object>)]) -> Result<()> {
+        self.is_due_soon = false;
+        let mut listed: Vec<Arc<Object>> = Vec::new();
+        for (kind, mirror) in mirrors {
+            listed.extend(mirror.listing(kind.plural())?.into_values());
+        }
+        let objects = Vec::from_iter(listed.iter().map(Arc::as_ref));
+        let keys = objects.iter().filter_map(|object| object.pool()).flat_map(keys_of);
+        set_keys(&self.controller.declared_keys, &keys.collect());
+        let stored = match objects.is_empty() {
+            true => return self.finish(Vec::new(), None).await,
+            false => Stored::read(self.controller, &objects).await,
+        };
+        match stored {
+            Ok(stored) => {
+                self.settle_all(Round::new(self.controller, stored, &objects), &objects).await
+            }
+            Err(error) => {
+                let verdicts =
+                    listed.iter().map(|object| (Arc::clone(object), unreached(object, &error)));
+                self.finish(verdicts.collect(), None).await.and(Err(error))
+            }
+        }
+    }
+
+    async fn settle_all(&mut self, mut round: Round<'_>, objects: &[&Object]) -> Result<()> {
+        let mut steps: BTreeMap<_, Vec<&Object>> = BTreeMap::new();
+        for object in objects {
+            steps.entry(step_of(object)).or_default().push(object);
+        }
+        let mut verdicts = Vec::new();
+        for step in steps.into_values() {
+            let settled = stream::iter(step).map(|object| self.settle(&round, object));
+            let settled: Vec<_> = settled.buffer_unordered(AT_ONCE).try_collect().await?;
+            // So that its subnets need not wait for the next round.
+            if settled.iter().any(|(object, it)| object.is_parent() && *it == Verdict::Changed) {
+                round.stored = Stored::read(self.controller, objects).await?;
+            }
+            verdicts.extend(settled);
+        }
+        let equal = verdicts.iter().filter(|(_, verdict)| *verdict == Verdict::Equal);
+        let equal =
+            equal.filter_map(|(object, _)| Some((object.uid.clone(), round.fingerprint(object)?)));
+        self.equal = equal.collect();
+        let is_new = |(object, verdict): &(Arc<Object>, Verdict)| {
+            *verdict == Verdict::Changed
+                || *verdict == Verdict::Equal && !self.equal.contains_key(&object.uid)
+        };
+        let mut stored = round.stored;
+        if verdicts.iter().any(is_new) {
+            let now = Vec::from_iter(verdicts.iter().map(|(object, _)| object.as_ref()));
+            stored = Stored::read(self.controller, &now).await?;
+        }
+        self.finish(verdicts, Some(&stored)).await
+    }
+
+    /// Returns the object as it is afterwards.
+    async fn settle(&self, round: &Round<'_>, listed: &Object) -> Result<(Arc<Object>, Verdict)> {
+        let mut object = listed.clone();
+        let owner = listed.key().and_then(|key| round.owners.get(&(listed.kind, key)));
+        let is_equal = || {
+            let known = self.equal.get(&listed.uid);
+            listed.has_finalizer() && known.is_some() && known == round.fingerprint(listed).as_ref()
+        };
+        let verdict = match owner.filter(|owner| owner.uid != listed.uid) {
+            _ if listed.is_deleted => Box::pin(delete::delete(round, &mut object)).await,
+            Some(owner) => Ok(duplicate(listed, owner)),
+            None if is_equal() => Ok(Verdict::Equal),
+            None => Box::pin(apply::apply(round, &mut object)).await,
+        };
+        Ok((object.into(), verdict.or_else(about_one_object)?))
+    }
+
+    /// Writes the statuses that have changed. `stored` is `None` if Quorate was not read.
+    async fn finish(
+        &mut self,
+        verdicts: Vec<(Arc<Object>, Verdict)>,
+        stored: Option<&Stored>,
+    ) -> Result<()> {
+        let Controller { health, settings, .. } = self.controller;
+        let with_usage = self.usage_due <= Instant::now();
+        if with_usage {
+            self.usage_due = Instant::now() + settings.interval;
+        }
+        let writes = verdicts.iter().filter_map(|(object, verdict)| {
+            let status = status_after(object, verdict, stored)?;
+            let is_same = |usage| Status { usage, ..status.clone() } == object.status;
+            let counted = if with_usage { &status.usage } else { &object.status.usage };
+            (!is_same(counted.clone())).then(|| write_status(self.controller, object, status))
+        });
+        let failures: Vec<_> = stream::iter(writes).buffer_unordered(AT_ONCE).try_collect().await?;
+        for kind in Kind::ALL.into_iter().filter(|_| stored.is_some() || verdicts.is_empty()) {
+            let all = verdicts.iter().filter(|(object, _)| object.kind == kind);
+            let ready =
+                all.clone().filter(|(_, it)| matches!(it, Verdict::Equal | Verdict::Changed));
+            health.set_objects(kind.plural(), ready.count(), all.count());
+        }
+        let all = || verdicts.iter().map(|(_, verdict)| verdict).chain(&failures);
+        // A change may have removed what another object was refused for.
+        self.is_due_soon =
+            all().any(|verdict| matches!(verdict, Verdict::Changed | Verdict::Outdated));
+        match all()
+            .find_map(|verdict| if let Verdict::Failed(why) = verdict { Some(why) } else { None })
+        {
+            Some(why) => Err(Blocked(why.clone()).into()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The first [`Verdict::Failed`] of a round.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Blocked(String);
+
+impl quorate_ctl_core::error::PartError for Blocked {}
+
+impl<'a> Round<'a> {
+    fn new(controller: &'a Controller, stored: Stored, objects: &[&'a Object]) -> Round<'a> {
+        let mut living = Vec::from_iter(objects.iter().copied().filter(|it| !it.is_deleted));
+        living.sort_by_key(|it| (it.status.declares.is_none(), was_refused(it), it.created_s));
+        let (mut owners, mut groups) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+        for (key, object) in living.into_iter().filter_map(|it| Some((it.key()?, it))) {
+            owners.entry((object.kind, key)).or_insert(object);
+        }
+        for (group, object) in objects.iter().filter_map(|it| Some((it.group()?, it))) {
+            groups.entry(group).or_default().push(object.name.as_str());
+        }
+        Round { controller, stored, owners, groups }
+    }
+
+    fn fingerprint(&self, object: &Object) -> Option<(i64, Version)> {
+        Some((
+            object.generation,
+            self.stored.version(object.kind, object.status.declares.as_ref()?)?,
+        ))
+    }
+}
+
+/// Reservations are made before pools and deleted after them, and parents are made before their subnets.
+fn step_of(object: &Object) -> u8 {
+    match (object.kind, object.is_deleted) {
+        (Kind::Pool, true) => 0,
+        (Kind::Reservation, true) => 1,
+        (Kind::Reservation, false) => 2,
+        (Kind::Pool, false) if object.is_parent() => 3,
+        (Kind::Pool, false) => 4,
+    }
+}
+
+fn was_refused(object: &Object) -> bool {
+    matches!(object.status.about(object.generation), Some((Why::Refused, _)))
+}
+
+fn duplicate(object: &Object, owner: &Object) -> Verdict {
+    // Otherwise two refused objects would take turns for ever.
+    if was_refused(object) && owner.status.declares.is_none() {
+        return Verdict::Nothing;
+    }
+    let (noun, name) = (object.kind.noun(), &owner.name);
+    Verdict::Condition(
+        Why::Duplicate,
+        format!("the object {name} declares the same {noun}: delete one of them"),
+    )
+}
+
+/// An object that was ready stays so while Quorate does not answer: an outage must not rewrite all of them.
+fn unreached(object: &Object, error: &Error) -> Verdict {
+    // That is an answer: a backup from before the upgrade was restored, and lacks what was applied.
+    let is_too_old = matches!(error.of_part(), Some(ControllerError::TooOld));
+    match (&object.declared, error) {
+        (Err(mistake), _) if !object.is_deleted => {
+            Verdict::Condition(Why::Invalid, mistake.clone())
+        }
+        (_, Error::Call { source, .. }) if source.reason == Some(Reason::PermissionDenied) => {
+            Verdict::Condition(Why::Refused, source.message.clone())
+        }
+        _ if !is_too_old && object.status.about(object.generation).is_some() => Verdict::Nothing,
+        _ => Verdict::Condition(Why::Waiting, error.to_string()),
+    }
+}
+
+/// Turns an error into a verdict if it concerns one object. Any other ends the round.
+fn about_one_object(error: Error) -> Result<Verdict> {
+    match error.of_part() {
+        _ if api::is_outdated(&error) => Ok(Verdict::Outdated),
+        Some(KubernetesError::Refused { code: 400..500, .. }) => {
+            Ok(Verdict::Failed(error.to_string()))
+        }
+        _ => Err(error),
+    }
+}
+
+/// `None` if the status is to stay as it is.
+fn status_after(object: &Object, verdict: &Verdict, stored: Option<&Stored>) -> Option<Status> {
+    let (why, message) = match verdict {
+        Verdict::Equal | Verdict::Changed => (Why::Applied, ""),
+        Verdict::Condition(why, message) => (*why, message.as_str()),
+        Verdict::Failed(message) => (Why::Waiting, message.as_str()),
+        Verdict::Nothing | Verdict::Outdated => return None,
+    };
+    let mut status = object.status.clone();
+    status.set(object.generation, why, message);
+    status.declares.take_if(|_| why == Why::Duplicate);
+    stored.inspect(|stored| stored.describe(object.kind, &mut status));
+    Some(status)
+}
+
+/// Of two controllers, only the one whose write succeeds makes the event.
+async fn write_status(controller: &Controller, before: &Object, status: Status) -> Result<Verdict> {
+    let mut object = before.clone();
+    if let Err(error) = object.set_status(&controller.kubernetes, &status).await {
+        return about_one_object(error);
+    }
+    controller.health.count("status_written");
+    let now = status
+        .about(before.generation)
+        .filter(|now| Some(*now) != before.status.about(before.generation));
+    if let Some((why, message)) = now.filter(|(why, _)| !matches!(why, Why::Applied | Why::Waiting))
+    {
+        controller.announce(&object.reference(), EventType::Warning, why.into(), message).await;
+    }
+    Ok(Verdict::Nothing)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_object_stays_ready_in_an_outage_but_not_below_the_version() {
+        let raw = json!({"metadata": {"name": "a"}, "spec": {"cidr": "10.0.0.0/24"}});
+        let mut object = Object::new(Kind::Pool, serde_json::from_value(raw).unwrap());
+        object.status.set(object.generation, Why::Applied, "");
+        assert_eq!(unreached(&object, &Error::Usage("no answer")), Verdict::Nothing);
+        let verdict = unreached(&object, &ControllerError::TooOld.into());
+        assert!(matches!(verdict, Verdict::Condition(Why::Waiting, _)), "{verdict:?}");
+    }
+}

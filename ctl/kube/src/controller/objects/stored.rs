@@ -1,0 +1,90 @@
+//! The pools and reservations that Quorate has.
+
+use std::collections::BTreeMap;
+
+use quorate_ctl_core::error::Result;
+use quorate_ctl_core::query::placement::{placement_of, subnets};
+use quorate_ctl_core::query::{self, spaces};
+use quorate_proto::v1;
+
+use super::object::{Kind, Object};
+use super::status::{Key, Status};
+use crate::controller::Controller;
+
+/// One reading.
+pub(super) struct Stored {
+    pub(super) is_recovering: bool,
+    /// Revisions of different incarnations cannot be compared.
+    incarnation: String,
+    pub(super) pools: BTreeMap<Key, v1::PoolStatus>,
+    pub(super) reservations: BTreeMap<Key, v1::Reservation>,
+}
+
+/// Changes whenever a pool or reservation does.
+pub(super) type Version = (String, Option<v1::Revision>);
+
+impl Stored {
+    /// Leaves out the subnets, of which there are thousands, unless an object is one.
+    pub(super) async fn read(controller: &Controller, objects: &[&Object]) -> Result<Stored> {
+        let (session, standing) = (&controller.session, controller.standing().await?);
+        let reservations = query::reservations(session, "", true).await?.into_iter();
+        let reservations = reservations
+            .map(|one| (Key { space: one.space.clone(), name: one.first.clone() }, one))
+            .collect();
+        let with_key = |pool: v1::PoolStatus| {
+            let spec = pool.spec.as_ref()?;
+            Some((Key { space: spec.space.clone(), name: spec.name.clone() }, pool))
+        };
+        let pools = spaces::pools(session, "", session.budget()).await?;
+        let mut pools: BTreeMap<_, _> = pools.into_iter().filter_map(with_key).collect();
+        let is_parent = |pool| placement_of(pool).is_some_and(|it| it.per_node.is_some());
+        let bound = objects.iter().filter(|object| object.kind == Kind::Pool);
+        let mut bound = bound.filter_map(|object| object.status.declares.as_ref());
+        if bound.any(|key| !pools.contains_key(key)) && pools.values().any(is_parent) {
+            pools.extend(
+                subnets(session, Default::default()).await?.into_iter().filter_map(with_key),
+            );
+        }
+        let incarnation = standing.header.unwrap_or_default().incarnation;
+        Ok(Stored { is_recovering: standing.recovering, incarnation, pools, reservations })
+    }
+
+    /// `None` if Quorate does not have it.
+    pub(super) fn version(&self, kind: Kind, key: &Key) -> Option<Version> {
+        let revision = match kind {
+            Kind::Pool => self.pools.get(key)?.updated,
+            Kind::Reservation => self.reservations.get(key)?.revision,
+        };
+        Some((self.incarnation.clone(), revision))
+    }
+
+    /// Writes into a status what Quorate has for it.
+    pub(super) fn describe(&self, kind: Kind, status: &mut Status) {
+        let key = status.declares.as_ref();
+        let pool = key.and_then(|key| self.pools.get(key)).filter(|_| kind == Kind::Pool);
+        let spec = pool.and_then(|pool| pool.spec.as_ref());
+        status.range = match kind {
+            Kind::Pool => spec.map(range_of_pool),
+            Kind::Reservation => key.and_then(|key| self.reservations.get(key)).map(|one| {
+                if one.first == one.last {
+                    one.first.clone()
+                } else {
+                    format!("{}-{}", one.first, one.last)
+                }
+            }),
+        };
+        status.usage = pool.and_then(|pool| pool.usage.as_ref()).map(Into::into);
+        status.disabled = spec.map(v1::PoolSpec::disabled);
+        status.changed_by = pool.map(|pool| pool.changed_by.clone()).filter(|it| !it.is_empty());
+    }
+}
+
+/// The network, or the bounds if there are any.
+fn range_of_pool(pool: &v1::PoolSpec) -> String {
+    match (pool.first.as_str(), pool.last.as_str()) {
+        ("", "") => pool.cidr.clone(),
+        (first, "") => format!("{} from {first}", pool.cidr),
+        ("", last) => format!("{} up to {last}", pool.cidr),
+        (first, last) => format!("{first}-{last}"),
+    }
+}

@@ -1,0 +1,514 @@
+# Written by ctl/kube/src/controller/objects/definitions.rs. Do not edit.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false,Prune=false
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/name: quorate
+  name: reservations.ipam.quorate.io
+spec:
+  group: ipam.quorate.io
+  names:
+    categories:
+    - quorate
+    kind: Reservation
+    plural: reservations
+    singular: reservation
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.range
+      name: Range
+      priority: 0
+      type: string
+    - jsonPath: .spec.identity
+      name: For
+      priority: 0
+      type: string
+    - jsonPath: .spec.note
+      name: Note
+      priority: 1
+      type: string
+    - jsonPath: .status.declares.space
+      name: Space
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      priority: 0
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      priority: 0
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      priority: 0
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: Addresses that Quorate reserves for one pod, or keeps from all pods.
+        properties:
+          metadata:
+            properties:
+              name:
+                maxLength: 200
+                type: string
+            type: object
+          spec:
+            description: Addresses that are reserved for one pod, or kept from all pods.
+            properties:
+              address:
+                description: Another name for `first`.
+                maxLength: 4096
+                type: string
+              first:
+                description: An address, a range such as 10.20.0.32-10.20.0.39, or a network.
+                maxLength: 4096
+                type: string
+              identity:
+                description: "The pod that may get the addresses, as NAMESPACE/NAME or CLUSTER/NAMESPACE/NAME. Default: no pod."
+                maxLength: 4096
+                type: string
+              last:
+                description: "The last address. Default: the end of what `first` names."
+                maxLength: 4096
+                type: string
+              note:
+                description: Why they are reserved, for people.
+                maxLength: 4096
+                type: string
+              space:
+                description: "Address space. Default: `default`."
+                maxLength: 4096
+                type: string
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: set either first or address
+              rule: has(self.first) != has(self.address)
+          status:
+            default:
+              observedGeneration: -1
+            description: What the controller has found in Quorate.
+            properties:
+              conditions:
+                description: The condition Ready. It is true if Quorate has exactly what the spec says.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                    message:
+                      description: Why, and what to do.
+                      type: string
+                    observedGeneration:
+                      description: The generation of the object that this is about.
+                      type: integer
+                    reason:
+                      description: "Why, in one word: Applied, Invalid, Refused, Duplicate, Deleting or Waiting."
+                      type: string
+                    status:
+                      description: True, False, or Unknown while the controller cannot tell.
+                      type: string
+                    type:
+                      description: Always Ready.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - observedGeneration
+                  - lastTransitionTime
+                  type: object
+                type: array
+              declares:
+                description: What this object stands for in Quorate, and what is deleted with it. It is missing until a spec has been accepted.
+                properties:
+                  name:
+                    description: The name of a pool, or the first address of a reservation.
+                    type: string
+                  space:
+                    description: Its address space.
+                    type: string
+                required:
+                - space
+                - name
+                type: object
+              observedGeneration:
+                description: The generation of the object that the condition is about.
+                type: integer
+              range:
+                description: The addresses, as Quorate has them.
+                type: string
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.space cannot be changed once it is applied: create another object"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.space) ? self.spec.space : 'default') == (has(oldSelf.spec.space) ? oldSelf.spec.space : 'default')"
+        - message: "spec.first cannot be changed once it is applied: create another object"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.first) ? self.spec.first : has(self.spec.address) ? self.spec.address : '') == (has(oldSelf.spec.first) ? oldSelf.spec.first : has(oldSelf.spec.address) ? oldSelf.spec.address : '')"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Delete=false,Prune=false
+    helm.sh/resource-policy: keep
+  labels:
+    app.kubernetes.io/component: controller
+    app.kubernetes.io/name: quorate
+  name: pools.ipam.quorate.io
+spec:
+  group: ipam.quorate.io
+  names:
+    categories:
+    - quorate
+    kind: Pool
+    plural: pools
+    singular: pool
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .status.range
+      name: Range
+      priority: 0
+      type: string
+    - jsonPath: .status.usage.used
+      name: Used
+      priority: 0
+      type: integer
+    - jsonPath: .status.usage.free
+      name: Free
+      priority: 0
+      type: string
+    - jsonPath: .spec.group
+      name: Group
+      priority: 1
+      type: string
+    - jsonPath: .status.disabled
+      name: Disabled
+      priority: 0
+      type: boolean
+    - jsonPath: .status.declares.space
+      name: Space
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      priority: 0
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      priority: 0
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      priority: 0
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: A range of addresses that Quorate assigns to pods. Deleting the object deletes the pool, once no pod uses it.
+        properties:
+          metadata:
+            properties:
+              name:
+                maxLength: 200
+                type: string
+            type: object
+          spec:
+            description: The settings of a pool. One that is left out gets its default, except `disabled`.
+            properties:
+              allocateGateway:
+                description: Let pods get the address of the gateway or of a next hop.
+                type: boolean
+              cidr:
+                description: The network, such as 10.20.0.0/16. It can only be widened.
+                maxLength: 4096
+                type: string
+                x-kubernetes-validations:
+                - message: write a network, such as 10.20.0.0/16
+                  rule: self.matches('[.:].*[/ ].*[0-9]')
+              coolDown:
+                description: "How long a released address is not assigned again, such as 5m. Default: 30s."
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: write a number with a unit, such as 30s or 5m
+                  rule: "type(self) == int ? self == 0 : self.matches('^ *0 *$|[0-9] *[A-Za-z]')"
+              coolDownMs:
+                description: The same in milliseconds. It counts only without coolDown.
+                minimum: 0
+                type: integer
+              disabled:
+                description: Assign no new addresses. If it is left out, the pool stays as `quoratectl pool drain` or `pool enable` has left it.
+                type: boolean
+              dns:
+                description: The DNS settings of the pods.
+                properties:
+                  domain:
+                    description: The local domain.
+                    maxLength: 4096
+                    type: string
+                  nameservers:
+                    description: The addresses of the name servers.
+                    items:
+                      maxLength: 4096
+                      type: string
+                    maxItems: 256
+                    type: array
+                  options:
+                    description: Options of the resolver.
+                    items:
+                      maxLength: 4096
+                      type: string
+                    maxItems: 256
+                    type: array
+                  search:
+                    description: The domains in which short names are looked up.
+                    items:
+                      maxLength: 4096
+                      type: string
+                    maxItems: 256
+                    type: array
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              exclude:
+                description: Addresses and networks that the pool does not assign.
+                items:
+                  maxLength: 4096
+                  type: string
+                maxItems: 256
+                type: array
+              first:
+                description: "The first address that may be assigned. Default: the first usable one."
+                maxLength: 4096
+                type: string
+              gateway:
+                description: The gateway of the pods.
+                maxLength: 4096
+                type: string
+              group:
+                description: A name by which networks ask for several pools at once. If it is that of a pool with perNode, this is a subnet of it.
+                maxLength: 4096
+                type: string
+              last:
+                description: "The last address that may be assigned. Default: the last usable one."
+                maxLength: 4096
+                type: string
+              name:
+                description: "The name by which networks ask for the pool. Default: the name of the object, or the CIDR for a pool with a group and one node."
+                maxLength: 4096
+                type: string
+              namespaces:
+                description: Only for pods in these namespaces, each as NAMESPACE or CLUSTER/NAMESPACE.
+                items:
+                  maxLength: 4096
+                  type: string
+                maxItems: 256
+                type: array
+              nodeLabels:
+                additionalProperties:
+                  maxLength: 63
+                  type: string
+                description: Only for pods on nodes that have all these labels.
+                maxProperties: 32
+                type: object
+              nodes:
+                description: Only for pods on these nodes, each as NODE or CLUSTER/NODE. A subnet needs CLUSTER/NODE.
+                items:
+                  maxLength: 4096
+                  type: string
+                maxItems: 256
+                type: array
+              order:
+                description: "Which free address is assigned next: the lowest, which is the default, or the one after the last."
+                enum:
+                - lowest
+                - sequential
+                type: string
+              perNode:
+                description: Give each node a subnet of this pool.
+                properties:
+                  assign:
+                    description: Give a node the lowest free subnet with its first pod, which is the default. If false, each subnet must be declared.
+                    type: boolean
+                  exclude:
+                    description: Positions that no subnet assigns, such as 2 or 2-5.
+                    items:
+                      x-kubernetes-int-or-string: true
+                    maxItems: 256
+                    type: array
+                  gatewayIndex:
+                    description: The position of the gateway in each subnet. The first address has 0.
+                    minimum: 0
+                    type: integer
+                  prefix:
+                    description: The prefix length of each subnet, such as 28.
+                    maximum: 128
+                    minimum: 1
+                    type: integer
+                required:
+                - prefix
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              routes:
+                description: The routes of the pods.
+                items:
+                  properties:
+                    advmss:
+                      description: The maximum segment size that TCP announces there.
+                      minimum: 0
+                      type: integer
+                    dst:
+                      description: The destination, such as 0.0.0.0/0.
+                      maxLength: 4096
+                      type: string
+                    gw:
+                      description: "The next hop. Default: the gateway of the pool."
+                      maxLength: 4096
+                      type: string
+                    mtu:
+                      description: The MTU on the way to the destination.
+                      minimum: 0
+                      type: integer
+                    priority:
+                      description: The metric of the route. The lowest one wins.
+                      minimum: 0
+                      type: integer
+                    scope:
+                      description: "The scope: 0 for global, 253 for link, 254 for host."
+                      minimum: 0
+                      type: integer
+                    table:
+                      description: The number of the routing table.
+                      minimum: 0
+                      type: integer
+                  required:
+                  - dst
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 256
+                type: array
+              space:
+                description: "Address space. Separate networks with the same numbers need separate spaces. Default: `default`."
+                maxLength: 4096
+                type: string
+              wholePrefix:
+                description: Assign the network and broadcast addresses too.
+                type: boolean
+            required:
+            - cidr
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            default:
+              observedGeneration: -1
+            description: What the controller has found in Quorate.
+            properties:
+              changedBy:
+                description: Who has changed the pool last.
+                type: string
+              conditions:
+                description: The condition Ready. It is true if Quorate has exactly what the spec says.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      description: When the status last changed.
+                      type: string
+                    message:
+                      description: Why, and what to do.
+                      type: string
+                    observedGeneration:
+                      description: The generation of the object that this is about.
+                      type: integer
+                    reason:
+                      description: "Why, in one word: Applied, Invalid, Refused, Duplicate, Deleting or Waiting."
+                      type: string
+                    status:
+                      description: True, False, or Unknown while the controller cannot tell.
+                      type: string
+                    type:
+                      description: Always Ready.
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - observedGeneration
+                  - lastTransitionTime
+                  type: object
+                type: array
+              declares:
+                description: What this object stands for in Quorate, and what is deleted with it. It is missing until a spec has been accepted.
+                properties:
+                  name:
+                    description: The name of a pool, or the first address of a reservation.
+                    type: string
+                  space:
+                    description: Its address space.
+                    type: string
+                required:
+                - space
+                - name
+                type: object
+              disabled:
+                description: Whether the pool assigns no new addresses.
+                type: boolean
+              observedGeneration:
+                description: The generation of the object that the condition is about.
+                type: integer
+              range:
+                description: The addresses, as Quorate has them.
+                type: string
+              usage:
+                description: How full the pool is. It is up to 30 seconds old.
+                properties:
+                  capacity:
+                    description: Number of addresses that the pool may assign.
+                    type: string
+                  free:
+                    description: Number of those that are not used, reserved or cooling down.
+                    type: string
+                  used:
+                    description: Number of those that pods have.
+                    minimum: 0
+                    type: integer
+                required:
+                - capacity
+                - used
+                - free
+                type: object
+            type: object
+        required:
+        - spec
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.space cannot be changed once it is applied: create another object"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.space) ? self.spec.space : 'default') == (has(oldSelf.spec.space) ? oldSelf.spec.space : 'default')"
+        - message: "spec.name cannot be changed once it is applied: create another object"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.declares) || (has(self.spec.name) ? self.spec.name : self.metadata.name) == (has(oldSelf.spec.name) ? oldSelf.spec.name : oldSelf.metadata.name)"
+    served: true
+    storage: true
+    subresources:
+      status: {}

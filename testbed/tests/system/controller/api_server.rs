@@ -1,0 +1,114 @@
+//! A real API server on loopback, with the CRDs and the roles of the chart. Nothing else of Kubernetes runs.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use quorate_testbed::cluster::PATIENCE;
+use quorate_testbed::process::{Process, output_of};
+use quorate_testbed::wait::until;
+use quorate_testbed::{http, ports};
+use serde_json::{Value, json};
+
+/// Each user's token is its name here.
+const USERS: &str = "admin,admin,1,system:masters\n\
+                     controller,system:serviceaccount:quorate:quorate-controller,2\n";
+
+pub(super) struct ApiServer {
+    pub(super) process: Process,
+    _others: [Process; 2],
+    /// The address of `kubectl proxy`, which is much cheaper to ask than `kubectl`.
+    proxy: String,
+    folder: tempfile::TempDir,
+}
+
+impl ApiServer {
+    pub(super) async fn start() -> Result<ApiServer> {
+        let folder = tempfile::tempdir()?;
+        let [store, peers, api, proxy] = [(); 4].map(|()| ports::reserve().unwrap());
+        let key = rcgen::KeyPair::generate()?;
+        let files =
+            [("users", USERS.into()), ("key", key.serialize_pem()), ("pub", key.public_key_pem())];
+        files.iter().try_for_each(|(name, text)| fs::write(folder.path().join(name), text))?;
+        for user in ["admin", "controller"] {
+            let cluster =
+                json!({"server": format!("https://{api}"), "insecure-skip-tls-verify": true});
+            let config = json!({
+                "apiVersion": "v1", "kind": "Config", "current-context": "c",
+                "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+                "clusters": [{"name": "c", "cluster": cluster}],
+                "users": [{"name": "u", "user": {"token": user}}],
+            });
+            fs::write(folder.path().join(user), config.to_string())?;
+        }
+        let start = |program: &str, arguments: String| {
+            let mut command = Command::new(program);
+            command
+                .args(arguments.split_whitespace())
+                .current_dir(folder.path())
+                .env("HOME", folder.path());
+            Process::start(command, &folder.path().join(format!("{program}.log")))
+        };
+        let etcd = format!(
+            "--unsafe-no-fsync --listen-client-urls=http://{store} --advertise-client-urls=http://{store} \
+             --listen-peer-urls=http://{peers}"
+        );
+        let arguments = format!(
+            "--etcd-servers=http://{store} --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --secure-port={} \
+             --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/24 --cert-dir=. --token-auth-file=users \
+             --authorization-mode=RBAC --service-account-key-file=pub --service-account-signing-key-file=key \
+             --service-account-issuer=https://kubernetes.default.svc",
+            api.port()
+        );
+        let proxying = format!("--kubeconfig=admin proxy --port={}", proxy.port());
+        let _others = [start("etcd", etcd)?, start("kubectl", proxying)?];
+        let process = start("kube-apiserver", arguments)?;
+        let server = ApiServer { process, _others, proxy: proxy.to_string(), folder };
+        let is_up = async || server.send("GET", "/readyz", &Value::Null).await;
+        until("the API server", PATIENCE * 4, is_up)
+            .await
+            .map_err(|why| why.context(server.process.tail(9)))?;
+        server.install().await.map(|()| server)
+    }
+
+    async fn install(&self) -> Result<()> {
+        let arguments = "template ../deploy/chart -n quorate --set controller.enabled=true -s templates/controller.yaml";
+        let manifests = output_of(Command::new("helm").args(arguments.split(' ')))?;
+        self.send("POST", "/api/v1/namespaces", &json!({"metadata": {"name": "quorate"}})).await?;
+        self.apply(&manifests)?;
+        self.kubectl("wait --for condition=Established crd --all").map(drop)
+    }
+
+    /// The kubeconfig of `admin` or `controller`.
+    pub(super) fn kubeconfig(&self, user: &str) -> PathBuf {
+        self.folder.path().join(user)
+    }
+
+    /// Runs `kubectl` with arguments that are separated by blanks.
+    pub(super) fn kubectl(&self, line: &str) -> Result<String> {
+        let mut command = Command::new("kubectl");
+        command.arg("--kubeconfig=admin").args(line.split(' '));
+        output_of(command.current_dir(self.folder.path()).env("HOME", self.folder.path()))
+    }
+
+    pub(super) fn apply(&self, manifests: &str) -> Result<String> {
+        fs::write(self.folder.path().join("applied.yaml"), manifests)?;
+        self.kubectl("apply -f applied.yaml")
+    }
+
+    /// Returns the answer, or null if it is not JSON. `PATCH` is a merge patch.
+    pub(super) async fn send(&self, method: &str, path: &str, body: &Value) -> Result<Value> {
+        let kind = if method == "PATCH" { "merge-patch+json" } else { "json" };
+        let body = if body.is_null() { String::new() } else { body.to_string() };
+        // With version 1.0, no answer comes in chunks.
+        let request = format!(
+            "{method} {path} HTTP/1.0\r\nHost: {}\r\nContent-Type: application/{kind}\r\nContent-Length: {}\r\n\r\n{body}",
+            self.proxy,
+            body.len()
+        );
+        let (code, _head, answer) = http::exchange(&self.proxy, &request, PATIENCE).await?;
+        ensure!(code < 300, "{method} {path}: {code} {answer}");
+        Ok(serde_json::from_str(&answer).unwrap_or_default())
+    }
+}

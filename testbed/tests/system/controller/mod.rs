@@ -1,0 +1,8 @@
+//! `quoratectl controller` against real replicas and a real API server, with the rights that the chart gives it.
+//!
+//! Each test checks many things, since an API server takes seconds to start. `testbed/e2e/kubernetes/` has real nodes.
+
+mod api_server;
+mod nodes;
+mod objects;
+mod site;
