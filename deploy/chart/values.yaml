@@ -33,7 +33,7 @@ server:
   # with their own names and IP addresses. See `docs/operate/clusters.md`.
   # @ {uniqueItems: true, items: {type: string}}
   external: []
-  # -- Run replicas and jobs on the network of their nodes. Replicas then use ports 7600 and 7601 there.
+  # -- Run replicas, jobs and controller on the network of their nodes. They then use ports 7600, 7601 and 7603 there.
   # @ {type: [boolean, "null"]}
   hostNetwork: false
   # -- One address of the service network for each replica. With them, replicas and jobs need no DNS. Kubernetes cannot
@@ -72,9 +72,9 @@ server:
   resources:
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 2Gi }
-  # -- Labels that a node must have to run replicas and jobs.
+  # -- Labels that a node must have to run replicas, jobs and controller.
   nodeSelector: {}
-  # -- Tolerations of replicas and jobs.
+  # -- Tolerations of replicas, jobs and controller.
   tolerations: []
   # -- Annotations of the replicas' pods.
   podAnnotations: {}
@@ -110,6 +110,40 @@ agent:
   # -- Remove the plugin from each node as soon as no pod there has an address. The step before `helm uninstall`.
   uninstall: false
 
+controller:
+  # -- Run the controller: pools as objects, labels of nodes, deleted nodes. See `docs/operate/controller.md`.
+  # @ {type: [boolean, "null"]}
+  enabled: false
+  # -- Number of its pods. One is enough, since no address depends on it.
+  # @ {type: [integer, "null"], minimum: 1, maximum: 3}
+  replicas: 1
+  # -- Install the CRDs Pool and Reservation, and make Quorate match their objects.
+  # @ {type: [boolean, "null"]}
+  pools: true
+  # -- Copy the labels of nodes that pools use. That replaces those of `quoratectl node label`.
+  # @ {type: [boolean, "null"]}
+  labels: true
+  retireNodes:
+    # -- Release the addresses of deleted nodes. Only for machines that are destroyed with their Node.
+    # @ {type: [boolean, "null"]}
+    enabled: false
+    # -- How long a node must have been deleted, and its agent silent.
+    # @ {type: [integer, "null"], minimum: 5, maximum: 44640}
+    afterMinutes: 15
+    # -- Most nodes that are retired in an hour.
+    # @ {type: [integer, "null"], minimum: 1, maximum: 100}
+    perHour: 6
+  # -- Enough for 5,000 nodes.
+  # @ {additionalProperties: false, properties: {requests: {}, limits: {}}}
+  resources:
+    requests: { cpu: 20m, memory: 64Mi }
+    limits: { memory: 256Mi }
+  # -- Annotations of its pods.
+  podAnnotations: {}
+  # -- More flags for `quoratectl controller`.
+  # @ {items: {type: string}}
+  extraArgs: []
+
 tls:
   # -- Who makes the certificates: a hook and a CronJob, cert-manager, or you.
   # @ {enum: [job, certManager, provided]}
@@ -125,7 +159,7 @@ tls:
   issuerRef: {}
   # -- Identities and keys that the replicas refuse, such as `[admin/alice]`. Unlike `quoratectl certs revoke`, this
   # outlasts a restore.
-  # @ {items: {type: string, pattern: "^((admin|viewer|backup|cluster)/[\\w.+@~-]+|node/([\\w.+@~-]+/)?([\\w.+@~-]+|\\*)|sha256:[0-9A-Fa-f]{64})$"}}
+  # @ {items: {type: string, pattern: "^((admin|viewer|backup|cluster|controller)/[\\w.+@~-]+|node/([\\w.+@~-]+/)?([\\w.+@~-]+|\\*)|sha256:[0-9A-Fa-f]{64})$"}}
   refuse: []
 
 enrolment:
@@ -190,7 +224,7 @@ networkPolicy:
   metricsFrom: []
 
 podMonitor:
-  # -- Let the Prometheus Operator scrape the replicas, which also export the agents' reports.
+  # -- Let the Prometheus Operator scrape the replicas, which also export the agents' reports, and the controller.
   enabled: false
   # -- Labels by which your Prometheus selects it.
   labels: {}

@@ -17,18 +17,21 @@ EVERYTHING = ",".join([
     "server.extraArgs[0]=--min-free-mib=128", "agent.extraArgs[0]=--min-age=7m", "hooks.checkReplicas=false",
     "server.expose.type=LoadBalancer", "server.expose.annotations.a=1", "server.expose.sourceRanges={10.0.0.0/8}",
     *(f"server.expose.replicas[{i}].nodePort=3076{i},server.expose.replicas[{i}].annotations.a={i}" for i in range(5)),
-    "enrolment.days=366", f"tls.refuse={{admin/a@b,node/east/*,cluster/west,sha256:{'0' * 64}}}",
+    "controller.enabled=true", "controller.retireNodes.enabled=true", "controller.podAnnotations.a=1",
+    "controller.extraArgs[0]=--interval=10s",
+    "enrolment.days=366", f"tls.refuse={{controller/west,admin/a@b,node/east/*,cluster/west,sha256:{'0' * 64}}}",
     "networkPolicy.enabled=true", "networkPolicy.clientsFrom[0].ipBlock.cidr=10.0.0.0/16",
     "podMonitor.enabled=true", "podMonitor.labels.release=x", "prometheusRule.enabled=true", "grafanaDashboard.enabled=true"])
 ON_CLAIM = "backup.claimName=backups"
 IN_S3 = "backup.s3.url=s3://backups/quorate,backup.s3.secretName=s3,backup.s3.caConfigMap=ca"
+CONTROLLER = "controller.enabled=true"
 REFUSE = "enrolment.sharedCertificate=refuse"
 ON_HOST = "server.hostNetwork=true,server.clusterIPs={10.96.0.20,10.96.0.21,10.96.0.22},nodes.layout=openshift"
 JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=10.0.0.3:30762}"
 # As after `helm upgrade --reuse-values` from 0.2.0.
 REUSED = ",".join(f"{key}=null" for key in (
     "nodes.multusCniDir", "backup", "enrolment", "tls.refuse", "server.external", "server.hostNetwork", "server.clusterIPs",
-    "server.expose"))
+    "server.expose", "controller"))
 # Where the container runtime of k3s looks for plugins.
 K3S_PLUGINS = {"k3s": "/var/lib/rancher/k3s/data/cni", "k3s-no-flannel": "/opt/cni/bin",
                "k3s-old": "/var/lib/rancher/k3s/data/current/bin"}
@@ -46,6 +49,10 @@ VARIANTS = {
     ON_CLAIM: set(),
     f"{IN_S3},nodes.layout=openshift": set(),
     f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},
+    CONTROLLER: set(),
+    f"{CONTROLLER},controller.pools=false,controller.labels=false": set(),
+    f"{CONTROLLER},tls.method=certManager": {"binaries_accept_their_settings"},
+    f"{CONTROLLER},{ON_HOST}": {"replicas_are_apart_from_their_nodes"},
     REFUSE: set(),
     f"{REFUSE},tls.method=certManager,tls.issuerRef.name=own": {"binaries_accept_their_settings"},
     "enrolment.enabled=false": set(),
@@ -56,7 +63,8 @@ VARIANTS = {
     **{f"nodes.layout={name}": MORE_RIGHTS if "capabilities" in layout else set()
        for name, layout in chart.read("layouts.yaml").items()},
 }
-JOINED_VARIANTS = [JOINED, f"{JOINED},server.hostNetwork=true,nodes.layout=openshift,enrolment.enabled=false"]
+JOINED_VARIANTS = [JOINED, f"{JOINED},{CONTROLLER}",
+                   f"{JOINED},server.hostNetwork=true,nodes.layout=openshift,enrolment.enabled=false"]
 # Values that must be refused, with a word of the message.
 REFUSED = {
     "imgae.registry=r": "imgae", "server.storage.class=x": "class", "server.replicas=2": "replicas",
@@ -64,6 +72,7 @@ REFUSED = {
     "clusterName=a/b": "clusterName", "hooks.checkReplicas=null": "checkReplicas", "server=null": "schema",
     "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
     f"{ON_CLAIM},{IN_S3}": "choose one", "backup.s3.url=s3://b": "secretName", "backup.s3.url=https://b": "url",
+    "controller.retireNodes.enabled=true": "set both", f"{CONTROLLER},controller.retireNodes.afterMinutes=1": "afterMinutes",
     "backup.keep=0": "keep", f"{ON_CLAIM},backup.schedule=@daily": "maxAgeHours",
     f"{REFUSE},enrolment.enabled=false": "cut off", "enrolment.sharedCertificate=never": "refuse", "enrolment.days=0": "days",
     "tls.refuse={alice}": "refuse", "tls.refuse={peer/quorate-0}": "refuse", "tls.refuse={admin/admin}": "jobs",
@@ -100,7 +109,8 @@ def jobs(objects):
 
 def without_jobs(objects):
     """The objects that `rules.py` is about."""
-    return Objects([o for o in objects.all if not events(o) and not o["kind"].endswith(("CronJob", "Role", "RoleBinding"))])
+    others = ("CronJob", "Role", "RoleBinding", "Deployment", "CustomResourceDefinition")
+    return Objects([o for o in objects.all if not events(o) and not o["kind"].endswith(others)])
 
 
 def only_jobs_have_rights(objects, facts):
@@ -111,6 +121,8 @@ def only_jobs_have_rights(objects, facts):
         of_hook = "quorate-uninstall" if "pre-delete" in events(binding) else "quorate-hooks"
         of_cron_job = "quorate-register" if role["name"] == "quorate-register" else "quorate-certificates"
         allowed = of_hook if events(binding) else of_cron_job
+        if role["name"].startswith("quorate-controller"):
+            allowed = "quorate-controller"
         if [subject["name"] for subject in binding["subjects"]] != [allowed] or not objects.named(role["kind"], role["name"]):
             yield f"{binding['metadata']['name']} must bind a role of the chart to {allowed} alone"
     for role in objects.kind("Role") + objects.kind("ClusterRole"):
@@ -118,7 +130,7 @@ def only_jobs_have_rights(objects, facts):
             if "secrets" in right.get("resources", []) and "resourceNames" not in right and right["verbs"] != ["create"]:
                 yield f"{role['metadata']['name']} has rights on other people's Secrets"
     for workload in without_jobs(objects).workloads():
-        if workload.pod["serviceAccountName"] in ("quorate-hooks", "quorate-uninstall", "quorate-certificates", "quorate-register"):
+        if workload.pod["serviceAccountName"] not in ("quorate-server", "quorate-agent"):
             yield f"{workload} has the account of the jobs"
 
 
@@ -160,6 +172,39 @@ def the_backup_job_can_do_nothing_else(objects: Objects, facts: object) -> Itera
     renewals = [other for other in jobs(objects) if "--backup" in other.container["args"]]
     if issued != [["quorate://backup/backup"]] and len(renewals) != 2:
         yield f"the certificate of {job} is not made and renewed"
+
+
+def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamespace) -> Iterator[str]:
+    document = objects.named("Deployment", "quorate-controller")
+    if not document:
+        return
+    controller = Workload(document)
+    arguments = controller.container["args"]
+    if problem := facts.binaries.misread("job", arguments):
+        yield f"{controller}: {problem}"
+    mounted = {(source["secret"]["name"], item["key"])
+               for source in controller.volumes()["tls"]["projected"]["sources"] for item in source["secret"]["items"]}
+    if {name for name, key in mounted if key != "ca.crt"} != {"quorate-controller-tls"}:
+        yield f"{controller} has another certificate than its own"
+    writes = {(resource, verb) for role in objects.kind("Role") + objects.kind("ClusterRole")
+              if role["metadata"]["name"].startswith(controller.name) for right in role["rules"]
+              for resource in right["resources"] for verb in set(right["verbs"]) - {"get", "list", "watch"}}
+    of_pools = {(f"{kind}{part}", "patch") for kind in ("pools", "reservations") for part in ("", "/status")}
+    if not writes <= {("events", "create"), *(() if "--no-pools" in arguments else of_pools)}:
+        yield f"{controller} may do more than it needs: {sorted(writes)}"
+    kept = [annotations(o).get("helm.sh/resource-policy") for o in objects.kind("CustomResourceDefinition")]
+    if kept != ([] if "--no-pools" in arguments else ["keep", "keep"]):
+        yield "there must be two CRDs that outlast an uninstall if the controller manages pools, and none otherwise"
+    if not objects.kind("StatefulSet"):
+        return
+    cluster = objects.server.environment("quorate-0")["QUORATE_POOL_CONTROLLER"]
+    issued = [c["spec"]["uris"] for c in objects.kind("Certificate") if c["spec"]["secretName"] == "quorate-controller-tls"]
+    renewals = [job for job in jobs(objects) if f"--controller={cluster}" in job.container["args"]]
+    if f"--cluster={cluster}" not in arguments or (issued != [[f"quorate://controller/{cluster}"]] and len(renewals) != 2):
+        yield f"the certificate of {controller} is not made and renewed for the cluster whose pools it may change"
+    for rule in (rules.mounts_have_volumes, rules.images_have_the_version_of_the_sources, rules.everything_uses_tls,
+                 rules.workloads_select_their_own_pods, rules.containers_have_no_more_rights_than_they_need):
+        yield from rule(Objects([objects.server.document, document]), facts)
 
 
 def jobs_are_commands_of_quoratectl(objects, facts):
@@ -264,8 +309,10 @@ def the_last_release_moves_over_with_its_volumes(objects, facts):
 
 RULES = [only_jobs_have_rights, hooks_can_run_again_and_in_order, jobs_are_commands_of_quoratectl,
          pods_get_the_certificates_of_cert_manager, argo_cd_can_install_and_delete, the_backup_job_can_do_nothing_else,
-         the_shared_certificate_goes_only_after_a_check, jobs_stay_near_the_replicas, jobs_have_the_network_of_the_replicas]
-JOINED_RULES = [a_joined_cluster_has_only_its_own, only_jobs_have_rights, hooks_can_run_again_and_in_order,
+         the_shared_certificate_goes_only_after_a_check, jobs_stay_near_the_replicas, jobs_have_the_network_of_the_replicas,
+         the_controller_has_only_its_own_rights]
+JOINED_RULES = [the_controller_has_only_its_own_rights,
+                a_joined_cluster_has_only_its_own, only_jobs_have_rights, hooks_can_run_again_and_in_order,
                 argo_cd_can_install_and_delete, rules.mounts_have_volumes, rules.agents_get_nothing_stronger_than_their_node]
 
 
@@ -294,6 +341,9 @@ def problems(variants, overlays, facts):
         yield "the chart gives other objects when it is rendered again"
     if chart.render(f"{ON_CLAIM},backup.schedule=null,backup.keep=null,backup.maxAgeHours=null").all != variants[ON_CLAIM].all:
         yield "the templates have other defaults for backups than values.yaml"
+    unset = ("replicas", "pools", "labels", "retireNodes", "resources", "podAnnotations", "extraArgs")
+    if chart.render(",".join([CONTROLLER, *(f"controller.{key}=null" for key in unset)])).all != variants[CONTROLLER].all:
+        yield "the templates have other defaults for the controller than values.yaml"
     for layout, folder in K3S_PLUGINS.items():
         if variants[f"nodes.layout={layout}"].agent.volumes()["cni-bin"]["hostPath"]["path"] != folder:
             yield f"layout {layout} does not install the plugin in {folder}"
@@ -329,6 +379,12 @@ BREAKS = [
     (the_shared_certificate_goes_only_after_a_check, REFUSE,
      lambda o: Workload(o.named("Job", "quorate-certificates")).container["env"][0].update(value="refuse")),
     (the_shared_certificate_goes_only_after_a_check, REFUSE, lambda o: o.all.remove(o.named("Job", "quorate-prepare"))),
+    (the_controller_has_only_its_own_rights, CONTROLLER,
+     lambda o: o.named("ClusterRole", "quorate-controller")["rules"][0]["verbs"].append("delete")),
+    (the_controller_has_only_its_own_rights, CONTROLLER, lambda o: annotations(o.kind("CustomResourceDefinition")[0]).clear()),
+    (the_controller_has_only_its_own_rights, CONTROLLER, lambda o: o.all.remove(o.named("CronJob", "quorate-certificates"))),
+    (the_controller_has_only_its_own_rights, CONTROLLER,
+     lambda o: o.workload("controller").volumes()["tls"]["projected"]["sources"][1]["secret"].update(name="quorate-admin-tls")),
     (jobs_stay_near_the_replicas, "", lambda o: jobs(o)[0].pod.pop("affinity")),
     (jobs_have_the_network_of_the_replicas, ON_HOST, lambda o: jobs(o)[0].pod.pop("hostAliases")),
     (jobs_have_the_network_of_the_replicas, ON_HOST, lambda o: jobs(o)[0].pod.pop("hostNetwork")),

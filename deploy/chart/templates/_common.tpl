@@ -56,6 +56,30 @@ hostAliases:
 {{- end }}
 {{- end }}
 
+{{/* The flags with which `quoratectl` reaches the replicas, as items of a list. */}}
+{{- define "quorate.endpoints" -}}
+{{- range .Values.server.external }}
+- {{ print "--endpoints=" . | quote }}
+{{- else }}
+{{- range until (int .Values.server.replicas) }}
+- --endpoints=quorate-{{ . }}=quorate-{{ . }}.{{ $.Release.Namespace }}.svc:7600
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The affinity of a pod with a certificate. Takes true if it runs only on the node of a replica. */}}
+{{- define "quorate.nearReplicas" -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.labels" "server" | fromYaml)) -}}
+# A node can read the Secrets and tokens of its pods. Those of the replicas must be trusted anyway.
+affinity:
+  podAffinity:
+    {{- if . }}
+    requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
+    {{- else }}
+    preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
+    {{- end }}
+{{- end }}
+
 {{/* The chosen entry of layouts.yaml, complete. */}}
 {{- define "quorate.layout" -}}
 {{- $all := .Files.Get "layouts.yaml" | fromYaml }}

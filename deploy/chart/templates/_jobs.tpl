@@ -20,6 +20,7 @@ annotations:
 {{/* The Secrets with certificates that the jobs renew. */}}
 {{- define "quorate.renewed" -}}
 quorate-server-tls, quorate-node-tls, quorate-admin-tls{{ if include "quorate.backup" . }}, quorate-backup-tls{{ end }}
+{{- if include "quorate.controller" . }}, quorate-controller-tls{{ end }}
 {{- end }}
 
 {{/* The body of a binding. Takes a list: the root, the kind of role, its name, the account. */}}
@@ -32,6 +33,7 @@ subjects:
 {{/* The arguments of the job that makes and renews certificates. */}}
 {{- define "quorate.certificatesArgs" -}}
 certificates --replicas={{ .Values.server.replicas }} --days={{ .Values.tls.days }}{{ if include "quorate.backup" . }} --backup{{ end }}
+{{- if include "quorate.controller" . }} --controller={{ .Values.clusterName }}{{ end }}
 {{- end }}
 
 {{/*
@@ -69,15 +71,7 @@ template:
     {{- include "quorate.placement" $root | nindent 4 }}
     {{- include "quorate.network" (list $root .onNode) | trim | nindent 4 }}
     {{- if not $external }}
-    # A node can read the Secrets and tokens of its pods. Those of the replicas must be trusted anyway.
-    {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.labels" "server" | fromYaml)) }}
-    affinity:
-      podAffinity:
-        {{- if .pinned }}
-        requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $term }}]
-        {{- else }}
-        preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
-        {{- end }}
+    {{- include "quorate.nearReplicas" .pinned | nindent 4 }}
     {{- end }}
     securityContext:
       seccompProfile: { type: RuntimeDefault }
@@ -98,13 +92,7 @@ template:
         {{- include "quorate.image" (list $root "quorate-server") | nindent 8 }}
         command: [/usr/local/bin/quoratectl]
         args:
-          {{- range $external }}
-          - {{ print "--endpoints=" . | quote }}
-          {{- else }}
-          {{- range until (int $root.Values.server.replicas) }}
-          - --endpoints=quorate-{{ . }}=quorate-{{ . }}.{{ $root.Release.Namespace }}.svc:7600
-          {{- end }}
-          {{- end }}
+          {{- include "quorate.endpoints" $root | trim | nindent 10 }}
           {{- if or .secret $external }}
           - --tls-ca=/etc/quorate/tls/ca.crt
           - --tls-cert=/etc/quorate/tls/tls.crt

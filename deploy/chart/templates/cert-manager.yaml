@@ -50,6 +50,7 @@ spec:
 {{- end }}
 {{- $holders := dict "quorate-node" "node/*" "quorate-admin" "admin/admin" }}
 {{- if include "quorate.backup" . }}{{ $_ := set $holders "quorate-backup" "backup/backup" }}{{ end }}
+{{- if include "quorate.controller" . }}{{ $_ := set $holders "quorate-controller" (print "controller/" .Values.clusterName) }}{{ end }}
 {{- range until (int .Values.server.replicas) }}
 {{- $_ := set $holders (print "quorate-" .) (print "peer/quorate-" .) }}
 {{- end }}

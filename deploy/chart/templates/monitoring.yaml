@@ -20,6 +20,21 @@ spec:
         serverName: quorate.{{ .Release.Namespace }}.svc
         ca:
           secret: { name: quorate-node-tls, key: ca.crt }
+{{- if include "quorate.controller" . }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  {{- include "quorate.metadata" (list . "quorate-controller" "monitoring") | nindent 2 }}
+    {{- with .Values.podMonitor.labels }}{{ include "quorate.texts" . | nindent 4 }}{{ end }}
+spec:
+  # No jobLabel: the alerts would take a target with job="quorate" for a replica.
+  selector:
+    matchLabels:
+      {{- include "quorate.labels" "controller" | nindent 6 }}
+  podMetricsEndpoints:
+    - { port: http, interval: {{ .Values.podMonitor.interval | quote }} }
+{{- end }}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
 ---

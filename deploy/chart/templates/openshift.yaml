@@ -3,6 +3,7 @@
 {{- $usual := ternary "nonroot-v2" "privileged" (not .Values.server.hostNetwork) }}
 {{- $constraints := dict "quorate-agent" "privileged" "quorate-hooks" $usual "quorate-uninstall" $usual }}
 {{- if (include "quorate.enrolment" . | fromYaml).registers }}{{ $_ := set $constraints "quorate-register" $usual }}{{ end }}
+{{- if include "quorate.controller" . }}{{ $_ := set $constraints "quorate-controller" $usual }}{{ end }}
 {{- if not .Values.server.external }}
 {{- $_ := set $constraints "quorate-server" $usual }}
 {{- if include "quorate.backup" . }}{{ $_ := set $constraints "quorate-backup" $usual }}{{ end }}

@@ -7,6 +7,7 @@
 #   cluster.sh import DIR ARCHIVE...   Import images on every node.
 #   cluster.sh link DIR OTHER_DIR      Put eth1 of the nodes of both clusters on one VLAN.
 #   cluster.sh stop DIR PROGRAM        End kube-apiserver or dnsmasq for good.
+#   cluster.sh signal DIR NAME SIGNAL  Send a signal to such a program. KILL for node-N ends that node.
 #   cluster.sh down DIR                Remove its processes, mounts and control groups. DIR stays.
 #
 # It has no link to the machine's network. Every node has the image busybox:local. A pod with
@@ -50,7 +51,9 @@ link() {
 }
 
 # The file has the id that the process has inside the cluster.
-stop() { enter --mount --pid -- kill -KILL "$(cat "$DIR/$1.pid")"; }
+signal() { enter --mount --pid -- kill "-$2" "$(cat "$DIR/$1.pid" 2>/dev/null || cat "$DIR/$1/pid")"; }
+
+stop() { signal "$1" KILL; }
 
 import() {
   local archive n imports=()
@@ -110,6 +113,6 @@ down() {
 (($# >= 2)) || usage
 DIR=$(realpath -m "$2")
 case $1 in
-  up | down | run | node | import | link | stop) "$1" "${@:3}" ;;
+  up | down | run | node | import | link | signal | stop) "$1" "${@:3}" ;;
   *) usage ;;
 esac

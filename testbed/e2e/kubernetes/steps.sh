@@ -83,10 +83,13 @@ check_addresses() {
   prints "$actual" ask '[.addresses[] | "\(.address) \(.pod.name)"] | sort[]' address list
 }
 
-# plugin N VERB CONTAINER [NODE_FILE]: calls the plugin of node N once, without the retries of a kubelet.
+# plugin N VERB CONTAINER [NODE_FILE]: calls the plugin of node N once, without the retries of a kubelet. It asks for
+# the pool or group in POOL, if that is set.
 plugin() {
+  local wanted='"range": "10.21.0.0/16"'
+  [[ -z ${POOL-} ]] || wanted='"pools": ["'$POOL'"]'
   cluster node . "$1" env CNI_COMMAND="$2" CNI_CONTAINERID="$3" CNI_IFNAME=net1 CNI_NETNS="/run/netns/$3" CNI_PATH=/opt/cni/bin \
-    /opt/cni/bin/quorate <<<'{"cniVersion": "1.0.0", "name": "green", "ipam": {"type": "quorate", "range": "10.21.0.0/16",
+    /opt/cni/bin/quorate <<<'{"cniVersion": "1.0.0", "name": "green", "ipam": {"type": "quorate", '"$wanted"',
       "nodeFile": "'"${4-/etc/cni/net.d/quorate.d/node.json}"'"}}'
 }
 

@@ -49,7 +49,7 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups enrolment clusters host-network wrong-image-{helm,kustomize}
+    set -- install life reinstall backups enrolment controller clusters host-network wrong-image-{helm,kustomize}
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate; else not_run="adoption and shared-certificate"; fi
     ;;
   --quick) set -- install ;;

@@ -4,6 +4,7 @@ authentication:
   x509: { clientCAFile: /etc/ca.crt }
 clusterDNS: [10.200.0.254]
 clusterDomain: cluster.local
+staticPodPath: /etc/manifests
 volumePluginDir: /var/lib/kubelet/flex
 # Take the machine as it is, and change none of its settings.
 protectKernelDefaults: true

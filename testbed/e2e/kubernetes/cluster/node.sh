@@ -15,7 +15,7 @@ start() { "$@" &>"$DIR/logs/$NAME-$1.log" & }
 
 make_disk() {
   local folder
-  mkdir -p etc/cni/{net.d,blue.d} opt/cni/bin var/{lib,log} var/volumes/{1..8}
+  mkdir -p etc/cni/{net.d,blue.d} etc/manifests opt/cni/bin var/{lib,log} var/volumes/{1..8}
   ln -s /run var/run
   cp -a /etc/{alternatives,passwd,group,ld.so.cache} "$PARTS"/{containerd.toml,kubelet.yaml} "$DIR/ca.crt" etc/
   cp /usr/lib/cni/{loopback,ptp,host-local,macvlan} opt/cni/bin/

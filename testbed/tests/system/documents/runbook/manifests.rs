@@ -42,7 +42,13 @@ impl Manifests {
             manifests.add(&fs::read_to_string(base.join(text(file)))?)?;
         }
         // A hook or the reader makes these, and neither replicas nor agents mount them.
-        for name in ["quorate-ca", "quorate-admin-tls", "quorate-cluster-tls", "quorate-s3"] {
+        for name in [
+            "quorate-ca",
+            "quorate-admin-tls",
+            "quorate-cluster-tls",
+            "quorate-controller-tls",
+            "quorate-s3",
+        ] {
             manifests.names.insert(("Secret".to_owned(), name.to_owned()));
         }
         Ok(manifests)

@@ -47,6 +47,7 @@ pages! {
     comparison
     connect
     console
+    controller
     day_to_day
     declare
     diagnose
@@ -63,6 +64,7 @@ pages! {
     metrics
     monitoring
     nodes
+    objects
     own_certificates
     packages
     platforms
@@ -125,7 +127,8 @@ async fn metrics_and_their_reasons_are_real() -> Result<()> {
     let metrics = desk.metrics().await?;
     for page in PAGES {
         let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page)))?;
-        for name in page::metrics(&text) {
+        // `crate::controller` checks the metrics of the controller.
+        for name in page::metrics(&text).into_iter().filter(|name| name != "quorate_controller_") {
             ensure!(metrics.contains(&name), "{page} names {name}, which no program shows");
         }
     }

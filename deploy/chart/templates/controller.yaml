@@ -1,0 +1,147 @@
+{{- with include "quorate.controller" . | fromYaml }}
+{{- $external := $.Values.server.external }}
+# No address depends on it. Several may run at once, so it needs no election.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  {{- include "quorate.metadata" (list $ "quorate-controller" "controller") | nindent 2 }}
+spec:
+  replicas: {{ .replicas }}
+  # On the host's network, a second pod would not find its port free.
+  strategy: { type: RollingUpdate, rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } }
+  selector:
+    matchLabels:
+      {{- include "quorate.labels" "controller" | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "quorate.labels" "controller" | nindent 8 }}
+      {{- with .podAnnotations }}
+      annotations:
+        {{- include "quorate.texts" . | nindent 8 }}
+      {{- end }}
+    spec:
+      serviceAccountName: quorate-controller
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      {{- include "quorate.placement" $ | nindent 6 }}
+      {{- include "quorate.network" (list $ false) | trim | nindent 6 }}
+      {{- if not $external }}
+      {{- include "quorate.nearReplicas" false | nindent 6 }}
+      {{- end }}
+      securityContext:
+        seccompProfile: { type: RuntimeDefault }
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+      containers:
+        - name: controller
+          {{- include "quorate.image" (list $ "quorate-server") | nindent 10 }}
+          command: [/usr/local/bin/quoratectl]
+          args:
+            {{- include "quorate.endpoints" $ | trim | nindent 12 }}
+            - --tls-ca=/etc/quorate/tls/ca.crt
+            - --tls-cert=/etc/quorate/tls/tls.crt
+            - --tls-key=/etc/quorate/tls/tls.key
+            - controller
+            - --cluster={{ $.Values.clusterName }}
+            - "--http-listen={{ ternary "[::]" "0.0.0.0" $.Values.server.ipv6 }}:7603"
+            - --log-format=json
+            {{- if not .pools }}
+            - --no-pools
+            {{- end }}
+            {{- if not .labels }}
+            - --no-labels
+            {{- end }}
+            {{- if .retires }}
+            - --retire-nodes
+            - --retire-after={{ .afterMinutes }}m
+            - --retire-per-hour={{ .perHour }}
+            {{- end }}
+            {{- range .extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          ports: [{ name: http, containerPort: 7603 }]
+          livenessProbe:
+            httpGet: { path: /livez, port: http }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          resources: {{ toJson .resources }}
+          volumeMounts: [{ name: tls, mountPath: /etc/quorate/tls, readOnly: true }]
+      volumes:
+        - name: tls
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: { name: quorate-node-tls, items: [{ key: ca.crt, path: ca.crt }] }
+              - secret: { name: quorate-controller-tls, items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }] }
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "quorate.metadata" (list $ "quorate-controller" "controller") | nindent 2 }}
+automountServiceAccountToken: false
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: quorate-controller
+  labels:
+    {{- include "quorate.labels" "controller" | nindent 4 }}
+rules:
+  - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
+  {{- if .pools }}
+  # `patch` is for its finalizer.
+  - { apiGroups: [ipam.quorate.io], resources: [pools, reservations], verbs: [get, list, watch, patch] }
+  - { apiGroups: [ipam.quorate.io], resources: [pools/status, reservations/status], verbs: [patch] }
+  # It deletes no pool if the object goes with its CRD.
+  - apiGroups: [apiextensions.k8s.io]
+    resources: [customresourcedefinitions]
+    resourceNames: [pools.ipam.quorate.io, reservations.ipam.quorate.io]
+    verbs: [get]
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: quorate-controller
+  labels:
+    {{- include "quorate.labels" "controller" | nindent 4 }}
+{{ include "quorate.binding" (list $ "ClusterRole" "quorate-controller" "quorate-controller") }}
+{{- if or .pools .retires }}
+---
+# Kubernetes keeps the events of objects without a namespace in `default`.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: quorate-controller-events
+  namespace: default
+  labels:
+    {{- include "quorate.labels" "controller" | nindent 4 }}
+rules:
+  - { apiGroups: [events.k8s.io], resources: [events], verbs: [create] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: quorate-controller-events
+  namespace: default
+  labels:
+    {{- include "quorate.labels" "controller" | nindent 4 }}
+{{ include "quorate.binding" (list $ "Role" "quorate-controller-events" "quorate-controller") }}
+{{- end }}
+{{- if .pools }}
+---
+{{ $.Files.Get "files/crds.yaml" }}
+{{- end }}
+{{- end }}
