@@ -25,6 +25,7 @@ async fn two_controllers_make_quorate_match_the_objects() -> Result<()> {
     changes_by_hand_are_undone(&site).await?;
     nothing_is_written_at_rest(&site).await?;
     the_manual_has_all_metrics(&site).await?;
+    a_reservation_without_a_pool_says_so(&site).await?;
     one_of_two_objects_counts(&site).await?;
     a_controller_that_lags_undoes_nothing(&site).await?;
     a_deletion_waits_for_the_pods(&site).await?;
@@ -133,6 +134,18 @@ async fn the_manual_has_all_metrics(site: &Site) -> Result<()> {
     let cells = rows.filter_map(|row| row.split('|').nth(1));
     assert_eq!(real, cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect());
     Ok(())
+}
+
+async fn a_reservation_without_a_pool_says_so(site: &Site) -> Result<()> {
+    site.create("reservations/early", json!({"first": "10.77.0.7"})).await?;
+    site.until("reservations/early", "True Applied: no pool of its space has these").await?;
+    site.create("pools/later", json!({"cidr": "10.77.0.0/24"})).await?;
+    until_true("the remark to end", async || {
+        Ok(site.get("reservations/early").await?["status"]["conditions"][0]["message"] == "")
+    })
+    .await?;
+    site.remove("pools/later").await?;
+    site.remove("reservations/early").await
 }
 
 async fn one_of_two_objects_counts(site: &Site) -> Result<()> {

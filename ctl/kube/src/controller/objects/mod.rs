@@ -50,7 +50,7 @@ enum Verdict {
     Failed(String),
 }
 
-/// What the task keeps between its rounds.
+/// The state that lasts from one round to the next.
 struct Task<'a> {
     controller: &'a Controller,
     /// For each uid, the generation and the version in Quorate that were found equal. So a round at rest asks nothing.
@@ -60,7 +60,7 @@ struct Task<'a> {
     is_due_soon: bool,
 }
 
-/// What one round knows.
+/// The inputs of one round.
 struct Round<'a> {
     controller: &'a Controller,
     stored: Stored,
@@ -270,7 +270,7 @@ fn duplicate(object: &Object, owner: &Object) -> Verdict {
 
 /// An object that was ready stays so while Quorate does not answer: an outage must not rewrite all of them.
 fn unreached(object: &Object, error: &Error) -> Verdict {
-    // That is an answer: a backup from before the upgrade was restored, and lacks what was applied.
+    // After a restore of a backup from before the upgrade, Quorate may lack the pool.
     let is_too_old = matches!(error.of_part(), Some(ControllerError::TooOld));
     match (&object.declared, error) {
         (Err(mistake), _) if !object.is_deleted => {
@@ -297,7 +297,12 @@ fn about_one_object(error: Error) -> Result<Verdict> {
 
 /// `None` if the status is to stay as it is.
 fn status_after(object: &Object, verdict: &Verdict, stored: Option<&Stored>) -> Option<Status> {
+    let reserved = object.status.declares.as_ref().filter(|_| object.kind == Kind::Reservation);
+    let is_outside = stored.zip(reserved).is_some_and(|(stored, key)| stored.outside.contains(key));
     let (why, message) = match verdict {
+        Verdict::Equal | Verdict::Changed if is_outside => {
+            (Why::Applied, "no pool of its space has these addresses, so it has no effect yet")
+        }
         Verdict::Equal | Verdict::Changed => (Why::Applied, ""),
         Verdict::Condition(why, message) => (*why, message.as_str()),
         Verdict::Failed(message) => (Why::Waiting, message.as_str()),
@@ -310,7 +315,7 @@ fn status_after(object: &Object, verdict: &Verdict, stored: Option<&Stored>) -> 
     Some(status)
 }
 
-/// Of two controllers, only the one whose write succeeds makes the event.
+/// If two controllers run, only the one whose write succeeds makes the event.
 async fn write_status(controller: &Controller, before: &Object, status: Status) -> Result<Verdict> {
     let mut object = before.clone();
     if let Err(error) = object.set_status(&controller.kubernetes, &status).await {

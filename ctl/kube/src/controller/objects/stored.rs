@@ -1,10 +1,11 @@
 //! The pools and reservations that Quorate has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::query::placement::{placement_of, subnets};
 use quorate_ctl_core::query::{self, spaces};
+use quorate_netconf::addresses::Span;
 use quorate_proto::v1;
 
 use super::object::{Kind, Object};
@@ -18,6 +19,8 @@ pub(super) struct Stored {
     incarnation: String,
     pub(super) pools: BTreeMap<Key, v1::PoolStatus>,
     pub(super) reservations: BTreeMap<Key, v1::Reservation>,
+    /// The reservations that lie in no pool.
+    pub(super) outside: BTreeSet<Key>,
 }
 
 /// Changes whenever a pool or reservation does.
@@ -36,6 +39,7 @@ impl Stored {
             Some((Key { space: spec.space.clone(), name: spec.name.clone() }, pool))
         };
         let pools = spaces::pools(session, "", session.budget()).await?;
+        let outside = outside(&reservations, &pools);
         let mut pools: BTreeMap<_, _> = pools.into_iter().filter_map(with_key).collect();
         let is_parent = |pool| placement_of(pool).is_some_and(|it| it.per_node.is_some());
         let bound = objects.iter().filter(|object| object.kind == Kind::Pool);
@@ -46,7 +50,7 @@ impl Stored {
             );
         }
         let incarnation = standing.header.unwrap_or_default().incarnation;
-        Ok(Stored { is_recovering: standing.recovering, incarnation, pools, reservations })
+        Ok(Stored { is_recovering: standing.recovering, incarnation, pools, reservations, outside })
     }
 
     /// `None` if Quorate does not have it.
@@ -77,6 +81,19 @@ impl Stored {
         status.disabled = spec.map(v1::PoolSpec::disabled);
         status.changed_by = pool.map(|pool| pool.changed_by.clone()).filter(|it| !it.is_empty());
     }
+}
+
+fn outside(
+    reservations: &BTreeMap<Key, v1::Reservation>,
+    pools: &[v1::PoolStatus],
+) -> BTreeSet<Key> {
+    let covered = spaces::Covered::by(pools);
+    let span = |one: &v1::Reservation| {
+        Some(Span { first: one.first.parse().ok()?, last: one.last.parse().ok()? })
+    };
+    let is_outside =
+        |one: &v1::Reservation| span(one).is_some_and(|span| !covered.has(&one.space, span));
+    reservations.iter().filter(|(_, one)| is_outside(one)).map(|(key, _)| key.clone()).collect()
 }
 
 /// The network, or the bounds if there are any.
