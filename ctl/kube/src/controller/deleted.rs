@@ -23,7 +23,7 @@ const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// Most whole Nodes that one round reads. In an outage, all nodes are silent.
 const MAX_READS: usize = 100;
 
-/// What the metadata of a Node does not say.
+/// The fields of a Node that are not in its metadata.
 #[derive(Clone, Debug, Default)]
 struct Details {
     resource_version: String,

@@ -1,4 +1,4 @@
-//! What a watch knows of one kind of object: a few facts of each, by its name.
+//! A cache of one kind of object, kept current by a watch: a few facts of each, by its name.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -23,7 +23,7 @@ const LIMIT_S: u32 = 60;
 /// The facts of all objects.
 pub(super) type Listing<T> = BTreeMap<String, Arc<T>>;
 
-/// What is kept of an object.
+/// The cached part of an object.
 pub(super) trait Facts {
     /// Whether a task has work because of the difference.
     fn is_news(&self, before: &Self) -> bool;

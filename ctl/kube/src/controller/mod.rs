@@ -115,7 +115,7 @@ enum ControllerError {
 
 impl PartError for ControllerError {}
 
-/// What the tasks share.
+/// The state that the tasks share.
 struct Controller {
     settings: ControllerArgs,
     kubernetes: Kubernetes,

@@ -15,7 +15,7 @@ pub(super) const NODES: &str = "nodes";
 /// Labels by their keys.
 pub(super) type Labels = BTreeMap<String, String>;
 
-/// What the mirror keeps of a Node.
+/// The cached part of a Node.
 pub(super) struct NodeFacts {
     /// It changes with the taints and the status too, which the metadata lacks.
     pub(super) resource_version: String,

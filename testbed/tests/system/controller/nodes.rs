@@ -106,6 +106,9 @@ async fn labels_are_copied_and_only_deleted_silent_machines_are_retired() -> Res
     ];
     let named = named.map(|line| format!("  - local/{line}\n")).concat();
     site.until_ctl("doctor", &format!("no longer has still hold addresses.\n{named}  see")).await?;
+    let doctor = site.cluster.ctl_line("doctor").unwrap_or_else(|error| error.to_string());
+    let unlabelled = doctor.split("Pools depend on labels").nth(1).unwrap_or_default();
+    ensure!(!unlabelled.contains("local/gone"), "it needs no labels: {doctor}");
     // For longer than the replicas' silence.
     site.rounds("deleted_nodes", "ok", 30).await?;
     let all = "<m-alive m-cut-off m-gone m-reused m-tainted m-new>";

@@ -52,7 +52,7 @@ impl Kind {
     }
 }
 
-/// What an object asks for, with its space and name filled in.
+/// The spec of an object, with its space and name filled in.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Declared {
     Pool(Box<v1::PoolSpec>),
@@ -128,7 +128,7 @@ impl Object {
         }
     }
 
-    /// What it has declared, or else wants to.
+    /// The pool or reservation that it is bound to, or else the one in its spec.
     pub(super) fn key(&self) -> Option<Key> {
         self.status.declares.clone().or_else(|| Some(self.declared.as_ref().ok()?.key()))
     }
