@@ -127,14 +127,15 @@ impl Site {
         Ok(())
     }
 
-    /// All events, each as a line `NAME TYPE REASON: NOTE`.
+    /// The controllers' events, each as a line `NAME TYPE REASON: NOTE`.
     pub(super) async fn events(&self) -> Result<String> {
         let all = self.api.send("GET", "/apis/events.k8s.io/v1/events", &Value::Null).await?;
         let line = |event: &Value| {
             let [type_, reason, note] = ["type", "reason", "note"].map(|key| text(&event[key]));
             format!("{} {type_} {reason}: {note}\n", text(&event["regarding"]["name"]))
         };
-        Ok(items(&all["items"]).iter().map(line).collect())
+        let is_ours = |event: &&Value| event["reportingController"] == "quorate-controller";
+        Ok(items(&all["items"]).iter().filter(is_ours).map(line).collect())
     }
 
     pub(super) async fn until_event(&self, part: &str) -> Result<()> {
