@@ -17,6 +17,7 @@ use super::operator::{NAME, revision, timed};
 use crate::client::{node_to_wire, pause};
 use crate::event::{Action, Answer, RunEvent};
 use crate::network::Wire;
+use crate::plan::Disaster;
 use crate::runtime::world;
 
 /// The replicas' `--min-silence-s`.
@@ -31,9 +32,12 @@ const RULE: v1::RetirementRule = v1::RetirementRule { after_ms: 1, apart_ms: 100
 const DEAD_RETIRED: &str = "controller: retires a node that had pods";
 const SILENT_RETIRED: &str = "controller: retires a node that has stopped calling";
 const REFUSED: &str = "controller: a retirement is refused";
+const AFTER_RESTORE: &str = "controller: retires a node after a restore";
+const AFTER_OLD_VOLUMES: &str = "controller: retires a node after old volumes";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 3] = [DEAD_RETIRED, SILENT_RETIRED, REFUSED];
+pub(crate) const STEPS: [&str; 5] =
+    [DEAD_RETIRED, SILENT_RETIRED, REFUSED, AFTER_RESTORE, AFTER_OLD_VOLUMES];
 
 /// The names of the nodes without pods that are not known to be retired.
 type Deleted = Arc<Mutex<BTreeSet<String>>>;
@@ -82,8 +86,12 @@ impl Cluster {
     }
 
     async fn run_controller(&self, deleted: &Deleted) {
+        let mut survived = None;
         while !self.is_winding_down() {
             pause(30, 150).await;
+            if self.is_recovering() {
+                survived = self.plan().disaster;
+            }
             let names = self.dead_nodes().into_iter().chain(deleted.lock().clone());
             let nodes = names.map(|name| v1::DeletedNode { name, ..Default::default() }).collect();
             let cluster = crate::client::CLUSTER.to_owned();
@@ -95,12 +103,12 @@ impl Cluster {
             for due in answer.into_inner().due {
                 // The node may call while a controller asks Kubernetes once more.
                 pause(0, 100).await;
-                self.retire_deleted(due.name, deleted).await;
+                self.retire_deleted(due.name, deleted, survived).await;
             }
         }
     }
 
-    async fn retire_deleted(&self, node: String, deleted: &Deleted) {
+    async fn retire_deleted(&self, node: String, deleted: &Deleted, survived: Option<Disaster>) {
         let (call, began) = (self.begin(Action::RetireNode { node: node.clone() }), world::now());
         let request = v1::RetireDeletedNodeRequest {
             node: Some(node_to_wire(&node)),
@@ -115,6 +123,11 @@ impl Cluster {
                     self.record_step(SILENT_RETIRED);
                 } else if !answer.released.is_empty() {
                     self.record_step(DEAD_RETIRED);
+                }
+                match survived {
+                    Some(Disaster::Restored { .. }) => self.record_step(AFTER_RESTORE),
+                    Some(Disaster::OldVolumes { .. }) => self.record_step(AFTER_OLD_VOLUMES),
+                    Some(Disaster::Initialized) | None => {}
                 }
                 self.record(RunEvent::DeletedNodeRetired { node, began });
                 Answer::Done { revision: revision(answer.header) }
