@@ -21,8 +21,8 @@ impl Item {
     }
 }
 
-/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 28 minutes.
-pub const FULL: [Item; 26] = [
+/// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 30 minutes.
+pub const FULL: [Item; 28] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -37,6 +37,8 @@ pub const FULL: [Item; 26] = [
     Item::new("racks", &["partition", "kill-leader"], 45),
     Item::new("racks", &["power-all", "wipe-leader", "rollback"], 55),
     Item::new("deleted-nodes", &["partition", "kill-leader", "pause"], 50),
+    Item::new("deleted-nodes", &["restore-backup"], 25),
+    Item::new("deleted-nodes", &["old-volumes"], 25),
     Item::new("admin", &["disk"], 60),
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },

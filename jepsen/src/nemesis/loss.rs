@@ -41,12 +41,12 @@ pub fn kinds() -> Vec<Kind> {
     vec![
         kind(
             RESTORE,
-            "All disks are lost, and an older backup is restored. Only for `takeover`.",
+            "All disks are lost, and an older backup is restored. Only for `takeover` and `deleted-nodes`.",
             || Box::new(Loss::of(RESTORE)),
         ),
         kind(
             OLD_VOLUMES,
-            "All replicas get older copies of their disks. Only for `takeover`.",
+            "All replicas get older copies of their disks. Only for `takeover` and `deleted-nodes`.",
             || Box::new(Loss::of(OLD_VOLUMES)),
         ),
     ]

@@ -1,11 +1,13 @@
 //! Kubernetes has deleted every node. Each one keeps an address and calls for a while, and then dies. Two controllers
-//! retire the nodes that the leader says are due.
+//! retire the nodes that the leader says are due. After a loss, the living nodes report, and an operator retires the others.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
+use parking_lot::Mutex;
 use quorate_client::{CallError, Client, Effect};
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
@@ -40,6 +42,11 @@ const CALL: Duration = Duration::from_millis(500);
 const ROUND: Duration = Duration::from_millis(100);
 /// It asks for less than the replicas allow.
 const RULE: v1::RetirementRule = v1::RetirementRule { after_ms: 1, apart_ms: 50 };
+/// How long the operator leaves a recovery alone. Dead nodes would be due by then, if the recovery did not count.
+const DELAY: Duration = Duration::from_secs(checker::deleted::SILENCE_S + 1);
+
+/// The names of the nodes that still call.
+type Living = Mutex<BTreeSet<String>>;
 
 async fn prepare(setting: &Setting) -> Result<()> {
     let spec =
@@ -53,9 +60,9 @@ async fn prepare(setting: &Setting) -> Result<()> {
 }
 
 async fn drive(setting: &Setting) -> Result<()> {
-    let client = &setting.stage.client()?;
+    let (client, living) = (&setting.stage.client()?, &Living::default());
     let task = |process| Task::new(&setting.recorder, setting.plan.seed, process);
-    let nodes = (0..NODES).map(|number| run_nodes(setting, client, task(number), number));
+    let nodes = (0..NODES).map(|number| run_nodes(setting, client, task(number), living, number));
     let controllers = (NODES..NODES + 2).map(|number| async move {
         let mut task = task(number);
         while wait_until(Instant::now() + ROUND, &setting.stop).await {
@@ -63,53 +70,131 @@ async fn drive(setting: &Setting) -> Result<()> {
             drop(control(client, &mut task).await);
         }
     });
-    join(join_all(nodes), join_all(controllers)).await;
+    let operator = async {
+        let (mut task, mut calm) = (task(NODES + 2), Instant::now());
+        while wait_until(Instant::now() + ROUND, &setting.stop).await {
+            match is_recovering(client, &mut task).await {
+                Ok(true) if calm.elapsed() > DELAY => {
+                    drop(end_recovery(setting, client, &mut task, living).await);
+                }
+                Ok(true) => {}
+                Ok(false) | Err(_) => calm = Instant::now(),
+            }
+        }
+    };
+    join3(join_all(nodes), join_all(controllers), operator).await;
     Ok(())
 }
 
 /// All nodes are dead now, so all addresses must come back.
 async fn finish(setting: &Setting) -> Result<()> {
     let (client, end) = (setting.stage.client()?, Instant::now() + PATIENCE);
-    let mut task = Task::new(&setting.recorder, setting.plan.seed, NODES + 2);
+    let mut task = Task::new(&setting.recorder, setting.plan.seed, NODES + 3);
     while !client.list_addresses(Default::default(), PATIENCE).await?.addresses.is_empty() {
         ensure!(Instant::now() < end, "dead nodes still hold addresses");
+        if is_recovering(&client, &mut task).await? {
+            drop(end_recovery(setting, &client, &mut task, &Living::default()).await);
+        }
         drop(control(&client, &mut task).await);
         sleep(ROUND).await;
     }
     Ok(())
 }
 
-/// Runs one node after the other. Each repeats its ADD, with pauses up to a little more than the silence.
-async fn run_nodes(setting: &Setting, client: &Client, mut task: Task, number: u32) {
+/// Runs one node after the other. Each reports its address and repeats its ADD, with pauses up to a little more than the
+/// silence.
+async fn run_nodes(
+    setting: &Setting,
+    client: &Client,
+    mut task: Task,
+    living: &Living,
+    number: u32,
+) {
     for turn in 0_u32.. {
         let node = format!("n{number}-{turn}");
         let attachment = requests::attachment(&node, POOL, "pod");
+        let mut report = v1::ReportRequest { node: attachment.node.clone(), ..Default::default() };
+        living.lock().insert(node.clone());
         for _ in 0..task.rng.random_range(1..8) {
+            // It is repeated in the next turn.
+            drop(client.report(report.clone(), CALL).await);
             task.begin(Act::Call { node: node.clone() });
             let answer = client.allocate(requests::allocate(&attachment, POOL), CALL).await;
-            end(&mut task, answer.map(drop));
+            end(&mut task, answer.map(|answer| report.claims = vec![claim(answer)]));
             let longest = if task.rng.random_bool(0.2) { 2_500 } else { 800 };
             let pause = Duration::from_millis(task.rng.random_range(50..longest));
             if !wait_until(Instant::now() + pause, &setting.stop).await {
                 return;
             }
         }
+        living.lock().remove(&node);
     }
+}
+
+/// What a ledger would have after this answer.
+fn claim(answer: v1::AllocateResponse) -> v1::Claim {
+    let v1::Allocation { attachment, addresses, latest, .. } =
+        answer.allocation.unwrap_or_default();
+    let (addresses, spaces) = addresses.into_iter().map(|one| (one.cidr, one.space)).unzip();
+    let incarnation = answer.header.unwrap_or_default().incarnation;
+    v1::Claim { attachment, addresses, spaces, stamp: latest, incarnation, ..Default::default() }
+}
+
+async fn list_nodes(client: &Client) -> Result<Vec<v1::NodeInfo>> {
+    let (mut request, mut nodes) = (v1::ListNodesRequest::default(), Vec::new());
+    loop {
+        let page = client.list_nodes(request.clone(), CALL).await?;
+        nodes.extend(page.nodes);
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            return Ok(nodes);
+        }
+    }
+}
+
+async fn is_recovering(client: &Client, task: &mut Task) -> Result<bool> {
+    task.begin(Act::Survey);
+    let request = v1::ListNodesRequest { page_size: 1, ..Default::default() };
+    let answer = client.list_nodes(request, CALL).await;
+    let recovering = answer.inspect_err(|error| task.fail(error.to_string()))?.recovering;
+    task.succeed(Answer::Survey { recovering, addresses: Vec::new(), of_guests: Vec::new() });
+    Ok(recovering)
+}
+
+/// Retires the dead nodes that a recovery waits for, and tries to finish it. That is refused until the others have reported.
+async fn end_recovery(
+    setting: &Setting,
+    client: &Client,
+    task: &mut Task,
+    living: &Living,
+) -> Result<()> {
+    let mut nodes = Vec::new();
+    for info in list_nodes(client).await? {
+        let (standing, node) = (info.standing(), info.node.unwrap_or_default());
+        if standing == v1::ReportStanding::Over {
+            continue;
+        }
+        if standing != v1::ReportStanding::Reported && !living.lock().contains(&node.name) {
+            let request = v1::RetireNodeRequest { node: Some(node.clone()), ..Default::default() };
+            client.retire_node(request, CALL).await?;
+        }
+        nodes.push(node);
+    }
+    if let Some(fault) = setting.stage.finish_cue.lock().await.take() {
+        // The fault may have ended.
+        fault.send(Duration::from_millis(5)).unwrap_or_default();
+    }
+    task.begin(Act::Operate { job: Job::FinishRecovery, target: String::new() });
+    end(task, client.finish_recovery(v1::FinishRecoveryRequest { nodes }, CALL).await.map(drop));
+    Ok(())
 }
 
 /// One round of a controller.
 async fn control(client: &Client, task: &mut Task) -> Result<()> {
-    let (mut request, mut nodes) = (v1::ListNodesRequest::default(), Vec::new());
-    loop {
-        let page = client.list_nodes(request.clone(), CALL).await?;
-        let active =
-            page.nodes.into_iter().filter(|info| !info.retired).filter_map(|info| info.node);
-        nodes.extend(active.map(|node| v1::DeletedNode { name: node.name, ..Default::default() }));
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() {
-            break;
-        }
-    }
+    let active = list_nodes(client).await?.into_iter().filter(|info| !info.retired);
+    let nodes = active.filter_map(|info| info.node);
+    let nodes =
+        nodes.map(|node| v1::DeletedNode { name: node.name, ..Default::default() }).collect();
     let request =
         v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: Some(RULE) };
     if let Some(due) = client.publish_deleted_nodes(request, CALL).await?.due.pop() {

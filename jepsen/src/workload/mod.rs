@@ -59,14 +59,14 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Selects faults as [`nemesis::select`] does. Only `takeover` can recover from a loss, so for the other workloads
-    /// `all` leaves these faults out.
+    /// Selects faults as [`nemesis::select`] does. Only `takeover` and `deleted-nodes` can recover from a loss, so
+    /// for the other workloads `all` leaves these faults out.
     ///
     /// # Errors
     /// A name is unknown, or is that of a loss from which this workload cannot recover.
     pub fn faults(&self, names: &[String]) -> Result<Vec<Kind>> {
         let mut kinds = nemesis::select(names)?;
-        if self.name != takeover::WORKLOAD.name {
+        if ![takeover::WORKLOAD.name, deleted::WORKLOAD.name].contains(&self.name) {
             for kind in kinds.extract_if(.., |kind| kind.is_loss()) {
                 ensure!(
                     !names.iter().any(|name| name == kind.name || name == nemesis::loss::GROUP),
@@ -144,12 +144,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_takeover_has_losses() {
+    fn only_workloads_that_can_recover_have_losses() {
         let losses = |workload: &str, fault: &str| {
             let kinds = named(workload).unwrap().faults(&[fault.to_owned()]).ok()?;
             Some(kinds.iter().filter(|kind| kind.is_loss()).count())
         };
         assert_eq!(losses("takeover", "all"), Some(2));
+        assert_eq!(losses("deleted-nodes", "loss"), Some(2));
         assert_eq!(losses("allocate", "all"), Some(0));
         assert_eq!(losses("allocate", "loss"), None);
         assert_eq!(losses("allocate", "old-volumes"), None);
