@@ -16,7 +16,7 @@ use crate::raft::upkeep::leadership::Tenure;
 
 /// Default of the setting `--min-silence-s`: five rounds of an agent.
 pub const MIN_SILENCE_S: u64 = 300;
-/// How long a list is shown. Without its controller, nobody knows whether the nodes have come back.
+/// How long a list is shown. The nodes may have come back while the controller was down.
 const SHOWN_FOR: Duration = Duration::from_secs(300);
 
 /// The lists, by Kubernetes cluster. Clones share them.

@@ -12,7 +12,7 @@ use axum::routing::get;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+use prometheus_client::registry::{Metric, Registry};
 use quorate_ctl_core::time::now_ms;
 use quorate_text::words::escape;
 use tokio::net::TcpListener;
@@ -41,55 +41,42 @@ pub(super) struct Health {
 
 impl Default for Health {
     fn default() -> Health {
-        let (watches, tasks, watching, rounds, succeeded, changes, objects, nodes, deleted_nodes) =
-            Default::default();
-        let mut health = Health {
-            registry: Registry::with_prefix("quorate_controller"),
-            watches,
-            tasks,
-            watching,
-            rounds,
-            succeeded,
-            changes,
-            objects,
-            nodes,
-            deleted_nodes,
-        };
-        let Health {
+        let mut registry = Registry::with_prefix("quorate_controller");
+        quorate_metrics::register_build_info(&mut registry);
+        let all = &mut registry;
+        let health = Health {
+            watches: Mutex::default(),
+            tasks: Mutex::default(),
+            watching: add(all, "watching", "1 if it has a current listing of that kind"),
+            rounds: add(all, "rounds", "Rounds of each task, by their result"),
+            succeeded: add(
+                all,
+                "last_success_timestamp_seconds",
+                "When a round of the task last succeeded",
+            ),
+            changes: add(all, "changes", "What it has changed in Quorate and Kubernetes"),
+            objects: add(all, "objects", "Objects, by their condition Ready"),
+            nodes: add(all, "nodes", "Nodes that Kubernetes has"),
+            deleted_nodes: add(
+                all,
+                "deleted_nodes",
+                "Nodes and machines of Quorate that Kubernetes no longer has",
+            ),
             registry,
-            watching,
-            rounds,
-            succeeded,
-            changes,
-            objects,
-            nodes,
-            deleted_nodes,
-            ..
-        } = &mut health;
-        quorate_metrics::register_build_info(registry);
-        registry.register(
-            "watching",
-            "1 if it has a current listing of that kind",
-            watching.clone(),
-        );
-        registry.register("rounds", "Rounds of each task, by their result", rounds.clone());
-        let help = "When a round of the task last succeeded";
-        registry.register("last_success_timestamp_seconds", help, succeeded.clone());
-        registry.register(
-            "changes",
-            "What it has changed in Quorate and Kubernetes",
-            changes.clone(),
-        );
-        registry.register("objects", "Objects, by their condition Ready", objects.clone());
-        registry.register("nodes", "Nodes that Kubernetes has", nodes.clone());
-        let help = "Nodes and machines of Quorate that Kubernetes no longer has";
-        registry.register("deleted_nodes", help, deleted_nodes.clone());
+        };
         // So that `rate()` works from the first event on.
         for change in CHANGES {
-            drop(changes.get_or_create(&[("change", change)]));
+            drop(health.changes.get_or_create(&[("change", change)]));
         }
         health
     }
+}
+
+/// Registers a new metric.
+fn add<M: Metric + Clone + Default>(registry: &mut Registry, name: &str, help: &str) -> M {
+    let metric = M::default();
+    registry.register(name, help, metric.clone());
+    metric
 }
 
 impl Health {
