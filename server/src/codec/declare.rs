@@ -38,7 +38,7 @@ pub fn declaration(request: &v1::ApplyPoolsRequest) -> Result<Declaration, Malfo
 }
 
 /// Adds the object to an error. People find it in their files by its name, not by its position in the request.
-fn inside(list: &str, name: &str, error: Malformed) -> Malformed {
+pub(crate) fn inside(list: &str, name: &str, error: Malformed) -> Malformed {
     let field = error.field.trim_start_matches("spec.").trim_start_matches("reservation.");
     Malformed { field: format!("{list}[{name:.100}].{field}"), ..error }
 }

@@ -335,8 +335,11 @@ pub enum Refusal {
         /// Its owner.
         holder: String,
     },
-    /// The range overlaps a reservation.
-    #[error("the range overlaps reservation {first}-{last}: delete that one first")]
+    /// The range overlaps a reservation. Deleting that one may be unsafe: a recovery may have made it.
+    #[error(
+        "the range overlaps reservation {first}-{last}: leave those addresses out, or see in \
+         `quoratectl reservation list` why they are reserved"
+    )]
     ReservationExists {
         /// First address of that reservation.
         first: IpAddr,

@@ -309,6 +309,9 @@ struct Destination(String);
 
 impl Scalar for Destination {
     fn read(text: &str) -> Result<Self, Advice> {
+        if text.trim().eq_ignore_ascii_case("default") {
+            return Err("write 0.0.0.0/0, or ::/0 for IPv6".into());
+        }
         Ok(Self(parse::cidr(text).map_or_else(|_| text.to_owned(), |net| net.to_string())))
     }
 }

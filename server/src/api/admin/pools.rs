@@ -124,7 +124,10 @@ impl Handler for v1::ApplyPoolsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        self.reservations.iter().try_for_each(|one| check_identity(edge, one))?;
+        for one in &self.reservations {
+            check_identity(edge, one)
+                .map_err(|why| declare::inside("reservations", &one.first, why))?;
+        }
         let (header, plan) = if self.dry_run {
             let declared = declare::declaration(&self)?;
             edge.linearize(call).await?;

@@ -66,6 +66,13 @@ async fn a_mistake_blocks_no_other_object(site: &Site) -> Result<()> {
     site.until("pools/b-refused", "False Refused: pool default:b-refused: gateway 10.9.9.9")
         .await?;
     site.until("reservations/overlap", "overlaps reservation 10.1.0.2-10.1.0.9").await?;
+    let route = json!({"cidr": "10.33.0.0/24", "routes": [{"dst": "nowhere"}]});
+    site.create("pools/c-route", route).await?;
+    site.until("pools/c-route", "False Refused: spec.routes[0].dst").await?;
+    site.remove("pools/c-route").await?;
+    site.create("reservations/unnamed", json!({"first": "10.1.0.77", "identity": "db"})).await?;
+    site.until("reservations/unnamed", "False Refused: spec.identity").await?;
+    site.remove("reservations/unnamed").await?;
     site.until_event("b-refused Warning Refused: pool default:b-refused").await?;
     site.until_ready(&["pools/blue"]).await?;
     let table = site.api.kubectl("get pool blue")?;

@@ -102,7 +102,12 @@ fn wait_for_parent(round: &Round<'_>, object: &Object) -> Option<String> {
 fn refused(object: &Object, error: CallError) -> Result<Verdict> {
     match (error.effect, error.reason) {
         (_, Some(Reason::RevisionMismatch)) => Err(Outdated.into()),
-        (Effect::Refused, Some(_)) => Ok(Verdict::Condition(Why::Refused, error.message)),
+        (Effect::Refused, Some(_)) => {
+            // The replicas name a key as it is in a file of `quoratectl apply`.
+            let name = object.key().map(|key| key.name).unwrap_or_default();
+            let in_file = format!("{}[{name}].", object.kind.plural());
+            Ok(Verdict::Condition(Why::Refused, error.message.replacen(&in_file, "spec.", 1)))
+        }
         _ => Err(Error::call(format!("{} {} was not applied", object.kind.noun(), object.name))(
             error,
         )),

@@ -121,7 +121,7 @@ impl Object {
             generation: metadata.generation.unwrap_or_default(),
             created_s: metadata.creation_timestamp.map_or(0, |time| time.0.as_second()),
             is_deleted: metadata.deletion_timestamp.is_some(),
-            // Whoever sets it wants to be careful, however they spell "true".
+            // Any value but "false" counts, so that a typing mistake deletes no pool.
             keeps: keep.is_some_and(|value| !value.trim().eq_ignore_ascii_case("false")),
             finalizers: metadata.finalizers.unwrap_or_default(),
             status,
@@ -261,6 +261,10 @@ mod tests {
             (
                 json!({"cidr": "10.0.0.0/24", "routes": [{"dst": "0.0.0.0/0", "gw": "x"}]}),
                 "spec.routes: invalid",
+            ),
+            (
+                json!({"cidr": "10.0.0.0/24", "routes": [{"dst": "default"}]}),
+                "spec.routes: invalid value \"default\" (write 0.0.0.0/0",
             ),
             (json!({"cidr": "10.0.0.0/24", "nodeLabel": {"rack": "a"}}), "spec.nodeLabel: unknown"),
             (Value::Null, "the object has no spec"),
