@@ -94,6 +94,7 @@ impl Description {
         self.flag("prune", request.prune)
             .list("reservations", [request.reservations.len()])
             .list("pools", request.pools.iter().map(pool_name))
+            .list("reserved", request.reservations.iter().map(|one| &one.first))
     }
 
     pub(crate) fn spec(self, spec: &v1::PoolSpec) -> Self {
