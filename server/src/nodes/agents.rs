@@ -130,8 +130,10 @@ impl Agents {
             });
             let age_ms = age.unwrap_or(now.elapsed).as_millis().try_into().unwrap_or(u64::MAX);
             let (node, handovers_checked) = (view::node(&node), checked.map(view::revision));
+            let (deleted, is_heard) = deleted.of(&node, now).unzip();
             v1::AgentInfo {
-                deleted: deleted.of(&node, now),
+                deleted,
+                is_heard: is_heard.unwrap_or_default(),
                 node: Some(node),
                 status,
                 age_ms,

@@ -41,6 +41,8 @@ struct Wait {
     reason: v1::DeletionReason,
     /// Since when the node has been in every list and silent. `None` if it has called since the last list.
     since: Option<Duration>,
+    /// The time of the last list before its last call. Only for people.
+    heard: Option<Duration>,
 }
 
 /// Why a node cannot be retired now.
@@ -74,8 +76,9 @@ impl DeletedNodes {
         let old = old.filter(|old| self.is_recent(old, now));
         let mut list = List { received: now, retired, nodes: BTreeMap::new() };
         for node in nodes {
-            let since = old.as_ref().and_then(|old| old.wait(&node.name, &node.machine_id)?.since);
-            let wait = Wait { reason: node.reason(), since: since.or(Some(now.elapsed)) };
+            let before = old.as_ref().and_then(|old| old.wait(&node.name, &node.machine_id));
+            let (since, heard) = before.map_or((None, None), |it| (it.since, it.heard));
+            let wait = Wait { reason: node.reason(), since: since.or(Some(now.elapsed)), heard };
             list.nodes.entry(node.name.clone()).or_default().insert(node.machine_id.clone(), wait);
         }
         lists.insert(cluster.to_owned(), list);
@@ -101,9 +104,9 @@ impl DeletedNodes {
     fn restart(&self, cluster: &str, name: &str, is_meant: impl Fn(&str) -> bool) {
         planted!(RetiresHeardNode => return);
         let mut lists = self.lists.lock();
-        let waits = lists.get_mut(cluster).and_then(|list| list.nodes.get_mut(name));
-        for (_, wait) in waits.into_iter().flatten().filter(|(id, _)| is_meant(id)) {
-            wait.since = None;
+        let Some(List { nodes, received, .. }) = lists.get_mut(cluster) else { return };
+        for (_, wait) in nodes.get_mut(name).into_iter().flatten().filter(|(id, _)| is_meant(id)) {
+            (wait.since, wait.heard) = (None, Some(received.elapsed));
         }
     }
 
@@ -137,14 +140,15 @@ impl DeletedNodes {
         Ok(())
     }
 
-    /// What Kubernetes says about a node, or about the first of its old machines.
-    pub(crate) fn of(&self, node: &v1::Node, now: Tenure) -> Option<v1::DeletedNode> {
+    /// What Kubernetes says about a node, or about the first of its old machines, and whether that has called lately.
+    pub(crate) fn of(&self, node: &v1::Node, now: Tenure) -> Option<(v1::DeletedNode, bool)> {
         let lists = self.lists.lock();
         let list = lists.get(&node.cluster)?;
         list.age(now).filter(|age| *age < SHOWN_FOR)?;
         let (machine_id, wait) = list.nodes.get(&node.name)?.first_key_value()?;
         let (name, machine_id) = (node.name.clone(), machine_id.clone());
-        Some(v1::DeletedNode { name, reason: wait.reason.into(), machine_id })
+        let is_heard = wait.heard.is_some_and(|at| now.elapsed.saturating_sub(at) < SHOWN_FOR);
+        Some((v1::DeletedNode { name, reason: wait.reason.into(), machine_id }, is_heard))
     }
 
     fn check(
@@ -291,6 +295,18 @@ mod tests {
         assert!(leader.due_by(hourly).is_empty());
         leader.send(1);
         assert_eq!(leader.due_by(hourly), ["a", "b"]);
+    }
+
+    #[test]
+    fn an_old_machine_is_shown_as_heard_for_five_minutes() {
+        let mut leader = Leader::new(&["a:old"]);
+        let node = v1::Node { cluster: "k".into(), name: "a".into() };
+        leader.send(1);
+        for (machine, lists, is_heard) in [("new", 0, false), ("old", 4, true), ("new", 1, false)] {
+            leader.deleted.hear("k", "a", machine);
+            leader.send(lists);
+            assert_eq!(leader.deleted.of(&node, leader.now).unwrap().1, is_heard);
+        }
     }
 
     #[test]

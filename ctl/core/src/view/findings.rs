@@ -38,17 +38,15 @@ pub fn holder_name(pod: &Pod, attachment: &Attachment) -> String {
 /// What Kubernetes says about a node that it no longer has, if that holds addresses. Not escaped.
 pub fn deletion_of(agent: &v1::AgentInfo) -> Option<String> {
     let deleted = agent.deleted.as_ref().filter(|_| agent.has_addresses)?;
-    let is_heard = agent.is_heard || agent.status.is_some() && agent.age_ms < OUTDATED_MS;
-    let what = match deleted.reason() {
-        v1::DeletionReason::Unspecified => "deleted",
-        v1::DeletionReason::OutOfService => "out of service",
+    let has_reported = agent.status.is_some() && agent.age_ms < OUTDATED_MS;
+    let (what, has_reported) = match deleted.reason() {
+        v1::DeletionReason::Unspecified => ("deleted".to_owned(), has_reported),
+        v1::DeletionReason::OutOfService => ("out of service".to_owned(), has_reported),
+        // The report may be that of its successor.
         v1::DeletionReason::Replaced => {
-            return Some(format!("machine {} was replaced", deleted.machine_id));
+            (format!("machine {} was replaced", deleted.machine_id), false)
         }
     };
-    Some(if is_heard {
-        format!("{what}, but heard in the last five minutes")
-    } else {
-        what.to_owned()
-    })
+    let is_heard = agent.is_heard || has_reported;
+    Some(if is_heard { format!("{what}, but heard in the last five minutes") } else { what })
 }

@@ -2,7 +2,7 @@
 //!
 //! The leader decides when one is due (docs/develop/semantics.md#deleted-nodes). This task keeps no time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{Node, ObjectReference};
 use kube::api::ListParams;
@@ -30,6 +30,30 @@ struct Details {
     created_ms: u64,
     is_out_of_service: bool,
     machine_id: String,
+    /// An agent has reported with that id. It need not be the last to report: the old machine may still run.
+    has_agent: bool,
+}
+
+impl Details {
+    /// Keeps what an earlier reading of the same Node has shown.
+    fn after(self, before: Option<&Details>) -> Details {
+        let is_same =
+            |it: &&Details| (it.created_ms, &it.machine_id) == (self.created_ms, &self.machine_id);
+        Details { has_agent: before.filter(is_same).is_some_and(|it| it.has_agent), ..self }
+    }
+
+    fn note_report(&mut self, info: &v1::NodeInfo) {
+        self.has_agent |= self.machine_id == info.last_machine_id;
+    }
+}
+
+/// The state that lasts from one round to the next.
+#[derive(Default)]
+struct Memory {
+    /// The details that have been read, by name.
+    known: BTreeMap<String, Details>,
+    /// The names and machine ids in the last list.
+    listed: BTreeSet<(String, String)>,
 }
 
 impl From<Node> for Details {
@@ -42,22 +66,22 @@ impl From<Node> for Details {
             created_ms: created.and_then(|ms| ms.try_into().ok()).unwrap_or_default(),
             is_out_of_service: taints.iter().any(|taint| taint.key == OUT_OF_SERVICE),
             machine_id: machine.map(|info| info.machine_id).unwrap_or_default(),
+            has_agent: false,
         }
     }
 }
 
 pub(super) async fn run(controller: &Controller) {
-    let (mut known, mut nodes) = (BTreeMap::new(), controller.nodes.subscribe());
+    let (mut memory, mut nodes) = (Memory::default(), controller.nodes.subscribe());
     loop {
         // A missing listing is a failure, but none that a second report would explain better.
         drop(nodes.wait_for(Option::is_some).await);
-        let result = round(controller, &mut known).await;
+        let result = round(controller, &mut memory).await;
         sleep(controller.end_round("deleted_nodes", result)).await;
     }
 }
 
-/// `known` has the details that earlier rounds have read.
-async fn round(controller: &Controller, known: &mut BTreeMap<String, Details>) -> Result<()> {
+async fn round(controller: &Controller, Memory { known, listed }: &mut Memory) -> Result<()> {
     let Controller { kubernetes, session, settings, .. } = controller;
     controller.standing().await?;
     // First, so that the listing has every node that is new in Quorate.
@@ -84,15 +108,19 @@ async fn round(controller: &Controller, known: &mut BTreeMap<String, Details>) -
         let details = known.get(name_of(info));
         let is_current = details.is_some_and(|it| it.resource_version == node.resource_version);
         let is_suspect = info.silent_ms >= after_ms / 5
-            || other_machines(info).next().is_some()
+            || other_machines(info, &info.last_machine_id).next().is_some()
             || details.is_some_and(|it| it.is_out_of_service);
         if is_suspect && !is_current && reads.next().is_some() {
             let now = read(controller, name_of(info)).await?.unwrap_or_default();
-            known.insert(name_of(info).to_owned(), now);
+            known.insert(name_of(info).to_owned(), now.after(details));
         }
-        deleted.extend(known.get(name_of(info)).into_iter().flat_map(|it| judge(info, Some(it))));
+        if let Some(details) = known.get_mut(name_of(info)) {
+            details.note_report(info);
+            deleted.extend(judge(info, Some(details)));
+        }
     }
     deleted.truncate(MAX_NODES);
+    log_new(&deleted, listed);
     controller.health.set_nodes(nodes.len(), deleted.len());
     let rule = v1::RetirementRule { after_ms, apart_ms: 3_600_000 / settings.retire_per_hour };
     let rule = settings.retire_nodes.then_some(rule);
@@ -102,12 +130,27 @@ async fn round(controller: &Controller, known: &mut BTreeMap<String, Details>) -
     let due = answer.map_err(Error::call("the deleted nodes were not published"))?.due;
     let Some(due) = due.first() else { return Ok(()) };
     // Whatever the mirror says, the API server has the last word.
-    let now = read(controller, &due.name).await?;
+    let now = read(controller, &due.name).await?.map(|now| now.after(known.get(&due.name)));
     let info = infos.iter().find(|info| name_of(info) == due.name);
     if info.is_some_and(|info| judge(info, now.as_ref()).contains(due)) {
         retire(controller, due, rule).await?;
     }
     Ok(())
+}
+
+/// Logs each node once, when it enters the list.
+fn log_new(deleted: &[v1::DeletedNode], listed: &mut BTreeSet<(String, String)>) {
+    let now =
+        BTreeSet::from_iter(deleted.iter().map(|it| (it.name.clone(), it.machine_id.clone())));
+    for (node, machine) in now.difference(listed) {
+        let machine = Some(machine.as_str()).filter(|id| !id.is_empty());
+        tracing::info!(
+            node,
+            machine,
+            "Kubernetes no longer has this node, or it is out of service"
+        );
+    }
+    *listed = now;
 }
 
 fn name_of(info: &v1::NodeInfo) -> &str {
@@ -120,9 +163,11 @@ async fn read(controller: &Controller, name: &str) -> Result<Option<Details>> {
     Ok(kubernetes.request(what, api.get_opt(name)).await?.map(Details::from))
 }
 
-/// The machines that hold addresses of the node, other than the one whose agent reports.
-fn other_machines(info: &v1::NodeInfo) -> impl Iterator<Item = &v1::NodeMachine> {
-    let present = &info.last_machine_id;
+/// The machines that hold addresses of the node, other than the present one.
+fn other_machines<'a>(
+    info: &'a v1::NodeInfo,
+    present: &'a str,
+) -> impl Iterator<Item = &'a v1::NodeMachine> {
     let is_other = move |id: &String| !present.is_empty() && !id.is_empty() && id != present;
     info.machines.iter().filter(move |machine| is_other(&machine.machine_id))
 }
@@ -138,8 +183,8 @@ fn judge(info: &v1::NodeInfo, node: Option<&Details>) -> Vec<v1::DeletedNode> {
         None => vec![entry(DeletionReason::Unspecified, "")],
         Some(node) if node.is_out_of_service => vec![entry(DeletionReason::OutOfService, "")],
         // A kubelet may read another id than the agent, and a running machine can get a new one. Neither is a new machine.
-        Some(node) if node.machine_id != info.last_machine_id => Vec::new(),
-        Some(node) => other_machines(info)
+        Some(node) if !node.has_agent => Vec::new(),
+        Some(node) => other_machines(info, &node.machine_id)
             .filter(|old| (1..node.created_ms).contains(&old.newest_wall_ms))
             .map(|old| entry(DeletionReason::Replaced, &old.machine_id))
             .collect(),
@@ -186,18 +231,25 @@ mod tests {
         let machines = vec![machine("", 5), machine("old", 5), machine("new", 20)];
         for (reports, kubelet, created_ms, expected) in [
             ("new", "new", 10, &["old"][..]),
+            ("new old", "new", 10, &["old"]),
             ("new", "new", 4, &[]),
             ("new", "other", 10, &[]),
             ("old", "new", 10, &[]),
             ("", "new", 10, &[]),
             ("", "", 10, &[]),
         ] {
-            let (machines, last_machine_id) = (machines.clone(), reports.to_owned());
-            let info = v1::NodeInfo { machines, last_machine_id, ..Default::default() };
-            let node = Details { created_ms, machine_id: kubelet.into(), ..Details::default() };
+            let mut info = v1::NodeInfo { machines: machines.clone(), ..Default::default() };
+            let read = || Details { created_ms, machine_id: kubelet.into(), ..Details::default() };
+            let mut node = read();
+            for machine in reports.split(' ') {
+                info.last_machine_id = machine.to_owned();
+                node = read().after(Some(&node));
+                node.note_report(&info);
+            }
             let found =
                 Vec::from_iter(judge(&info, Some(&node)).into_iter().map(|it| it.machine_id));
             assert_eq!(found, expected, "{reports} {kubelet} {created_ms}");
+            assert!(!Details { created_ms: 99, ..read() }.after(Some(&node)).has_agent);
         }
     }
 }

@@ -63,8 +63,11 @@ impl Handler for v1::ListAgentsRequest {
         for agent in &mut page.agents {
             let key = parse::node("node", &agent.node)?;
             agent.set_certificate(certificate(edge, &key));
-            agent.is_heard =
-                RT::wall_ms().saturating_sub(edge.contacts.of(&key).wall_ms) < HEARD_MS;
+            // The calls of a successor say nothing about the machine that it has replaced.
+            if agent.deleted.as_ref().is_none_or(|it| it.machine_id.is_empty()) {
+                agent.is_heard =
+                    RT::wall_ms().saturating_sub(edge.contacts.of(&key).wall_ms) < HEARD_MS;
+            }
         }
         let header = Some(edge.header_of(&cluster, cluster.revision));
         Ok(v1::ListAgentsResponse { header, ..page })

@@ -106,6 +106,13 @@ async fn labels_are_copied_and_only_deleted_silent_machines_are_retired() -> Res
     ];
     let named = named.map(|line| format!("  - local/{line}\n")).concat();
     site.until_ctl("doctor", &format!("no longer has still hold addresses.\n{named}  see")).await?;
+    // The old machine runs after all, and is the last to report.
+    let (node, machine_id) = (Some(requests::node("reused")), "m-reused".to_owned());
+    let old = v1::ReportRequest { node, machine_id, more: true, ..Default::default() };
+    site.cluster.client().report(old, PATIENCE).await?;
+    site.rounds("deleted_nodes", "ok", 2).await?;
+    site.until_ctl("doctor", "m-reused was replaced, but heard").await?;
+    assert_eq!(site.controllers[0].0.tail(100).matches("node=\"gone\"").count(), 1);
     let doctor = site.cluster.ctl_line("doctor").unwrap_or_else(|error| error.to_string());
     let unlabelled = doctor.split("Pools depend on labels").nth(1).unwrap_or_default();
     ensure!(!unlabelled.contains("local/gone"), "it needs no labels: {doctor}");
