@@ -186,9 +186,19 @@ impl Kubernetes {
         api: Api<K>,
         pick: impl Fn(K) -> Option<T>,
     ) -> Result<Vec<T>> {
+        self.list_as(&K::plural(&()), api, pick).await
+    }
+
+    /// The same for a kind that has no type of its own.
+    pub(crate) async fn list_as<K: Clone + Debug + DeserializeOwned, T>(
+        &self,
+        plural: &str,
+        api: Api<K>,
+        pick: impl Fn(K) -> Option<T>,
+    ) -> Result<Vec<T>> {
         let (mut picked, mut options) = (Vec::new(), ListParams::default().limit(PAGE_SIZE));
         loop {
-            let page = self.request(format!("list {}", K::plural(&())), api.list(&options)).await?;
+            let page = self.request(format!("list {plural}"), api.list(&options)).await?;
             picked.extend(page.items.into_iter().filter_map(&pick));
             options.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
             if options.continue_token.is_none() {

@@ -38,6 +38,7 @@ use tokio::time::sleep;
 use crate::Kubernetes;
 use health::Health;
 use mirror::Mirror;
+pub use objects::Declarations;
 
 /// The `apiVersion` of Pools and Reservations.
 pub const API_VERSION: &str = "ipam.quorate.io/v1";
@@ -144,7 +145,9 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
     let listener = listener.map_err(|why| ControllerError::Listen(address, why))?;
     let mut terminate = signal(SignalKind::terminate()).map_err(ControllerError::Signals)?;
     log::start(settings.log_format, "info");
-    tracing::info!(?settings, "the controller starts");
+    let ControllerArgs { no_pools, no_labels, retire_nodes, .. } = settings;
+    let (cluster, pools, labels) = (settings.cluster.as_str(), !no_pools, !no_labels);
+    tracing::info!(cluster, pools, labels, retire_nodes, "the controller starts");
     let (health, nodes, declared_keys, watched_keys, copied_keys) = Default::default();
     let controller = &Controller {
         settings,
@@ -156,13 +159,12 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         watched_keys,
         copied_keys,
     };
-    let ControllerArgs { no_pools, no_labels, .. } = controller.settings;
     tokio::select! {
         _ = terminate.recv() => {}
         () = Box::pin(nodes::follow(controller)) => {}
         () = Box::pin(deleted::run(controller)) => {}
-        () = Box::pin(labels::run(controller)), if !no_labels => {}
-        () = Box::pin(objects::run(controller)), if !no_pools => {}
+        () = Box::pin(labels::run(controller)), if labels => {}
+        () = Box::pin(objects::run(controller)), if pools => {}
         served = controller.health.serve(listener) => {
             served.map_err(|why| ControllerError::Listen(address, why))?;
         }
@@ -210,7 +212,10 @@ impl Controller {
     /// Logs what has happened to an object, and makes it an event. A lost event is not worth another round.
     async fn announce(&self, about: &ObjectReference, type_: EventType, reason: &str, note: &str) {
         let (kind, name) = (about.kind.as_deref(), about.name.as_deref());
-        tracing::info!(kind, name, reason, "{note}");
+        match type_ {
+            EventType::Normal => tracing::info!(kind, name, reason, "{note}"),
+            EventType::Warning => tracing::warn!(kind, name, reason, "{note}"),
+        }
         let note = Some(note[..note.floor_char_boundary(MAX_NOTE)].to_owned());
         let (reason, action) = (reason.to_owned(), "Reconcile".to_owned());
         let event = Event { type_, reason, note, action, secondary: None };

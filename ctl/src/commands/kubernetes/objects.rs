@@ -1,19 +1,20 @@
 //! `quoratectl kubernetes objects`
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
-use quorate_ctl_core::output;
+use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::query::placement::{placement_of, subnets};
 use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_kube::connect;
-use quorate_ctl_kube::controller::{API_VERSION, MAX_OBJECT_NAME};
+use quorate_ctl_kube::controller::{API_VERSION, Declarations, MAX_OBJECT_NAME};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::{CONFLICT_NOTE, v1};
 use quorate_text::duration::duration_ms;
 use quorate_text::view::{self, Style, View};
+use quorate_text::words::counted;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -33,6 +34,9 @@ pub(crate) struct Objects {
     /// Also the subnets that Quorate has assigned. Their objects declare them, so they outlast their nodes
     #[arg(long)]
     subnets: bool,
+    /// Also those that have an object already. With --endpoints, they are always printed
+    #[arg(long)]
+    all: bool,
 }
 
 impl Verb for Objects {
@@ -53,16 +57,32 @@ impl Verb for Objects {
         }
         // An object would bring such a reservation back after its cause has ended.
         reservations.retain(|one| !one.note.contains(CONFLICT_NOTE));
+        // With --endpoints, the kubeconfig may be that of another cluster.
+        let [old_reservations, old_pools] = match self.all || !options.endpoints.is_empty() {
+            true => Default::default(),
+            false => Box::pin(Declarations::read(options)).await?,
+        };
+        let total = reservations.len() + pools.len();
+        reservations.retain(|one| !old_reservations.has(&one.space, &one.first));
+        pools.retain(|one| one.spec.as_ref().is_none_or(|it| !old_pools.has(&it.space, &it.name)));
         // Reservations come first, so that no pod gets their addresses while a file is applied.
-        let mut names = Names::default();
+        let mut names = Names::beside(old_reservations.names);
         let mut items =
             Vec::from_iter(reservations.into_iter().map(|one| reservation(one, &mut names)));
-        let mut names = Names::default();
+        let mut names = Names::beside(old_pools.names);
         for status in pools {
             items.push(pool(status.spec.unwrap_or_default(), status.is_subnet, &mut names)?);
         }
+        if let left_out @ 1.. = total - items.len() {
+            print_note(&format!(
+                "note: left out {} that Kubernetes has already. --all prints them too",
+                counted(left_out, "object")
+            ));
+        }
         let documents = items.iter().map(view::yaml).collect::<Result<Vec<_>, _>>()?;
-        let text = documents.iter().map(|one| one.trim_end()).collect::<Vec<_>>().join("\n---\n");
+        // Also before the first one, which may be JSON: kubectl would then take the whole file for JSON.
+        let text = Vec::from_iter(documents.iter().map(|one| format!("---\n{}", one.trim_end())))
+            .join("\n");
         output::write(session.output, &List { api_version: "v1", kind: "List", items, text })
     }
 }
@@ -111,6 +131,8 @@ fn pool(spec: v1::PoolSpec, is_subnet: bool, names: &mut Names) -> Result<Object
     if let Some(keys) = keys.as_object_mut() {
         keys.retain(|key, value| defaults[key] != *value && (key != "name" || needs_name));
         let cool_down = keys.remove("coolDownMs").and_then(|ms| ms.as_u64());
+        // A subnet has that of its parent.
+        let cool_down = cool_down.filter(|_| !is_subnet);
         keys.insert("coolDown".to_owned(), json!(cool_down.map(duration_ms)));
     }
     Ok(object("Pool", name, keys))
@@ -139,10 +161,16 @@ fn remove_unset(value: &mut Value) {
 }
 
 /// Makes names that Kubernetes accepts, and no name twice.
-#[derive(Default)]
-struct Names(BTreeMap<String, usize>);
+struct Names {
+    counts: BTreeMap<String, usize>,
+    existing: BTreeSet<String>,
+}
 
 impl Names {
+    fn beside(existing: BTreeSet<String>) -> Names {
+        Names { counts: BTreeMap::new(), existing }
+    }
+
     fn next(&mut self, space: &str, name: &str) -> String {
         let full = if space == DEFAULT_SPACE { name.to_owned() } else { format!("{space}-{name}") };
         let lower = full.to_lowercase();
@@ -150,10 +178,15 @@ impl Names {
         let mut plain = words.collect::<Vec<_>>().join("-");
         plain.truncate(MAX_OBJECT_NAME - 10);
         let plain = Some(plain.trim_end_matches('-')).filter(|it| !it.is_empty()).unwrap_or("x");
-        let count = self.0.entry(plain.to_owned()).or_default();
-        *count += 1;
-        // No first name has a dot.
-        if *count == 1 { plain.to_owned() } else { format!("{plain}.{count}") }
+        let count = self.counts.entry(plain.to_owned()).or_default();
+        loop {
+            *count += 1;
+            // No first name has a dot.
+            let name = if *count == 1 { plain.to_owned() } else { format!("{plain}.{count}") };
+            if !self.existing.contains(&name) {
+                return name;
+            }
+        }
     }
 }
 
@@ -163,7 +196,7 @@ mod tests {
 
     #[test]
     fn names_are_valid_and_distinct() {
-        let (mut names, long) = (Names::default(), "a-".repeat(126));
+        let (mut names, long) = (Names::beside(["old".into()].into()), "a-".repeat(126));
         for (space, name, expected) in [
             ("default", "prod", "prod"),
             ("default", "PROD", "prod.2"),
@@ -171,6 +204,7 @@ mod tests {
             ("lab", "10.0.0.0/24", "lab-10-0-0-0-24"),
             ("default", "fd00::/64", "fd00-64"),
             ("default", "::", "x"),
+            ("default", "old", "old.2"),
             ("default", &long, &long[..189]),
         ] {
             assert_eq!(names.next(space, name), expected);

@@ -11,7 +11,7 @@ condition() { kubectl get "$1" -o 'jsonpath={.status.conditions[0].reason}: {.st
 until_ready() { kubectl wait --for condition=Ready --timeout 90s "$@"; }
 
 # Without the pools that the nodes' reports make if they are faster than the controller.
-declared() { ask '[.items[] | select(.spec.name == null)] | tojson' kubernetes objects; }
+declared() { ask '[.items[] | select(.spec.name == null)] | tojson' kubernetes objects --all; }
 
 # The pods that have addresses of that node.
 held_on() { ask '[.addresses[].pod.name] | sort | join(" ")' address list --node "kubernetes/node-$1"; }
@@ -76,6 +76,11 @@ POOL=racks plugin 1 DEL in-a
 POOL=racks plugin 1 DEL in-b
 kubectl wait --for delete --timeout 30s pool/rack-a
 prints 'blue rack-b' ask '[.pools[].name] | join(" ")' pool list
+
+step "only what has no object yet is printed for adoption"
+quoratectl reservation create 10.20.0.100
+prints 10-20-0-100 ask '[.items[].metadata.name] | join(" ")' kubernetes objects
+quoratectl reservation delete 10.20.0.100
 
 step "all volumes are lost, and the objects bring pools, reservations and labels back"
 before=$(declared)

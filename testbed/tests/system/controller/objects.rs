@@ -48,6 +48,7 @@ async fn kubernetes_refuses_what_it_can(site: &Site) -> Result<()> {
     site.create("pools/blue", json!({"cidr": "10.1.0.0/24", "gateway": "10.1.0.1"})).await?;
     site.create("reservations/printers", json!({"address": "10.1.0.2-10.1.0.9"})).await?;
     site.until_ready(&["pools/blue", "reservations/printers"]).await?;
+    site.until_ctl("audit -o json", "reservations=1 reserved=10.1.0.2").await?;
     refused(site.patch("pools/blue", json!({"spec": {"name": "red"}})).await, "cannot be changed")?;
     let moved = json!({"spec": {"space": "lab"}});
     refused(site.patch("reservations/printers", moved).await, "cannot be changed")?;
@@ -100,6 +101,12 @@ async fn changes_by_hand_are_undone(site: &Site) -> Result<()> {
     .await?;
     let pool = site.cluster.ctl_line("pool show blue -o yaml")?;
     ensure!(pool.contains("gateway: \"10.1.0.1\"") && pool.contains("disabled: true"), "{pool}");
+    until_true("the status", async || {
+        Ok(site.get("pools/blue").await?["status"]["disabled"] == true)
+    })
+    .await?;
+    site.cluster.ctl_line("pool delete blue")?;
+    site.until_ctl("pool show blue -o yaml", "disabled: true").await?;
     site.patch("pools/blue", json!({"spec": {"disabled": false}})).await?;
     site.until_ctl("pool show blue -o yaml", "disabled: false").await?;
     site.cluster.ctl_line("reservation delete 10.1.0.2-10.1.0.9")?;
@@ -295,13 +302,19 @@ async fn adopted_objects_change_nothing_and_bring_the_pools_back() -> Result<()>
             .map(|list| site.cluster.ctl_line(&format!("{list} -o yaml")).unwrap())
     };
     let (before, objects) = (lists(&site), site.cluster.ctl_line("kubernetes objects")?);
+    ensure!(objects.starts_with("---\n"), "{objects}");
+    assert_eq!(objects.matches("coolDown").count(), 2, "a subnet has none: {objects}");
     assert_eq!(site.api.apply(&objects)?.matches(" created\n").count(), 9);
     site.start_controller("--interval=500ms")?;
     site.api.kubectl("wait --for condition=Ready --timeout=60s pools,reservations --all")?;
     assert_eq!(lists(&site), before);
     assert_eq!(site.events().await?, "");
 
+    site.create("pools/moved", json!({"cidr": "10.31.0.0/24"})).await?;
+    site.until_ready(&["pools/moved"]).await?;
     site.cluster.wipe(0)?;
+    site.api.kubectl("annotate pool moved ipam.quorate.io/keep=true")?;
+    site.remove("pools/moved").await?;
     site.create("pools/late", json!({"cidr": "10.30.0.0/24"})).await?;
     site.until("pools/late", "Unknown Waiting").await?;
     site.remove("pools/late").await?;

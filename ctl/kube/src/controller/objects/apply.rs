@@ -20,6 +20,10 @@ pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verd
         Err(mistake) => return Ok(Verdict::Condition(Why::Invalid, mistake)),
     };
     let mut request = v1::ApplyPoolsRequest { dry_run: true, ..declared.request() };
+    // A pool that was drained must not come back to assign addresses.
+    if object.status.disabled == Some(true) && !round.stored.pools.contains_key(&declared.key()) {
+        request.pools.iter_mut().for_each(|pool| pool.disabled = pool.disabled.or(Some(true)));
+    }
     let mut diff = send(round, request.clone()).await;
     let subnets = if diff.is_err() { waiting_subnets(round, object) } else { Vec::new() };
     if !subnets.is_empty() {

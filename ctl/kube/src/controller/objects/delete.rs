@@ -12,6 +12,7 @@ use super::api::is_being_removed;
 use super::object::{Kind, Object};
 use super::status::{Key, Why};
 use super::{Round, Verdict};
+use crate::controller::Controller;
 
 /// Most pods that a condition names.
 const NAMED: usize = 5;
@@ -41,11 +42,20 @@ pub(super) async fn delete(round: &Round<'_>, object: &mut Object) -> Result<Ver
         if let Some(obstacle) = obstacle {
             return Ok(Verdict::Condition(Why::Deleting, obstacle));
         }
-        controller.health.count("deleted");
-        let note = format!("deleted {} {key}", object.kind.noun());
-        controller.announce(&object.reference(), EventType::Normal, "Deleted", &note).await;
+        if round.stored.version(object.kind, &key).is_some() {
+            controller.health.count("deleted");
+            let note = format!("deleted {} {key}", object.kind.noun());
+            controller.announce(&object.reference(), EventType::Normal, "Deleted", &note).await;
+        }
     }
     object.set_finalizer(kubernetes, false).await?;
+    Ok(Verdict::Nothing)
+}
+
+/// Lets a deleted object go that keeps what it has declared. That works without Quorate.
+pub(super) async fn keep(controller: &Controller, listed: &Object) -> Result<Verdict> {
+    // The write is refused if the annotation has been removed since.
+    listed.clone().set_finalizer(&controller.kubernetes, false).await?;
     Ok(Verdict::Nothing)
 }
 

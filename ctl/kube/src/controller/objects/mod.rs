@@ -1,11 +1,12 @@
 //! Makes pools and reservations match their objects, and writes the result into each object's status.
 //!
 //! - `object`, `status`: the objects; `api`: reads and writes of one; `definitions`: their CRDs.
-//! - `stored`: what Quorate has.
+//! - `stored`: what Quorate has; `declarations`: what the objects stand for, for other commands.
 //! - `apply`, `delete`: the work on one object. This file decides the order, and which object stands for what.
 
 mod api;
 mod apply;
+mod declarations;
 #[cfg(test)]
 mod definitions;
 mod delete;
@@ -26,6 +27,7 @@ use tokio::time::Instant;
 use super::mirror::Mirror;
 use super::{AT_ONCE, Controller, ControllerError, keys_of, set_keys, wait};
 use crate::KubernetesError;
+pub use declarations::Declarations;
 use object::{Kind, Object};
 use status::{Key, Status, Why};
 use stored::{Stored, Version};
@@ -120,9 +122,17 @@ impl Task<'_> {
                 self.settle_all(Round::new(self.controller, stored, &objects), &objects).await
             }
             Err(error) => {
-                let verdicts =
-                    listed.iter().map(|object| (Arc::clone(object), unreached(object, &error)));
-                self.finish(verdicts.collect(), None).await.and(Err(error))
+                let mut verdicts = Vec::new();
+                for object in listed {
+                    let verdict = match object.is_deleted && object.keeps {
+                        true => delete::keep(self.controller, &object)
+                            .await
+                            .or_else(about_one_object)?,
+                        false => unreached(&object, &error),
+                    };
+                    verdicts.push((object, verdict));
+                }
+                self.finish(verdicts, None).await.and(Err(error))
             }
         }
     }

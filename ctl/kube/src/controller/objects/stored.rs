@@ -78,7 +78,8 @@ impl Stored {
             }),
         };
         status.usage = pool.and_then(|pool| pool.usage.as_ref()).map(Into::into);
-        status.disabled = spec.map(v1::PoolSpec::disabled);
+        // It outlasts a missing pool, which is then created as it was.
+        status.disabled = spec.map(v1::PoolSpec::disabled).or(key.and(status.disabled));
         status.changed_by = pool.map(|pool| pool.changed_by.clone()).filter(|it| !it.is_empty());
     }
 }
