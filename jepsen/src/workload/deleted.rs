@@ -92,7 +92,7 @@ async fn finish(setting: &Setting) -> Result<()> {
     let mut task = Task::new(&setting.recorder, setting.plan.seed, NODES + 3);
     while !client.list_addresses(Default::default(), PATIENCE).await?.addresses.is_empty() {
         ensure!(Instant::now() < end, "dead nodes still hold addresses");
-        if is_recovering(&client, &mut task).await? {
+        if is_recovering(&client, &mut task).await.unwrap_or_default() {
             drop(end_recovery(setting, &client, &mut task, &Living::default()).await);
         }
         drop(control(&client, &mut task).await);
