@@ -214,7 +214,8 @@ pub fn is_identifier(text: &str) -> bool {
         && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"_.-".contains(&b))
 }
 
-fn is_ifname(text: &str) -> bool {
+/// Whether Linux allows this interface name. An empty one passes.
+pub fn is_ifname(text: &str) -> bool {
     text.len() <= 15
         && text != "."
         && text != ".."

@@ -48,6 +48,11 @@ pub struct Route {
     pub scope: Option<u32>,
 }
 
+impl Route {
+    /// The scope `RT_SCOPE_LINK`: the destination is reached without a gateway.
+    pub const ON_LINK: u32 = 253;
+}
+
 /// Resolver settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Dns {

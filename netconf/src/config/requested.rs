@@ -8,11 +8,12 @@ use std::net::IpAddr;
 
 use quorate_proto::limits::MAX_SLOTS;
 
-use super::address::parse_ip_of;
+use super::address::{parse_cidr, parse_ip_of};
 use super::error::Error;
 use super::fields::Fields;
 use super::remark::Remark;
 use crate::cni::args::Args;
+use crate::cni::result::AddResult;
 
 /// The requested addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,6 +68,25 @@ pub fn ips(
 /// If one is not an address.
 pub fn gateways(args: &Args) -> Result<Vec<IpAddr>, Error> {
     listed(&args.gateway).map(|text| parsed("CNI_ARGS GATEWAY", text)).collect()
+}
+
+/// Checks that the result of a claim's ADD has each address of `IP`, with the same prefix length. DRANET sets these addresses
+/// in any case, beside those of the result.
+///
+/// # Errors
+/// If one is missing, or has another prefix length.
+pub fn check_for_claim(ip: &str, result: &AddResult) -> Result<(), Error> {
+    for wanted in listed(ip).filter_map(parse_cidr) {
+        let problem = match result.ips.iter().find(|ip| ip.address.addr() == wanted.addr()) {
+            Some(given) if given.address == wanted => continue,
+            Some(given) => format!("its pool has another prefix length: write {}", given.address),
+            None => {
+                "this claim already has another address: delete the pod and its claim".to_owned()
+            }
+        };
+        return Err(Error::invalid("interface.addresses", wanted.to_string(), problem));
+    }
+    Ok(())
 }
 
 fn listed(text: &str) -> impl Iterator<Item = &str> {

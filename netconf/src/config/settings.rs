@@ -10,6 +10,10 @@ pub const NODE_FILE: &str = "/etc/cni/net.d/quorate.d/node.json";
 pub const ADD_BUDGET: Duration = Duration::from_secs(10);
 /// Time limit of a DEL.
 pub const DEL_BUDGET: Duration = Duration::from_secs(5);
+/// Time limit of an ADD for a claim. DRANET gives up after 10 s, and then never releases what it has asked for.
+pub const CLAIM_ADD_BUDGET: Duration = Duration::from_secs(8);
+/// Time limit of a DEL for a claim. DRANET releases the devices of a pod one after the other.
+pub const CLAIM_DEL_BUDGET: Duration = Duration::from_secs(2);
 /// Most bytes of a configuration. A GC with a list of 5,000 attachments has half of that.
 pub const MAX_BYTES: usize = 1 << 20;
 

@@ -1,6 +1,7 @@
 //! `quorate validate`: shows what the plugin would do with a network configuration, without a cluster.
 //!
 //! In reading order: this file (arguments and exit codes); [`source`] and `objects`: find the networks in a file;
+//! `profiles`: those for DRANET;
 //! `syntax`: explains syntax errors; [`report`]: checks one network; [`plan`]: what its ADD would do; `shared`:
 //! problems that only several networks together have; [`pod`]: the identity of one pod; [`text`]: the
 //! output for people.
@@ -13,6 +14,7 @@ mod link;
 mod objects;
 pub mod plan;
 pub mod pod;
+mod profiles;
 pub mod report;
 mod shared;
 pub mod source;
@@ -43,6 +45,8 @@ FILE (or standard input, at most 8 MiB) contains one or more documents in JSON o
 network configuration, a list of plugins (conflist), a NetworkAttachmentDefinition, an object of the
 SR-IOV or NVIDIA network operator, OpenShift's Network, or a list of these. To check a whole cluster:
   kubectl get net-attach-def -A -o yaml | quorate validate -
+The chart's values, or its ConfigMap quorate-dra, have the profiles for DRANET:
+  helm get values quorate -n quorate -o yaml | quorate validate -
 Networks of whereabouts and host-local are checked as if their ipam.type were quorate.
 The flat file of whereabouts and the file in resolvConf are read from this machine.
 

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::source::{Source, get, short, text};
-use super::syntax;
+use super::{profiles, syntax};
 use crate::config::fields::spelling_in;
 
 /// The `cniVersion` that operators write into the definitions that they generate.
@@ -41,6 +41,8 @@ impl Source {
             self.add_text(&whole, "spec.config", config, |source, config, fault| {
                 source.add_named(&whole, &name, config, fault);
             });
+        } else if let Some(file) = profiles::file_of(&object) {
+            self.add_profiles_of_file(&whole, file);
         } else if kind.ends_with("List") {
             if let Some(Value::Array(items)) = object.remove("items") {
                 for item in items {

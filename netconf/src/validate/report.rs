@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use super::link::Link;
 use super::plan::{Choice, Plan};
 use super::pod::{PodIdentity, PodName};
+use super::profiles;
 use super::source::{FoundNetwork, text};
 use crate::addresses::Span;
 use crate::cni::{Verb, Version};
@@ -65,6 +66,9 @@ impl NetworkReport {
         match found.config {
             Ok(config) => report.read(config, pod),
             Err(text) => report.errors.push(Fault::from(text)),
+        }
+        if let Some(plan) = report.plan.as_mut().filter(|_| found.is_profile) {
+            report.warnings.extend(profiles::adjust(plan));
         }
         report
     }

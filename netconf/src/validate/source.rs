@@ -1,10 +1,10 @@
 //! Finds the networks in a file. A file has one or more documents, and each is a network configuration, a list of
-//! plugins, or an object of Kubernetes (see `objects`).
+//! plugins, an object of Kubernetes (see `objects`), or values of the chart (see `profiles`).
 
 use quorate_text::{encoding, yaml};
 use serde_json::{Map, Value};
 
-use super::syntax;
+use super::{profiles, syntax};
 use crate::config::fields::spelling_in;
 use crate::config::spelling;
 
@@ -38,6 +38,8 @@ pub struct FoundNetwork {
     pub fault: Option<String>,
     /// Whether it is written in YAML, which no container runtime reads.
     pub yaml: bool,
+    /// Whether it is a profile for DRANET.
+    pub is_profile: bool,
 }
 
 /// Why a file cannot be read.
@@ -64,7 +66,9 @@ pub fn read(bytes: &[u8]) -> Result<Source, Error> {
     let mut source = Source { text, ..Source::default() };
     let several = documents.len() > 1;
     for (position, document) in documents.into_iter().enumerate() {
-        let plain = document.is_object() && document.get("kind").is_none();
+        let plain = document
+            .as_object()
+            .is_some_and(|it| !it.contains_key("kind") && !profiles::are_in(it));
         let before = source.networks.len();
         let place = if several { format!("document {}", position + 1) } else { String::new() };
         source.add(&place, document);
@@ -106,6 +110,9 @@ fn json(text: &str) -> Result<Vec<Value>, serde_json::Error> {
 impl Source {
     pub(super) fn add(&mut self, place: &str, document: Value) {
         match document {
+            Value::Object(document) if profiles::are_in(&document) => {
+                self.add_profiles(place, &document)
+            }
             Value::Object(document) if text(&document, "kind").is_empty() => {
                 self.add_configuration(place, document, None);
             }
@@ -126,8 +133,13 @@ impl Source {
 
     pub(super) fn add_broken(&mut self, place: &str, why: String) {
         self.broken += 1;
-        let found =
-            FoundNetwork { place: place.to_owned(), config: Err(why), fault: None, yaml: false };
+        let found = FoundNetwork {
+            place: place.to_owned(),
+            config: Err(why),
+            fault: None,
+            yaml: false,
+            is_profile: false,
+        };
         self.networks.push(found);
     }
 
@@ -191,7 +203,13 @@ impl Source {
             }
             _ => {
                 let config = Ok(Value::Object(config));
-                self.networks.push(FoundNetwork { place, config, fault, yaml: false });
+                self.networks.push(FoundNetwork {
+                    place,
+                    config,
+                    fault,
+                    yaml: false,
+                    is_profile: false,
+                });
             }
         }
     }

@@ -5,6 +5,7 @@ use super::{Answer, Options, UsageError, answer};
 mod agree;
 mod files;
 mod pods;
+mod profiles;
 
 fn judge(file: &str, json: bool, strict: bool) -> Answer {
     Options { file: "net.yaml".to_owned(), json, strict, pod: None }.judge(file.as_bytes())
