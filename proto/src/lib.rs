@@ -8,6 +8,7 @@
 //! - [`limits`]: how large the fields of a request may be.
 //! - [`space`]: names of address spaces that both ends must build alike.
 //! - [`identity`]: the name under which a pod is known across restarts.
+//! - [`resource_claim`]: the mark of an attachment that belongs to a ResourceClaim.
 
 pub mod backup;
 #[cfg(feature = "grpc")]
@@ -15,6 +16,7 @@ mod codec;
 pub mod identity;
 pub mod limits;
 pub mod reason;
+pub mod resource_claim;
 pub mod space;
 
 /// The module of a package of the `.proto` files.

@@ -64,6 +64,9 @@ pub struct Record {
     /// The gateways and next hops of the container.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub routers: BTreeSet<String>,
+    /// What the plugin has printed, if a repeated ADD needs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<serde_json::Value>,
 }
 
 impl Record {
@@ -80,6 +83,7 @@ impl Record {
         Record {
             routers: routers.filter(|router| !router.is_empty()).cloned().collect(),
             cluster_version: None,
+            result: None,
             kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),

@@ -13,12 +13,12 @@ use quorate_netconf::config::address::{parse_cidr, parse_ip};
 use quorate_netconf::config::error::cut;
 use quorate_netconf::config::remark::Level;
 use quorate_netconf::config::settings::ADD_BUDGET;
-use quorate_netconf::config::{Addressing, range};
-use quorate_proto::v1;
+use quorate_netconf::config::{Addressing, range, requested};
+use quorate_proto::{resource_claim, v1};
 use serde_json::Value;
 
-use super::Invocation;
 use super::call_summary::CallSummary;
+use super::{Invocation, repeated};
 use crate::attachment::Attachment;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
@@ -52,8 +52,9 @@ pub(super) async fn run(
         let msg = "CNI_NETNS is the plugin's own network namespace: pass that of the container";
         return Err(Failure::new(Code::Netns, msg).with_details(netns.path));
     }
+    let set_by_driver = resource_claim::name(&netns).map(|_| args.ip.clone());
     if addressing.slots.is_empty() {
-        return Ok(result_of(&addressing, &[])?.to_json(version)?);
+        return Ok(result_of(&addressing, &[], false)?.to_json(version)?);
     }
     let pools = addressing.label();
     let node = invocation
@@ -79,6 +80,7 @@ pub(super) async fn run(
         version,
         addressing,
         pools,
+        set_by_driver,
     };
     if let Some(living) = owner::other_netns(&session.dir, &call.attachment, &netns) {
         let (container, given, living) = (&invocation.env.container_id, &netns.path, &living.path);
@@ -108,6 +110,15 @@ struct Call {
     addressing: Addressing,
     /// The requested pools and ranges, for messages.
     pools: String,
+    /// Only for a claim: the requested addresses, which its driver sets in any case.
+    set_by_driver: Option<String>,
+}
+
+/// What the ledger keeps beside the cluster's answer: see [`repeated`].
+struct Printed {
+    result: Option<Value>,
+    /// The routers of that result, if it is from an earlier ADD.
+    routers: Vec<String>,
 }
 
 impl Call {
@@ -161,13 +172,14 @@ impl Call {
             summary.degraded_reason = "CONFIG_WARNING";
         }
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
-        let outcome = match self.keep(session, begun, &request, (&allocation, incarnation)) {
+        let (document, printed) = self.document(session, &allocation, fresh);
+        let outcome = match self.keep(session, begun, &request, (&allocation, incarnation), printed)
+        {
             Ok(is_alone) if !(was_expected && is_alone) && self.forget_if_ended(session).await => {
                 let text = "a DEL released the addresses while this ADD was running";
                 Err(failure::of_node("FENCED", &self.pools, "retry with a new ADD", &text))
             }
-            Ok(_) => result_of(&self.addressing, &allocation.addresses)
-                .and_then(|result| Ok(result.to_json(self.version)?)),
+            Ok(_) => document,
             Err(failure) => Err(failure),
         };
         match outcome {
@@ -258,6 +270,33 @@ impl Call {
         }
     }
 
+    /// What the plugin prints, and what the ledger keeps of it.
+    fn document(
+        &self,
+        session: &Session,
+        allocation: &v1::Allocation,
+        fresh: bool,
+    ) -> (Result<Value, Failure>, Printed) {
+        let is_claim = self.set_by_driver.is_some();
+        let new = result_of(&self.addressing, &allocation.addresses, is_claim).and_then(|result| {
+            requested::check_for_claim(self.set_by_driver.as_deref().unwrap_or_default(), &result)?;
+            Ok(result.to_json(self.version)?)
+        });
+        let earlier = || {
+            repeated::earlier(&session.dir, &self.attachment, allocation, (self.version, is_claim))
+        };
+        if let Some(Record { result: Some(result), routers, .. }) = (!fresh).then(earlier).flatten()
+        {
+            return (
+                new.map(|_| result.clone()),
+                Printed { result: Some(result), routers: Vec::from_iter(routers) },
+            );
+        }
+        let result =
+            new.as_ref().ok().filter(|new| repeated::needs(new, allocation, is_claim)).cloned();
+        (new, Printed { result, routers: Vec::new() })
+    }
+
     fn epoch_failure(&self, error: &epoch::Error) -> Failure {
         failure::of_node("EPOCH", &self.pools, error.remedy(), error)
     }
@@ -308,6 +347,7 @@ impl Call {
         begun: io::Result<Option<Begun>>,
         request: &v1::AllocateRequest,
         (allocation, incarnation): (&v1::Allocation, String),
+        Printed { result, routers }: Printed,
     ) -> Result<bool, Failure> {
         let stamp =
             session.stamp(EpochPolicy::Required).map_err(|error| self.epoch_failure(&error))?;
@@ -323,7 +363,8 @@ impl Call {
             machine_id: request.machine_id.clone(),
             ..allocation.clone()
         };
-        let record = Record::of(as_requested, stamp, incarnation).with_routers(&request.routers);
+        let record = Record { result, ..Record::of(as_requested, stamp, incarnation) };
+        let record = record.with_routers(&request.routers).with_routers(&routers);
         let (dir, begun) = if is_of_node {
             (session.dir.of_node(), begun.map(|_elsewhere| None))
         } else {
@@ -387,7 +428,11 @@ impl Call {
 }
 
 /// The result to print: the assigned addresses in the order of the slots, then the static ones.
-fn result_of(addressing: &Addressing, addresses: &[v1::Address]) -> Result<AddResult, Failure> {
+fn result_of(
+    addressing: &Addressing,
+    addresses: &[v1::Address],
+    is_claim: bool,
+) -> Result<AddResult, Failure> {
     if addresses.is_empty() && !addressing.slots.is_empty() {
         let text = "a recovery found that another container has the address of this one";
         return Err(failure::of_node(
@@ -410,10 +455,17 @@ fn result_of(addressing: &Addressing, addresses: &[v1::Address]) -> Result<AddRe
     result.ips.extend(addressing.fixed.iter().cloned());
     result.routes.clone_from(&addressing.routes);
     if result.routes.is_empty() {
-        for route in addresses.iter().flat_map(|address| &address.routes) {
-            let route = pool_route(route)?;
-            if !result.routes.contains(&route) {
-                result.routes.push(route);
+        for (address, ip) in addresses.iter().zip(&result.ips) {
+            for route in &address.routes {
+                let mut route = pool_route(route)?;
+                // The result does not say which pool a route is from, and a device may have several.
+                if is_claim && route.scope != Some(Route::ON_LINK) {
+                    route.gw =
+                        route.gw.or(ip.gateway.filter(|own| range::same_family(route.dst, *own)));
+                }
+                if !result.routes.contains(&route) {
+                    result.routes.push(route);
+                }
             }
         }
     }
@@ -477,21 +529,21 @@ mod tests {
         let addresses = [address("10.0.0.5/24", "10.0.0.1"), address("fd00::5/64", "")];
         let mut addressing =
             Addressing { gateway: Some("10.0.0.9".parse().unwrap()), ..Addressing::default() };
-        let result = result_of(&addressing, &addresses).unwrap();
+        let result = result_of(&addressing, &addresses, false).unwrap();
         assert_eq!(result.routes.len(), 1, "two pools have the same route");
         assert_eq!(result.dns.nameservers, ["10.0.0.2"]);
         assert_eq!(result.ips[0].gateway.unwrap().to_string(), "10.0.0.1");
         assert_eq!(result.ips[1].gateway, None);
         addressing.dns.domain = "ours".into();
-        let result = result_of(&addressing, &addresses).unwrap();
+        let result = result_of(&addressing, &addresses, false).unwrap();
         assert_eq!((result.dns.domain.as_str(), result.dns.nameservers.len()), ("ours", 0));
-        assert!(result_of(&addressing, &[address("nonsense", "")]).is_err());
+        assert!(result_of(&addressing, &[address("nonsense", "")], false).is_err());
     }
 
     #[test]
     fn a_pod_that_lost_its_address_in_a_recovery_is_to_be_restarted() {
         let addressing = Addressing { slots: vec![v1::Slot::default()], ..Addressing::default() };
-        let failure = result_of(&addressing, &[]).unwrap_err();
+        let failure = result_of(&addressing, &[], false).unwrap_err();
         assert!(failure.msg.contains("restart the pod"), "{failure:?}");
     }
 }

@@ -6,6 +6,7 @@ mod check;
 mod del;
 mod gc;
 mod gc_decisions;
+mod repeated;
 mod status;
 mod version;
 
