@@ -1,7 +1,7 @@
-//! Compiles `proto/cri.proto` with `protox`, so that no `protoc` is needed.
+//! Compiles the files in `proto/` with `protox`, so that no `protoc` is needed.
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let descriptors = protox::compile(["cri.proto"], ["proto"])?;
+    let descriptors = protox::compile(["cri.proto", "pod_resources.proto"], ["proto"])?;
     // Servers too, since tests run a fake runtime. It implements only the methods that they call.
     tonic_prost_build::configure()
         .build_client(true)

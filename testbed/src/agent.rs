@@ -11,16 +11,22 @@ use anyhow::{Context, Result};
 
 /// The variable with the sockets of the container runtimes.
 pub const SOCKETS_VARIABLE: &str = "QUORATE_AGENT_RUNTIME_SOCKETS";
+/// Where the agent looks for the kubelet, in the folder of its node.
+pub const KUBELET_SOCKET: &str = "kubelet.sock";
+/// Where it serves DRANET, in that folder.
+pub const DRA_SOCKET: &str = "dra.sock";
 
 /// The variables for an agent whose node is `folder`. The node has no container runtime, and no cached results.
 ///
 /// # Errors
 /// The folder for cached results cannot be created.
-pub fn variables(folder: &Path) -> Result<[(&'static str, PathBuf); 6]> {
+pub fn variables(folder: &Path) -> Result<[(&'static str, PathBuf); 8]> {
     let cache = folder.join("results");
     std::fs::create_dir_all(&cache).with_context(|| cache.display().to_string())?;
     Ok([
         (SOCKETS_VARIABLE, folder.join("no-runtime.sock")),
+        ("QUORATE_AGENT_KUBELET_SOCKET", folder.join(KUBELET_SOCKET)),
+        ("QUORATE_AGENT_DRA_SOCKET", folder.join(DRA_SOCKET)),
         ("QUORATE_AGENT_CNI_CACHE_DIRS", cache),
         ("QUORATE_AGENT_CNI_BIN_DIR", folder.join("bin")),
         ("QUORATE_AGENT_NODE_FILE", folder.join("node.json")),

@@ -6,13 +6,15 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
+use futures::Stream;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_cri::v1;
 use quorate_cri::v1::runtime_service_server::{RuntimeService, RuntimeServiceServer};
 use serde_json::json;
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixStream};
 use tokio::task::JoinHandle;
 use tonic::transport::Server;
 use tonic::{Request, Response, Status};
@@ -28,13 +30,15 @@ pub struct Sandbox {
     pub netns: Option<String>,
     /// Its pod.
     pub pod: Option<v1::PodSandboxMetadata>,
+    /// When it was created, in nanoseconds since 1970.
+    pub created_at: i64,
 }
 
 /// A running sandbox with its namespace at this path. Up to the first dot, the id is also the name of its pod.
 pub fn ready(id: &str, netns: &str) -> Sandbox {
     let name = id.split('.').next().unwrap_or(id).into();
     let pod = v1::PodSandboxMetadata { namespace: "ns".into(), name, ..Default::default() };
-    Sandbox { id: id.into(), ready: true, netns: Some(netns.into()), pod: Some(pod) }
+    Sandbox { id: id.into(), ready: true, netns: Some(netns.into()), pod: Some(pod), created_at: 0 }
 }
 
 /// A stopped sandbox that the runtime still lists.
@@ -59,6 +63,20 @@ pub struct State {
     pub asked: Vec<String>,
 }
 
+/// The connections to a new socket, for a gRPC server.
+///
+/// # Errors
+/// The socket cannot be created.
+pub(crate) fn incoming(
+    socket: &Path,
+) -> Result<impl Stream<Item = std::io::Result<UnixStream>> + use<>> {
+    let listener = UnixListener::bind(socket).with_context(|| socket.display().to_string())?;
+    Ok(futures::stream::unfold(listener, async |listener| {
+        let accepted = listener.accept().await.map(|(stream, _)| stream);
+        Some((accepted, listener))
+    }))
+}
+
 /// A running server. Stops when dropped.
 pub struct Runtime {
     socket: PathBuf,
@@ -72,11 +90,7 @@ impl Runtime {
     /// # Errors
     /// The socket cannot be created.
     pub fn serve(socket: PathBuf) -> Result<Runtime> {
-        let listener = UnixListener::bind(&socket).with_context(|| socket.display().to_string())?;
-        let incoming = futures::stream::unfold(listener, async |listener| {
-            let accepted = listener.accept().await.map(|(stream, _)| stream);
-            Some((accepted, listener))
-        });
+        let incoming = incoming(&socket)?;
         let state = Arc::<Mutex<State>>::default();
         let service = RuntimeServiceServer::new(Service(state.clone()));
         // If serving fails, the agent logs that it cannot reach the runtime.
@@ -102,7 +116,12 @@ impl Runtime {
 
     /// Adds a running sandbox, and names its pod.
     pub fn add_for(&self, pod: Option<v1::PodSandboxMetadata>, id: &str, netns: &Path) {
-        let sandbox = Sandbox { pod, ..ready(id, &netns.to_string_lossy()) };
+        let created_at = UNIX_EPOCH
+            .elapsed()
+            .ok()
+            .and_then(|since| since.as_nanos().try_into().ok())
+            .unwrap_or(0);
+        let sandbox = Sandbox { pod, created_at, ..ready(id, &netns.to_string_lossy()) };
         self.state().sandboxes.insert(id.to_owned(), sandbox);
     }
 
@@ -199,6 +218,7 @@ impl RuntimeService for Service {
             id: sandbox.id.clone(),
             metadata: sandbox.pod.clone(),
             state: sandbox.state(),
+            created_at: sandbox.created_at,
             ..Default::default()
         });
         Ok(Response::new(v1::ListPodSandboxResponse { items: items.collect() }))

@@ -7,6 +7,7 @@
 //! - [`plugin`]: the CNI plugin, run as a container runtime runs it.
 //! - [`agent`]: the command of an agent that leaves this machine's container runtime alone.
 //! - [`worker`]: a node with an agent, and containers; [`cri`]: a container runtime for the agent to ask.
+//! - [`dranet`]: the calls of DRANET; [`kubelet`]: the list of pods that the agent needs for claims.
 //! - [`kubernetes`]: a fake Kubernetes API, with whereabouts.
 //! - [`checker`]: stands in for the agent that a handover waits for.
 //! - [`requests`]: the requests of a plugin, for tests that call the service directly.
@@ -28,7 +29,9 @@ pub mod cluster;
 pub mod console;
 pub mod cri;
 pub mod demo;
+pub mod dranet;
 pub mod http;
+pub mod kubelet;
 pub mod kubernetes;
 pub mod latency;
 pub mod plugin;

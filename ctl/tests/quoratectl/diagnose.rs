@@ -24,7 +24,7 @@ fn agents() -> Vec<v1::AgentInfo> {
         addresses: vec![address.into()],
         release: reason == "gone",
         reason: reason.into(),
-        made_wall_ms: 0,
+        ..v1::Finding::default()
     };
     let findings = v1::Findings {
         runtime_missing: false,

@@ -46,7 +46,8 @@ pub fn pod(pod: &Pod) -> v1::Pod {
     v1::Pod { namespace, name, uid, identity }
 }
 
-fn netns(netns: &Netns) -> v1::Netns {
+/// A network namespace as a message.
+pub fn netns(netns: &Netns) -> v1::Netns {
     v1::Netns { path: netns.path.clone(), device: netns.device, inode: netns.inode }
 }
 

@@ -176,6 +176,7 @@ fn bounded(status: v1::AgentStatus) -> v1::AgentStatus {
         version: word(&status.version),
         plugin_version: word(&status.plugin_version),
         certificate_problem: change::cut_to(status.certificate_problem.clone(), MAX_PROBLEM),
+        dra_problem: change::cut_to(status.dra_problem.clone(), MAX_PROBLEM),
         checked_incarnation: word(&status.checked_incarnation),
         kept: kept
             .into_iter()
@@ -217,6 +218,7 @@ fn completed(state: &State, findings: &v1::Findings) -> v1::Findings {
             pod: Some(view::pod(&allocation.pod)),
             addresses: allocation.own().map(|one| one.address.addr().to_string()).collect(),
             made_wall_ms: allocation.made_wall_ms,
+            netns: Some(view::netns(&allocation.netns)),
             ..one.clone()
         })
     });

@@ -37,12 +37,20 @@ pub enum Part {
     Notices,
     /// The last reconciliation pass worked without restrictions.
     Reconciliation,
+    /// With `--dra-profiles`: the socket for DRANET is open.
+    #[strum(serialize = "DRA socket")]
+    DraSocket,
+    /// With `--dra-profiles`: the file can be read, and all its profiles are valid.
+    #[strum(serialize = "DRA profiles")]
+    DraProfiles,
 }
 
 impl Part {
     /// Without these the node cannot give addresses to pods, so the agent is not ready. Other
     /// problems are only shown, since restarting the agent would not solve them.
     const NEEDED: [Part; 3] = [Part::Plugin, Part::NodeFile, Part::Spool];
+    /// The same for parts that only some agents have.
+    const NEEDED_IF_PRESENT: [Part; 2] = [Part::Emptiness, Part::DraSocket];
 }
 
 /// Status of a part.
@@ -130,8 +138,9 @@ impl Health {
     pub fn report(&self) -> HealthReport {
         let inner = self.lock();
         HealthReport {
-            // Present only with --uninstall-when-empty.
-            ready: inner.parts.get(&Part::Emptiness).is_none_or(|state| state.ok)
+            ready: Part::NEEDED_IF_PRESENT
+                .iter()
+                .all(|part| inner.parts.get(part).is_none_or(|state| state.ok))
                 && Part::NEEDED
                     .iter()
                     .all(|part| inner.parts.get(part).is_some_and(|state| state.ok)),

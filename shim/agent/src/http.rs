@@ -58,6 +58,7 @@ async fn readyz(State(agent): State<Arc<Agent>>, RawQuery(query): RawQuery) -> R
     let only_waits = query.as_deref() == Some("or=uninitialized")
         && agent.awaits_set_up.load(Relaxed)
         && agent.health.is_ok(Part::Spool)
+        && agent.health.problem(Part::DraSocket).is_none()
         && !agent.health.is_known(Part::Emptiness);
     let code =
         if report.ready || only_waits { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };

@@ -12,6 +12,7 @@
 //!   pins the cluster's incarnation.
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
 //!   (releases the addresses of containers that no longer exist). `retirement`: remembers that this machine was retired.
+//! - `dra`: gives addresses to the devices of DRANET; `socket_file`: the file of a socket.
 //! - [`notices`]: notifications from the plugin; [`metrics`], [`health`], [`http`]: the agent's own
 //!   status; [`publish`]: sends it to the leader.
 //! - [`command`]: the other subcommands.
@@ -24,6 +25,7 @@ pub mod certificate;
 pub mod command;
 pub mod connection;
 pub mod delivery;
+mod dra;
 pub mod endpoints;
 pub mod enrolment;
 pub mod error;
@@ -43,5 +45,6 @@ pub mod report;
 mod retirement;
 pub mod run;
 pub mod settings;
+mod socket_file;
 pub mod uninstall_when_empty;
 pub mod upkeep;

@@ -51,6 +51,12 @@ struct ReasonLabels {
     reason: String,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct DraLabels {
+    call: &'static str,
+    code: u16,
+}
+
 type Durations = Family<VerbLabels, Histogram, fn() -> Histogram>;
 
 /// All metrics of the agent.
@@ -60,6 +66,7 @@ pub struct Metrics {
     calls: Family<CallLabels, Counter>,
     known_calls: Mutex<BTreeSet<CallLabels>>,
     call_seconds: Durations,
+    dra_calls: Family<DraLabels, Counter>,
     spooled: Counter,
     ignored: Counter,
     deliveries: Family<OutcomeLabels, Counter>,
@@ -108,6 +115,7 @@ impl Metrics {
             calls: Family::default(),
             known_calls: Mutex::default(),
             call_seconds: Family::new_with_constructor(buckets),
+            dra_calls: Family::default(),
             spooled: Counter::default(),
             ignored: Counter::default(),
             deliveries: Family::default(),
@@ -164,6 +172,11 @@ impl Metrics {
             "deliveries",
             "Spool entries that were delivered or set aside, and rounds that stopped early",
             self.deliveries.clone(),
+        );
+        registry.register(
+            "dra_calls",
+            "Calls of DRANET, by call and HTTP status",
+            self.dra_calls.clone(),
         );
         registry.register("reconciliations", "Reconciliation passes", self.passes.clone());
         registry.register(
@@ -268,6 +281,11 @@ impl Metrics {
             return true;
         }
         known.len() < MAX_CALL_LABELS && known.insert(labels.clone())
+    }
+
+    /// Counts a call of DRANET that was answered with this HTTP status.
+    pub fn count_dra_call(&self, call: &'static str, code: u16) {
+        self.dra_calls.get_or_create(&DraLabels { call, code }).inc();
     }
 
     /// Counts an invalid notification.

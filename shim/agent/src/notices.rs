@@ -4,9 +4,8 @@
 //! Any process that can open the socket can send anything. So sizes are limited, invalid messages
 //! are only counted, and metric labels take a limited set of values.
 
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use quorate_netconf::cni;
 use quorate_shim::durable;
@@ -14,7 +13,7 @@ use quorate_shim::notice::{self, Notice};
 use quorate_shim::statedir::StateDir;
 use tokio::net::UnixDatagram;
 
-const MODE: u32 = 0o600;
+use crate::socket_file::SocketFile;
 
 /// The socket cannot be opened or removed.
 #[derive(Debug, thiserror::Error)]
@@ -31,8 +30,7 @@ pub struct Error {
 #[derive(Debug)]
 pub struct Listener {
     socket: UnixDatagram,
-    path: PathBuf,
-    inode: u64,
+    file: SocketFile,
 }
 
 impl Listener {
@@ -43,20 +41,20 @@ impl Listener {
     /// If the path is not a socket, or the socket cannot be created.
     pub fn open(dir: &StateDir) -> Result<Listener, Error> {
         let path = dir.path().join(notice::SOCKET);
-        match bind(dir.path(), &path) {
-            Ok((socket, inode)) => Ok(Listener { socket, path, inode }),
+        match SocketFile::bind(&path, |path| UnixDatagram::bind(path)) {
+            Ok((socket, file)) => Ok(Listener { socket, file }),
             Err(source) => Err(Error { path, source }),
         }
     }
 
     /// Path of the socket.
     pub fn path(&self) -> &Path {
-        &self.path
+        self.file.path()
     }
 
     /// True if the path still leads to this socket.
     pub fn is_in_place(&self) -> bool {
-        fs::symlink_metadata(&self.path).is_ok_and(|metadata| metadata.ino() == self.inode)
+        self.file.is_in_place()
     }
 
     /// Waits for the next notification. `None` if it is invalid.
@@ -72,20 +70,6 @@ impl Listener {
         }
         Ok(serde_json::from_slice(&bytes[..length]).ok())
     }
-}
-
-fn bind(folder: &Path, path: &Path) -> io::Result<(UnixDatagram, u64)> {
-    match fs::symlink_metadata(path) {
-        Ok(metadata) if metadata.file_type().is_socket() => fs::remove_file(path)?,
-        Ok(_other) => {
-            return Err(io::Error::new(io::ErrorKind::AlreadyExists, "not a socket. Remove it"));
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => durable::make_folder(folder)?,
-        Err(error) => return Err(error),
-    }
-    let socket = UnixDatagram::bind(path)?;
-    fs::set_permissions(path, fs::Permissions::from_mode(MODE))?;
-    Ok((socket, fs::symlink_metadata(path)?.ino()))
 }
 
 /// Removes the socket from this folder. True if it was there.
@@ -111,7 +95,8 @@ pub fn reason(notice: &Notice) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::{Listener, Notice, StateDir, fs, notice, reason, verb};
+    use super::{Listener, Notice, StateDir, notice, reason, verb};
+    use std::fs;
     use std::os::unix::fs::PermissionsExt as _;
     use std::os::unix::net::UnixDatagram;
 

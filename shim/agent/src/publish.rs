@@ -58,6 +58,10 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
             checked_incarnation,
             enrolled: session.node.is_enrolled(),
             certificate_problem: agent.health.problem(Part::Certificate).unwrap_or_default(),
+            dra_problem: [Part::DraSocket, Part::DraProfiles]
+                .into_iter()
+                .find_map(|part| agent.health.problem(part))
+                .unwrap_or_default(),
             unrecorded: agent.unrecorded(),
             ..agent.metrics.status(&agent.dir)
         }),

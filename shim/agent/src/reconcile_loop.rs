@@ -30,6 +30,7 @@ pub fn pass_settings(runtime: &Runtime) -> reconcile::PassSettings {
     };
     reconcile::PassSettings {
         sockets,
+        kubelet: runtime.kubelet_socket.clone(),
         min_age: runtime.min_age,
         apart: runtime.listings_apart,
         agree: runtime.guard_time,
@@ -178,7 +179,10 @@ fn status(outcome: &Outcome) -> Result<String, String> {
         return Err(format!("not all imported addresses are confirmed: {problem}"));
     }
     if let Some(why) = &outcome.blind {
-        return Err(format!("releasing nothing from the current boot: {why}"));
+        return Err(format!("keeping the addresses of this boot's sandboxes: {why}"));
+    }
+    if let Some(problem) = &outcome.kubelet_problem {
+        return Err(format!("keeping the addresses of claims: {problem}"));
     }
     if let Some(problem) = &outcome.earlier_problem {
         return Err(problem.clone());

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, StopReason};
+use crate::dra::Provider;
 use crate::error::Error;
 use crate::folders::Folders;
 use crate::health::Part;
@@ -108,13 +109,19 @@ async fn run_parts(
     let address = listener.local_addr().map_err(Error::Start)?;
     let agent = Arc::new(Agent::new(settings));
     let mut plugin = Plugin::new(settings.source.plugin.clone(), &settings.paths.cni_bin_dir)?;
+    let (stop, stopped) = watch::channel(false);
+    let mut parts = JoinSet::new();
+    // First, because DRANET exits if the socket does not answer.
+    let provider = Provider::new(&agent, settings, plugin.target(), reconciler.requests());
+    if let Some(provider) = &provider {
+        parts.spawn(provider.serve(settings.refresh_interval, stopped.clone()));
+    }
     // Install plugin and node file before the agent reports that it runs.
     upkeep::check(&agent, &mut plugin);
+    provider.inspect(|provider| provider.allow_plugin());
     let folders = Folders::new(&settings.folders());
 
-    let (stop, stopped) = watch::channel(false);
     let (end, mut ended) = mpsc::channel(1);
-    let mut parts = JoinSet::new();
     if settings.uninstall_when_empty {
         agent.health.note(
             Part::Emptiness,

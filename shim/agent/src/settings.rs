@@ -272,6 +272,15 @@ pub struct Runtime {
     )]
     pub runtime_sockets: Vec<PathBuf>,
 
+    /// Socket of the kubelet's pod-resources API. Used only while claims have addresses on this node
+    #[arg(
+        long,
+        env = "QUORATE_AGENT_KUBELET_SOCKET",
+        value_name = "SOCKET",
+        default_value = "/var/lib/kubelet/pod-resources/kubelet.sock"
+    )]
+    pub kubelet_socket: PathBuf,
+
     /// Folder where the container runtime or Multus caches CNI results; may be repeated
     ///
     /// They show which containers have addresses from whereabouts, and in a takeover also
@@ -323,6 +332,22 @@ pub struct Run {
     #[serde(flatten)]
     pub runtime: Runtime,
 
+    /// Serve DRANET, with the profiles in this file. It is read again when it changes
+    ///
+    /// The file is YAML or JSON, with an `ipam` section for each name under `dra.profiles`. `quorate
+    /// validate` checks it.
+    #[arg(long, env = "QUORATE_AGENT_DRA_PROFILES", value_name = "FILE")]
+    pub dra_profiles: Option<PathBuf>,
+
+    /// Socket that DRANET calls, with --dra-profiles
+    #[arg(
+        long,
+        env = "QUORATE_AGENT_DRA_SOCKET",
+        value_name = "SOCKET",
+        default_value = "/var/run/dranet/quorate.sock"
+    )]
+    pub dra_socket: PathBuf,
+
     /// Loopback address for HTTP: /metrics, /readyz, /livez and /status
     ///
     /// It is served without TLS, so other addresses are refused. Probes of a pod in the host
@@ -335,7 +360,7 @@ pub struct Run {
     )]
     pub http_listen: SocketAddr,
 
-    /// How often to check the plugin, the node file and the certificates
+    /// How often to check the plugin, the node file, the certificates and the profiles
     #[arg(long, env = "QUORATE_AGENT_REFRESH_INTERVAL", value_name = "DURATION",
           default_value = "5s", value_parser = parse::interval)]
     #[serde(serialize_with = "parse::text")]

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
+use crate::pod_resources::pod_resources_lister_client::PodResourcesListerClient;
 use crate::v1::image_service_client::ImageServiceClient;
 use crate::v1::runtime_service_client::RuntimeServiceClient;
 
@@ -85,4 +86,9 @@ pub fn images(channel: Channel) -> ImageServiceClient<Channel> {
     ImageServiceClient::new(channel)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Client for the kubelet's list of pods, with our message limit. Callers must set deadlines themselves.
+pub fn kubelet(channel: Channel) -> PodResourcesListerClient<Channel> {
+    PodResourcesListerClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES)
 }

@@ -2,7 +2,7 @@
 //! plugin's GC and the node's agent use the same rules; they differ only in how much they know ([`Evidence`]).
 //!
 //! In reading order: [`judge`]: the rules, a function over data alone; [`visibility`]: which network namespaces a
-//! process can see; [`records`] and [`cluster`]: read the ledger and the cluster's list; [`reasons`]: why an
+//! process can see; [`claims`]: the rules for ResourceClaims; [`records`] and [`cluster`]: read the ledger and the cluster's list; [`reasons`]: why an
 //! attachment is released or kept.
 //!
 //! **Invariant:** an attachment is released only if its container is certainly gone.
@@ -12,9 +12,11 @@
 //! - From another machine, or from an earlier boot without a machine id: never.
 //! - Imported from another plugin: the same, once the agent has confirmed it. If its namespace was never seen, the
 //!   listings decide.
+//! - Of a ResourceClaim: its pod takes the place of sandbox and network namespace.
 //!
 //! An address is kept in any case while another container of this node may use it.
 
+pub mod claims;
 pub mod cluster;
 pub mod reasons;
 pub mod records;
@@ -22,13 +24,14 @@ pub mod visibility;
 
 use std::collections::BTreeSet;
 
-use quorate_proto::v1;
+use quorate_proto::{resource_claim, v1};
 
 use crate::attachment::Attachment;
 use crate::kernel::NetnsState;
 use crate::ledger::{Held, Record};
 use crate::session::Session;
 
+pub use self::claims::Pods;
 pub use self::reasons::{Keep, Release, Verdict};
 pub use self::visibility::{Netns, Visibility, VisibilityError};
 
@@ -80,6 +83,8 @@ pub struct Candidate {
     pub netns: Netns,
     /// Who gave its addresses.
     pub source: Source,
+    /// Its pod, if it belongs to a ResourceClaim whose driver has named one.
+    pub pod_of_claim: Option<v1::Pod>,
 }
 
 /// Who gave the addresses of a candidate.
@@ -107,6 +112,7 @@ impl Candidate {
             boot_id: allocation.boot_id.clone(),
             latest_ns: allocation.latest.unwrap_or_default().boot_ns,
             netns: Netns::look(&netns),
+            pod_of_claim: pod_of_claim(&netns, allocation.pod.as_ref()),
             source: match allocation.origin() {
                 v1::Origin::Unspecified => Source::Quorate,
                 v1::Origin::Imported => Source::Imported,
@@ -124,6 +130,7 @@ impl Candidate {
             boot_id: record.boot_id.clone(),
             latest_ns: record.stamp.boot_ns,
             netns: Netns::look(&record.network_namespace()),
+            pod_of_claim: pod_of_claim(&record.network_namespace(), Some(&record.pod())),
             source: match record.imported {
                 true => Source::Confirmed { with_netns: record.netns_inode != 0 },
                 false => Source::Quorate,
@@ -136,6 +143,12 @@ impl Candidate {
             .iter()
             .any(|held| held.space == wanted.space && held.address() == wanted.address())
     }
+}
+
+/// The pod of an attachment, if that belongs to a ResourceClaim whose driver has named one.
+pub fn pod_of_claim(netns: &v1::Netns, pod: Option<&v1::Pod>) -> Option<v1::Pod> {
+    resource_claim::name(netns)?;
+    pod.filter(|pod| !pod.uid.is_empty() && !pod.name.is_empty()).cloned()
 }
 
 /// The answers of the node's container runtimes.
@@ -169,6 +182,8 @@ pub struct Evidence {
     pub ready: BTreeSet<String>,
     /// Which network namespaces this process can see.
     pub visibility: Visibility,
+    /// The pods of the node, for claims.
+    pub pods: Pods,
 }
 
 /// The boot in which an attachment was created.
@@ -232,7 +247,13 @@ pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
         // Uncertainty about the candidate itself was considered before. But its container may live in another
         // namespace.
         let is_own = record.attachment == candidate.attachment;
+        // After a return to a snapshot, a claim's ADD can be older than the stored one, which then keeps its pod.
+        let is_for_other_pod = is_own
+            && record.pod_of_claim.as_ref().map(|pod| &pod.uid)
+                != candidate.pod_of_claim.as_ref().map(|pod| &pod.uid)
+            && matches!(on_this_machine(record, evidence), Verdict::Keep(_));
         record.netns.state == NetnsState::Alive
+            || is_for_other_pod
             || !is_own && may_be_alive(record, &evidence.here.boot_id, &evidence.visibility)
     };
     evidence.ledger.iter().any(|record| depends_on_it(record) && may_use(record))
@@ -299,6 +320,10 @@ fn of_an_earlier_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
     if evidence.ready.contains(&candidate.attachment.container_id) {
         return Verdict::Keep(Keep::Known);
     }
+    let pod = candidate.pod_of_claim.as_ref();
+    if let Some(keep) = pod.and_then(|pod| evidence.pods.reason_to_keep_after_reboot(pod)) {
+        return Verdict::Keep(keep);
+    }
     // The other plugin may have given the address to the pod's next sandbox.
     match (candidate.source, &evidence.listings) {
         (Source::Quorate, _) | (_, Listings::Two(..)) => Verdict::Release(Release::EarlierBoot),
@@ -317,6 +342,9 @@ fn of_this_boot(candidate: &Candidate, evidence: &Evidence) -> Verdict {
         Listings::Incomplete => return Verdict::Keep(Keep::ListingFailed),
         Listings::Two(first, second) => (first, second),
     };
+    if let Some(pod) = &candidate.pod_of_claim {
+        return evidence.pods.judge(pod, candidate.latest_ns, evidence.min_age_ns);
+    }
     let container = &candidate.attachment.container_id;
     if first.contains(container) || second.contains(container) {
         return Verdict::Keep(Keep::Known);

@@ -12,6 +12,13 @@ pub enum Verdict {
     Release(Release),
 }
 
+impl Verdict {
+    /// Whether it is released because listings lack it. If that holds for many at once, the listings may be wrong.
+    pub fn depends_on_listings(self) -> bool {
+        matches!(self, Verdict::Release(Release::Gone | Release::PodGone))
+    }
+}
+
 /// Why an attachment is released.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, IntoStaticStr, EnumIter,
@@ -25,6 +32,8 @@ pub enum Release {
     Gone,
     /// An operator confirmed that its container is gone.
     Operator,
+    /// It belongs to a claim whose pod has ended.
+    PodGone,
 }
 
 /// Why an attachment is kept.
@@ -73,6 +82,10 @@ pub enum Keep {
     Guarded,
     /// Another plugin gave its addresses, and the agent has not looked for its container yet.
     Imported,
+    /// It belongs to a claim whose pod does not run, but is listed by the kubelet or a runtime.
+    PodListed,
+    /// It belongs to a claim, and the kubelet's list of pods is missing or incomplete.
+    PodsUnknown,
 }
 
 impl Keep {
@@ -136,6 +149,13 @@ impl Keep {
                  confirm it"
             }
             Keep::Imported => "imported from another plugin, and not yet confirmed by the agent",
+            Keep::PodListed => {
+                "the pod of its claim does not run, but the kubelet lists a pod of that name, or the runtime a stopped \
+                 sandbox. If the pod has finished, delete it"
+            }
+            Keep::PodsUnknown => {
+                "the pod of its claim may still exist: the kubelet does not answer, or does not list all running pods"
+            }
         }
     }
 
@@ -149,6 +169,7 @@ impl Keep {
             | Keep::NoSandbox
             | Keep::Blind
             | Keep::PlaceUnproved
+            | Keep::PodsUnknown
             | Keep::Guarded => true,
             Keep::OtherNode
             | Keep::OtherMachine
@@ -160,6 +181,7 @@ impl Keep {
             | Keep::Known
             | Keep::NetnsAlive
             | Keep::Imported
+            | Keep::PodListed
             | Keep::InUse => false,
         }
     }
@@ -184,6 +206,7 @@ impl Release {
                 "the container runtime does not list it, and its network namespace is gone"
             }
             Release::Operator => "an operator confirmed that its container is gone",
+            Release::PodGone => "the pod of its claim has ended",
         }
     }
 }

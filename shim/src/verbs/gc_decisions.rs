@@ -61,8 +61,11 @@ pub(super) fn decide(
         listings: Listings::Two(valid.clone(), valid.clone()),
         ready: valid.clone(),
         visibility,
+        pods: reclaim::Pods::default(),
     };
     let judge = |candidate: &Candidate| match candidate.source {
+        // The runtime's list says nothing about a claim.
+        _ if candidate.pod_of_claim.is_some() => Verdict::Keep(Keep::PodsUnknown),
         reclaim::Source::Quorate => reclaim::judge(candidate, &evidence),
         // Its names may be guesses, and only the agent sees the other sandboxes of its pod.
         _ => Verdict::Keep(Keep::Imported),

@@ -72,8 +72,9 @@ impl View for Outcome {
         let blind = if self.runtime_problem.is_some() { &None } else { &self.blind };
         let limits = [
             ("only addresses left over from earlier boots are released", &self.runtime_problem),
-            ("nothing from the current boot is released", blind),
+            ("addresses of this boot's sandboxes are kept", blind),
             ("addresses under an earlier node name are kept", &self.earlier_problem),
+            ("addresses of claims are kept", &self.kubelet_problem),
             ("not all imported addresses are confirmed", &self.import_problem),
             ("one running sandbox is kept because the runtime lists it", &self.unseen),
         ];

@@ -44,9 +44,9 @@ pub(super) fn of(found: &[Decision]) -> v1::Findings {
 /// Imported ones come first, since the other plugin gives their addresses again.
 pub(super) fn stopped(found: &[Decision], listing: &Listing) -> Vec<v1::Attachment> {
     let has_stopped = |one: &&Candidate| {
-        // The container id of an import may be a guess.
+        // The container id of an import may be a guess, and a claim's is in no listing.
         one.source != Source::Imported
-            && one.netns.state != NetnsState::Alive
+            && !matches!(one.netns.state, NetnsState::Alive | NetnsState::Placeholder)
             && !listing.is_ready(&one.attachment.container_id)
     };
     let left = found.iter().filter(|one| !one.done).map(|one| &one.candidate);

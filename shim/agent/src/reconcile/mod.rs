@@ -6,8 +6,8 @@
 //!   too; [`guard`]: limits how much is released at once.
 //! - [`visibility`]: which network namespaces this process can see; [`sandbox`]: reads a
 //!   namespace's path from the runtime's answer.
-//! - [`runtimes`], [`cluster`], [`records`], [`decisions`]: collect the data; [`earlier_names`]:
-//!   also for names that the node had before.
+//! - [`runtimes`], `pods`, `listings`, [`cluster`], [`records`], [`decisions`]: collect the data;
+//!   [`earlier_names`]: also for names that the node had before.
 //! - `imports`: finds the containers of addresses that another plugin gave, and notices their DELs.
 //! - [`Reconciler`]: runs a pass; [`outcome`]: its result; `findings`: the part of it for the leader.
 //!
@@ -19,7 +19,9 @@ pub mod earlier_names;
 pub(crate) mod findings;
 pub mod guard;
 mod imports;
+mod listings;
 pub mod outcome;
+mod pods;
 pub mod runtimes;
 pub mod sandbox;
 pub mod visibility;
@@ -40,6 +42,7 @@ use quorate_shim::{epoch, rewind};
 
 pub use self::imports::Deletions;
 pub use self::outcome::{Line, Outcome};
+pub use self::pods::PodRequests;
 pub use self::runtimes::Sockets;
 pub use self::visibility::Visibility;
 pub use quorate_shim::reclaim::{self as rules, Keep, Release, Verdict, records};
@@ -48,7 +51,8 @@ use self::decisions::Decision;
 use self::earlier_names::EarlierAllocations;
 use self::guard::Guard;
 use self::imports::Watched;
-use self::rules::{Candidate, Evidence, Listings, ThisNode};
+use self::listings::Answers;
+use self::rules::{Candidate, Evidence, Pods, ThisNode};
 use self::runtimes::{Listing, Runtimes};
 use self::visibility::{Observations, VisibilityError};
 
@@ -60,6 +64,8 @@ pub const CACHE_DIRS: [&str; 2] = ["/var/lib/cni/results", "/var/lib/cni/multus/
 pub struct PassSettings {
     /// Sockets of the container runtimes.
     pub sockets: Sockets,
+    /// Socket of the kubelet's pod-resources API.
+    pub kubelet: PathBuf,
     /// Younger attachments are kept. The default is longer than any start of a pod sandbox: CRI-O gives an ADD five
     /// minutes and kubelet gives the whole start four, and each may need one more to clean up.
     pub min_age: Duration,
@@ -120,21 +126,13 @@ pub struct Reconciler {
     /// Imported addresses that the last pass could not confirm.
     unconfirmed: BTreeSet<String>,
     watched: Watched,
+    requests: PodRequests,
     /// Warnings of the last pass, which are not logged again.
     logged: BTreeSet<String>,
     /// The cluster's last list for this node.
     listed: Listed,
     /// The last claims that the cluster has agreed with, and its fingerprint then.
     pub(crate) agreed: Option<(Vec<v1::Claim>, Vec<u8>)>,
-}
-
-/// Answers of the container runtimes in one pass.
-struct RuntimeAnswers {
-    listings: Listings,
-    /// The second listing, if both are complete.
-    listing: Option<Listing>,
-    /// Why there are no complete listings, and what to do.
-    problem: Option<String>,
 }
 
 impl Reconciler {
@@ -149,6 +147,7 @@ impl Reconciler {
             attested: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
             watched: Watched::default(),
+            requests: PodRequests::default(),
             logged: BTreeSet::new(),
             listed: Listed::default(),
             agreed: None,
@@ -165,6 +164,11 @@ impl Reconciler {
     /// What releases the imported addresses of these passes when their DELs happen.
     pub fn deletions(&self) -> Deletions {
         Deletions::new(self.watched.clone(), self.settings.sockets.clone())
+    }
+
+    /// Where the provider for DRANET notes its requests for these passes.
+    pub fn requests(&self) -> PodRequests {
+        self.requests.clone()
     }
 
     /// Only tells the cluster who has addresses from another plugin, as each pass does. The outcome
@@ -223,24 +227,22 @@ impl Reconciler {
         let here = ThisNode::of(session, earlier_names::before(&session.node, &ledger.records));
         let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let mut earlier = earlier_names::list(session, &here).await;
-        let answers = self.list_sandboxes().await;
+        let all: Vec<_> = listed.allocations.iter().chain(&earlier.allocations).collect();
+        let answers = self.list(&all, &ledger.records).await;
         let listing = answers.listing.as_ref();
         let imports = self
             .confirm_imports(session, &here, stamp, listing, &mut listed, &mut ledger.records)
             .await?;
         let listed_ns = kernel::boot_ns();
         listed.allocations.append(&mut earlier.allocations);
+        let added = rules::claims::added(&here.boot_id, &listed.allocations);
         let mut found = decisions::of_allocations(&here, listed.allocations);
         let mut records = decisions::of_records(&here, &ledger.records, &found);
         // If the cluster refused to list a name, its records are all that is known of these
         // attachments: keep them.
         records.retain(|one| !earlier.is_unlisted(&one.candidate.attachment));
         if listed.is_recovering {
-            let is_needed =
-                |one: &&Record| one.imported && imports::may_have_migrated(&one.pod_name);
-            let needed: BTreeSet<_> =
-                ledger.records.iter().filter(is_needed).map(|one| &one.attachment).collect();
-            records.retain(|one| !needed.contains(&one.candidate.attachment));
+            keep_for_recovery(&mut records, &ledger.records);
         }
         let recorded = Recorded::of(found.iter().chain(&records), &here);
         let visibility = self
@@ -256,6 +258,7 @@ impl Reconciler {
             listed_ns,
             here,
             visibility,
+            pods: Pods { listings: answers.pods, added, requested: self.requests.all() },
         };
         self.judge(&mut found, &mut records, &evidence, &imports.kept);
         let mut outcome =
@@ -266,6 +269,7 @@ impl Reconciler {
             forget(session, &found, &mut records, &ledger.records, stamp);
         }
         outcome.import_problem = imports.problem;
+        outcome.kubelet_problem = answers.kubelet_problem;
         outcome.handovers_checked = imports.checked;
         outcome.earlier_problem = earlier.problem();
         outcome.finish(&evidence.here, &found, &records, &ledger.records);
@@ -291,43 +295,16 @@ impl Reconciler {
         Ok(self.check_visibility(listing.as_ref(), &recorded, here.now_ns, session.left()).await)
     }
 
-    /// Lists the pod sandboxes twice, with a pause in between.
-    async fn list_sandboxes(&mut self) -> RuntimeAnswers {
-        let mut listings = Vec::new();
-        for second in [false, true] {
-            if second {
-                tokio::time::sleep(self.settings.apart).await;
-            }
-            match self.runtimes.list().await {
-                Ok(Some(listing)) => listings.push(listing),
-                Ok(None) => {
-                    let problem = Some(
-                        "no container runtime was found at the usual sockets. Set its socket with \
-                         --runtime-socket"
-                            .to_owned(),
-                    );
-                    return RuntimeAnswers { listings: Listings::None, listing: None, problem };
-                }
-                Err(error) => {
-                    let problem = Some(format!(
-                        "{error}. Check that the container runtime is running, and that --runtime-socket is right \
-                         if it is set"
-                    ));
-                    return RuntimeAnswers {
-                        listings: Listings::Incomplete,
-                        listing: None,
-                        problem,
-                    };
-                }
-            }
-        }
-        let second = listings.pop();
-        let ids = |listing: &Listing| listing.all.keys().cloned().collect();
-        let listings = match (listings.first().map(ids), second.as_ref().map(ids)) {
-            (Some(first), Some(second)) => Listings::Two(first, second),
-            _ => Listings::None,
-        };
-        RuntimeAnswers { listings, listing: second, problem: None }
+    /// The listings of a pass. The kubelet is asked only if a claim needs its answer.
+    async fn list(&mut self, allocations: &[&v1::Allocation], ledger: &[Record]) -> Answers {
+        let of_cluster =
+            allocations.iter().map(|one| (one.netns.clone().unwrap_or_default(), one.pod.clone()));
+        let of_ledger = ledger.iter().map(|one| (one.network_namespace(), Some(one.pod())));
+        let has_claims = of_cluster
+            .chain(of_ledger)
+            .any(|(netns, pod)| rules::pod_of_claim(&netns, pod.as_ref()).is_some());
+        let kubelet = has_claims.then_some(self.settings.kubelet.as_path());
+        Answers::collect(&mut self.runtimes, kubelet, self.settings.apart).await
     }
 
     async fn check_visibility(
@@ -370,7 +347,7 @@ impl Reconciler {
         let held =
             found.iter().filter(|one| rules::is_of_this_boot(&one.candidate, &evidence.here));
         let held = held.count();
-        let is_gone = |one: &&Decision| one.verdict == Verdict::Release(Release::Gone);
+        let is_gone = |one: &&Decision| one.verdict.depends_on_listings();
         let gone: Vec<(&Attachment, Revision)> = found
             .iter()
             .filter(is_gone)
@@ -380,8 +357,7 @@ impl Reconciler {
         let mut admitted =
             self.guard.admit(&gone, held, evidence.here.now_ns, agree_ns).into_iter();
         for one in found.iter_mut() {
-            let gone = one.verdict == Verdict::Release(Release::Gone);
-            if gone && !admitted.next().unwrap_or(false) {
+            if one.verdict.depends_on_listings() && !admitted.next().unwrap_or(false) {
                 one.verdict = Verdict::Keep(Keep::Guarded);
             }
         }
@@ -451,6 +427,13 @@ impl Recorded {
         }
         recorded
     }
+}
+
+/// Makes no decision about the records of imported launcher pods: they may have a guest's address.
+fn keep_for_recovery(records: &mut Vec<Decision>, ledger: &[Record]) {
+    let is_needed = |one: &&Record| one.imported && imports::may_have_migrated(&one.pod_name);
+    let needed: BTreeSet<_> = ledger.iter().filter(is_needed).map(|one| &one.attachment).collect();
+    records.retain(|one| !needed.contains(&one.candidate.attachment));
 }
 
 /// Releases attachments in the cluster, as decided, each under the node name it was created with.

@@ -43,6 +43,9 @@ pub struct Outcome {
     /// Why there is no complete list of sandboxes, and what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub runtime_problem: Option<String>,
+    /// Why the kubelet did not list its pods, and what to do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubelet_problem: Option<String>,
     /// Number of attachments kept under each earlier name of this node.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub earlier_names: BTreeMap<String, usize>,
@@ -192,6 +195,7 @@ impl Outcome {
             Keep::PlaceUnproved,
             Keep::NetnsElsewhere,
             Keep::NoSandbox,
+            Keep::PodsUnknown,
             Keep::InUse,
             Keep::Guarded,
             Keep::OtherMachine,

@@ -3,17 +3,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quorate_cri::v1;
 use quorate_cri::v1::runtime_service_client::RuntimeServiceClient;
 use quorate_cri::{ConnectError, connect, runtime};
 use quorate_proto::v1::{Netns, Pod};
-use quorate_shim::kernel::NetnsState;
+use quorate_shim::kernel::{self, NetnsState};
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use super::nanoseconds;
+use super::rules::claims::PodSandbox;
 use super::sandbox::{self, ReportedNetns};
 use super::visibility::CheckedSandbox;
 
@@ -80,6 +82,8 @@ pub struct Listing {
     pub all: BTreeMap<String, Pod>,
     /// Ids of running sandboxes, with the socket of their runtime.
     ready: BTreeMap<String, PathBuf>,
+    /// When each was created, in nanoseconds since 1970.
+    created: BTreeMap<String, i64>,
 }
 
 impl Listing {
@@ -91,6 +95,21 @@ impl Listing {
     /// Whether the sandbox with this id runs.
     pub fn is_ready(&self, id: &str) -> bool {
         self.ready.contains_key(id)
+    }
+
+    /// All sandboxes, as the rules for claims need them.
+    pub(super) fn sandboxes(&self) -> Vec<PodSandbox> {
+        let (now, now_ns) = (SystemTime::now(), kernel::boot_ns());
+        let created_ns = |id: &String| {
+            let created = Duration::from_nanos(u64::try_from(*self.created.get(id)?).ok()?);
+            now_ns.checked_sub(nanoseconds(now.duration_since(UNIX_EPOCH + created).ok()?))
+        };
+        let sandbox = |(id, pod): (&String, &Pod)| PodSandbox {
+            pod: pod.clone(),
+            is_running: self.is_ready(id),
+            created_ns: created_ns(id).unwrap_or(0),
+        };
+        self.all.iter().map(sandbox).collect()
     }
 }
 
@@ -153,6 +172,7 @@ impl Runtimes {
                 if item.state() == v1::PodSandboxState::SandboxReady {
                     listing.ready.insert(item.id.clone(), socket.clone());
                 }
+                listing.created.insert(item.id.clone(), item.created_at);
                 let v1::PodSandboxMetadata { namespace, name, uid, .. } =
                     item.metadata.unwrap_or_default();
                 listing.all.insert(item.id, Pod { namespace, name, uid, identity: None });

@@ -108,6 +108,10 @@ impl Run {
         let of_files = [node_file].into_iter().chain(&sockets).filter_map(|file| file.parent());
         folders.extend(of_files.map(PathBuf::from));
         folders.extend(self.runtime.cni_cache_dirs.iter().cloned());
+        if self.dra_profiles.is_some() {
+            let sockets = [&self.dra_socket, &self.runtime.kubelet_socket];
+            folders.extend(sockets.into_iter().filter_map(|file| file.parent()).map(PathBuf::from));
+        }
         folders
     }
 

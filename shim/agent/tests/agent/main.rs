@@ -5,6 +5,7 @@
 //!   host.
 //! - [`node_file`]: when the node file is written; [`incarnation`]: which cluster is pinned.
 //! - [`delivery`]: the spool; [`publish`]: the status for the leader.
+//! - [`dra`]: the socket for DRANET.
 //! - [`rest`]: what a node without changes asks of the cluster.
 //! - [`commands`]: the other subcommands.
 //! - [`reconcile`]: reconciliation and ledger reports, mostly without a process.
@@ -14,6 +15,7 @@
 mod commands;
 mod delivery;
 mod disk;
+mod dra;
 mod host;
 mod incarnation;
 mod life;

@@ -19,6 +19,8 @@ const SOON: Duration = Duration::from_secs(20);
 pub(crate) const MIN_AGE: Duration = Duration::from_secs(1);
 /// How long the agent observes before it releases most of a node's addresses.
 pub(crate) const GUARD_TIME: Duration = Duration::from_secs(8);
+/// The agent serves DRANET if the machine has this file.
+pub(crate) const PROFILES: &str = "/etc/quorate-profiles.yaml";
 const HTTP: &str = "127.0.0.1:7602";
 
 /// Which network namespaces of the node the agent sees.
@@ -59,6 +61,9 @@ impl Agent {
             arguments.extend([flag.to_owned(), value.to_owned()]);
         }
         arguments.extend(short_intervals());
+        arguments.extend(
+            machine.outside(PROFILES)?.exists().then(|| format!("--dra-profiles={PROFILES}")),
+        );
         for endpoint in endpoints {
             arguments.extend(["--endpoint".to_owned(), endpoint.to_string()]);
         }

@@ -39,6 +39,7 @@ pub(crate) fn dead() -> Candidate {
         machine_id: "machine".into(),
         boot_id: "boot".into(),
         latest_ns: 100 * SECOND,
+        pod_of_claim: None,
         netns: Netns { state: NetnsState::Gone, location: Some(PLACE) },
     }
 }
@@ -62,6 +63,7 @@ pub(crate) fn world() -> Evidence {
         min_age_ns: 360 * SECOND,
         listings: Listings::Two(ids(&["a", "b"]), ids(&["a"])),
         ready: ids(&["a"]),
+        pods: quorate_shim::reclaim::Pods::default(),
         visibility: Visibility {
             with_live_netns: [PLACE].into(),
             with_new_mounts: [PLACE].into(),

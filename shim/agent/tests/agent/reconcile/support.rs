@@ -124,9 +124,10 @@ impl Node {
         Reconciler::new(PassSettings { agree, ..self.settings(sockets) })
     }
 
-    fn settings(&self, sockets: Sockets) -> PassSettings {
+    pub(crate) fn settings(&self, sockets: Sockets) -> PassSettings {
         let (min_age, apart, agree) = (Duration::from_secs(1), Duration::ZERO, Duration::ZERO);
-        PassSettings { sockets, min_age, apart, agree, cache_dirs: vec![self.cache()] }
+        let kubelet = self.path().join(agent::KUBELET_SOCKET);
+        PassSettings { sockets, kubelet, min_age, apart, agree, cache_dirs: vec![self.cache()] }
     }
 
     /// An allocation from the start of this boot.

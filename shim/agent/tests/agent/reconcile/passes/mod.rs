@@ -1,5 +1,6 @@
 //! Whole passes with a fake runtime and a fake cluster. Network namespaces are links in a folder.
 
+mod claims;
 mod imports;
 mod ledger;
 mod mounts;

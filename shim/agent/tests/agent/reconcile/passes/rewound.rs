@@ -63,9 +63,7 @@ async fn containers_from_after_the_snapshot_are_released_in_a_new_epoch() {
     // Longer than any machine has been running.
     let min_age = Duration::from_secs(1_000_000_000);
     let sockets = Sockets::Given(vec![runtime.socket().to_owned()]);
-    let (apart, agree) = (Duration::ZERO, Duration::ZERO);
-    let mut reconciler =
-        Reconciler::new(PassSettings { sockets, min_age, apart, agree, cache_dirs: vec![] });
+    let mut reconciler = Reconciler::new(PassSettings { min_age, ..node.settings(sockets) });
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!(reasons(&outcome), [("young", "young"), ("lost", "gone"), ("known", "known")]);
     assert_eq!(left(&node), "young known");

@@ -1,0 +1,161 @@
+//! The provider for DRANET: gives addresses to the devices of ResourceClaims (`docs/develop/agent.md#claims`).
+//!
+//! In reading order: this file (the two calls); `socket`: HTTP and its limits; `request`: what DRANET sends; `profiles`: the
+//! networks that it can name; `turns`: the order of calls; `plugin`: runs the installed plugin; `answer`: what DRANET gets.
+//!
+//! The plugin does all the work, so stamps, fences, ledger and spool are those of any other attachment.
+
+mod answer;
+mod plugin;
+mod profiles;
+mod request;
+mod socket;
+mod turns;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use quorate_netconf::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use self::plugin::InstalledPlugin;
+use self::profiles::Profiles;
+use self::request::{Device, Preparation, Unpreparation};
+use self::socket::Caller;
+use self::turns::{Turns, Verb};
+use crate::agent::Agent;
+use crate::reconcile::{PodRequests, records};
+use crate::settings::Run;
+
+/// When a plugin is killed, counted from the start of the call. DRANET gives up after 10 s.
+const LAST_MOMENT: Duration = Duration::from_millis(9_500);
+/// Least time for which a plugin is started.
+const LEAST_BUDGET: Duration = Duration::from_millis(500);
+
+/// Why a call failed. DRANET puts status and message into an event of the pod.
+#[derive(Debug, PartialEq, Eq)]
+struct CallFailure {
+    status: StatusCode,
+    message: String,
+}
+
+impl CallFailure {
+    fn new(status: StatusCode, message: impl Into<String>) -> CallFailure {
+        CallFailure { status, message: message.into() }
+    }
+
+    fn bad_request(message: impl Into<String>) -> CallFailure {
+        CallFailure::new(StatusCode::BAD_REQUEST, message)
+    }
+}
+
+/// Answers the calls of DRANET.
+#[derive(Debug)]
+pub(crate) struct Provider {
+    agent: Arc<Agent>,
+    socket: std::path::PathBuf,
+    profiles: Profiles,
+    plugin: InstalledPlugin,
+    turns: Turns,
+    requests: PodRequests,
+}
+
+impl Provider {
+    /// `None` without `--dra-profiles`.
+    pub(crate) fn new(
+        agent: &Arc<Agent>,
+        settings: &Run,
+        plugin: &Path,
+        requests: PodRequests,
+    ) -> Option<Arc<Provider>> {
+        Some(Arc::new(Provider {
+            profiles: Profiles::new(settings.dra_profiles.as_ref()?),
+            agent: Arc::clone(agent),
+            socket: settings.dra_socket.clone(),
+            plugin: InstalledPlugin::new(plugin, &settings.paths),
+            turns: Turns::new(),
+            requests,
+        }))
+    }
+
+    /// Opens the socket and reads the profiles at once. The result serves calls until the agent stops, and checks both
+    /// again after each pause of `every`.
+    pub(crate) fn serve(
+        self: &Arc<Self>,
+        every: Duration,
+        stop: watch::Receiver<bool>,
+    ) -> impl Future<Output = ()> + use<> {
+        let socket = socket::open(self);
+        self.profiles.refresh(&self.agent.health);
+        let provider = Arc::clone(self);
+        async move {
+            tokio::join!(
+                socket::serve(&provider, socket, every, stop.clone()),
+                profiles::follow(&provider, every, stop),
+            );
+        }
+    }
+
+    /// Calls wait for this, since the node may still have no plugin, or that of an older release.
+    pub(crate) fn allow_plugin(&self) {
+        self.turns.open();
+    }
+
+    /// `GetProfileConfig`: an ADD.
+    async fn prepare(&self, request: Preparation, caller: &Caller) -> Result<Value, CallFailure> {
+        let profile = self.profiles.get(&request.profile)?;
+        let deadline = caller.since + CLAIM_ADD_BUDGET;
+        let _turn =
+            self.turns.take(Verb::Add, &request.device, caller, deadline - LEAST_BUDGET).await?;
+        if let Some(pod) = &request.pod {
+            self.requests.note(pod);
+        }
+        let budget = caller.left_of(CLAIM_ADD_BUDGET).max(LEAST_BUDGET).min(profile.budget);
+        match self.plugin.add(&request, &profile.ipam, budget, caller.since + LAST_MOMENT).await {
+            Ok(result) => answer::of(&request, &result),
+            Err(mut failure) => {
+                if request.pod.is_none() && failure.message.contains("NO_POOL_FITS") {
+                    let cause = "this DRANET does not name the pod, so pools for namespaces are skipped: upgrade it, or use another pool";
+                    failure.message = format!("{cause}. {}", failure.message);
+                }
+                Err(failure)
+            }
+        }
+    }
+
+    /// `ReleaseProfileConfig`: a DEL. It does not read the profile, which may be gone by now.
+    async fn release(&self, request: Unpreparation, caller: &Caller) -> Result<Value, CallFailure> {
+        let deadline = caller.since + LAST_MOMENT;
+        let _turn =
+            self.turns.take(Verb::Del, &request.device, caller, deadline - LEAST_BUDGET).await?;
+        let networks = match request.profile {
+            Some(profile) => vec![profile],
+            None => self.networks_of(&request.device).await?,
+        };
+        for network in networks {
+            // A call that has waited gets less time, so that those behind it reach the spool too.
+            let budget = caller.left_of(CLAIM_DEL_BUDGET).max(LEAST_BUDGET);
+            self.plugin.del(&request.device, &network, budget, deadline).await?;
+        }
+        Ok(json!({}))
+    }
+
+    /// The networks in which the ledger has addresses for a device.
+    async fn networks_of(&self, device: &Device) -> Result<Vec<String>, CallFailure> {
+        let dir = self.agent.dir.clone();
+        let ledger = tokio::task::spawn_blocking(move || records::read(&dir)).await;
+        let ledger = ledger.unwrap_or_else(|crash| Err(crash.into())).map_err(|error| {
+            CallFailure::new(
+                StatusCode::INTERNAL_SERVER_ERROR,
+                format!("cannot read the ledger: {error}"),
+            )
+        })?;
+        let all = ledger.records.into_iter().map(|record| record.attachment);
+        let own =
+            all.filter(|one| one.container_id == device.claim_uid && one.ifname == device.ifname);
+        Ok(own.map(|one| one.network).collect())
+    }
+}

@@ -1,0 +1,166 @@
+//! Runs the installed plugin for a claim, as a container runtime does for a sandbox.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use quorate_netconf::cni::Code;
+use quorate_proto::resource_claim;
+use serde_json::{Map, Value, json};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+use tokio::time::{Instant, timeout_at};
+
+use super::CallFailure;
+use super::request::{Device, Preparation};
+use crate::settings::Paths;
+
+/// Most bytes of a result: more than one with the most routes has.
+const MAX_RESULT_BYTES: u64 = 1 << 20;
+/// Most bytes of the plugin's log that go into the agent's.
+const MAX_LOG_BYTES: u64 = 8 << 10;
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct InstalledPlugin {
+    program: PathBuf,
+    paths: Paths,
+}
+
+impl InstalledPlugin {
+    pub(super) fn new(program: &Path, paths: &Paths) -> InstalledPlugin {
+        InstalledPlugin { program: program.to_owned(), paths: paths.clone() }
+    }
+
+    /// Returns the result of the ADD. The plugin gets `budget`, and is killed at `deadline`.
+    pub(super) async fn add(
+        &self,
+        request: &Preparation,
+        ipam: &Map<String, Value>,
+        budget: Duration,
+        deadline: Instant,
+    ) -> Result<Vec<u8>, CallFailure> {
+        let requested: Vec<String> =
+            request.requested.iter().map(|(ip, _)| ip.to_string()).collect();
+        let pod = request.pod.clone().unwrap_or_default();
+        let args = format!(
+            "K8S_POD_NAMESPACE={};K8S_POD_NAME={};K8S_POD_UID={};IP={}",
+            pod.namespace,
+            pod.name,
+            pod.uid,
+            requested.join(",")
+        );
+        let mut command = self.command("ADD", &request.device);
+        command.env("CNI_NETNS", resource_claim::mark(&request.claim_name)).env("CNI_ARGS", args);
+        run(
+            command,
+            &self.network(&request.profile, ipam.clone(), "addTimeoutMs", budget),
+            deadline,
+        )
+        .await
+    }
+
+    /// The same for a DEL.
+    pub(super) async fn del(
+        &self,
+        device: &Device,
+        network: &str,
+        budget: Duration,
+        deadline: Instant,
+    ) -> Result<(), CallFailure> {
+        let network = self.network(network, Map::new(), "delTimeoutMs", budget);
+        run(self.command("DEL", device), &network, deadline).await.map(drop)
+    }
+
+    fn command(&self, verb: &str, device: &Device) -> Command {
+        let mut command = Command::new(&self.program);
+        command.env_clear().env("CNI_COMMAND", verb).current_dir("/");
+        command.env("CNI_CONTAINERID", &device.claim_uid).env("CNI_IFNAME", &device.ifname);
+        command
+    }
+
+    fn network(
+        &self,
+        name: &str,
+        mut ipam: Map<String, Value>,
+        limit: &str,
+        budget: Duration,
+    ) -> Value {
+        // The plugin ignores the case of keys.
+        ipam.retain(|key, _| !key.eq_ignore_ascii_case(limit));
+        ipam.insert(limit.to_owned(), u64::try_from(budget.as_millis()).unwrap_or(u64::MAX).into());
+        ipam.insert("nodeFile".to_owned(), self.paths.node_file.to_string_lossy().into());
+        ipam.insert("stateDir".to_owned(), self.paths.state_dir.to_string_lossy().into());
+        json!({"cniVersion": "1.1.0", "name": name, "ipam": ipam})
+    }
+}
+
+async fn run(
+    mut command: Command,
+    network: &Value,
+    deadline: Instant,
+) -> Result<Vec<u8>, CallFailure> {
+    let broken = |error: io::Error| {
+        let message =
+            format!("cannot run the plugin: {error}. See `quorate-agent status` on the node");
+        CallFailure::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+    };
+    // A plugin that is killed takes no stamp and sends nothing, so the next call may have its turn at once.
+    command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().map_err(broken)?;
+    let Ok(stdout) = timeout_at(deadline, exchange(&mut child, network)).await else {
+        let message =
+            "the plugin did not end in time, and was killed. Check the node for a slow disk";
+        return Err(CallFailure::new(StatusCode::GATEWAY_TIMEOUT, message));
+    };
+    stdout.map_err(broken)?
+}
+
+async fn exchange(child: &mut Child, network: &Value) -> io::Result<Result<Vec<u8>, CallFailure>> {
+    let stdin = child.stdin.take();
+    let writing = async move {
+        // If this fails, the plugin has ended, and its output says why.
+        if let Some(mut stdin) = stdin {
+            drop(stdin.write_all(network.to_string().as_bytes()).await);
+        }
+    };
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let ((), stdout, stderr) =
+        tokio::join!(writing, read(stdout, MAX_RESULT_BYTES), read(stderr, MAX_LOG_BYTES));
+    for line in String::from_utf8_lossy(&stderr?).lines() {
+        tracing::info!(line, "plugin");
+    }
+    let (stdout, status) = (stdout?, child.wait().await?);
+    if status.success() {
+        return Ok(Ok(stdout));
+    }
+    failure(&stdout).map(Err).ok_or_else(|| io::Error::other(format!("it ended with {status}")))
+}
+
+/// The first bytes of a pipe. The rest is read too, so that the plugin never waits.
+async fn read(pipe: Option<impl AsyncRead + Unpin>, most: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(mut pipe) = pipe {
+        (&mut pipe).take(most).read_to_end(&mut bytes).await?;
+        tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await?;
+    }
+    Ok(bytes)
+}
+
+/// The CNI error that the plugin has printed.
+fn failure(stdout: &[u8]) -> Option<CallFailure> {
+    let error: Value = serde_json::from_slice(stdout).ok()?;
+    let is = |code: Code| error["code"] == code.number();
+    let status = if is(Code::PoolExhausted) || is(Code::AddressTaken) {
+        StatusCode::CONFLICT
+    } else if is(Code::InvalidConfig) || is(Code::AddressOutsidePools) {
+        StatusCode::BAD_REQUEST
+    } else if is(Code::TryAgain) {
+        StatusCode::SERVICE_UNAVAILABLE
+    } else {
+        StatusCode::INTERNAL_SERVER_ERROR
+    };
+    Some(CallFailure::new(status, error["msg"].as_str()?))
+}

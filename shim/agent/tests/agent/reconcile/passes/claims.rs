@@ -1,0 +1,91 @@
+//! Passes over claims, with a runtime and a kubelet.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorate_proto::{resource_claim, v1};
+use quorate_shim::kernel;
+use quorate_testbed::agent::KUBELET_SOCKET;
+use quorate_testbed::kubelet::Kubelet;
+
+use crate::reconcile::support::{Node, Sandbox, reasons};
+
+/// The claim has the name of its pod, and the pod the uid `old`.
+fn claim(node: &Node, name: &str) -> v1::Allocation {
+    let pod =
+        v1::Pod { namespace: "ns".into(), name: name.into(), uid: "old".into(), identity: None };
+    v1::Allocation {
+        pod: Some(pod),
+        ..node.allocation(name, kernel::netns(&resource_claim::mark(name)))
+    }
+}
+
+fn kubelet(node: &Node, pods: &[&str]) -> Kubelet {
+    Kubelet::serve(&node.path().join(KUBELET_SOCKET), pods).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_kubelet_is_asked_only_for_claims() {
+    let node = Node::new();
+    node.hold("dead", node.netns.gone("dead"));
+    node.cluster.hold(v1::Allocation { pod: None, ..claim(&node, "old-dranet") });
+    let (runtime, kubelet) = (node.runtime(&[node.witness()]), kubelet(&node, &["ns/witness"]));
+    let outcome = node.pass(&mut node.reconciler_of(&runtime)).await;
+    assert_eq!(reasons(&outcome), [("dead", "gone"), ("old-dranet", "no-sandbox")]);
+    assert_eq!(kubelet.state().listings, 0);
+    assert_eq!(outcome.findings.stopped, [], "it may be one of two users of its address");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn claims_wait_for_a_kubelet_that_knows_its_pods() {
+    let node = Node::new();
+    node.cluster.hold(claim(&node, "ended"));
+    node.cluster.hold(claim(&node, "pending"));
+    let runtime = node.runtime(&[node.witness()]);
+    let mut reconciler = node.reconciler_of(&runtime);
+    let unknown = [("ended", "pods-unknown"), ("pending", "pods-unknown")];
+    let outcome = node.pass(&mut reconciler).await;
+    assert_eq!(reasons(&outcome), unknown);
+    assert!(outcome.kubelet_problem.unwrap().contains("--kubelet-socket"));
+    let kubelet = kubelet(&node, &["ns/witness", "ns/pending"]);
+    kubelet.state().has_forgotten = true;
+    assert_eq!(reasons(&node.pass(&mut reconciler).await), unknown);
+    kubelet.state().has_forgotten = false;
+    assert_eq!(
+        reasons(&node.pass(&mut reconciler).await),
+        [("ended", "pod-gone"), ("pending", "pod-listed")]
+    );
+    assert_eq!(kubelet.state().listings, 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_sandbox_from_after_the_add_is_that_of_a_successor() {
+    let node = Node::new();
+    let now =
+        i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos()).unwrap();
+    let latest = Some(v1::Stamp { epoch: 1, boot_ns: kernel::boot_ns() - 3_000_000_000 });
+    node.cluster.hold(v1::Allocation { latest, ..claim(&node, "witness") });
+    let mut namesake = node.witness();
+    namesake.pod.as_mut().unwrap().uid = "other".into();
+    let (runtime, _kubelet) = (node.runtime(&[]), kubelet(&node, &["ns/witness"]));
+    for (created_at, reason) in
+        [(now - 6_000_000_000, "pod-listed"), (now * 2, "pod-listed"), (now, "pod-gone")]
+    {
+        runtime.list(&[Sandbox { created_at, ..namesake.clone() }]);
+        assert_eq!(
+            reasons(&node.pass(&mut node.reconciler_of(&runtime)).await),
+            [("witness", reason)]
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_guard_holds_back_many_claims_at_once() {
+    let node = Node::new();
+    (0..10).for_each(|number| node.cluster.hold(claim(&node, &format!("pod-{number}"))));
+    let (runtime, _kubelet) = (node.runtime(&[node.witness()]), kubelet(&node, &["ns/witness"]));
+    let outcome = node.pass(&mut node.guarded(&runtime, Duration::from_secs(600))).await;
+    assert_eq!(
+        Vec::from_iter(reasons(&outcome).into_iter().map(|(_, reason)| reason)),
+        ["guarded"; 10]
+    );
+}
