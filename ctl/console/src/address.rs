@@ -5,7 +5,7 @@ use quorate_ctl_core::doctor::duplicates;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::findings::{because, findings_of};
-use quorate_ctl_core::view::parts::KeptAddress;
+use quorate_ctl_core::view::parts::{KeptAddress, ResourceClaim};
 use quorate_ctl_core::{query, time};
 use quorate_proto::v1::{self, AddressState, Withheld};
 use quorate_text::duration::roughly;
@@ -121,8 +121,13 @@ fn owner(owner: &v1::Allocation, kept: Option<KeptAddress>) -> Markup {
         @if let Some(kept) = kept { dt { "Kept" } dd { (kept.purpose()) } }
         dt { "Node" } dd { (parts::node_of(&owner.attachment)) }
         dt { "Since" } dd { (time::local(owner.made_wall_ms)) ", " (ago(owner.made_wall_ms)) }
-        dt { "Interface" } dd { (Text(&attachment.ifname)) " of network " (Text(&attachment.network)) }
-        dt { "Container" } dd.mono { (Text(&attachment.container_id)) }
+        @if let Some(claim) = ResourceClaim::of(owner.netns.as_ref(), owner.attachment.as_ref()) {
+            dt { "Claim" } dd { (Text(claim.label())) }
+            dt { "Device" } dd { (Text(&attachment.ifname)) " with profile " (Text(&attachment.network)) }
+        } @else {
+            dt { "Interface" } dd { (Text(&attachment.ifname)) " of network " (Text(&attachment.network)) }
+            dt { "Container" } dd.mono { (Text(&attachment.container_id)) }
+        }
     }
 }
 

@@ -122,10 +122,16 @@ fn present(held: &[v1::AddressInfo]) -> Vec<Holding> {
 
 fn in_use(held: &[v1::AddressInfo]) -> Markup {
     let rows = held.iter().filter_map(|one| {
-        let v1::Allocation { attachment, pod, made_wall_ms, .. } = one.allocation.as_ref()?;
+        let v1::Allocation { attachment, pod, netns, made_wall_ms, .. } =
+            one.allocation.as_ref()?;
         let address =
             html! { (parts::address(&one.space, &one.address)) (parts::space(&one.space)) };
-        Some([address, parts::pod(pod, attachment), parts::node_of(attachment), ago(*made_wall_ms)])
+        Some([
+            address,
+            parts::holder(pod, attachment, netns),
+            parts::node_of(attachment),
+            ago(*made_wall_ms),
+        ])
     });
     html! {
         section.card {

@@ -97,6 +97,7 @@ fn trouble(agent: &AgentInfo) -> Option<&'static str> {
         (status.ledger_differences > 0, "ledger differs"),
         (!status.ready, "not ready"),
         (status.enrolled && !status.certificate_problem.is_empty(), "certificate not renewed"),
+        (!status.dra_problem.is_empty(), "DRA problem"),
         (status.spool.is_none_or(|spool| spool.entries > 0 || spool.set_aside > 0), "spool waits"),
         (findings.is_some_and(|found| found.runtime_missing), "no runtime"),
         (findings.is_some_and(|found| !found.attachments.is_empty()), "keeps addresses"),
@@ -159,7 +160,7 @@ pub(crate) fn kept(agents: &[AgentInfo]) -> Markup {
         // A finding does not name its space; the search does.
         let addresses = html! { @for address in &one.addresses { a.mono href=(link::to("search", [("q", address.as_str())])) { (Text(address)) } " " } };
         let why = html! { @if one.release { "will be released: " } (because(&one.reason)) };
-        [addresses, parts::pod(&one.pod, &one.attachment), parts::node_of(&one.attachment), why]
+        [addresses, parts::holder(&one.pod, &one.attachment, &one.netns), parts::node_of(&one.attachment), why]
     });
     html! {
         @if all().next().is_some() {

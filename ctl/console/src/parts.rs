@@ -6,6 +6,7 @@ use maud::{Markup, Render, html};
 use quorate_ctl_core::output::quote;
 use quorate_ctl_core::time;
 use quorate_ctl_core::view::event::lost_sentence;
+use quorate_ctl_core::view::parts::ResourceClaim;
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 use quorate_text::duration::roughly;
@@ -94,6 +95,18 @@ pub(crate) fn pod(pod: &Option<v1::Pod>, attachment: &Option<v1::Attachment>) ->
         } @else if let Some(attachment) = attachment {
             span.mono { (Text(&attachment.container_id.chars().take(12).collect::<String>())) }
         }
+    }
+}
+
+/// The same, with its ResourceClaim if it has one.
+pub(crate) fn holder(
+    pod: &Option<v1::Pod>,
+    attachment: &Option<v1::Attachment>,
+    netns: &Option<v1::Netns>,
+) -> Markup {
+    html! {
+        (self::pod(pod, attachment))
+        @if let Some(claim) = ResourceClaim::of(netns.as_ref(), attachment.as_ref()) { " " span.tag title=(Text(claim.label())) { "claim" } }
     }
 }
 

@@ -9,6 +9,7 @@ use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::parse;
 use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::parts::ResourceClaim;
 use quorate_proto::v1;
 
 use crate::page::Page;
@@ -46,7 +47,7 @@ struct Match {
 }
 
 pub(crate) async fn find(session: &Session, text: &str) -> Result<Found> {
-    let text = text.trim().trim_matches(['"', '\'', '`']);
+    let text = ResourceClaim::without_mark(text.trim().trim_matches(['"', '\'', '`']));
     if text.is_empty() || text.len() > LONGEST {
         return Err(Error::Usage("search for 1 to 400 characters"));
     }
@@ -140,7 +141,7 @@ async fn by_address(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Re
         let found = address::read(session, space, &name, 0).await?;
         let detail = html! {
             (address::state(&found))
-            @if let Some(owner) = &found.allocation { " by " (parts::pod(&owner.pod, &owner.attachment)) }
+            @if let Some(owner) = &found.allocation { " by " (parts::holder(&owner.pod, &owner.attachment, &owner.netns)) }
             (parts::space(space))
         };
         Ok(Match { fit, kind: "address", link: link::address(space, &name), name, detail })

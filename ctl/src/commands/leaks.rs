@@ -7,7 +7,7 @@ use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{Cell, Column, List, Row, print_note};
 use quorate_ctl_core::view::findings::{OUTDATED_MS, because, findings_of, holder_name, node_of};
-use quorate_ctl_core::view::parts::{Attachment, Pod};
+use quorate_ctl_core::view::parts::{Attachment, Pod, ResourceClaim};
 use quorate_ctl_core::{parse, query, time};
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
@@ -69,6 +69,8 @@ pub(crate) struct Leak {
     #[serde(flatten)]
     attachment: Attachment,
     pod: Pod,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claim: Option<ResourceClaim>,
     since: Option<String>,
     #[serde(skip)]
     since_ms: u64,
@@ -91,6 +93,7 @@ impl Leak {
                     address: address.clone(),
                     attachment: finding.attachment.clone().unwrap_or_default().into(),
                     pod: finding.pod.clone().unwrap_or_default().into(),
+                    claim: ResourceClaim::of(finding.netns.as_ref(), finding.attachment.as_ref()),
                     since: time::rfc3339(finding.made_wall_ms),
                     since_ms: finding.made_wall_ms,
                     verdict: if finding.release { "release" } else { "keep" },
@@ -111,7 +114,10 @@ impl Row for Leak {
     const EMPTY: &'static str = "no leaks reported";
     const COLUMNS: &'static [Column<Self>] = &[
         Column::new("ADDRESS", |leak| Cell::whole(&leak.address)),
-        Column::new("HOLDER", |leak| Cell::Name(holder_name(&leak.pod, &leak.attachment))),
+        Column::narrow("HOLDER", |leak| {
+            ResourceClaim::mark(leak.claim.as_ref(), holder_name(&leak.pod, &leak.attachment))
+        }),
+        Column::wide("HOLDER", |leak| Cell::Name(holder_name(&leak.pod, &leak.attachment))),
         Column::wide("CLUSTER", |leak| Cell::whole(&leak.attachment.node.cluster)),
         Column::narrow("CLUSTER", |leak: &Self| Cell::Name(leak.attachment.node.cluster.clone()))
             .if_varied(),
@@ -124,6 +130,7 @@ impl Row for Leak {
         Column::wide("IFNAME", |leak| Cell::whole(&leak.attachment.ifname)),
         Column::wide("CONTAINER", |leak| Cell::whole(&leak.attachment.container_id)),
         Column::wide("CHECKED", |leak| Cell::Duration(leak.checked_ago_ms)),
+        Column::wide("CLAIM", |leak| ResourceClaim::cell(leak.claim.as_ref())),
     ];
 
     fn name(&self) -> String {

@@ -8,6 +8,7 @@ use super::diagnosis::Check;
 use super::diagnosis::Severity::{Critical, Note, Warning};
 use super::survey::Survey;
 use crate::view::findings::{OUTDATED_MS, deletion_of, node_of};
+use crate::view::parts::some;
 
 /// A release that has waited this long is stuck.
 const STUCK_S: u64 = 600;
@@ -80,6 +81,12 @@ pub(super) fn agents(survey: &Survey) -> Check {
         )
         .find(
             Warning,
+            "Agents have a problem with the profiles or the socket for DRANET.",
+            "docs/operate/dra-problems.md#a-pod-does-not-start",
+            of_agents(survey, |status| some(status.dra_problem.clone())),
+        )
+        .find(
+            Warning,
             "Agents do not know all replicas.",
             "docs/operate/alerts-nodes.md#quorateagentslackreplicas",
             lacking,
@@ -134,6 +141,7 @@ pub(super) fn ledgers(survey: &Survey) -> Check {
         Keep::ListingFailed,
         Keep::Blind,
         Keep::InUse,
+        Keep::PodsUnknown,
     ]);
     let doubtful = kept(&[
         Keep::NetnsCovered,

@@ -11,6 +11,7 @@ use quorate_proto::v1;
 use quorate_text::duration;
 
 use crate::error::PartError;
+use crate::view::parts::ResourceClaim;
 
 pub use address::{OrNone, Route, address, cidr, exclusion, host, range, route};
 pub use placement::{index, indexes, label, label_of, namespace, node_of_pool, prefix};
@@ -93,7 +94,7 @@ pub fn any_node(text: &str) -> Result<v1::Node, ParseError> {
 
 /// `NAMESPACE/NAME`.
 pub fn pod(text: &str) -> Result<(String, String), ParseError> {
-    pair(text, "NAMESPACE/NAME")
+    pair(ResourceClaim::without_mark(text), "NAMESPACE/NAME")
 }
 
 /// `INDEX.POSITION`, or `INDEX` for its first position.

@@ -3,10 +3,11 @@
 use std::fmt;
 
 use ipnet::IpNet;
-use quorate_proto::v1;
+use quorate_proto::{resource_claim, v1};
 use quorate_text::words::or_dash;
 use serde::Serialize;
 
+use crate::output::Cell;
 use crate::time;
 
 /// How messages name a range.
@@ -181,6 +182,45 @@ pub struct Netns {
     inode: u64,
 }
 
+/// The ResourceClaim whose device has an address.
+#[derive(Clone, Debug, Serialize)]
+pub struct ResourceClaim {
+    /// Its name in the namespace of the pod. Null if the driver has sent only the uid.
+    name: Option<String>,
+    uid: String,
+}
+
+impl ResourceClaim {
+    const MARK: &str = "claim:";
+
+    /// The claim, if the attachment belongs to one.
+    pub fn of(netns: Option<&v1::Netns>, attachment: Option<&v1::Attachment>) -> Option<Self> {
+        let name = some(resource_claim::name(netns?)?.to_owned());
+        Some(ResourceClaim { name, uid: attachment?.container_id.clone() })
+    }
+
+    /// Its name, or else its uid. Not escaped.
+    pub fn label(&self) -> &str {
+        self.name.as_ref().unwrap_or(&self.uid)
+    }
+
+    /// The cell of a column for claims.
+    pub fn cell(claim: Option<&ResourceClaim>) -> Cell {
+        Cell::Name(claim.map_or("", ResourceClaim::label).to_owned())
+    }
+
+    /// The name of a holder for a narrow table, which has no such column. The mark comes first, so that it stays when the
+    /// name is shortened.
+    pub fn mark(claim: Option<&ResourceClaim>, holder: String) -> Cell {
+        Cell::Name(if claim.is_some() { format!("{}{holder}", Self::MARK) } else { holder })
+    }
+
+    /// The name of a holder that may be copied from such a table.
+    pub fn without_mark(holder: &str) -> &str {
+        holder.strip_prefix(Self::MARK).unwrap_or(holder)
+    }
+}
+
 /// One address of an allocation.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -243,6 +283,9 @@ pub struct Allocation {
     pub pod: Pod,
     /// Its network namespace.
     pub netns: Option<Netns>,
+    /// Its ResourceClaim, if it has one in place of a sandbox.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim: Option<ResourceClaim>,
     boot_id: Option<String>,
     machine_id: Option<String>,
     made: Option<Stamp>,
@@ -267,6 +310,7 @@ impl From<v1::Allocation> for Allocation {
             pool: address.pool,
         };
         Allocation {
+            claim: ResourceClaim::of(allocation.netns.as_ref(), allocation.attachment.as_ref()),
             attachment: allocation.attachment.unwrap_or_default().into(),
             pod: allocation.pod.unwrap_or_default().into(),
             netns: allocation.netns.map(|netns| Netns {

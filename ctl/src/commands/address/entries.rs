@@ -1,7 +1,7 @@
 //! Lists of addresses: those in use, those in cool-down, and free ones.
 
 use quorate_ctl_core::output::{Cell, Column, Row};
-use quorate_ctl_core::view::parts::{Allocation, Rest, some};
+use quorate_ctl_core::view::parts::{Allocation, ResourceClaim, Rest, some};
 use quorate_proto::v1;
 use serde::Serialize;
 
@@ -37,8 +37,11 @@ impl From<v1::AddressInfo> for AddressEntry {
 impl AddressEntry {
     /// The pod, or the container if the runtime named no pod.
     fn owner(&self) -> Cell {
-        let Allocation { pod, attachment, .. } = &self.held;
-        Cell::Name(some(pod.full_name()).unwrap_or_else(|| attachment.short_container()))
+        let Allocation { pod, attachment, claim, .. } = &self.held;
+        ResourceClaim::mark(
+            claim.as_ref(),
+            some(pod.full_name()).unwrap_or_else(|| attachment.short_container()),
+        )
     }
 }
 
@@ -76,6 +79,7 @@ impl Row for AddressEntry {
         Column::wide("SINCE", |row| Cell::Time(row.since_ms)),
         Column::wide("IDENTITY", |row| Cell::Name(row.identity.clone().unwrap_or_default())),
         Column::wide("SHARED", |row| Cell::whole(row.shared)),
+        Column::wide("CLAIM", |row| ResourceClaim::cell(row.held.claim.as_ref())),
     ];
 
     fn name(&self) -> String {

@@ -217,7 +217,10 @@ impl View for AddressDetail {
             rows.extend(owner_rows(&allocation.pod, &allocation.attachment));
             let revision = allocation.revision.map(|revision| revision.to_string());
             rows.extend([
-                ("Netns", or_dash(allocation.netns_path()).into()),
+                match &allocation.claim {
+                    Some(claim) => ("Claim", escape(claim.label()).into()),
+                    None => ("Netns", or_dash(allocation.netns_path()).into()),
+                },
                 ("Since", time::local(self.since_ms).into()),
                 ("Revision", shown(revision.as_ref()).into()),
             ]);

@@ -41,7 +41,7 @@ pub(crate) struct Explain {
     /// The same, as an option
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse::pod, group = "subject", conflicts_with = "name")]
     pod: Option<(String, String)>,
-    /// Network configurations or NetworkAttachmentDefinitions, at most 100; - for standard input
+    /// Network configurations, NetworkAttachmentDefinitions or profiles for DRANET, at most 100; - for standard input
     #[arg(long, value_name = "FILE", group = "subject")]
     config: Option<String>,
     /// The node of the pod; needed for pools with limits or subnets

@@ -122,8 +122,8 @@ impl Explanation {
             });
             self.notes.push(format!(
                 "No refusal is recorded for its last ADD{}. If the pod waits for an address, its request may not reach a \
-                 leader. Read its events with `kubectl describe pod`, run `quoratectl doctor`, and try its network with \
-                 `quoratectl explain --config FILE`.",
+                 leader, or be refused on its node. Read its events with `kubectl describe pod`, run `quoratectl doctor`, \
+                 and try its network or profile with `quoratectl explain --config FILE`.",
                 since.unwrap_or_default()
             ));
         }
@@ -306,10 +306,17 @@ impl View for Explanation {
                 attachment: Attachment { node, network, ifname, .. },
                 addresses,
                 kept,
+                claim,
                 ..
             } in &self.holds
             {
-                let place = format!("{ifname} of network {network}, on {node}");
+                let place = match claim {
+                    Some(claim) => format!(
+                        "device {ifname} of claim {}, profile {network}, on {node}",
+                        claim.label()
+                    ),
+                    None => format!("{ifname} of network {network}, on {node}"),
+                };
                 lines.extend(
                     addresses.iter().map(|one| {
                         ("Holds", format!("{} of pool {} ({place})", one.cidr, one.pool))

@@ -63,6 +63,7 @@ pub(crate) fn agent(agent: &v1::AgentInfo) -> Value {
             "earlierNameAttachments": status.earlier_name_attachments,
             "certificateExpiresS": status.certificate_expires_s,
             "enrolment": {"enrolled": status.enrolled, "error": status.certificate_problem},
+            "draError": status.dra_problem,
             "lastContactS": status.last_contact_s,
         })
     });

@@ -2,6 +2,7 @@
 
 mod backups;
 mod changes;
+mod claims;
 mod diagnose;
 mod find;
 mod pools;

@@ -47,7 +47,7 @@ fn got(outcome: &Outcome) -> Result<String> {
     Ok(format!("{} via {}", text("address"), text("gateway")))
 }
 
-fn has(text: &str, words: &[&str]) -> Result<()> {
+pub(super) fn has(text: &str, words: &[&str]) -> Result<()> {
     words.iter().try_for_each(|word| {
         text.contains(word).then_some(()).with_context(|| format!("no {word} in {text}"))
     })

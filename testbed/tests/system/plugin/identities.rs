@@ -74,7 +74,7 @@ async fn launcher_pods_that_share_an_address_are_listed_on_one_page() -> Result<
         add(&node, "other", "web")?;
         assert_eq!(add(&node, name, &format!("virt-launcher-web-{name}"))?, "10.20.0.1");
     }
-    shows(&cluster, "address list -o wide", &format!("{vm} true default 10.20.0.1"))?;
+    shows(&cluster, "address list -o wide", &format!("{vm} true - default 10.20.0.1"))?;
     shows(&cluster, "address list --node bbbbb", "10.20.0.1 (shared)")?;
     shows(&cluster, "address show 10.20.0.1", "Shared with shop/virt-launcher-web-bbbbb on")?;
     let request = ListAddressesRequest { page_size: 1, ..ListAddressesRequest::default() };

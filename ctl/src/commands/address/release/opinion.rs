@@ -70,7 +70,9 @@ impl Opinion {
                 unknown(Conclusion::Awaited, "has not reported on it")
             };
         };
-        let lives = [Keep::Known, Keep::NetnsAlive, Keep::InUse].map(Keep::name).contains(&reason);
+        let lives = [Keep::Known, Keep::NetnsAlive, Keep::InUse, Keep::PodListed]
+            .map(Keep::name)
+            .contains(&reason);
         let conclusion = if is_gone(release, reason) {
             Conclusion::Gone
         } else if is_silent && !lives {
@@ -85,9 +87,10 @@ impl Opinion {
 }
 
 /// Whether the agent would release it, or has only doubts about its network namespace: two listings of the runtime lack
-/// its sandbox. That proves nothing for an address that never had a sandbox.
+/// its sandbox. That proves nothing for an address that never had a sandbox, or that outlasts its sandboxes.
 fn is_gone(release: bool, reason: &str) -> bool {
-    let is_unlisted = |keep: &Keep| keep.is_uncertain() && *keep != Keep::NoSandbox;
+    let is_unlisted =
+        |keep: &Keep| keep.is_uncertain() && !matches!(keep, Keep::NoSandbox | Keep::PodsUnknown);
     release || Keep::all().filter(is_unlisted).any(|keep| keep.name() == reason)
 }
 

@@ -2,7 +2,7 @@
 
 use quorate_ctl_core::time;
 use quorate_ctl_core::view::findings::holder_name;
-use quorate_ctl_core::view::parts::{Allocation, Revision};
+use quorate_ctl_core::view::parts::{Allocation, ResourceClaim, Revision};
 use quorate_proto::identity::{Identity, Origin};
 use quorate_proto::v1;
 use quorate_text::view::{Style, View};
@@ -30,7 +30,8 @@ impl Holder {
 
     /// Whether `--owner` means this holder.
     pub(crate) fn is(&self, owner: &str) -> bool {
-        let container = self.view().attachment.container_id;
+        let (owner, container) =
+            (ResourceClaim::without_mark(owner), self.view().attachment.container_id);
         owner == self.name()
             || owner == container
             || (owner.len() >= 12 && container.starts_with(owner))
@@ -61,7 +62,7 @@ impl Holder {
 
     /// What the operator reads before the release.
     pub(crate) fn details(&self, opinion: &Opinion) -> String {
-        let Allocation { attachment, addresses, kept, .. } = self.view();
+        let Allocation { attachment, addresses, kept, claim, .. } = self.view();
         let addresses: Vec<_> = addresses.into_iter().map(|one| one.cidr).collect();
         let mut lines = vec![
             ("Holder     ", self.summary()),
@@ -72,6 +73,7 @@ impl Holder {
         lines.extend(
             kept.iter().map(|one| ("Keeps      ", format!("{} {}", one.cidr, one.purpose()))),
         );
+        lines.extend(claim.map(|claim| ("Claim      ", claim.label().to_owned())));
         lines.push(("Since      ", time::local(self.allocation.made_wall_ms)));
         lines.push(("Agent      ", opinion.text.clone()));
         Vec::from_iter(lines.iter().map(|(name, value)| wrap(name, value, 80))).join("\n")

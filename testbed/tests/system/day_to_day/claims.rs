@@ -1,0 +1,416 @@
+//! Addresses for DRANET's devices, with the real agent, plugin, `quoratectl` and console.
+
+use anyhow::{Context, Result, ensure};
+use quorate_cri::v1::PodSandboxMetadata;
+use quorate_testbed::agent::{DRA_SOCKET, KUBELET_SOCKET};
+use quorate_testbed::allocated;
+use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::console::Console;
+use quorate_testbed::cri::Runtime;
+use quorate_testbed::dranet::{ClaimedDevice, Dranet, GET, RELEASE};
+use quorate_testbed::kubelet::Kubelet;
+use quorate_testbed::plugin::Call;
+use quorate_testbed::process::output_of;
+use quorate_testbed::wait::{until, until_contains};
+use quorate_testbed::worker::{Namespace, Worker};
+use serde_json::{Value, json};
+
+use super::pools::{command, run, save, values};
+use super::topology::has;
+
+const POOLS: &str = "version: 1
+pools:
+  - {name: rail, cidr: 10.4.0.0/24, perNode: {prefix: 28, gatewayIndex: 1}, routes: [dst: 10.4.0.0/16, {dst: 0.0.0.0/0, table: 100}]}
+  - {name: pair, cidr: 10.5.0.0/24, perNode: {prefix: 31, gatewayIndex: 1}, coolDown: 0s, routes: [{dst: 0.0.0.0/0, table: 7}]}
+  - {name: far, cidr: 10.8.0.0/24, gateway: 10.8.0.1, routes: [dst: 10.8.0.0/16, {dst: 0.0.0.0/0, table: 101}]}
+  - {name: bank, namespaces: [bank], cidr: 10.3.0.0/24}
+";
+const PROFILES: &str = "dra:
+  profiles:
+    rail: {pools: [[rail]]}
+    pair: {pools: [[pair]]}
+    bank: {pools: [[bank]]}
+    both: {pools: [[rail], [far]]}
+    plain: {range: 10.6.0.0/24}
+";
+
+/// A node on which only DRANET's pod runs.
+struct Site {
+    worker: Worker,
+    dranet: Dranet,
+    kubelet: Kubelet,
+    runtime: Runtime,
+    cluster: Cluster,
+    _netns: Namespace,
+}
+
+impl Site {
+    async fn start() -> Result<Site> {
+        let cluster = Cluster::single().await?;
+        save(&cluster, POOLS)?;
+        run(&cluster, "apply -f f.yaml")?;
+        Site::on(cluster).await
+    }
+
+    async fn on(cluster: Cluster) -> Result<Site> {
+        let path = |name: &str| cluster.folder().join(name);
+        std::fs::write(path("profiles.yaml"), PROFILES)?;
+        let (runtime, netns) = (Runtime::serve(path("cri.sock"))?, Namespace::create()?);
+        let pod = PodSandboxMetadata {
+            namespace: "system".into(),
+            name: "dranet".into(),
+            ..Default::default()
+        };
+        std::os::unix::fs::symlink(netns.path(), path("netns"))?;
+        runtime.add_for(Some(pod), "dranet", &path("netns"));
+        let times = [
+            "--refresh-interval=200ms",
+            "--reconcile-interval=200ms",
+            "--listings-apart=50ms",
+            "--min-age=1s",
+        ];
+        let mut flags = Vec::from(times.map(String::from));
+        flags.push(format!("--runtime-socket={}", runtime.socket().display()));
+        flags.push(format!("--dra-profiles={}", path("profiles.yaml").display()));
+        let worker = Worker::start_with(&cluster, "gpu", "10.9.0.0/24", flags).await?;
+        let kubelet = Kubelet::serve(
+            &worker.node.folder().join(KUBELET_SOCKET),
+            &["system/dranet", "ml/train-0"],
+        )?;
+        Ok(Site {
+            dranet: Dranet(worker.node.folder().join(DRA_SOCKET)),
+            worker,
+            kubelet,
+            runtime,
+            cluster,
+            _netns: netns,
+        })
+    }
+
+    async fn refuses(&self, device: &ClaimedDevice, code: u16, cause: &str) -> Result<()> {
+        let (status, text) = self.dranet.call(GET, &device.request()).await?;
+        ensure!(status == code && text.contains(cause), "{status} {text}");
+        Ok(())
+    }
+
+    async fn holders(&self) -> Result<Vec<String>> {
+        Ok(allocated::owners(self.cluster.client())
+            .await?
+            .into_iter()
+            .map(|(_, owner)| owner.container_id)
+            .collect())
+    }
+
+    async fn wait_for_holders(&self, expected: &[&str]) -> Result<()> {
+        until("the holders", PATIENCE, async || {
+            let holders = self.holders().await?;
+            ensure!(holders == expected, "{holders:?}");
+            anyhow::Ok(())
+        })
+        .await
+    }
+
+    async fn restore(&mut self, backup: &str) -> Result<()> {
+        self.cluster.restore_backup(backup)?;
+        self.cluster.ready().await?;
+        std::fs::write(self.cluster.folder().join("nodes"), "local/gpu\n")?;
+        until("the report", PATIENCE, async || {
+            self.cluster.ctl_line("recovery finish --yes --nodes nodes")
+        })
+        .await?;
+        Ok(())
+    }
+
+    /// What the agent of a build would do with the first attachment.
+    fn dry_run(&self, build: &Binaries) -> Result<Value> {
+        let mut reconcile = build.agent(self.worker.node.folder())?;
+        reconcile.args([
+            "reconcile",
+            "--dry-run",
+            "-o",
+            "json",
+            "--min-age=50ms",
+            "--listings-apart=50ms",
+        ]);
+        let printed = output_of(reconcile.arg("--runtime-socket").arg(self.runtime.socket()))?;
+        Ok(serde_json::from_str::<Value>(&printed)?["attachments"][0].take())
+    }
+
+    async fn wait_for_reason(&self, reason: &str) -> Result<()> {
+        until_contains(reason, async || Ok(run(&self.cluster, "leaks")?.0)).await.map(drop)
+    }
+}
+
+fn train(uid: &str, profile: &str) -> ClaimedDevice {
+    ClaimedDevice::of("ml/train-0", uid, profile)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_call_gets_the_same_answer_in_either_form() -> Result<()> {
+    let site = Site::start().await?;
+    let expected = json!({
+        "interface": {"addresses": ["10.4.0.2/28"]},
+        "routes": [
+            {"destination": "10.4.0.0/28", "scope": 253, "table": 100},
+            {"destination": "0.0.0.0/0", "gateway": "10.4.0.1", "table": 100},
+            {"destination": "10.4.0.0/16", "gateway": "10.4.0.1"},
+        ],
+        "rules": [{"priority": 32000, "source": "10.4.0.2/32", "table": 100}],
+    });
+    let device = train("a", "rail");
+    for form in [device.clone().without_pod(), device.clone(), device.clone()] {
+        assert_eq!(site.dranet.prepare(&form).await?, expected);
+    }
+    // An address waits for the name of the pod together with that of the device.
+    site.dranet.release(&device).await?;
+    site.dranet.release(&device).await?;
+    let elsewhere = ClaimedDevice { name: "eth7".into(), ..train("b", "rail") };
+    assert_eq!(site.dranet.address(&elsewhere).await?, "10.4.0.3/28");
+    assert_eq!(site.dranet.address(&train("b", "rail")).await?, "10.4.0.2/28");
+    let without_profile = json!({"device": {"name": "eth7"}, "claim_uid": "claim-b"});
+    assert_eq!(site.dranet.call(RELEASE, &without_profile).await?.0, 200);
+    assert_eq!(site.holders().await?, ["claim-b"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_pool_of_a_device_keeps_its_gateway_and_its_table() -> Result<()> {
+    let expected = json!({
+        "interface": {"addresses": ["10.4.0.2/28", "10.8.0.2/24"]},
+        "routes": [
+            {"destination": "10.4.0.0/28", "scope": 253, "table": 100},
+            {"destination": "10.8.0.0/24", "scope": 253, "table": 101},
+            {"destination": "0.0.0.0/0", "gateway": "10.4.0.1", "table": 100},
+            {"destination": "10.4.0.0/16", "gateway": "10.4.0.1"},
+            {"destination": "0.0.0.0/0", "gateway": "10.8.0.1", "table": 101},
+            {"destination": "10.8.0.0/16", "gateway": "10.8.0.1"},
+        ],
+        "rules": [
+            {"priority": 32000, "source": "10.4.0.2/32", "table": 100},
+            {"priority": 32000, "source": "10.8.0.2/32", "table": 101},
+        ],
+    });
+    let site = Site::start().await?;
+    assert_eq!(site.dranet.prepare(&train("a", "both")).await?, expected);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_and_console_show_an_invalid_profile() -> Result<()> {
+    let site = Site::start().await?;
+    std::fs::write(
+        site.cluster.folder().join("profiles.yaml"),
+        "dra: {profiles: {rail: {range: x}}}",
+    )?;
+    until_contains(r#"local/gpu: profile "rail" in dra.profiles is invalid"#, async || {
+        Ok(String::from_utf8(
+            command(&site.cluster, site.cluster.binaries(), "doctor").output()?.stdout,
+        )?)
+    })
+    .await?;
+    has(&Console::start(&site.cluster, &[]).await?.get("nodes").await?.1, &["DRA problem"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_request_keeps_nothing_and_takes_nothing_away() -> Result<()> {
+    let site = Site::start().await?;
+    let asking = |uid: &str, address: &str| {
+        let mut device = ClaimedDevice::of(&format!("ml/{uid}"), uid, "plain");
+        site.kubelet.state().pods.insert(format!("ml/{uid}"));
+        device.config["interface"]["addresses"] = json!([address]);
+        device
+    };
+    site.refuses(&asking("a", "10.6.0.9/16"), 400, "write 10.6.0.9/24").await?;
+    site.refuses(&asking("a", "10.7.0.9/24"), 400, "ADDRESS_OUTSIDE_POOLS").await?;
+    site.refuses(&train("a", "bank"), 503, "NO_POOL_FITS").await?;
+    let tenant = ClaimedDevice::of("bank/db", "t", "bank");
+    site.refuses(&tenant.clone().without_pod(), 503, "does not name the pod").await?;
+    assert_eq!((site.holders().await?.len(), site.worker.node.files("ledger")?.len()), (0, 0));
+    site.dranet.prepare(&tenant).await?;
+    site.dranet.release(&tenant).await?;
+
+    assert_eq!(site.dranet.address(&asking("a", "10.6.0.9/24")).await?, "10.6.0.9/24");
+    site.refuses(&asking("b", "10.6.0.9/24"), 409, "ADDRESS_TAKEN").await?;
+    site.refuses(&asking("a", "10.6.0.10/24"), 400, "already has another address").await?;
+    assert_eq!(
+        (site.holders().await?, site.worker.node.files("ledger")?.len()),
+        (vec!["claim-a".to_owned()], 1)
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_gives_an_error_in_time_and_loses_no_release() -> Result<()> {
+    let site = Site::start().await?;
+    // Without pods, nothing but the spool can release them.
+    let (held, late) = (train("a", "rail").without_pod(), train("b", "rail").without_pod());
+    site.dranet.prepare(&held).await?;
+    site.cluster.pause(0)?;
+    site.refuses(&late, 503, "pool rail").await?;
+    site.dranet.release(&held).await?;
+    site.cluster.resume(0)?;
+    site.worker.empty_spool().await?;
+    site.wait_for_holders(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_shows_as_such_and_stays_until_its_pod_is_gone() -> Result<()> {
+    let site = Site::start().await?;
+    site.dranet.prepare(&train("a", "rail")).await?;
+    site.dranet.prepare(&train("old", "rail").without_pod()).await?;
+    site.wait_for_reason("no-sandbox").await?;
+    site.wait_for_reason("pod-listed").await?;
+    let printed = |line: &str| Ok::<_, anyhow::Error>(run(&site.cluster, line)?.0);
+    for list in ["address list", "leaks"] {
+        has(&printed(list)?, &["claim:ml/train-0", "claim:claim-old"])?;
+        has(
+            &printed(&format!("{list} -o csv"))?,
+            &[",claim\n", ",ml/train-0,", ",train-0-nic\n", ",claim-old\n"],
+        )?;
+    }
+    let claims =
+        json!([{"name": "train-0-nic", "uid": "claim-a"}, {"name": null, "uid": "claim-old"}]);
+    assert_eq!(
+        values(&site.cluster, "address list", "addresses/0/claim addresses/1/claim")?,
+        claims
+    );
+    assert_eq!(values(&site.cluster, "leaks", "leaks/0/claim leaks/1/claim")?, claims);
+    has(
+        &printed("explain claim:ml/train-0")?,
+        &["device 0000-8a-00-0 of claim", "train-0-nic, profile rail"],
+    )?;
+    has(&printed("explain --config profiles.yaml --node local/gpu")?, &["would get 10.4.0.4"])?;
+    has(&printed("address show 10.4.0.2")?, &["Claim", "train-0-nic"])?;
+    let console = Console::start(&site.cluster, &[]).await?;
+    has(
+        &console.get("address?space=default&address=10.4.0.2").await?.1,
+        &["<dt>Claim</dt><dd>train-0-nic", "with profile rail"],
+    )?;
+    assert_eq!(
+        console.get("search?q=claim:ml/train-0").await?.0,
+        console.get("search?q=ml/train-0").await?.0
+    );
+    let (_, node) = console.get("node?cluster=local&name=gpu").await?;
+    assert_eq!(
+        node.matches(r#"title="train-0-nic">claim<"#).count(),
+        2,
+        "in use, and kept: {node}"
+    );
+
+    site.kubelet.state().has_forgotten = true;
+    site.wait_for_reason("pods-unknown").await?;
+    has(
+        &run(&site.cluster, "address release 10.4.0.2 --owner claim:ml/train-0")
+            .err()
+            .context("released")?
+            .to_string(),
+        &["--force"],
+    )?;
+    site.kubelet.state().pods.remove("ml/train-0");
+    site.kubelet.state().has_forgotten = false;
+    site.wait_for_holders(&["claim-old"]).await?;
+    site.worker.wait_for_files("ledger", 1).await
+}
+
+/// The kubelet lists the name all the time, and the successor gets no sandbox without this address.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_gets_the_only_address_after_a_lost_release() -> Result<()> {
+    let site = Site::start().await?;
+    let only = site.dranet.address(&train("first", "pair")).await?;
+    site.wait_for_reason("pod-listed").await?;
+    site.refuses(&train("second", "pair"), 409, "POOL_EXHAUSTED").await?;
+    let next = until("the address", PATIENCE, async || {
+        site.dranet.address(&train("second", "pair")).await
+    })
+    .await?;
+    assert_eq!((next, site.holders().await?), (only, vec!["claim-second".to_owned()]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_gets_claims_back_from_the_ledger() -> Result<()> {
+    let mut site = Site::start().await?;
+    let (ended, pending) = (train("ended", "pair"), train("pending", "pair"));
+    site.dranet.prepare(&ended).await?;
+    let backup = site.cluster.backup()?;
+    site.dranet.release(&ended).await?;
+    let answer = site.dranet.prepare(&pending).await?;
+    assert_eq!(answer["rules"][0]["table"], 7);
+    site.restore(&backup).await?;
+    assert_eq!(
+        values(&site.cluster, "address list", "addresses/0/claim/uid addresses/1")?,
+        json!(["claim-pending", null])
+    );
+    assert_eq!(
+        until("the new pin", PATIENCE, async || site.dranet.prepare(&pending).await).await?,
+        answer
+    );
+    site.kubelet.state().pods.remove("ml/train-0");
+    site.wait_for_holders(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sandbox_keeps_the_routes_of_its_pool_across_a_restore_too() -> Result<()> {
+    let mut site = Site::start().await?;
+    let plugin = site.worker.node.plugin_with(
+        site.cluster.binaries().plugin(),
+        "net",
+        json!({"pools": ["far"]}),
+    )?;
+    let netns = Namespace::create()?;
+    let path = netns.path();
+    let add = || {
+        let outcome = plugin.run(Call { netns: &path, ..Call::new("ADD", "dranet") })?;
+        outcome.succeeded().map(|()| outcome.stdout)
+    };
+    let backup = site.cluster.backup()?;
+    let first = add()?;
+    has(&first, &["10.8.0.0/16"])?;
+    site.restore(&backup).await?;
+    assert_eq!(until("the new pin", PATIENCE, async || add()).await?, first);
+    assert_eq!(add()?, first);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_profile_is_only_for_new_claims() -> Result<()> {
+    let site = Site::start().await?;
+    let answer = site.dranet.prepare(&train("a", "plain")).await?;
+    let changed = "dra: {profiles: {new: {pools: [far]}, plain: {pools: [far], routes: [{dst: 10.99.0.0/16, gw: 10.8.0.9}]}}}";
+    std::fs::write(site.cluster.folder().join("profiles.yaml"), changed)?;
+    until("the change", PATIENCE, async || site.dranet.prepare(&train("a", "new")).await).await?;
+    assert_eq!(site.dranet.prepare(&train("a", "plain")).await?, answer);
+    site.dranet.release(&train("a", "plain")).await?;
+    assert_eq!(
+        site.dranet.prepare(&train("a", "plain")).await?["routes"][0]["gateway"],
+        "10.8.0.9"
+    );
+    Ok(())
+}
+
+/// Replicas of an old release serve claims, and its agent keeps their addresses after a rollback.
+async fn works_beside(release: Release) -> Result<()> {
+    let old = release.binaries()?;
+    let config = Config { replicas: 1, binaries: Some(old.clone()), ..Config::default() };
+    let mut cluster = Cluster::start(config).await?;
+    cluster.use_binaries(&Binaries::find()?);
+    let mut site = Site::on(cluster).await?;
+    site.dranet.prepare(&train("a", "plain")).await?;
+    until_contains("pod-listed", async || Ok(site.dry_run(site.cluster.binaries())?.to_string()))
+        .await?;
+    site.worker.agent.kill()?;
+    assert_eq!(site.dry_run(&old)?["verdict"], "keep");
+    site.kubelet.state().pods.remove("ml/train-0");
+    site.worker.restart(&site.cluster, &site.cluster.endpoints()).await?;
+    site.wait_for_holders(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn claims_work_beside_released_programs() -> Result<()> {
+    for release in Release::ALL {
+        works_beside(release).await?;
+    }
+    Ok(())
+}
