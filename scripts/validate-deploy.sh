@@ -65,11 +65,13 @@ done
 rendered=()
 # Overlays outside of the repository, like those of an operator.
 here="$(realpath --relative-to="$folder/uninstall" .)"
-mkdir "$folder/enrolment" "$folder/uninstall"
-cat >"$folder/enrolment/kustomization.yaml" <<END
+mkdir "$folder"/{enrolment,dra,uninstall}
+for component in enrolment dra; do
+  cat >"$folder/$component/kustomization.yaml" <<END
 resources: [$here/deploy/kustomize/base]
-components: [$here/deploy/kustomize/enrolment]
+components: [$here/deploy/kustomize/$component]
 END
+done
 cat >"$folder/uninstall/kustomization.yaml" <<END
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -79,7 +81,7 @@ images:
   - { name: quorate-server, newName: registry.example:5000/quorate-server }
   - { name: quorate-agent, newName: registry.example:5000/quorate-agent }
 END
-for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder/enrolment" "$folder/uninstall"; do
+for overlay in deploy/kustomize/base deploy/kustomize/one-node "$folder"/{enrolment,dra,uninstall}; do
   file="$folder/$(basename "$overlay").yaml"
   { cat deploy/kustomize/namespace.yaml; echo ---; "$venv/bin/kubectl" kustomize "$overlay"; } >"$file"
   rendered+=("$file")

@@ -2,10 +2,12 @@
 #
 #   cniBinDir      folder of the CNI plugins
 #   runtimes       folders with the sockets of container runtimes, by the name of their volume
+#   kubeletDir     the kubelet's --root-dir
 #   capabilities   what the agent needs besides being root
 #   hostPID        whether the agent must see the processes of the node
 standard:
   cniBinDir: /opt/cni/bin
+  kubeletDir: /var/lib/kubelet
   runtimes: { containerd: /run/containerd, crio: /run/crio }
 # cri-dockerd names network namespaces by process numbers.
 docker:
@@ -14,6 +16,7 @@ docker:
 gke:
   cniBinDir: /home/kubernetes/bin
 k0s:
+  kubeletDir: /var/lib/k0s/kubelet
   runtimes: { k0s: /run/k0s }
 k3d:
   cniBinDir: /bin
@@ -33,6 +36,7 @@ kubespray:
   capabilities: [DAC_OVERRIDE]
 microk8s:
   cniBinDir: /var/snap/microk8s/current/opt/cni/bin
+  kubeletDir: /var/snap/microk8s/common/var/lib/kubelet
   runtimes: { microk8s: /var/snap/microk8s/common/run }
 openshift:
   cniBinDir: /var/lib/cni/bin

@@ -92,6 +92,9 @@ nodes:
   # addresses from whereabouts.
   # @ {type: [string, "null"], pattern: "^(/[^,]+)?$"}
   multusCniDir: ""
+  # -- The kubelet's `--root-dir`, if it is not that of the layout. Used only with `dra.enabled`.
+  # @ {type: [string, "null"], pattern: "^(/.+)?$"}
+  kubeletDir: ""
 
 agent:
   # -- Port for probes and metrics, on the loopback address of each node.
@@ -109,6 +112,14 @@ agent:
   extraArgs: []
   # -- Remove the plugin from each node as soon as no pod there has an address. The step before `helm uninstall`.
   uninstall: false
+
+dra:
+  # -- Give addresses to the devices of DRANET. See `docs/operate/dra.md`.
+  # @ {type: [boolean, "null"]}
+  enabled: false
+  # -- An `ipam` section for each profile that claims can name, such as `{rail0: {pools: [[rail0]]}}`. A change needs no restart.
+  # @ {propertyNames: {pattern: "^[A-Za-z0-9][A-Za-z0-9._-]*$", maxLength: 253}, additionalProperties: {type: [object, "null"]}}
+  profiles: {}
 
 controller:
   # -- Run the controller: pools as objects, labels of nodes, deleted nodes. See `docs/operate/controller.md`.

@@ -104,6 +104,8 @@ class Binaries:
             # The defaults are the container runtime and the cached results of this machine.
             "QUORATE_AGENT_RUNTIME_SOCKETS": str(home / "no-runtime.sock"),
             "QUORATE_AGENT_CNI_CACHE_DIRS": f"{places['cni-results']},{places['multus-results']}",
+            "QUORATE_AGENT_KUBELET_SOCKET": str(home / "no-kubelet.sock"),
+            "QUORATE_AGENT_DRA_SOCKET": str(home / "dra.sock"),
             "QUORATE_AGENT_NO_RECONCILE": "true",
             "QUORATE_AGENT_PLUGIN": self.path("quorate"),
             "QUORATE_AGENT_CNI_BIN_DIR": places["cni-bin"],

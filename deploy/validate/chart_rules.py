@@ -31,7 +31,7 @@ JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=1
 # As after `helm upgrade --reuse-values` from 0.2.0.
 REUSED = ",".join(f"{key}=null" for key in (
     "nodes.multusCniDir", "backup", "enrolment", "tls.refuse", "server.external", "server.hostNetwork", "server.clusterIPs",
-    "server.expose", "controller"))
+    "server.expose", "controller", "dra", "nodes.kubeletDir"))
 # Where the container runtime of k3s looks for plugins.
 K3S_PLUGINS = {"k3s": "/var/lib/rancher/k3s/data/cni", "k3s-no-flannel": "/opt/cni/bin",
                "k3s-old": "/var/lib/rancher/k3s/data/current/bin"}
@@ -46,6 +46,9 @@ VARIANTS = {
     "agent.uninstall=true": set(),
     "nodes.multusCniDir=/var/lib/multus/": set(),
     "nodes.multusCniDir=/var/lib/cni": set(),
+    "dra.enabled=true": set(),
+    "dra.enabled=true,dra.profiles.rail0.pools={rail0},nodes.layout=k0s": set(),
+    "dra.enabled=true,nodes.kubeletDir=/data/kubelet/": set(),
     ON_CLAIM: set(),
     f"{IN_S3},nodes.layout=openshift": set(),
     f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},

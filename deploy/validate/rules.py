@@ -16,6 +16,7 @@ EXEMPT = {
     "base": set(),
     "one-node": {"replicas_are_on_different_nodes"},
     "enrolment": set(),
+    "dra": set(),
     "uninstall": set(),
 }
 
@@ -246,6 +247,8 @@ def the_agent_sees_the_node_at_its_own_paths(objects, facts):
     needs = [(settings["cniBinDir"], True), (posixpath.dirname(settings["nodeFile"]), True),
              (settings["stateDir"], True), (settings["machineIdFile"], False),
              *((path, False) for path in settings["cniCacheDirs"])]
+    if settings["draProfiles"]:
+        needs += [(posixpath.dirname(settings["draSocket"]), True), (posixpath.dirname(settings["kubeletSocket"]), False)]
     for path, writes in needs:
         if path not in host:
             yield f"{agent}: {path} of the node is not mounted"

@@ -86,6 +86,7 @@ affinity:
 {{- $layout := $all.standard }}
 {{- range $key, $value := get $all .Values.nodes.layout }}{{ $_ := set $layout $key $value }}{{ end }}
 {{- with .Values.nodes.cniBinDir }}{{ $_ := set $layout "cniBinDir" . }}{{ end }}
+{{- with .Values.nodes.kubeletDir }}{{ $_ := set $layout "kubeletDir" . }}{{ end }}
 {{- toYaml $layout }}
 {{- end }}
 

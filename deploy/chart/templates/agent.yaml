@@ -1,6 +1,8 @@
 {{- $layout := include "quorate.layout" . | fromYaml }}
 {{- $multusResults := print (.Values.nodes.multusCniDir | default "/var/lib/cni/multus") "/results" | clean }}
 {{- $enrols := (include "quorate.enrolment" . | fromYaml).tokens }}
+{{- $servesDra := (.Values.dra | default dict).enabled }}
+{{- $podResources := print $layout.kubeletDir "/pod-resources" | clean }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -12,8 +14,8 @@ spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
-      # Share of nodes that are updated at the same time. Pods keep getting addresses without an agent, so a higher value
-      # is safe.
+      # Share of nodes that are updated at the same time. CNI networks give addresses without an agent. Pods with claims
+      # for DRANET wait for the agent of their node.
       maxUnavailable: {{ ternary "100%" "10%" .Values.agent.uninstall }}
   template:
     metadata:
@@ -96,6 +98,10 @@ spec:
             # The node uses --tls-cert, if that exists, only until it has enrolled.
             - { name: QUORATE_AGENT_TOKEN_FILE, value: /etc/quorate/token/token }
             {{- end }}
+            {{- if $servesDra }}
+            - { name: QUORATE_AGENT_DRA_PROFILES, value: /etc/quorate/dra/profiles.yaml }
+            - { name: QUORATE_AGENT_KUBELET_SOCKET, value: {{ print $podResources "/kubelet.sock" | quote }} }
+            {{- end }}
           ports:
             # Metrics and probes, on the node's loopback address only. If another program uses the port, change both numbers
             # and add --http-listen=127.0.0.1:PORT to the arguments.
@@ -144,6 +150,12 @@ spec:
             {{- if $enrols }}
             - { name: token, mountPath: /etc/quorate/token, readOnly: true }
             {{- end }}
+            {{- if $servesDra }}
+            - { name: dra-profiles, mountPath: /etc/quorate/dra, readOnly: true }
+            - { name: dranet, mountPath: /var/run/dranet, mountPropagation: HostToContainer }
+            # The kubelet's list of pods shows when a claim is no longer used.
+            - { name: pod-resources, mountPath: {{ quote $podResources }}, readOnly: true }
+            {{- end }}
       volumes:
         {{- include "quorate.pluginVolumes" . | nindent 8 }}
         - { name: cni-results, hostPath: { path: /var/lib/cni/results, type: DirectoryOrCreate } }
@@ -168,4 +180,10 @@ spec:
             defaultMode: 0400
             sources:
               - serviceAccountToken: { audience: quorate, expirationSeconds: 3600, path: token }
+        {{- end }}
+        {{- if $servesDra }}
+        # Optional, so that the agent still serves CNI networks if the ConfigMap is deleted.
+        - { name: dra-profiles, configMap: { name: quorate-dra, optional: true } }
+        - { name: dranet, hostPath: { path: /var/run/dranet, type: DirectoryOrCreate } }
+        - { name: pod-resources, hostPath: { path: {{ quote $podResources }}, type: DirectoryOrCreate } }
         {{- end }}

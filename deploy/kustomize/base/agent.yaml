@@ -15,8 +15,8 @@ spec:
   updateStrategy:
     type: RollingUpdate
     rollingUpdate:
-      # Share of nodes that are updated at the same time. Pods keep getting addresses without an agent, so a higher value
-      # is safe.
+      # Share of nodes that are updated at the same time. CNI networks give addresses without an agent. Pods with claims
+      # for DRANET wait for the agent of their node.
       maxUnavailable: 10%
   template:
     metadata:

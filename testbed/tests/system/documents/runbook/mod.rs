@@ -52,6 +52,8 @@ pages! {
     declare
     diagnose
     dns
+    dra
+    dra_problems
     enrolment
     find
     host_network
