@@ -76,6 +76,19 @@ pub struct Plan {
     /// If set, another network has pools for racks, a node and a namespace, and a subnet for each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub racks: Option<Racks>,
+    /// If set, further pods get addresses of the first pools for their claims.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claims: Option<Claims>,
+}
+
+/// Pods with claims.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Claims {
+    /// Number of such pods that each node runs at a time.
+    pub pods: usize,
+    /// DRANET sends the whole claim, and so names its pod.
+    pub names_pods: bool,
 }
 
 /// The network with racks.
@@ -246,6 +259,7 @@ impl Plan {
             disaster: None,
             whereabouts: None,
             racks: None,
+            claims: None,
         };
         plan.add_parts(rng);
         plan.faults.sort_by_key(|fault| fault.at_ms);
@@ -286,6 +300,31 @@ impl Plan {
         }
         // A takeover would wait for the agents of their nodes.
         self.deletes_nodes = self.whereabouts.is_none() && rng.random_bool(0.3);
+        if self.whereabouts.is_none() && !self.changes_launchers && rng.random_bool(0.3) {
+            self.add_claims(rng);
+        }
+    }
+
+    /// Adds pods with claims, addresses for them, and more often a reboot and a disaster.
+    fn add_claims(&mut self, rng: &mut SmallRng) {
+        let pods = rng.random_range(1..=2);
+        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.8) });
+        let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
+        self.addresses += more;
+        if self.addresses_v6 > 0 {
+            self.addresses_v6 += more;
+        }
+        // The agent looks at a claim only after 2.5 s.
+        self.load_ms = self.load_ms.max(4_500);
+        if self.swaps_gateways() {
+            return;
+        }
+        if rng.random_bool(0.5) {
+            self.faults.push(fault(rng, FaultKind::NodeReboot, self.load_ms));
+        }
+        if self.racks.is_none() {
+            self.draw_disaster(rng);
+        }
     }
 
     /// Gives half of the plans a disaster.

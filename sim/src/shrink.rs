@@ -54,6 +54,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     add(&|plan| plan.disaster = None);
     add(&|plan| plan.whereabouts = None);
     add(&|plan| plan.racks = None);
+    add(&|plan| plan.claims = None);
     add(&|plan| plan.load_ms = (plan.load_ms / 2).max(500));
     add(&|plan| plan.nodes = plan.nodes.div_ceil(2));
     add(&|plan| plan.pods = plan.pods.div_ceil(2));
@@ -89,6 +90,7 @@ mod tests {
                 plan.changes_launchers,
                 plan.skips_dead_nodes,
                 plan.racks.is_some(),
+                plan.claims.is_some(),
             ]);
             let parts = all.filter(|has| *has).count();
             (plan.faults.len() + plan.nodes + plan.pods + plan.replicas + drifts + parts) as u64

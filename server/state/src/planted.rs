@@ -79,6 +79,12 @@ pub enum Bug {
     SharesNetworkOfSubnet,
     /// A node that Kubernetes has deleted is retired although it still calls.
     RetiresHeardNode,
+    /// A claim is released if its pod has no sandbox, whatever the kubelet lists.
+    JudgesClaimsBySandbox,
+    /// The list of a kubelet that has restarted without its API server counts as complete.
+    TrustsRestartedKubelet,
+    /// The release of a claim runs although DRANET has stopped waiting for it.
+    RunsAbandonedRelease,
 }
 
 impl Bug {

@@ -13,7 +13,7 @@ use super::node::Node;
 use super::plugin::{
     MOST_RAISES, answer_of, from_wire, given_rows, netns, released, revision, to_wire,
 };
-use super::{ADD_BUDGET, rewind, watch};
+use super::{ADD_BUDGET, claims, dranet, rewind, watch};
 use crate::event::{Action, Answer, Attachment, Moment, Revision, RunEvent};
 use crate::runtime::world;
 
@@ -24,7 +24,7 @@ const ROUNDS_PER_REPORT: u32 = 4;
 /// Deadline of a call.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// A younger sandbox may still be set up, and not be listed by the runtime yet.
-const SET_UP: Duration = Duration::from_millis(2_500);
+pub(super) const SET_UP: Duration = Duration::from_millis(2_500);
 /// Time between the two listings of sandboxes in a round.
 const BETWEEN: Duration = Duration::from_millis(20);
 const _: () = assert!(SET_UP.as_millis() > ADD_BUDGET.as_millis() + 500);
@@ -45,7 +45,7 @@ pub(super) struct Remembered {
     recorded: BTreeSet<&'static str>,
 }
 
-fn record_once(node: &Node, step: &'static str) {
+pub(super) fn record_once(node: &Node, step: &'static str) {
     if node.remembered().recorded.insert(step) {
         node.record(RunEvent::Controller { name: node.name(), step });
     }
@@ -110,7 +110,7 @@ async fn send(node: &Node, entry: &SpoolEntry, spooled: bool) -> Result<(), Call
         SpooledCall::Release => Action::Del { attachment, stamp, spooled: true },
         SpooledCall::Abort => Action::Abort { attachment, stamp, spooled: true },
     };
-    let call = node.begin(action, PATIENCE * 2);
+    let call = node.begin_as(&entry.boot_id, action, PATIENCE * 2);
     let attachment = Some(to_wire(&entry.attachment));
     let stamp = Some(v1::Stamp::from(stamp));
     let boot_id = entry.boot_id.clone();
@@ -182,6 +182,12 @@ async fn report(node: &Node) -> bool {
             node.remembered().agreed.insert(part, (now.0, answer.fingerprint.clone()));
         }
         waits |= answer.waits;
+        if let Some((attachment, record)) = ledger
+            .get(part)
+            .filter(|(of, record)| dranet::is_claim(of) && has_ended(node, record, &answer))
+        {
+            claims::forget(node, attachment, record);
+        }
         if let Some((attachment, record)) = ledger.get(part)
             && is_ignored(record, &answer)
         {
@@ -203,13 +209,20 @@ fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Cla
         netns: Some(netns(attachment)),
         boot_id: record.boot_id.clone(),
         pod: Some(record.pod.clone()),
-        gone: record.boot_id != node.boot_id() || !node.has_netns(&attachment.container),
+        gone: record.boot_id != node.boot_id()
+            || !(dranet::is_claim(attachment) || node.has_netns(&attachment.container)),
         incarnation: record.incarnation.clone(),
         imported: record.imported,
         cluster_version: record.cluster_version,
         kept: record.kept.clone(),
         routers: record.routers.clone(),
     }
+}
+
+/// Does the cluster say that this node has ended the attachment of a record?
+fn has_ended(node: &Node, record: &LedgerRecord, answer: &v1::ReportResponse) -> bool {
+    record.boot_id == node.boot_id()
+        && answer.differences.iter().any(|one| (1..=node.boot_ns()).contains(&one.ended_boot_ns))
 }
 
 /// Does the incarnation that confirmed an imported address go on without an owner for it?
@@ -231,10 +244,18 @@ async fn reconcile(node: &Node, known: &mut bool, checked: &mut Option<v1::Heade
     if watches {
         node.cluster().record_leader();
     }
-    let before = node.listed();
+    let (before, first_pods, claim_records) =
+        (node.listed(), dranet::listing(node), claims::records(node));
     let Some(mut listed) = list(node).await else { return false };
     world::sleep(BETWEEN).await;
     let after = node.listed();
+    let gone_claims = claims::gone(
+        node,
+        ns,
+        &claim_records,
+        &listed.allocations,
+        [first_pods, dranet::listing(node)],
+    );
     if watches && let Some(watched) = Box::pin(watch::pass(node, ns, &mut listed)).await {
         node.record(RunEvent::RoundEnded { node: node.name(), began });
         *checked = watched.checked;
@@ -248,8 +269,11 @@ async fn reconcile(node: &Node, known: &mut bool, checked: &mut Option<v1::Heade
     let victims: Vec<&v1::Allocation> = held
         .iter()
         .filter(|allocation| {
-            let container = |a: &v1::Attachment| a.container_id.clone();
-            let container = allocation.attachment.as_ref().map(container).unwrap_or_default();
+            let attachment = from_wire(&allocation.attachment.clone().unwrap_or_default());
+            if dranet::is_claim(&attachment) {
+                return gone_claims.contains(&attachment);
+            }
+            let container = attachment.container;
             if allocation.machine_id != node.machine_id()
                 || watch::is_in_use(node, allocation, &held)
             {
@@ -345,6 +369,13 @@ async fn collect(
     match answer {
         Ok(answer) => {
             *known = true;
+            for attachment in answer.released.iter().map(from_wire).filter(dranet::is_claim) {
+                let is_newer = |record: &LedgerRecord| record.stamp.ns > ns;
+                let boot_id = node.boot_id();
+                node.files().ledger.retain(|of, record| {
+                    *of != attachment || record.boot_id == boot_id && is_newer(record)
+                });
+            }
             node.end(call, released(&[], answer.header.as_ref()));
             false
         }

@@ -283,13 +283,20 @@ pub(super) async fn tear_down(node: &Node, attachment: &Attachment) {
     node.unlist(&attachment.container);
 }
 
-async fn add(node: &Node, attachment: &Attachment, pod: &Pod) -> Option<BTreeSet<IpAddr>> {
+pub(super) async fn add(
+    node: &Node,
+    attachment: &Attachment,
+    pod: &Pod,
+) -> Option<BTreeSet<IpAddr>> {
     let process = PluginProcess::new(node);
     killable(&process, plugin::add(&process, attachment, pod)).await.flatten()
 }
 
 /// Runs a process that may be killed. `None` if it was.
-async fn killable<T>(process: &PluginProcess, work: impl Future<Output = T>) -> Option<T> {
+pub(super) async fn killable<T>(
+    process: &PluginProcess,
+    work: impl Future<Output = T>,
+) -> Option<T> {
     if !chance(KILLED) {
         return Some(work.await);
     }

@@ -9,6 +9,7 @@
 //! - `plugin`: ADD and DEL; `rewind`: how it handles a boot clock that went back.
 //! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
 //! - `blue`: pods of the network that begins with whereabouts; `racks`: those of the network with racks.
+//! - `dranet`: pods with claims; `claims`: what the agent does about them.
 //! - `agent`: delivers the spool, and releases the addresses of containers that are gone; `watch`: records the addresses
 //!   from whereabouts.
 
@@ -19,7 +20,9 @@ use crate::cluster::Cluster;
 pub(crate) mod agent;
 pub(crate) mod blue;
 pub(crate) mod call;
+pub(crate) mod claims;
 pub mod controller;
+pub(crate) mod dranet;
 mod files;
 mod kubelet;
 pub mod node;

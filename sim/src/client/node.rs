@@ -12,7 +12,7 @@ use quorate_proto::v1::ipam_client::IpamClient;
 use super::files::NodeFiles;
 use super::kubelet::Pod;
 use super::watch::{self, CachedResult};
-use super::{Network, agent, blue, kubelet, node_to_wire, racks};
+use super::{Network, agent, blue, dranet, kubelet, node_to_wire, racks};
 use crate::cluster::{Cluster, deleted};
 use crate::event::{Action, Answer, Attachment, CallId, Moment, RunEvent, Stamp};
 use crate::network::Wire;
@@ -34,6 +34,7 @@ struct Shared {
 struct State {
     files: NodeFiles,
     remembered: agent::Remembered,
+    claim_pods: dranet::ClaimPods,
     /// The current boot, while the node is up.
     boot: Option<Boot>,
     boots: u64,
@@ -104,15 +105,22 @@ impl Boot {
     }
 
     /// Adjusts the stamp that the judge sees. It orders the calls of a boot by their stamps, but after a return to a
-    /// snapshot the boot clock shows earlier times again. This puts such calls after all earlier ones.
-    fn put_in_order(&self, action: &mut Action) {
-        let (Action::Add { stamp, .. } | Action::Del { stamp, .. } | Action::Abort { stamp, .. }) =
-            action
+    /// snapshot the boot clock shows earlier times again. This puts such calls after all earlier ones. A
+    /// claim outlasts a boot, so its calls also come after those of earlier boots. `boot_id` is that of the stamp.
+    fn put_in_order(&self, action: &mut Action, boot_id: &str) {
+        let (Action::Add { attachment, stamp, .. }
+        | Action::Del { attachment, stamp, .. }
+        | Action::Abort { attachment, stamp, .. }) = action
         else {
             return;
         };
         if self.returned_to.is_some_and(|at| stamp.ns > at) {
             stamp.ns += 2 * SUSPENDED_NS;
+        }
+        if dranet::is_claim(attachment) {
+            let boots: u64 =
+                boot_id.rsplit('-').next().and_then(|number| number.parse().ok()).unwrap_or(0);
+            stamp.ns += boots * 10 * SUSPENDED_NS;
         }
     }
 }
@@ -121,6 +129,11 @@ impl Node {
     /// What its agent need not fetch or send again.
     pub(super) fn remembered(&self) -> MappedMutexGuard<'_, agent::Remembered> {
         MutexGuard::map(self.0.state.lock(), |state| &mut state.remembered)
+    }
+
+    /// Its pods with claims.
+    pub(super) fn claim_pods(&self) -> MappedMutexGuard<'_, dranet::ClaimPods> {
+        MutexGuard::map(self.0.state.lock(), |state| &mut state.claim_pods)
     }
 
     /// A node that has not booted yet.
@@ -175,6 +188,7 @@ impl Node {
         if self.0.cluster.plan().racks.is_some() && self.0.cluster.plan().disaster.is_some() {
             self.add_place(racks::outlast_disaster(self.clone()));
         }
+        dranet::start(self, self.0.cluster.plan().claims.map_or(0, |claims| claims.pods));
         let Some(network) = self.0.cluster.plan().whereabouts else { return };
         world::spawn(process, watch::release_deleted(self.clone()));
         for _ in 0..if self.is_spare() { 1 } else { network.pods } {
@@ -450,11 +464,16 @@ impl Node {
     }
 
     /// Records the beginning of a call.
-    pub(super) fn begin(&self, mut action: Action, within: Duration) -> CallId {
+    pub(super) fn begin(&self, action: Action, within: Duration) -> CallId {
+        self.begin_as(&self.boot_id(), action, within)
+    }
+
+    /// The same for a call whose stamp is of this boot.
+    pub(super) fn begin_as(&self, boot_id: &str, mut action: Action, within: Duration) -> CallId {
         let call = self.0.cluster.event_log().next_call();
         self.with_boot(|boot| {
             boot.calls.insert(call);
-            boot.put_in_order(&mut action);
+            boot.put_in_order(&mut action, boot_id);
         });
         let within = world::nanos(within);
         self.record(RunEvent::CallBegan { call, by: self.name(), action, within });

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::reason::Effect;
-use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_proto::v1::pool_choice::Choice;
+use quorate_proto::{resource_claim, v1};
 use quorate_state::planted;
 use tonic::Status;
 
@@ -17,7 +17,7 @@ use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
 use super::kubelet::{Network, Pod};
 use super::node::Node;
 use super::rewind::{self, clock_went_back};
-use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET};
+use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET, dranet};
 use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, RunEvent, Stamp};
 use crate::faults::FaultKind;
 use crate::runtime::world;
@@ -293,6 +293,9 @@ fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1
 
 /// The network namespace of a container.
 pub(super) fn netns(attachment: &Attachment) -> v1::Netns {
+    if dranet::is_claim(attachment) {
+        return v1::Netns { path: resource_claim::mark(""), ..v1::Netns::default() };
+    }
     v1::Netns { path: format!("/run/netns/{}", attachment.container), device: 4, inode: 1 }
 }
 

@@ -19,16 +19,17 @@ pub(super) fn is_explained(history: &RunHistory, change: &OwnerChange) -> bool {
 /// Did a container that survived the loss of all disks get its address back from one that did not survive? The
 /// new cluster may have learnt the old owner from an outdated backup.
 pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &OwnerChange) -> bool {
-    let survived = history.survivors.iter().any(|(survivor, addresses)| {
-        let mut claimed = history.kept.get(survivor).into_iter().flatten().chain(addresses);
-        let has_it = claimed.any(|address| *address == change.address);
-        match &change.after {
-            // The target of a migration can get it before a listing has shown the survivor.
-            Some(owner) => survivor == owner || has_it && history.may_share(survivor, owner),
-            // A listing of the old owner's node does not show the new owner.
-            None => has_it,
-        }
-    });
+    let survived =
+        history.survivors.iter().chain(&history.of_claims).any(|(survivor, addresses)| {
+            let mut claimed = history.kept.get(survivor).into_iter().flatten().chain(addresses);
+            let has_it = claimed.any(|address| *address == change.address);
+            match &change.after {
+                // The target of a migration can get it before a listing has shown the survivor.
+                Some(owner) => survivor == owner || has_it && history.may_share(survivor, owner),
+                // A listing of the old owner's node does not show the new owner.
+                None => has_it,
+            }
+        });
     let has_now = history.survivors.get(&owned.owner);
     // The backup has the interface as it was before its DEL.
     let is_replugged = history.replugged.contains(&owned.owner);
@@ -58,7 +59,8 @@ fn may_have_a_survivors_address(history: &RunHistory, owner: &Attachment) -> boo
         let is_nameless = history.nameless.contains(one) || history.nameless.contains(owner);
         one != owner && (is_nameless || !history.may_share(one, owner))
     };
-    let mut others = history.survivors.iter().filter(|(one, _)| is_rival(one));
+    let mut others =
+        history.survivors.iter().chain(&history.of_claims).filter(|(one, _)| is_rival(one));
     is_in_backup
         && others.any(|(one, has)| {
             history.kept.get(one).into_iter().flatten().chain(has).any(had)

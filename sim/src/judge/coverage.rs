@@ -5,7 +5,7 @@ use std::fmt;
 
 use strum::VariantArray;
 
-use crate::client::{agent, blue, controller, watch};
+use crate::client::{agent, blue, claims, controller, dranet, watch};
 use crate::cluster::{deleted, disaster, enrolment, racks, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
@@ -82,6 +82,8 @@ impl Coverage {
             .into_iter()
             .chain(agent::STEPS)
             .chain(controller::STEPS)
+            .chain(dranet::STEPS)
+            .chain(claims::STEPS)
             .chain(watch::STEPS)
             .chain(takeover::STEPS)
             .chain(upkeep::STEPS)

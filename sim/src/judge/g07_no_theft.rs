@@ -21,8 +21,13 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let alive = victims.iter().filter(|(victim, _)| {
-        history.up.contains_key(victim) || history.range.running.contains_key(victim)
+    let alive = victims.iter().filter(|(victim, revision)| {
+        // A claim can be prepared again after the agent has decided. The release then does nothing.
+        let last = history.adds_of(victim).filter_map(Call::answer).last();
+        let is_outdated =
+            matches!(last, Some(Answer::Allocated { revision: newer, .. }) if newer > revision);
+        history.up.contains_key(victim) && !is_outdated
+            || history.range.running.contains_key(victim)
     });
     alive
         .map(|(victim, _)| Finding {

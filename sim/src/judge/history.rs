@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use super::foreign::SharedRange;
 use super::guests::Guests;
 use super::outage::Outage;
+use crate::client::dranet::is_claim;
 use crate::event::{
     Action, Answer, Attachment, CallId, Event, FaultStage, HandoverStep, Identity, LeaderState,
     Moment, Pool, RangeService, ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
@@ -79,6 +80,9 @@ pub(super) struct RunHistory {
     /// Containers that were running when the previous cluster lost all disks, with their addresses. Their nodes
     /// report them to the new cluster.
     pub survivors: BTreeMap<Attachment, BTreeSet<IpAddr>>,
+    /// The addresses that claims had got from the previous cluster. A node reports a claim until it has released it, also
+    /// after its pod has ended.
+    pub of_claims: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// The addresses that launcher pods keep for their guests, as their ledgers have them.
     pub kept: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// Launcher pods whose interface was added again after its DEL.
@@ -312,6 +316,7 @@ impl RunHistory {
             identities: self.identities.clone(),
             up: self.up.clone(),
             survivors: self.up.iter().map(|(who, (_, has))| (who.clone(), has.clone())).collect(),
+            of_claims: self.addresses_of_claims(),
             users: self.users.clone(),
             were_up: self.were_up.clone(),
             pools: self.pools.clone(),
@@ -324,6 +329,15 @@ impl RunHistory {
             ..RunHistory::default()
         };
         std::mem::replace(self, next)
+    }
+
+    fn addresses_of_claims(&self) -> BTreeMap<Attachment, BTreeSet<IpAddr>> {
+        let given = |call: &Call| match call.answer() {
+            Some(Answer::Allocated { addresses, .. }) => addresses.clone(),
+            _ => Vec::new(),
+        };
+        let claims = self.adds.keys().filter(|owner| is_claim(owner));
+        claims.map(|claim| (claim.clone(), self.adds_of(claim).flat_map(given).collect())).collect()
     }
 
     fn begin(&mut self, id: CallId, action: &Action, at: Moment, within: Moment) {

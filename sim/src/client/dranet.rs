@@ -1,0 +1,229 @@
+//! Pods with claims: a kubelet that prepares, retries, forgets and reboots, and DRANET, which calls the agent for it.
+//!
+//! An interface counts as up from the answer to its preparation on: DRANET gives the addresses to each later sandbox
+//! without asking again.
+
+use std::collections::BTreeMap;
+
+use quorate_proto::v1;
+use quorate_shim::reclaim::claims::{PodAt, PodListing, PodSandbox, name_of};
+use quorate_state::planted;
+
+use super::NETWORK;
+use super::kubelet::{self, Pod, chance, pause};
+use super::node::Node;
+use super::plugin::{self, PluginProcess};
+use crate::event::{Attachment, RunEvent};
+
+/// How the uids of claims begin.
+const CLAIM: &str = "claim-";
+/// The name of each device.
+const DEVICE: &str = "0000-8a-00-0";
+/// Percentage of releases that do not reach the agent.
+const RELEASE_LOST: u32 = 35;
+/// Shortest and longest time in milliseconds of what outlasts the agent's minimum age.
+const LONG: (u64, u64) = (2_700, 3_600);
+
+const PREPARED_AGAIN: &str = "claim: prepared again after a restart of the kubelet";
+const PREPARED_AFTER_REBOOT: &str = "claim: prepared again after a reboot";
+const PASSED_ON: &str = "claim: used by the next pod";
+const DELETED_BY_FORCE: &str = "claim: its pod runs beside its successor";
+const ABANDONED: &str = "claim: a release is dropped because DRANET has left";
+/// What a campaign must have seen of claims.
+pub(crate) const STEPS: [&str; 5] =
+    [PREPARED_AGAIN, PREPARED_AFTER_REBOOT, PASSED_ON, DELETED_BY_FORCE, ABANDONED];
+
+/// What Kubernetes, the runtime and the agent know of a node's pods with claims.
+#[derive(Default)]
+pub(super) struct ClaimPods {
+    /// The pod of each place that the API server has. These outlast a reboot.
+    bound: BTreeMap<usize, ClaimPod>,
+    /// By the uid of their pod.
+    sandboxes: BTreeMap<String, PodSandbox>,
+    /// Restarts of the kubelet after which it has not reached the API server yet.
+    forgetting: usize,
+    /// What the agent has noted of its calls.
+    pub requested: Vec<PodAt>,
+}
+
+#[derive(Clone)]
+struct ClaimPod {
+    names: v1::Pod,
+    attachment: Attachment,
+}
+
+/// Whether an attachment is that of a claim.
+pub(crate) fn is_claim(attachment: &Attachment) -> bool {
+    attachment.container.starts_with(CLAIM)
+}
+
+/// What the runtime and the kubelet list now. DRANET's own pod always runs.
+pub(super) fn listing(node: &Node) -> PodListing {
+    let all = node.claim_pods();
+    let own = v1::Pod { name: "dranet".to_owned(), ..v1::Pod::default() };
+    let known = all.bound.values().map(|pod| &pod.names).chain([&own]);
+    let of_kubelet = Some(known.filter(|_| all.forgetting == 0).map(name_of).collect());
+    let own = PodSandbox { pod: own, is_running: true, created_ns: 0 };
+    let listing = PodListing {
+        sandboxes: all.sandboxes.values().cloned().chain([own]).collect(),
+        of_kubelet,
+    };
+    planted!(JudgesClaimsBySandbox => return of_runtime_alone(listing));
+    planted!(TrustsRestartedKubelet if all.forgetting > 0 => return of_runtime_alone(listing));
+    listing
+}
+
+#[cfg(feature = "planted-bugs")]
+fn of_runtime_alone(listing: PodListing) -> PodListing {
+    PodListing {
+        of_kubelet: Some(listing.sandboxes.iter().map(|one| name_of(&one.pod)).collect()),
+        ..listing
+    }
+}
+
+/// Starts the places of a node that has just booted.
+pub(super) fn start(node: &Node, places: usize) {
+    let bound = std::mem::take(&mut node.claim_pods().bound);
+    *node.claim_pods() = ClaimPods { bound, ..ClaimPods::default() };
+    (0..places).for_each(|place| node.add_place(run(node.clone(), place)));
+}
+
+/// Runs pods in one place of a node, one after the other, until the node winds down.
+async fn run(node: Node, place: usize) {
+    let mut last = node.claim_pods().bound.get(&place).cloned();
+    // The others were deleted while the node was down, and DRANET has lost its records of them.
+    let mut survivor = last.clone().filter(|_| chance(70));
+    if survivor.is_some() {
+        pause(1, 800).await;
+    }
+    while !node.is_winding_down() {
+        let step = survivor.as_ref().map(|_| PREPARED_AFTER_REBOOT);
+        let pod = survivor.take().unwrap_or_else(|| next_pod(&node, last.as_ref()));
+        let is_passed_on = last.is_some_and(|last| last.attachment == pod.attachment);
+        node.claim_pods().bound.insert(place, pod.clone());
+        last = Some(pod.clone());
+        if prepare(&node, &pod).await {
+            step.or(is_passed_on.then_some(PASSED_ON))
+                .into_iter()
+                .for_each(|step| note(&node, step));
+            live(&node, &pod).await;
+        }
+        if node.claim_pods().sandboxes.contains_key(&pod.names.uid) && chance(15) {
+            note(&node, DELETED_BY_FORCE);
+            node.add_place(linger(node.clone(), pod.clone()));
+            // Its claim is still in use.
+            last = Some(ClaimPod { attachment: new_claim(&node), ..pod });
+        } else {
+            end(&node, &pod).await;
+        }
+        node.claim_pods().bound.remove(&place);
+        pause(1, 200).await;
+    }
+    node.claim_pods().bound.remove(&place);
+    node.pod_ended();
+}
+
+/// A new pod. It may have the name of the last one, or its claim.
+fn next_pod(node: &Node, last: Option<&ClaimPod>) -> ClaimPod {
+    let uid = format!("uid-{}-{}", node.name(), node.new_container());
+    let name = last
+        .filter(|_| chance(50))
+        .map_or_else(|| format!("job-{uid}"), |last| last.names.name.clone());
+    let attachment =
+        last.filter(|_| chance(30)).map_or_else(|| new_claim(node), |last| last.attachment.clone());
+    ClaimPod {
+        names: v1::Pod { namespace: "ml".to_owned(), name, uid, identity: None },
+        attachment,
+    }
+}
+
+fn new_claim(node: &Node) -> Attachment {
+    let container = format!("{CLAIM}{}", node.new_container());
+    Attachment {
+        node: node.name(),
+        network: NETWORK.to_owned(),
+        container,
+        ifname: DEVICE.to_owned(),
+    }
+}
+
+/// Tries until the claim has its addresses. False if the pod is deleted first.
+async fn prepare(node: &Node, pod: &ClaimPod) -> bool {
+    let names_pods = node.cluster().plan().claims.is_some_and(|claims| claims.names_pods);
+    let asking = Pod {
+        names: if names_pods { pod.names.clone() } else { v1::Pod::default() },
+        ..Pod::default()
+    };
+    loop {
+        node.until_agent_runs().await;
+        let request = (asking.names.clone(), node.boot_ns());
+        node.claim_pods().requested.push(request);
+        if let Some(addresses) = kubelet::add(node, &pod.attachment, &asking).await {
+            node.up(&pod.attachment, addresses);
+            return true;
+        }
+        if node.is_winding_down() || chance(10) {
+            return false;
+        }
+        pause(20, 300).await;
+    }
+}
+
+/// From the preparation to the deletion of a pod.
+async fn live(node: &Node, pod: &ClaimPod) {
+    if chance(35) {
+        // One sandbox after another fails, and the runtime lists none of them.
+        pause(LONG.0, LONG.1).await;
+    }
+    if chance(30) {
+        node.claim_pods().forgetting += 1;
+        pause(200, 900).await;
+        node.claim_pods().forgetting -= 1;
+        // Only a pod that needs a new sandbox is prepared again, and it gets none before.
+        node.take_down(&pod.attachment);
+        if !prepare(node, pod).await {
+            return;
+        }
+        note(node, PREPARED_AGAIN);
+    }
+    let sandbox =
+        PodSandbox { pod: pod.names.clone(), is_running: true, created_ns: node.boot_ns() };
+    node.claim_pods().sandboxes.insert(pod.names.uid.clone(), sandbox);
+    kubelet::live(node, chance(20)).await;
+}
+
+/// Runs a pod that the API server no longer has.
+async fn linger(node: Node, pod: ClaimPod) {
+    pause(LONG.0, LONG.1).await;
+    end(&node, &pod).await;
+    node.pod_ended();
+}
+
+/// Stops the sandbox, and releases the claim once. DRANET does not repeat a release that fails.
+async fn end(node: &Node, pod: &ClaimPod) {
+    node.take_down(&pod.attachment);
+    node.claim_pods()
+        .sandboxes
+        .entry(pod.names.uid.clone())
+        .and_modify(|sandbox| sandbox.is_running = false);
+    if !chance(RELEASE_LOST) {
+        let process = PluginProcess::new(node);
+        kubelet::killable(&process, plugin::del(&process, &pod.attachment)).await;
+    } else if chance(50) {
+        note(node, ABANDONED);
+        planted!(RunsAbandonedRelease => node.add_place(release_late(node.clone(), pod.attachment.clone())));
+    }
+    node.claim_pods().sandboxes.remove(&pod.names.uid);
+    node.unlist(&pod.attachment.container);
+}
+
+#[cfg(feature = "planted-bugs")]
+async fn release_late(node: Node, attachment: Attachment) {
+    pause(200, 400).await;
+    plugin::del(&PluginProcess::new(&node), &attachment).await;
+    node.pod_ended();
+}
+
+fn note(node: &Node, step: &'static str) {
+    node.record(RunEvent::Controller { name: node.name(), step });
+}
