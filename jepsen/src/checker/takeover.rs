@@ -5,6 +5,7 @@
 //! decides whether an address was in a window of G13. The workload declares its pools at the start, so a range is served
 //! until its way back begins.
 
+pub mod claims;
 pub mod enrolment;
 mod facts;
 mod guests;

@@ -20,6 +20,18 @@ pub enum Act {
         /// Its interface.
         owner: Owner,
     },
+    /// Prepares a claim, or does so again. If that succeeds, its device has the address of the answer.
+    Prepare {
+        /// Its device.
+        owner: Owner,
+    },
+    /// Ends the use of a claim. Its release may be lost.
+    Unprepare {
+        /// Its device.
+        owner: Owner,
+    },
+    /// Waits until the agents have released all claims. Fails with the addresses that are left.
+    CleanUp,
     /// Waits until an agent has made a whole round without a problem.
     Round {
         /// The agent's node.
@@ -94,6 +106,9 @@ impl Act {
             Act::Start { plugin: Ipam::Quorate, .. } => "start-with-quorate",
             Act::Start { plugin: Ipam::Whereabouts, .. } => "start-with-whereabouts",
             Act::Stop { .. } => "stop",
+            Act::Prepare { .. } => "prepare",
+            Act::Unprepare { .. } => "unprepare",
+            Act::CleanUp => "clean-up",
             Act::Round { .. } => "round",
             Act::Renew { .. } => "renew",
             Act::Call { .. } => "call",

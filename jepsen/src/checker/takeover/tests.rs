@@ -1,6 +1,6 @@
 //! Histories written by hand. Times are in seconds, and each operation takes half a second unless it says otherwise.
 
-use super::{OLD_VOLUMES, RESTORE, check, enrolment, subnets};
+use super::{OLD_VOLUMES, RESTORE, check, claims, enrolment, subnets};
 use crate::checker::Outcome;
 use crate::checker::tests::history::History;
 use crate::history::call::{Answer, Call, Owner};
@@ -262,5 +262,27 @@ fn running_pods_share_a_subnet_and_its_gateway_exactly_with_those_of_their_node(
         assert_eq!(broken(restored()) == ["G16"], is_broken, "{node} {address} {gateway}");
         let stopped = restored().act(Act::Stop { owner: pod("a", 1) }, (5, 5), Answer::Done);
         assert_eq!(broken(stopped), NONE);
+    }
+}
+
+#[test]
+fn a_claim_keeps_its_address_from_its_preparation_to_its_release() {
+    let prepare = |site: Site, time, pod: &str, address: &str| {
+        let answer = Answer::Plugin { addresses: vec![address.to_owned()], gateway: None };
+        site.act(Act::Prepare { owner: owner(pod) }, (time, time), answer)
+    };
+    let held = || prepare(site(), 1, "a/one", A);
+    let released = || held().act(Act::Unprepare { owner: owner("a/one") }, (2, 2), Answer::Done);
+    for (site, broken) in [
+        (prepare(held(), 3, "b/two", A), &["G1"][..]),
+        (prepare(held(), 3, "a/one", B), &["G3"]),
+        (held().survey(3, false, &[]), &["G7"]),
+        (held().lose(2, RESTORE).survey(4, false, &[]), &["G7"]),
+        (prepare(held(), 3, "a/one", A).survey(4, false, &[A]), &[]),
+        (prepare(released(), 3, "b/two", A), &[]),
+        (prepare(released(), 3, "a/one", B).survey(4, false, &[B]), &[]),
+        (prepare(held().lose(2, OLD_VOLUMES).survey(3, false, &[]), 4, "b/two", A), &[]),
+    ] {
+        assert_eq!(site.0.guarantees(claims::check), broken);
     }
 }

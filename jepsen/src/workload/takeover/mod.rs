@@ -8,6 +8,7 @@
 //! | `amber` | two virtual machines migrate under whereabouts, also whenever the cluster stops answering |
 //! | `teal` | in runs with a restore, three launcher pods change right after the backup |
 //! | `rail` | in runs with a restore, two nodes swap their subnets right after the backup |
+//! | `violet` | a profile for DRANET: pods with claims come and go |
 //!
 //! One virtual machine migrates in `blue` too, and two in `green`. Under Quorate, `green` has `liveMigration`.
 //!
@@ -16,10 +17,11 @@
 //! many seconds.
 //!
 //! - `site`: all that the tasks share; `node`: one node. The other programs are models of the testbed.
-//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`, `rail`: which ones come and go.
+//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`, `rail`, `claims`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 
+mod claims;
 mod enrolment;
 mod kubelet;
 mod machines;
@@ -51,11 +53,12 @@ pub const WORKLOAD: Workload = Workload {
     rate: 20,
     prepare: |setting| prepare(setting).boxed(),
     drive: |setting| drive(setting).boxed(),
-    // The checker needs no last calls. This only ends the agents.
-    finish: |setting| {
-        async { setting.kept.take::<Site>().map(drop).context("the nodes are gone") }.boxed()
-    },
-    checkers: &[checker::takeover::check, checker::takeover::enrolment::check],
+    finish: |setting| finish(setting).boxed(),
+    checkers: &[
+        checker::takeover::check,
+        checker::takeover::enrolment::check,
+        checker::takeover::claims::check,
+    ],
 };
 
 /// The namespace of all pods and definitions.
@@ -75,6 +78,7 @@ const GREEN: Network = Network { name: "green", range: "10.71.0.0/25" };
 const VMS: Network = Network { name: "vms", range: "10.72.0.0/28" };
 const AMBER: Network = Network { name: "amber", range: "10.73.0.0/16" };
 const TEAL: Network = Network { name: "teal", range: "10.74.0.0/24" };
+const VIOLET: Network = Network { name: "violet", range: "10.76.0.0/29" };
 
 impl Network {
     /// The key of its definition.
@@ -86,6 +90,7 @@ impl Network {
 async fn prepare(setting: &Setting) -> Result<()> {
     let site = Site::create(setting).await?;
     operator::declare_pools(&site).await?;
+    claims::create_pool(&site).await?;
     enrolment::register(&site).await?;
     rail::prepare(&site).await?;
     site.last_node().pause()?;
@@ -102,6 +107,11 @@ async fn drive(setting: &Setting) -> Result<()> {
     Ok(())
 }
 
+/// Also ends the agents.
+async fn finish(setting: &Setting) -> Result<()> {
+    claims::clean_up(&setting.kept.take::<Site>().context("the nodes are gone")?).await
+}
+
 async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
     let seconds = |name, default| Duration::from_secs(setting.plan.option(name, default));
     let with_quorate = async {
@@ -115,6 +125,7 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
             rail::run(site).boxed(),
             successor::run(site).boxed(),
         ];
+        tasks.extend((0..claims::PLACES).map(|_| claims::run(site).boxed()));
         let vms = (0..).zip(machines::NETWORKS);
         tasks.extend(vms.map(|(vm, network)| machines::migrate(site, vm, network).boxed()));
         tasks.extend(machines::IN_AMBER.map(|vm| machines::migrate_in_outages(site, vm).boxed()));

@@ -13,14 +13,16 @@ use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1::ListAgentsRequest;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::cri::Runtime;
+use quorate_testbed::dranet::Dranet;
 use quorate_testbed::http;
+use quorate_testbed::kubelet::Kubelet;
 use quorate_testbed::plugin::{self, CLUSTER, Outcome};
 use quorate_testbed::process::{Process, Signal};
 use quorate_testbed::worker::Namespace;
 use serde_json::{Value, json};
 
-use super::NAMESPACE;
 use super::kubelet::Sandbox;
+use super::{NAMESPACE, claims};
 use crate::lab::host::Host;
 use crate::lab::world::{Machine, Stage};
 
@@ -42,6 +44,8 @@ pub(super) struct Node {
     /// The address of the agent's HTTP server, on its host.
     http: String,
     runtime: Runtime,
+    pub(super) kubelet: Kubelet,
+    pub(super) dranet: Dranet,
     host: Host,
     file: PathBuf,
     folder: PathBuf,
@@ -74,6 +78,10 @@ impl Node {
         let (namespace, system) = (Namespace::create()?, folder.join("netns/system"));
         std::os::unix::fs::symlink(namespace.path(), &system)?;
         runtime.add("system", &system);
+        // That pod has no name.
+        let kubelet = Kubelet::serve(&folder.join("kubelet.sock"), &["/"])?;
+        let dranet = Dranet(folder.join("dra.sock"));
+        fs::write(folder.join("profiles.yaml"), claims::profiles())?;
 
         let host = stage.host_of_node(number).clone();
         let (file, http) = (made.node_file(), format!("127.0.0.1:{}", HTTP_PORTS_FROM + number));
@@ -83,13 +91,19 @@ impl Node {
         agent.args(INTERVALS).envs(identity);
         agent.arg("--runtime-socket").arg(runtime.socket());
         agent.arg("--cni-cache-dir").arg(folder.join("results"));
+        agent.arg("--kubelet-socket").arg(folder.join("kubelet.sock"));
+        agent
+            .arg("--dra-profiles")
+            .arg(folder.join("profiles.yaml"))
+            .arg("--dra-socket")
+            .arg(&dranet.0);
         agent.arg("--plugin").arg(stage.binaries.plugin());
         for endpoint in &stage.endpoints {
             agent.args(["--endpoint", &endpoint.to_string()]);
         }
         let agent =
             Mutex::new(Process::start(agent, &stage.logs.join(format!("node-{number}.log")))?);
-        Ok(Node { agent, name, http, runtime, host, file, folder, namespace })
+        Ok(Node { agent, name, http, runtime, kubelet, dranet, host, file, folder, namespace })
     }
 
     /// Waits until the agent has pinned the cluster's incarnation and sent a status.
@@ -162,10 +176,38 @@ impl Node {
             "result": {"cniVersion": "1.0.0", "ips": [{"address": address}]},
         });
         fs::write(self.cache(sandbox), cached.to_string())?;
-        let (name, uid) = (sandbox.name.clone(), sandbox.id().to_owned());
-        let pod = PodSandboxMetadata { name, uid, namespace: NAMESPACE.into(), attempt: 0 };
-        self.runtime.add_for(Some(pod), sandbox.id(), &netns);
+        self.bind(&sandbox.name, true);
+        self.list(&sandbox.name, sandbox.id(), &netns);
         Ok(())
+    }
+
+    fn list(&self, name: &str, uid: &str, netns: &Path) {
+        let pod = PodSandboxMetadata {
+            name: name.into(),
+            uid: uid.into(),
+            namespace: NAMESPACE.into(),
+            attempt: 0,
+        };
+        self.runtime.add_for(Some(pod), uid, netns);
+    }
+
+    /// Lets the kubelet list a pod, or no longer.
+    pub(super) fn bind(&self, name: &str, is_bound: bool) {
+        let (pods, key) = (&mut self.kubelet.state().pods, format!("{NAMESPACE}/{name}"));
+        if is_bound {
+            pods.insert(key)
+        } else {
+            pods.remove(&key)
+        };
+    }
+
+    /// Lets the runtime list a sandbox without addresses of its own. Its id is the uid of its pod.
+    pub(super) fn show_pod(&self, name: &str, uid: &str) {
+        self.list(name, uid, &self.folder.join("netns/system"));
+    }
+
+    pub(super) fn remove_pod(&self, uid: &str) {
+        self.runtime.remove(uid);
     }
 
     /// Lets the runtime list the sandbox as not ready.
@@ -179,6 +221,7 @@ impl Node {
             fs::remove_file(self.cache(sandbox))?;
         }
         self.runtime.remove(sandbox.id());
+        self.bind(&sandbox.name, false);
         Ok(fs::remove_file(self.netns(sandbox))?)
     }
 

@@ -1,0 +1,138 @@
+//! Pods with claims in a small pool, for which DRANET calls the real agent. Some have no sandbox for longer than the agent's
+//! minimum age, kubelets restart, and many releases are lost or abandoned.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, anyhow};
+use quorate_testbed::allocated;
+use quorate_testbed::dranet::{ClaimedDevice, RELEASE};
+use rand::Rng;
+
+use super::node::Node;
+use super::operator::ctl;
+use super::site::{Site, Task};
+use super::{NAMESPACE, VIOLET};
+use crate::history::call::{Answer, Owner};
+use crate::history::site::Act;
+
+/// Number of pods at a time. The pool has twice as many addresses.
+pub(super) const PLACES: usize = 3;
+/// Time for the agents to release all claims after the faults.
+const CLEAN_UP: Duration = Duration::from_secs(60);
+
+/// The agents' file.
+pub(super) fn profiles() -> String {
+    format!("dra: {{profiles: {{{0}: {{pools: [{0}], addTimeoutMs: 2000}}}}}}", VIOLET.name)
+}
+
+pub(super) async fn create_pool(site: &Site) -> Result<()> {
+    let create =
+        ["--timeout=30s", "pool", "create", VIOLET.name, "--cidr", VIOLET.range, "--cool-down=0"];
+    ctl(site, &create).await?.map_err(|why| anyhow!(why))
+}
+
+struct ClaimPod<'a> {
+    node: &'a Node,
+    name: String,
+    uid: String,
+    device: ClaimedDevice,
+}
+
+impl ClaimPod<'_> {
+    fn owner(&self) -> Owner {
+        Owner::new(&self.node.name, VIOLET.name, &self.device.claim_uid, &self.device.name)
+    }
+}
+
+/// Runs one pod after another.
+pub(super) async fn run(site: &Site) -> Result<()> {
+    let (mut task, mut last) = (site.task(), None);
+    while site.pause(&mut task, 10..100).await {
+        let pod = next_pod(site, &mut task, last);
+        pod.node.bind(&pod.name, true);
+        if prepare(&mut task, &pod).await {
+            live(site, &mut task, &pod).await;
+        } else {
+            site.pause(&mut task, 200..500).await;
+        }
+        end(&mut task, &pod).await;
+        last = Some(pod);
+    }
+    Ok(())
+}
+
+/// A new pod. On the same node, it may have the name or the claim of the last one.
+fn next_pod<'a>(site: &'a Site, task: &mut Task, last: Option<ClaimPod<'a>>) -> ClaimPod<'a> {
+    let (last, (uid, own)) = (last.filter(|_| task.rng.random_bool(0.6)), site.names(None));
+    let name =
+        last.as_ref().filter(|_| task.rng.random_bool(0.5)).map_or(own, |last| last.name.clone());
+    let mut device = ClaimedDevice::of(&format!("{NAMESPACE}/{name}"), &uid, VIOLET.name);
+    if let Some(last) = last.as_ref().filter(|_| task.rng.random_bool(0.5)) {
+        device = device.with_claim(&last.device.claim_uid);
+    }
+    ClaimPod { node: last.map_or_else(|| site.schedule(task), |last| last.node), name, uid, device }
+}
+
+async fn prepare(task: &mut Task, pod: &ClaimPod<'_>) -> bool {
+    task.begin(Act::Prepare { owner: pod.owner() });
+    match pod.node.dranet.address(&pod.device).await {
+        Ok(cidr) => {
+            let addresses = cidr.split('/').take(1).map(str::to_owned).collect();
+            task.succeed(Answer::Plugin { addresses, gateway: None });
+            true
+        }
+        Err(error) => {
+            task.fail(error.to_string());
+            false
+        }
+    }
+}
+
+async fn live(site: &Site, task: &mut Task, pod: &ClaimPod<'_>) {
+    if task.rng.random_bool(0.4) {
+        site.pause(task, 4_000..6_000).await;
+        if task.rng.random_bool(0.5) {
+            pod.node.kubelet.state().has_forgotten = true;
+            site.pause(task, 1_000..2_000).await;
+            pod.node.kubelet.state().has_forgotten = false;
+            prepare(task, pod).await;
+        }
+    }
+    pod.node.show_pod(&pod.name, &pod.uid);
+    site.pause(task, 300..2_000).await;
+}
+
+async fn end(task: &mut Task, pod: &ClaimPod<'_>) {
+    task.begin(Act::Unprepare { owner: pod.owner() });
+    let (dranet, release) = (&pod.node.dranet, pod.device.release().to_string());
+    // DRANET logs a failure, and forgets it.
+    match task.rng.random_range(0..10) {
+        0..3 => {}
+        3..6 => drop(dranet.send(RELEASE, &release).await),
+        _ => drop(dranet.release(&pod.device).await),
+    }
+    pod.node.remove_pod(&pod.uid);
+    pod.node.bind(&pod.name, false);
+    task.succeed(Answer::Done);
+}
+
+/// Waits until the agents have released what is left.
+pub(super) async fn clean_up(site: &Site) -> Result<()> {
+    let (mut task, client, begun) = (site.task(), site.stage.client()?, Instant::now());
+    task.begin(Act::CleanUp);
+    loop {
+        let left = allocated::owners(&client).await.map(|all| {
+            let claims = all.into_iter().filter(|(_, owner)| owner.network == VIOLET.name);
+            Vec::from_iter(
+                claims.map(|(address, owner)| format!("{address} of {}", owner.container_id)),
+            )
+        });
+        match left {
+            Ok(left) if left.is_empty() => break task.succeed(Answer::Done),
+            _ if begun.elapsed() < CLEAN_UP => tokio::time::sleep(Duration::from_millis(200)).await,
+            Ok(left) => break task.fail(left.join(", ")),
+            Err(error) => break task.give_up(error.to_string()),
+        }
+    }
+    Ok(())
+}
