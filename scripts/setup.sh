@@ -189,7 +189,8 @@ packages="$(
   case "$level" in
     test) missing_faults; missing_monitors; missing_meters ;;
     browser) have chromedriver || echo chromium-driver ;;
-    e2e) missing_runtimes; missing_packers; have podman || echo podman ;;
+    e2e) missing_runtimes; missing_packers; have podman || echo podman; have curl || echo curl
+      installed python3-grpcio || echo python3-grpcio ;;
     kubernetes) missing_runtimes; missing_packers ;;
     lint | verify) have shellcheck || echo shellcheck ;;
     package) missing_packers ;;

@@ -49,7 +49,7 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups enrolment controller clusters host-network wrong-image-{helm,kustomize}
+    set -- install life reinstall backups enrolment controller dra clusters host-network wrong-image-{helm,kustomize}
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate; else not_run="adoption and shared-certificate"; fi
     ;;
   --quick) set -- install ;;
@@ -66,7 +66,7 @@ export DIST=$WORK/dist
 trap finish EXIT
 trap 'exit 130' INT TERM HUP
 "$ROOT/deploy/package/build.sh" images chart >/dev/null
-install -D -t "$WORK/bin" "$QUORATE_BIN_DIR/quoratectl"
+install -D -t "$WORK/bin" "$QUORATE_BIN_DIR"/quorate{,ctl}
 ln -s quoratectl "$WORK/bin/kubectl-quorate"
 # The commands of the manual find the checkout in ../quorate.
 ln -s "$ROOT" "$WORK/quorate"
@@ -76,7 +76,7 @@ for scenario; do
   started=$EPOCHSECONDS
   cluster up
   cluster import "$DIST"/*.oci.tar
-  in_cluster 900 "scenarios/$scenario.sh"
+  in_cluster 1200 "scenarios/$scenario.sh"
   clusters_down
   rm -rf "$CLUSTER"
   echo "ok: $scenario, $((EPOCHSECONDS - started)) s"

@@ -3,6 +3,7 @@
 mod agent;
 mod certificates;
 mod chained;
+mod claims;
 mod deadline;
 mod deployed;
 mod full;
@@ -108,6 +109,8 @@ scenarios! {
         "the node reboots without the state of its runtime: its old addresses are released";
     "reboot-lost" => reboot::reboot(true):
         "the same, and the state folder of the plugin is lost too";
+    "reboot-claims" => claims::reboot():
+        "a node with claims reboots: pods that return get the same addresses, and the others are released";
 }
 
 /// Checks that the beginning of the plugin's error in an event contains all these words.
