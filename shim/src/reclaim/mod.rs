@@ -234,7 +234,8 @@ pub fn may_be_alive(record: &Candidate, boot_id: &str, visibility: &Visibility) 
 /// Example: sandbox S2 takes over the address of S1. Then the machine is restored from a snapshot in which S1 runs.
 /// For the cluster the address belongs to S2, which no longer exists, but S1 uses it.
 ///
-/// A launcher pod that shares the address does not count: its own allocation keeps the address.
+/// A launcher pod that shares the address does not count: its own allocation keeps the address. A later ADD for the
+/// candidate itself counts, whichever addresses it got.
 pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
     let depends_on_it = |record: &Candidate| {
         let mut common = record.addresses.iter().filter(|address| candidate.has(address));
@@ -247,16 +248,28 @@ pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
         // Uncertainty about the candidate itself was considered before. But its container may live in another
         // namespace.
         let is_own = record.attachment == candidate.attachment;
-        // After a return to a snapshot, a claim's ADD can be older than the stored one, which then keeps its pod.
-        let is_for_other_pod = is_own
-            && record.pod_of_claim.as_ref().map(|pod| &pod.uid)
-                != candidate.pod_of_claim.as_ref().map(|pod| &pod.uid)
-            && matches!(on_this_machine(record, evidence), Verdict::Keep(_));
         record.netns.state == NetnsState::Alive
-            || is_for_other_pod
             || !is_own && may_be_alive(record, &evidence.here.boot_id, &evidence.visibility)
     };
-    evidence.ledger.iter().any(|record| depends_on_it(record) && may_use(record))
+    evidence.ledger.iter().any(|record| {
+        depends_on_it(record) && may_use(record) || is_added_again(record, candidate, evidence)
+    })
+}
+
+/// Whether the record is of an ADD for the same attachment that the cluster does not know, and must be kept.
+///
+/// Old volumes can have a claim with an earlier pod, boot or address. Its release would fence the later ADD and remove
+/// its record, so no recovery would learn of it. And after a return to a snapshot, the stored pod may be of undone time.
+fn is_added_again(record: &Candidate, stored: &Candidate, evidence: &Evidence) -> bool {
+    let uid = |one: &Candidate| one.pod_of_claim.as_ref().map(|pod| pod.uid.clone());
+    let is_later = || {
+        is_of_this_boot(record, &evidence.here)
+            && (record.boot_id != stored.boot_id || record.latest_ns > stored.latest_ns)
+    };
+    record.attachment == stored.attachment
+        && record.source == Source::Quorate
+        && (uid(record) != uid(stored) || is_later())
+        && matches!(on_this_machine(record, evidence), Verdict::Keep(_))
 }
 
 /// Whether more than half of this boot's attachments would be released at once. Then it is more likely that the

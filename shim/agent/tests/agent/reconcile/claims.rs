@@ -178,3 +178,26 @@ fn the_pod_in_the_ledger_counts_if_the_cluster_has_one_from_undone_time() {
     list(&mut world, 0);
     assert_eq!(judge(&stored, &world), Verdict::Keep(Keep::InUse));
 }
+
+#[test]
+fn a_later_add_in_the_ledger_counts_if_the_cluster_has_old_volumes() {
+    let elsewhere = Candidate { addresses: Vec::new(), ..claim() };
+    let of_next_pod = Candidate {
+        pod_of_claim: Some(pod("next", "next")),
+        latest_ns: 200 * SECOND,
+        ..elsewhere.clone()
+    };
+    let repeated = Candidate { latest_ns: 900 * SECOND, ..elsewhere.clone() };
+    let before_reboot = Candidate { boot_id: "earlier".into(), pod_of_claim: None, ..claim() };
+    let after_reboot = Candidate { pod_of_claim: None, latest_ns: SECOND, ..elsewhere.clone() };
+    for (stored, record, expected) in [
+        (claim(), of_next_pod, Verdict::Keep(Keep::InUse)),
+        (claim(), repeated, Verdict::Keep(Keep::InUse)),
+        (before_reboot, after_reboot, Verdict::Keep(Keep::InUse)),
+        (claim(), Candidate { latest_ns: 200 * SECOND, ..elsewhere }, GONE),
+    ] {
+        let mut world = Evidence { ledger: vec![record], ..node() };
+        world.pods.listings[1].sandboxes.push(sandbox(pod("next", "next"), true, 201));
+        assert_eq!(judge(&stored, &world), expected, "{:?}", world.ledger);
+    }
+}

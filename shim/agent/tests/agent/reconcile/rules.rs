@@ -344,8 +344,11 @@ fn an_address_that_another_container_may_use_is_never_released() {
             let addresses = vec![held("fd00::5/64")];
             let mut record = Candidate { attachment: attachment("older"), addresses, ..dead() };
             change(&mut record);
+            // The cluster does not know the ADD of this boot.
+            let is_later = record.attachment == candidate.attachment && boot == "earlier";
             let world = Evidence { ledger: vec![record], ..world() };
-            let expected = if *is_in_use { Verdict::Keep(Keep::InUse) } else { release };
+            let expected =
+                if *is_in_use || is_later { Verdict::Keep(Keep::InUse) } else { release };
             assert_eq!(judge(&candidate, &world), expected, "{row}, {boot}");
         }
     }
