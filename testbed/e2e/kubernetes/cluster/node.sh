@@ -75,9 +75,9 @@ mount --make-rshared /
 start containerd --config /etc/containerd.toml
 # A kubelet that starts before the API server backs off for seconds.
 within 120 test -e "$DIR/api-ready" -a -e /run/containerd/containerd.sock
-# It comes back when a scenario kills it.
-while true; do
-  kubelet --config /etc/kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.0.$N" || sleep 1
+# If a scenario kills it, it comes back only if the scenario has made this file.
+until kubelet --config /etc/kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.200.0.$N"; do
+  rm /run/restart-kubelet || break
 done &>"$DIR/logs/$NAME-kubelet.log" &
 # The size of the connection table belongs to the machine: 0 leaves it as it is.
 start kube-proxy --kubeconfig "$KUBECONFIG" --cluster-cidr 10.244.0.0/16 --conntrack-max-per-core 0 --oom-score-adj 0

@@ -121,6 +121,7 @@ prints "$stuck pod-listed stuck" ask '.leaks[] | "\(.address) \(.reason) \(.pod.
 
 step "a kubelet that restarts without the API server frees nothing"
 cluster signal . kube-apiserver STOP
+on 1 touch /run/restart-kubelet
 on 1 kill -KILL "$(on 1 pgrep -x kubelet)"
 within 60 prints 1 kept 1 pods-unknown
 # Not only while its socket is closed: it answers, with an empty list.
