@@ -234,8 +234,7 @@ pub fn may_be_alive(record: &Candidate, boot_id: &str, visibility: &Visibility) 
 /// Example: sandbox S2 takes over the address of S1. Then the machine is restored from a snapshot in which S1 runs.
 /// For the cluster the address belongs to S2, which no longer exists, but S1 uses it.
 ///
-/// A launcher pod that shares the address does not count: its own allocation keeps the address. A later ADD for the
-/// candidate itself counts, whichever addresses it got.
+/// A launcher pod that shares the address does not count: its own allocation keeps the address.
 pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
     let depends_on_it = |record: &Candidate| {
         let mut common = record.addresses.iter().filter(|address| candidate.has(address));
@@ -251,25 +250,23 @@ pub fn is_in_use(candidate: &Candidate, evidence: &Evidence) -> bool {
         record.netns.state == NetnsState::Alive
             || !is_own && may_be_alive(record, &evidence.here.boot_id, &evidence.visibility)
     };
-    evidence.ledger.iter().any(|record| {
-        depends_on_it(record) && may_use(record) || is_added_again(record, candidate, evidence)
-    })
+    evidence.ledger.iter().any(|record| depends_on_it(record) && may_use(record))
 }
 
-/// Whether the record is of an ADD for the same attachment that the cluster does not know, and must be kept.
+/// Why an ADD for the same attachment is kept, if the ledger has one that the cluster does not know.
 ///
 /// Old volumes can have a claim with an earlier pod, boot or address. Its release would fence the later ADD and remove
 /// its record, so no recovery would learn of it. And after a return to a snapshot, the stored pod may be of undone time.
-fn is_added_again(record: &Candidate, stored: &Candidate, evidence: &Evidence) -> bool {
+pub fn reason_to_keep_later_add(stored: &Candidate, evidence: &Evidence) -> Option<Keep> {
     let uid = |one: &Candidate| one.pod_of_claim.as_ref().map(|pod| pod.uid.clone());
-    let is_later = || {
-        is_of_this_boot(record, &evidence.here)
-            && (record.boot_id != stored.boot_id || record.latest_ns > stored.latest_ns)
-    };
-    record.attachment == stored.attachment
-        && record.source == Source::Quorate
-        && (uid(record) != uid(stored) || is_later())
-        && matches!(on_this_machine(record, evidence), Verdict::Keep(_))
+    let record = evidence.ledger.iter().find(|record| record.attachment == stored.attachment)?;
+    let is_later = is_of_this_boot(record, &evidence.here)
+        && (record.boot_id != stored.boot_id || record.latest_ns > stored.latest_ns);
+    let is_unknown = record.source == Source::Quorate && (is_later || uid(record) != uid(stored));
+    match is_unknown.then(|| on_this_machine(record, evidence))? {
+        Verdict::Keep(keep) => Some(keep),
+        Verdict::Release(_) => None,
+    }
 }
 
 /// Whether more than half of this boot's attachments would be released at once. Then it is more likely that the
@@ -292,7 +289,10 @@ pub fn judge(candidate: &Candidate, evidence: &Evidence) -> Verdict {
     match on_this_machine(candidate, evidence) {
         Verdict::Release(Release::EarlierBoot) if !is_own => Verdict::Keep(Keep::OtherName),
         Verdict::Release(_) if is_in_use(candidate, evidence) => Verdict::Keep(Keep::InUse),
-        verdict => verdict,
+        release @ Verdict::Release(_) => {
+            reason_to_keep_later_add(candidate, evidence).map_or(release, Verdict::Keep)
+        }
+        keep @ Verdict::Keep(_) => keep,
     }
 }
 

@@ -141,8 +141,8 @@ impl Keep {
             }
             Keep::InUse => {
                 "its container is gone, but a running container on this node may use the same address, for \
-                 example after the machine was restored from a snapshot. Or the cluster has lost a later ADD for \
-                 it. The address is released when that container ends"
+                 example after the machine was restored from a snapshot. The address is released when that \
+                 container ends"
             }
             Keep::Guarded => {
                 "more than half of the node's attachments look gone at once: waiting for later checks to \

@@ -156,7 +156,7 @@ fn check(found: FoundNetwork) -> (String, Result<Profile, String>) {
 
 fn state(profiles: &ByName) -> Result<String, String> {
     match profiles.values().find_map(|profile| profile.as_ref().err()) {
-        Some(first) => Err(format!("{first}. `quorate validate` shows all errors")),
+        Some(first) => Err(format!("{first} (`quorate validate` shows all errors)")),
         None if profiles.is_empty() => Err("there are none: add them to dra.profiles".to_owned()),
         None => Ok(names(profiles)),
     }

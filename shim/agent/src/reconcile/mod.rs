@@ -370,7 +370,10 @@ impl Reconciler {
             one.verdict = if rules::is_in_use(&one.candidate, evidence) {
                 Verdict::Keep(Keep::InUse)
             } else {
-                Verdict::Release(Release::Operator)
+                let later = rules::reason_to_keep_later_add(&one.candidate, evidence);
+                later
+                    .filter(|keep| !keep.is_uncertain())
+                    .map_or(Verdict::Release(Release::Operator), Verdict::Keep)
             };
         }
         for one in records.iter_mut().filter(|one| is_attested(one)) {

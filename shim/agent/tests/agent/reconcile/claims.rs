@@ -176,7 +176,7 @@ fn the_pod_in_the_ledger_counts_if_the_cluster_has_one_from_undone_time() {
     let mut world = Evidence { ledger: vec![claim()], ..node() };
     assert_eq!(judge(&stored, &world), GONE);
     list(&mut world, 0);
-    assert_eq!(judge(&stored, &world), Verdict::Keep(Keep::InUse));
+    assert_eq!(judge(&stored, &world), LISTED);
 }
 
 #[test]
@@ -191,9 +191,9 @@ fn a_later_add_in_the_ledger_counts_if_the_cluster_has_old_volumes() {
     let before_reboot = Candidate { boot_id: "earlier".into(), pod_of_claim: None, ..claim() };
     let after_reboot = Candidate { pod_of_claim: None, latest_ns: SECOND, ..elsewhere.clone() };
     for (stored, record, expected) in [
-        (claim(), of_next_pod, Verdict::Keep(Keep::InUse)),
-        (claim(), repeated, Verdict::Keep(Keep::InUse)),
-        (before_reboot, after_reboot, Verdict::Keep(Keep::InUse)),
+        (claim(), of_next_pod, KNOWN),
+        (claim(), repeated, Verdict::Keep(Keep::Young)),
+        (before_reboot, after_reboot, Verdict::Keep(Keep::NoSandbox)),
         (claim(), Candidate { latest_ns: 200 * SECOND, ..elsewhere }, GONE),
     ] {
         let mut world = Evidence { ledger: vec![record], ..node() };

@@ -347,8 +347,11 @@ fn an_address_that_another_container_may_use_is_never_released() {
             // The cluster does not know the ADD of this boot.
             let is_later = record.attachment == candidate.attachment && boot == "earlier";
             let world = Evidence { ledger: vec![record], ..world() };
-            let expected =
-                if *is_in_use || is_later { Verdict::Keep(Keep::InUse) } else { release };
+            let expected = match (*is_in_use, is_later) {
+                (true, _) => Verdict::Keep(Keep::InUse),
+                (false, true) => Verdict::Keep(Keep::NetnsUnknown),
+                (false, false) => release,
+            };
             assert_eq!(judge(&candidate, &world), expected, "{row}, {boot}");
         }
     }

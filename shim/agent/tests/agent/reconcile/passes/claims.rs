@@ -89,3 +89,24 @@ async fn the_guard_holds_back_many_claims_at_once() {
         ["guarded"; 10]
     );
 }
+
+/// Old volumes that lack only a repeated ADD start no recovery.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_can_release_a_claim_whose_last_add_the_cluster_has_lost() {
+    let node = Node::new();
+    for (name, boot_ns) in [("ended", 2), ("new", kernel::boot_ns())] {
+        let stored = v1::Allocation { pod: None, ..claim(&node, name) };
+        let mut record = node.record(name, stored.netns.as_ref().unwrap());
+        (record.pod_uid, record.stamp.boot_ns) = (String::new(), boot_ns);
+        node.write(&record);
+        node.cluster.hold(stored);
+    }
+    let runtime = node.runtime(&[node.witness()]);
+    let mut reconciler = node.reconciler_of(&runtime);
+    reconciler.attest(["ended", "new"].map(str::to_owned));
+    assert_eq!(
+        reasons(&node.pass(&mut reconciler).await),
+        [("ended", "operator"), ("new", "young")]
+    );
+    assert_eq!(node.recorded(), ["new"]);
+}
