@@ -50,7 +50,7 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
             // In a recovery, one claimed address can wait for another report while the other is back already. If
             // the pod ends meanwhile, its agent does not report the first one again.
             let may_wait = count < first
-                && history.survivors.contains_key(owner)
+                && (history.survivors.contains_key(owner) || history.of_claims.contains_key(owner))
                 && history.recovered.is_none_or(|(index, at)| {
                     observation.revision.index < index || !history.was_up(owner, at)
                 });
