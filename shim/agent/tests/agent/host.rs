@@ -6,7 +6,7 @@ use std::process::Command;
 use quorate_testbed::agent::under;
 use rustix::process::Signal;
 
-use crate::support::{Node, Server, until, wait_for};
+use crate::support::{Node, Server, remove_used_folder, until, wait_for};
 
 /// An agent as in a container: `inside` is a mount of the host folder `host`.
 fn in_a_container(node: &Node, server: &Server, host: &Path, inside: &Path) -> Command {
@@ -20,8 +20,7 @@ fn in_a_container(node: &Node, server: &Server, host: &Path, inside: &Path) -> C
 #[test]
 fn the_agent_exits_if_a_mounted_folder_is_removed_or_moved_on_the_host() {
     let server = Server::start();
-    // Removing may need several attempts, since the agent writes at the same time.
-    let remove = |path: &Path| until("its removal", || std::fs::remove_dir_all(path).ok());
+    let remove = remove_used_folder;
     let rename = |path: &Path| std::fs::rename(path, path.with_extension("old")).unwrap();
     for (name, take) in [
         ("state", &remove as &dyn Fn(&Path)),

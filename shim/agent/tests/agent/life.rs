@@ -6,7 +6,7 @@ use quorate_shim::notice::{self, Notice};
 use rustix::process::Signal;
 
 use crate::support::node::{Agent, plugin};
-use crate::support::{Node, Server, until, wait_for};
+use crate::support::{Node, Server, remove_used_folder, until, wait_for};
 
 #[test]
 fn a_removed_or_changed_plugin_is_installed_again() {
@@ -25,7 +25,7 @@ fn a_removed_or_changed_plugin_is_installed_again() {
     until("the plugin to come back", || installed(2.0));
     std::fs::write(node.plugin(), "half").unwrap();
     until("the plugin to be whole again", || installed(3.0));
-    std::fs::remove_dir_all(node.path("bin")).unwrap();
+    remove_used_folder(&node.path("bin"));
     until("the folder to come back", || installed(4.0));
     let left = std::fs::read_dir(node.path("bin")).unwrap().count();
     assert_eq!(left, 1, "nothing half-written stays");
@@ -108,7 +108,7 @@ fn a_lost_state_folder_is_created_again() {
     let agent = node.run(&[&server.endpoint()]);
     let socket = node.path("state").join(notice::SOCKET);
     wait_for("the socket", || socket.exists());
-    std::fs::remove_dir_all(node.path("state")).unwrap();
+    remove_used_folder(&node.path("state"));
     wait_for("the socket to come back", || socket.exists());
     assert_eq!(agent.get("/readyz").0, 200);
     node.spool("c1");

@@ -6,6 +6,7 @@ pub(crate) mod server;
 pub(crate) use node::{Agent, Node};
 pub(crate) use server::{Reply, Server};
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Time limit for things that a healthy agent does within a second, on a busy machine.
@@ -26,4 +27,9 @@ pub(crate) fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
 /// Waits until a condition holds.
 pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
     until(what, || holds().then_some(()));
+}
+
+/// Removes a folder in which a running agent writes, which may need several attempts.
+pub(crate) fn remove_used_folder(path: &Path) {
+    until("the removal of a folder", || std::fs::remove_dir_all(path).ok());
 }
