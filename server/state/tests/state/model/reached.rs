@@ -40,6 +40,7 @@ pub(crate) const EVERY_NAME: &[&str] = &[
     "waited for another",
     "shared",
     "repeated by a stranger",
+    "repeated for another pod",
     "longest released",
     "taken over, moved",
     "taken over, others",
@@ -190,6 +191,11 @@ impl Model {
                     how.push(self.how_given(before, ask, given));
                 }
                 how
+            }
+            (Command::Allocate(ask), Expected::Allocated { fresh: false, .. })
+                if self.holdings[&ask.attachment].pod != before.holdings[&ask.attachment].pod =>
+            {
+                vec!["repeated for another pod"]
             }
             (Command::Allocate(ask), Expected::Refused(Kind::AddressTaken(_)))
                 if before.holdings.contains_key(&ask.attachment) =>

@@ -50,7 +50,7 @@ pub(crate) fn machine(index: u8) -> String {
     ["m0", "m0", "m1", ""][usize::from(index) % 4].to_owned()
 }
 
-/// Number of container ids. [`Who::pod`] has their pods.
+/// Number of container ids. [`pod`] has their pods.
 pub(crate) const CONTAINERS: u8 = 14;
 
 /// A launcher pod whose name was cut.
@@ -74,26 +74,26 @@ impl Who {
             network: format!("lan{}", self.network % 2),
         }
     }
+}
 
-    /// Containers 0 to 3 are sandboxes of two pods, container 4 has a pod without a uid, and
-    /// container 5 has no pod. The others have each kind of identity.
-    pub(crate) fn pod(self) -> Pod {
-        let (name, uid, identity) = match self.container % CONTAINERS {
-            0 | 1 => ("web-0", "uid-0", None),
-            2 | 3 => ("web-x7k2p", "uid-1", None),
-            4 => ("web-0", "", None),
-            5 => return Pod::default(),
-            6 | 7 => ("virt-launcher-vm-bbbbb", "uid-b", None),
-            8 => ("virt-launcher-vm-ccccc", "uid-c", None),
-            9 => ("virt-launcher-vm-ccccc", "uid-c", Some("")),
-            10 => ("virt-launcher-vm2-ddddd", "uid-d", None),
-            11 => ("mail-5d8f7", "uid-2", Some("web-0")),
-            12 => ("web-0", "uid-3", None),
-            _ => (CUT, "uid-e", Some("virt-launcher-vm")),
-        };
-        let identity = identity.map(str::to_owned);
-        Pod { namespace: "ns".into(), name: name.into(), uid: uid.into(), identity }
-    }
+/// Containers 0 to 3 are sandboxes of two pods, container 4 has a pod without a uid, and
+/// container 5 has no pod. The others have each kind of identity.
+pub(crate) fn pod(container: u8) -> Pod {
+    let (name, uid, identity) = match container % CONTAINERS {
+        0 | 1 => ("web-0", "uid-0", None),
+        2 | 3 => ("web-x7k2p", "uid-1", None),
+        4 => ("web-0", "", None),
+        5 => return Pod::default(),
+        6 | 7 => ("virt-launcher-vm-bbbbb", "uid-b", None),
+        8 => ("virt-launcher-vm-ccccc", "uid-c", None),
+        9 => ("virt-launcher-vm-ccccc", "uid-c", Some("")),
+        10 => ("virt-launcher-vm2-ddddd", "uid-d", None),
+        11 => ("mail-5d8f7", "uid-2", Some("web-0")),
+        12 => ("web-0", "uid-3", None),
+        _ => (CUT, "uid-e", Some("virt-launcher-vm")),
+    };
+    let identity = identity.map(str::to_owned);
+    Pod { namespace: "ns".into(), name: name.into(), uid: uid.into(), identity }
 }
 
 /// The identity of one of these pods, if it returns in a cluster of that version. Written out by

@@ -42,6 +42,12 @@ pub(crate) enum Action {
         earlier: usize,
         container: u8,
     },
+    /// Repeats an earlier ADD for the pod of another container, as when a ResourceClaim passes on.
+    AgainForPod {
+        earlier: usize,
+        container: u8,
+        stamp: Moment,
+    },
     Release {
         who: Who,
         stamp: Moment,
@@ -270,6 +276,9 @@ pub(super) fn action() -> impl Strategy<Value = Action> {
         6 => any::<usize>().prop_map(Action::AgainNewer),
         8 => (any::<usize>(), 0..CONTAINERS)
             .prop_map(|(earlier, container)| Action::AgainElsewhere { earlier, container }),
+        5 => (any::<usize>(), 0..CONTAINERS, moment()).prop_map(|(earlier, container, stamp)| {
+            Action::AgainForPod { earlier, container, stamp }
+        }),
         3 => (who(), moment(), prop::bool::weighted(0.3))
             .prop_map(|(who, stamp, spooled)| Action::Release { who, stamp, spooled }),
         18 => (any::<usize>(), moment(), option::weighted(0.2, 0..2_u8))

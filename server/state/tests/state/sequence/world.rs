@@ -62,27 +62,23 @@ impl World {
             Action::Again(earlier) => pick(&self.sent, *earlier).cloned(),
             Action::AgainNewer(earlier) => {
                 let ask = self.earlier_add(*earlier)?;
-                Some(self.again(ask))
+                Some(self.again(ask, NOW))
             }
             Action::AgainElsewhere { earlier, container } => {
                 let mut ask = self.earlier_add(*earlier)?;
                 ask.attachment.container_id = format!("ctr{container}");
-                Some(self.again(ask))
+                Some(self.again(ask, NOW))
+            }
+            Action::AgainForPod { earlier, container, stamp } => {
+                let ask = Allocate { pod: names::pod(*container), ..self.earlier_add(*earlier)? };
+                Some(self.again(ask, *stamp))
             }
             Action::Release { who, stamp, spooled } => {
                 let end = self.end(who.key(), *stamp);
                 Some(Command::Release(Release { spooled: *spooled, ..end }))
             }
             Action::ReleaseOf { earlier, stamp, network } => {
-                let mut attachment = self.earlier_add(*earlier)?.attachment;
-                let held = state.allocation(&attachment);
-                let held = held.iter().flat_map(|allocation| &allocation.addresses);
-                let previous = held.map(|assigned| assigned.address.addr()).collect();
-                if let Some(network) = network {
-                    attachment.network = format!("lan{network}");
-                }
-                let end = self.end(attachment, *stamp);
-                Some(Command::Release(Release { previous, ..end }))
+                self.release_of(*earlier, *stamp, *network, state)
             }
             Action::AbortOf { earlier, off } => self.abort_of(*earlier, *off),
             Action::Collect { node, stamp, machine, picks } => {
@@ -126,6 +122,24 @@ impl World {
                 None
             }
         }
+    }
+
+    fn release_of(
+        &self,
+        earlier: usize,
+        stamp: Moment,
+        network: Option<u8>,
+        state: &State,
+    ) -> Option<Command> {
+        let mut attachment = self.earlier_add(earlier)?.attachment;
+        let held = state.allocation(&attachment);
+        let held = held.iter().flat_map(|allocation| &allocation.addresses);
+        let previous = held.map(|assigned| assigned.address.addr()).collect();
+        if let Some(network) = network {
+            attachment.network = format!("lan{network}");
+        }
+        let end = self.end(attachment, stamp);
+        Some(Command::Release(Release { previous, ..end }))
     }
 
     fn release_address(&self, earlier: usize, state: &State) -> Option<Command> {
@@ -186,8 +200,8 @@ impl World {
     }
 
     /// An earlier ADD with a new stamp.
-    fn again(&self, mut ask: Allocate) -> Command {
-        ask.stamp = self.now(&ask.attachment.node.name, NOW);
+    fn again(&self, mut ask: Allocate, moment: Moment) -> Command {
+        ask.stamp = self.now(&ask.attachment.node.name, moment);
         ask.boot_id = boot(ask.stamp);
         Command::Allocate(Box::new(ask))
     }
@@ -216,7 +230,7 @@ impl World {
                 })
                 .collect(),
             requested,
-            pod: ask.who.pod(),
+            pod: names::pod(ask.who.container),
             netns: Netns::default(),
             boot_id: boot(self.now(&ask.who.key().node.name, ask.stamp)),
             machine_id: machine(ask.machine),
