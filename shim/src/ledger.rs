@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::attachment::{Attachment, Stamp};
 use crate::durable::{self, Begun, Kind, ReadError};
+use crate::kernel::{self, NetnsState};
 use crate::statedir::StateDir;
 
 /// The ledger record of one attachment.
@@ -122,6 +123,22 @@ impl Record {
     /// The network namespace as the plugin saw it.
     pub fn network_namespace(&self) -> v1::Netns {
         v1::Netns { path: self.netns.clone(), device: self.netns_device, inode: self.netns_inode }
+    }
+
+    /// Whether it has no network namespace whose end could be seen, as with a ResourceClaim. A recovery then takes the
+    /// addresses for used as long as the record exists, so it must go before the cluster can give them to another owner.
+    pub fn must_go_before_release(&self) -> bool {
+        kernel::netns_state(&self.network_namespace()) == NetnsState::Placeholder
+    }
+
+    /// The end that removes this record, but not that of a later ADD.
+    pub fn end(&self) -> End<'_> {
+        End {
+            attachment: &self.attachment,
+            stamp: self.stamp,
+            boot_id: &self.boot_id,
+            released: &[],
+        }
     }
 }
 

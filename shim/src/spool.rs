@@ -65,11 +65,11 @@ pub enum Error {
     Full(PathBuf),
 }
 
-/// Writes an entry durably.
+/// Writes an entry durably, and returns its name.
 ///
 /// # Errors
 /// If the entry may not survive a power cut, or the spool is full.
-pub fn put(dir: &StateDir, entry: &Entry) -> Result<(), Error> {
+pub fn put(dir: &StateDir, entry: &Entry) -> Result<String, Error> {
     let folder = dir.spool();
     let io = |source| Error::Io { path: folder.clone(), source };
     if pending(dir).map_err(io)?.len() >= MAX_ENTRIES {
@@ -86,7 +86,8 @@ pub fn put(dir: &StateDir, entry: &Entry) -> Result<(), Error> {
             PendingCall::Abort => "abort",
         }
     );
-    durable::write(&folder, &name, Kind::Spool, entry).map_err(io)
+    durable::write(&folder, &name, Kind::Spool, entry).map_err(io)?;
+    Ok(name)
 }
 
 /// Names of the entries, oldest first. A missing folder counts as empty.

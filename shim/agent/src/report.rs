@@ -14,7 +14,7 @@ use quorate_proto::limits::{MAX_CLAIMS, MAX_LIST};
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
 use quorate_shim::kernel::{self, NetnsState};
-use quorate_shim::ledger::{End, Kept, Record};
+use quorate_shim::ledger::{Kept, Record};
 use quorate_shim::session::Session;
 
 use crate::reconcile::findings::MAX_FINDINGS;
@@ -233,8 +233,7 @@ fn forget_ended(session: &Session, record: &Record, ended_ns: u64) -> bool {
         && !record.imported
         && kernel::netns_state(&record.network_namespace()) != NetnsState::Alive;
     if has_ended {
-        let Record { attachment, stamp, boot_id, .. } = record;
-        session.forget(&End { attachment, stamp: *stamp, boot_id, released: &[] });
+        session.forget(&record.end());
     }
     has_ended
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use quorate_proto::v1;
 
 use super::{Keep, Release, Verdict};
+use crate::ledger::Record;
 
 /// Namespace and name of a pod.
 pub type PodName = (String, String);
@@ -40,16 +41,13 @@ pub struct PodListing {
 /// A pod, and the CLOCK_BOOTTIME of something that it did, in nanoseconds.
 pub type PodAt = (v1::Pod, u64);
 
-/// The pod and the last ADD of each allocation of a boot.
-pub fn added(boot_id: &str, allocations: &[v1::Allocation]) -> Vec<PodAt> {
+/// The pod and the last ADD of each ledger record of a boot.
+///
+/// The cluster's list would not do: after a return to a snapshot, it has ADDs that seem later than those since.
+pub fn added(boot_id: &str, ledger: &[Record]) -> Vec<PodAt> {
     // The stamp of an import is that of its confirmation.
-    let is_add =
-        |one: &&v1::Allocation| one.boot_id == boot_id && one.origin() == v1::Origin::Unspecified;
-    allocations
-        .iter()
-        .filter(is_add)
-        .filter_map(|one| Some((one.pod.clone()?, one.latest?.boot_ns)))
-        .collect()
+    let adds = ledger.iter().filter(|one| one.boot_id == boot_id && !one.imported);
+    adds.map(|one| (one.pod(), one.stamp.boot_ns)).collect()
 }
 
 /// What is known about the pods of the node. The default knows nothing.
@@ -57,7 +55,7 @@ pub fn added(boot_id: &str, allocations: &[v1::Allocation]) -> Vec<PodAt> {
 pub struct Pods {
     /// Two listings, some seconds apart.
     pub listings: [PodListing; 2],
-    /// The last ADD of each allocation of this boot.
+    /// The last ADD of each ledger record of this boot.
     pub added: Vec<PodAt>,
     /// Recent requests for a claim's addresses, also those that failed.
     pub requested: Vec<PodAt>,

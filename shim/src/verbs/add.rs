@@ -321,7 +321,7 @@ impl Call {
             previous: Vec::new(),
         };
         match spool::put(&session.dir, &entry) {
-            Ok(()) => session.spooled = true,
+            Ok(_name) => session.spooled = true,
             Err(error) => {
                 tracing::error!(
                     %error,

@@ -124,6 +124,7 @@ async fn release(
         previous,
     };
     let mut is_recorded = session.dir.ledger().join(attachment.file_name()).exists();
+    let mut spooled = spool_in_advance(session, &attachment, &request.previous);
     let (stamp, error) = loop {
         let answer = session
             .stamped(EpochPolicy::BestEffort, deadline, async |client, stamp, left| {
@@ -146,6 +147,9 @@ async fn release(
             Ok(response) => response.released,
             Err(error) => break (stamp, error),
         };
+        if let Some(name) = spooled.take() {
+            spool::remove(&session.dir, &name);
+        }
         // The node has a record, so there should have been something to release.
         let is_unexpected = std::mem::take(&mut is_recorded) && released.is_empty();
         summary.addresses.extend(released);
@@ -171,7 +175,26 @@ async fn release(
     };
     let (call, boot_id) = (PendingCall::Release, request.boot_id);
     let entry = Entry { call, attachment, stamp, boot_id, previous: request.previous };
-    summary.spooled = spool_or_log(&session.dir, &entry);
+    summary.spooled = spool_or_log(&session.dir, &entry) || spooled.is_some();
+}
+
+/// Spools the release before it is sent if [the record must go first](ledger::Record::must_go_before_release), since
+/// this run may be killed before the answer. Returns the name of the entry.
+fn spool_in_advance(
+    session: &mut Session,
+    attachment: &Attachment,
+    previous: &[String],
+) -> Option<String> {
+    let record = ledger::read(&session.dir.ledger().join(attachment.file_name())).ok()?;
+    record.filter(ledger::Record::must_go_before_release)?;
+    let entry = Entry {
+        call: PendingCall::Release,
+        attachment: attachment.clone(),
+        stamp: session.stamp(EpochPolicy::BestEffort).ok()?,
+        boot_id: session.boot_id.clone(),
+        previous: previous.to_vec(),
+    };
+    spool_and_forget(&session.dir, &entry).ok()
 }
 
 /// Spools the release without a usable node file. The node's name is filled in by the run that delivers the entry:
@@ -204,18 +227,21 @@ fn spool_without_session(
     summary.spooled = spool_or_log(&dir, &entry);
 }
 
-/// Spools a release and removes its ledger record. Returns false if that failed: the agent's reconciliation then
-/// releases the addresses later.
+/// Returns false if the release could not be spooled: the agent's reconciliation then releases the addresses later.
 fn spool_or_log(dir: &StateDir, entry: &Entry) -> bool {
+    let Err(error) = spool_and_forget(dir, entry) else { return true };
+    tracing::error!(
+        %error,
+        attachment = ?entry.attachment,
+        "cannot release or spool this DEL; the node's agent will release its addresses later"
+    );
+    false
+}
+
+/// Spools a release and removes its ledger record. Returns the name of the entry.
+fn spool_and_forget(dir: &StateDir, entry: &Entry) -> Result<String, spool::Error> {
     let Entry { attachment, stamp, boot_id, .. } = entry;
-    if let Err(error) = spool::put(dir, entry) {
-        tracing::error!(
-            %error,
-            ?attachment,
-            "cannot release or spool this DEL; the node's agent will release its addresses later"
-        );
-        return false;
-    }
+    let name = spool::put(dir, entry)?;
     let end = End { attachment, stamp: *stamp, boot_id, released: &[] };
     if let Err(error) = ledger::forget(dir, &end, boot_id) {
         tracing::warn!(
@@ -224,5 +250,5 @@ fn spool_or_log(dir: &StateDir, entry: &Entry) -> bool {
             "could not remove a ledger record; the agent will remove it later"
         );
     }
-    true
+    Ok(name)
 }

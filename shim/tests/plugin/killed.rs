@@ -23,7 +23,7 @@ const MOST: usize = 60;
 /// Kills the verb at every step, each time on a new node that `prepare` has set up.
 fn at_every_step(
     verb: &str,
-    prepare: impl Fn(&Server, &Node),
+    prepare: impl Fn(&Server, &mut Node),
     judge: impl Fn(&Server, &Node, &str),
 ) {
     let mut kills = 0;
@@ -31,7 +31,7 @@ fn at_every_step(
         for time in 1..=MOST {
             let server = Server::healthy();
             let mut node = Node::of(&server);
-            prepare(&server, &node);
+            prepare(&server, &mut node);
             node.traced(step, &format!("{step}:signal=SIGKILL:when={time}"));
             let config = node.config("1.0.0", json!({"range": "10.0.0.0/24"}));
             let killed = node.is_killed(verb, &config);
@@ -84,7 +84,7 @@ fn repeating_a_killed_add_returns_its_address() {
 
 #[test]
 fn repeating_a_killed_del_leaves_nothing() {
-    let prepare = |_: &Server, node: &Node| drop(node.add_one().assert_ok());
+    let prepare = |_: &Server, node: &mut Node| drop(node.add_one().assert_ok());
     at_every_step("DEL", prepare, |server, node, place| {
         node.del().assert_silent();
         nothing_is_left(server, node, place);
@@ -116,4 +116,21 @@ fn a_del_killed_while_spooling_loses_nothing() {
             }
         }
     }
+}
+
+/// A recovery would take such a record for an address in use, although the cluster may have given it to another owner.
+#[test]
+fn the_record_of_a_claim_never_outlasts_its_release() {
+    let prepare = |_: &Server, node: &mut Node| {
+        node.env("CNI_NETNS", "claim:rail").add_one().assert_ok();
+    };
+    at_every_step("DEL", prepare, |server, node, place| {
+        let (ledger, spool) = (node.names("ledger").len(), node.names("spool").len());
+        match server.allocations().len() {
+            0 => assert_eq!(ledger, 0, "{place}"),
+            _ => assert!(ledger + spool >= 1, "{place}: neither knows of it"),
+        }
+        node.del().assert_silent();
+        nothing_is_left(server, node, place);
+    });
 }

@@ -38,7 +38,7 @@ pub(super) fn records(node: &Node) -> ClaimRecords {
         .collect()
 }
 
-/// The claims whose allocations a round releases. Also removes the records of gone claims that the cluster does not have.
+/// The claims whose allocations a round releases. Also removes the records of all gone claims.
 /// `now_ns` is the boot clock at the beginning of the round.
 pub(super) fn gone(
     node: &Node,
@@ -56,7 +56,8 @@ pub(super) fn gone(
         boot_id: node.boot_id(),
         now_ns,
     };
-    let added = reclaim::claims::added(&here.boot_id, held);
+    let of_this_boot = ledger.iter().filter(|(_, record)| record.boot_id == here.boot_id);
+    let added = of_this_boot.map(|(_, record)| (record.pod.clone(), record.stamp.ns)).collect();
     let requested = node.claim_pods().requested.clone();
     let evidence = Evidence {
         here,
@@ -80,10 +81,14 @@ pub(super) fn gone(
         }
     }
     let judged = claims.iter().zip(&evidence.allocations);
-    judged
+    let gone: BTreeSet<Attachment> = judged
         .filter(|(_, candidate)| releases(node, reclaim::judge(candidate, &evidence)))
         .map(|(one, _)| owner(one))
-        .collect()
+        .collect();
+    for (of, record) in ledger.iter().filter(|(of, _)| gone.contains(of)) {
+        forget(node, of, record);
+    }
+    gone
 }
 
 /// Removes a record, unless a newer ADD has replaced it.

@@ -248,7 +248,13 @@ impl Node {
             boot.returned_to = Some(before.boot_ns);
             // Kubernetes still wants the pods that ran last, so they are started again.
             boot.last_pods = last_pods.into_iter().map(|last| last.saturating_sub(1)).collect();
-            state.files = before.files;
+            let undone = std::mem::replace(&mut state.files, before.files);
+            // No pod of the snapshot runs again. A sandbox shows that by its network namespace; a claim that has given up
+            // its addresses since is released again.
+            state.files.ledger.retain(|of, record| {
+                !dranet::is_claim(of)
+                    || undone.ledger.get(of).is_some_and(|last| last.cidrs == record.cidrs)
+            });
             state.boot = Some(boot);
         }
         self.start_programs();

@@ -192,6 +192,10 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
     let ns = node.boot_ns();
     let budget = budget(node, DEL_BUDGET, DEL_BREAKER);
     let deadline = world::after(budget);
+    let early = node.stamp(ns);
+    if dranet::is_claim(attachment) && node.files().ledger.remove(attachment).is_some() {
+        spool(node, SpooledCall::Release, attachment, early);
+    }
     for raises in 0..=MOST_RAISES {
         let stamp = node.stamp(ns);
         let action = Action::Del { attachment: attachment.clone(), stamp, spooled: false };
@@ -207,6 +211,10 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
             Ok(answer) => {
                 node.files().breaker = None;
                 node.files().ledger.remove(attachment);
+                node.files().spool.retain(|entry| {
+                    (entry.call, &entry.attachment, entry.stamp)
+                        != (SpooledCall::Release, attachment, early)
+                });
                 process.end(call, released(&answer.released, answer.header.as_ref()));
                 // An ADD that started a new epoch meanwhile is not ended by this DEL: repeat it in that epoch.
                 if node.stamp(ns).epoch > stamp.epoch {

@@ -9,7 +9,7 @@
 //! - [`runtimes`], `pods`, `listings`, [`cluster`], [`records`], [`decisions`]: collect the data;
 //!   [`earlier_names`]: also for names that the node had before.
 //! - `imports`: finds the containers of addresses that another plugin gave, and notices their DELs.
-//! - [`Reconciler`]: runs a pass; [`outcome`]: its result; `findings`: the part of it for the leader.
+//! - [`Reconciler`]: runs a pass; `release`: carries out its decisions; [`outcome`]: its result; `findings`: the part of it for the leader.
 //!
 //! Age alone never releases an address, and neither does missing information.
 
@@ -22,6 +22,7 @@ mod imports;
 mod listings;
 pub mod outcome;
 mod pods;
+mod release;
 pub mod runtimes;
 pub mod sandbox;
 pub mod visibility;
@@ -33,12 +34,12 @@ use std::time::{Duration, Instant};
 
 use quorate_client::CallError;
 use quorate_proto::v1;
-use quorate_shim::attachment::{Attachment, Stamp};
+use quorate_shim::attachment::Attachment;
+use quorate_shim::epoch;
 use quorate_shim::kernel::{self, NetnsLocation, NetnsState};
-use quorate_shim::ledger::{End, Record};
+use quorate_shim::ledger::Record;
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session, StampedError};
-use quorate_shim::{epoch, rewind};
 
 pub use self::imports::Deletions;
 pub use self::outcome::{Line, Outcome};
@@ -48,7 +49,6 @@ pub use self::visibility::Visibility;
 pub use quorate_shim::reclaim::{self as rules, Keep, Release, Verdict, records};
 
 use self::decisions::Decision;
-use self::earlier_names::EarlierAllocations;
 use self::guard::Guard;
 use self::imports::Watched;
 use self::listings::Answers;
@@ -235,7 +235,7 @@ impl Reconciler {
             .await?;
         let listed_ns = kernel::boot_ns();
         listed.allocations.append(&mut earlier.allocations);
-        let added = rules::claims::added(&here.boot_id, &listed.allocations);
+        let added = rules::claims::added(&here.boot_id, &ledger.records);
         let mut found = decisions::of_allocations(&here, listed.allocations);
         let mut records = decisions::of_records(&here, &ledger.records, &found);
         // If the cluster refused to list a name, its records are all that is known of these
@@ -265,8 +265,9 @@ impl Reconciler {
             self.begin_outcome(&evidence, answers.listing.as_ref(), answers.problem, dry_run);
         outcome.damaged_records = ledger.damaged.into_iter().map(|(name, _why)| name).collect();
         if let Some(stamp) = stamp {
-            release(session, &evidence, &mut found, &mut earlier).await?;
-            forget(session, &found, &mut records, &ledger.records, stamp);
+            release::forget_in_advance(session, &found, &ledger.records);
+            release::in_cluster(session, &evidence, &mut found, &mut earlier).await?;
+            release::forget(session, &found, &mut records, &ledger.records, stamp);
         }
         outcome.import_problem = imports.problem;
         outcome.kubelet_problem = answers.kubelet_problem;
@@ -437,86 +438,6 @@ fn keep_for_recovery(records: &mut Vec<Decision>, ledger: &[Record]) {
     let is_needed = |one: &&Record| one.imported && imports::may_have_migrated(&one.pod_name);
     let needed: BTreeSet<_> = ledger.iter().filter(is_needed).map(|one| &one.attachment).collect();
     records.retain(|one| !needed.contains(&one.candidate.attachment));
-}
-
-/// Releases attachments in the cluster, as decided, each under the node name it was created with.
-async fn release(
-    session: &mut Session,
-    evidence: &Evidence,
-    found: &mut [Decision],
-    earlier: &mut EarlierAllocations,
-) -> Result<(), Error> {
-    let node = &evidence.here.node;
-    release_of(session, node, found).await?;
-    let is_left = |one: &Decision| {
-        one.should_release()
-            && !one.done
-            && one.candidate.attachment.is_of(node)
-            && rules::has_future_stamp(&one.candidate, evidence)
-    };
-    // Their stamps are newer than that of this pass, so the cluster refuses until the node starts a
-    // new epoch.
-    if found.iter().any(is_left) {
-        let deadline = session.deadline;
-        rewind::start_over(session, deadline).await?;
-        release_of(session, node, found).await?;
-    }
-    for name in &evidence.here.earlier {
-        match release_of(session, name, found).await {
-            Ok(()) => {}
-            Err(StampedError::Call(error)) => earlier.refuse(name, &error),
-            Err(error) => return Err(error.into()),
-        }
-    }
-    Ok(())
-}
-
-async fn release_of(
-    session: &mut Session,
-    node: &v1::Node,
-    found: &mut [Decision],
-) -> Result<(), StampedError> {
-    let is_pending =
-        |one: &Decision| one.should_release() && !one.done && one.candidate.attachment.is_of(node);
-    let victims: Vec<v1::Victim> =
-        found.iter().filter(|one| is_pending(one)).map(Decision::victim).collect();
-    if victims.is_empty() {
-        return Ok(());
-    }
-    let released = cluster::collect(session, node, &victims).await?;
-    let released: BTreeSet<(String, String, String)> =
-        released.into_iter().map(|gone| (gone.container_id, gone.ifname, gone.network)).collect();
-    for one in found.iter_mut().filter(|one| is_pending(one)) {
-        let Attachment { container_id, ifname, network, .. } = &one.candidate.attachment;
-        let key = (container_id.clone(), ifname.clone(), network.clone());
-        one.done = released.contains(&key);
-    }
-    Ok(())
-}
-
-/// Removes ledger records of released attachments, and of gone containers that the cluster does not
-/// know. A record with the same file name but another node name belongs to another attachment, and
-/// stays.
-fn forget(
-    session: &Session,
-    found: &[Decision],
-    records: &mut [Decision],
-    ledger: &[Record],
-    stamp: Stamp,
-) {
-    for one in records.iter_mut().filter(|one| one.should_release()) {
-        one.done = true;
-    }
-    let owners: BTreeMap<String, &Attachment> =
-        ledger.iter().map(|record| (record.attachment.file_name(), &record.attachment)).collect();
-    for one in found.iter().chain(records.iter()).filter(|one| one.done) {
-        let boot_id = &session.boot_id;
-        let attachment = &one.candidate.attachment;
-        if owners.get(&attachment.file_name()).is_some_and(|owner| *owner != attachment) {
-            continue;
-        }
-        session.forget(&End { attachment, stamp, boot_id, released: &[] });
-    }
 }
 
 fn nanoseconds(duration: Duration) -> u64 {

@@ -3,7 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_proto::{resource_claim, v1};
+use quorate_shim::attachment::Stamp;
 use quorate_shim::kernel;
+use quorate_shim::ledger::{self, Record};
 use quorate_testbed::agent::KUBELET_SOCKET;
 use quorate_testbed::kubelet::Kubelet;
 
@@ -17,6 +19,14 @@ fn claim(node: &Node, name: &str) -> v1::Allocation {
         pod: Some(pod),
         ..node.allocation(name, kernel::netns(&resource_claim::mark(name)))
     }
+}
+
+fn record_of(claim: &v1::Allocation) -> Record {
+    Record::of(
+        claim.clone(),
+        Stamp { epoch: 1, boot_ns: claim.latest.unwrap().boot_ns },
+        "one".into(),
+    )
 }
 
 fn kubelet(node: &Node, pods: &[&str]) -> Kubelet {
@@ -109,4 +119,57 @@ async fn an_operator_can_release_a_claim_whose_last_add_the_cluster_has_lost() {
         [("ended", "operator"), ("new", "young")]
     );
     assert_eq!(node.recorded(), ["new"]);
+}
+
+/// The answer to a release can be lost, and a recovery would take the record for an address in use.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_record_of_a_claim_goes_before_its_release() {
+    let node = Node::new();
+    let ended = claim(&node, "ended");
+    node.write(&record_of(&ended));
+    node.cluster.hold(ended);
+    node.cluster.state().refuses = true;
+    let (runtime, _kubelet) = (node.runtime(&[node.witness()]), kubelet(&node, &["ns/witness"]));
+    let mut reconciler = node.reconciler_of(&runtime);
+    node.pass(&mut reconciler).await;
+    assert!(node.recorded().is_empty());
+    node.cluster.state().refuses = false;
+    assert_eq!(reasons(&node.pass(&mut reconciler).await), [("ended", "pod-gone")]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_add_for_the_next_pod_keeps_its_record() {
+    let node = Node::new();
+    let first = record_of(&claim(&node, "passed-on"));
+    node.write(&first);
+    let next = Record { pod_uid: "next".into(), stamp: Stamp { epoch: 1, boot_ns: 2 }, ..first };
+    let (witness, dir) = (node.witness(), node.session().dir);
+    let (runtime, _kubelet) = (node.runtime(&[]), kubelet(&node, &["ns/witness"]));
+    runtime.script(move |_| {
+        ledger::write(&dir, &next).unwrap();
+        Ok(vec![witness.clone()])
+    });
+    node.pass(&mut node.reconciler_of(&runtime)).await;
+    assert_eq!(node.recorded(), ["passed-on"]);
+}
+
+/// After a return to a snapshot, the cluster has ADDs that never happened for the node.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_add_in_the_ledger_is_that_of_a_successor() {
+    let node = Node::new();
+    let pending = claim(&node, "pending");
+    let namesake = v1::Allocation {
+        pod: pending.pod.clone().map(|pod| v1::Pod { uid: "other".into(), ..pod }),
+        latest: Some(v1::Stamp { epoch: 1, boot_ns: kernel::boot_ns() - 2_000_000_000 }),
+        addresses: vec![v1::Address { cidr: "10.0.0.6/24".into(), ..v1::Address::default() }],
+        ..claim(&node, "second")
+    };
+    node.cluster.hold(pending);
+    node.cluster.hold(namesake.clone());
+    let runtime = node.runtime(&[node.witness()]);
+    let _kubelet = kubelet(&node, &["ns/witness", "ns/pending"]);
+    let mut reconciler = node.reconciler_of(&runtime);
+    assert_eq!(reasons(&node.pass(&mut reconciler).await)[0], ("pending", "pod-listed"));
+    node.write(&record_of(&namesake));
+    assert_eq!(reasons(&node.pass(&mut reconciler).await)[0], ("pending", "pod-gone"));
 }
