@@ -200,6 +200,11 @@ async fn report(node: &Node) -> bool {
 }
 
 fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Claim {
+    // The agent sends a whole ledger right after it has read it, but here each record waits for those before it.
+    let may_be_alive = match dranet::is_claim(attachment) {
+        true => node.files().ledger.get(attachment).is_some_and(|now| now.cidrs == record.cidrs),
+        false => node.has_netns(&attachment.container),
+    };
     v1::Claim {
         attachment: Some(to_wire(attachment)),
         addresses: record.cidrs.clone(),
@@ -209,8 +214,7 @@ fn claim(node: &Node, attachment: &Attachment, record: &LedgerRecord) -> v1::Cla
         netns: Some(netns(attachment)),
         boot_id: record.boot_id.clone(),
         pod: Some(record.pod.clone()),
-        gone: record.boot_id != node.boot_id()
-            || !(dranet::is_claim(attachment) || node.has_netns(&attachment.container)),
+        gone: record.boot_id != node.boot_id() || !may_be_alive,
         incarnation: record.incarnation.clone(),
         imported: record.imported,
         cluster_version: record.cluster_version,
