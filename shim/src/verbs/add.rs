@@ -164,6 +164,7 @@ impl Call {
         let fresh = response.fresh;
         let incarnation = response.header.unwrap_or_default().incarnation;
         let allocation = response.allocation.unwrap_or_default();
+        self.check_with_ledger(session, &allocation)?;
         summary.addresses = allocation.addresses.iter().map(|held| held.cidr.clone()).collect();
         for warning in
             allocation.addresses.iter().filter_map(|a| self.addressing.warning_of_given(a))
@@ -268,6 +269,23 @@ impl Call {
                 Err(failure::of_add(&error, &self.pools, open_for))
             }
         }
+    }
+
+    /// Fails if a claim would get addresses that it has released since. They may have another owner.
+    fn check_with_ledger(
+        &self,
+        session: &Session,
+        allocation: &v1::Allocation,
+    ) -> Result<(), Failure> {
+        let is_claim = self.set_by_driver.is_some();
+        if is_claim
+            && repeated::is_outdated(&session.dir, &self.attachment, &session.boot_id, allocation)
+        {
+            let text = "the cluster has earlier addresses for this claim than the node, so it has lost data";
+            let remedy = "see `quoratectl recovery status`; if no recovery begins, delete the pod";
+            return Err(failure::of_node("RECOVERING", &self.pools, remedy, &text));
+        }
+        Ok(())
     }
 
     /// What the plugin prints, and what the ledger keeps of it.

@@ -1,4 +1,4 @@
-//! Keeps the result of an ADD in the ledger, if a repeated ADD could not work it out again.
+//! The same answer for a repeated ADD. The ledger keeps a result that could not be worked out again.
 //!
 //! A recovery gets addresses and routers back, but not the routes and DNS of their pools. And a claim is prepared again
 //! after a reboot, when its profile may be that of another network.
@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use serde_json::Value;
 
 use crate::attachment::Attachment;
-use crate::ledger::{self, Record};
+use crate::ledger::{self, Held, Record};
 use crate::statedir::StateDir;
 
 /// A longer result is not kept, so that the record stays below its own limit. It would have hundreds of routes.
@@ -28,6 +28,28 @@ pub(super) fn earlier(
     let held = record.addresses.iter().map(|held| (&held.space, &held.cidr));
     let is_same = held.eq(allocation.addresses.iter().map(|given| (&given.space, &given.cidr)));
     (is_same && record.result.as_ref()?["cniVersion"] == version.as_str()).then_some(record)
+}
+
+/// Whether the cluster answers with an allocation that is older than the ledger's, and has other addresses. It has old
+/// volumes then. The record must stay, since the agent's next report starts a recovery with it.
+pub(super) fn is_outdated(
+    dir: &StateDir,
+    attachment: &Attachment,
+    boot_id: &str,
+    allocation: &v1::Allocation,
+) -> bool {
+    let Ok(Some(record)) = ledger::read(&dir.ledger().join(attachment.file_name())) else {
+        return false;
+    };
+    let is_older =
+        |made: v1::Stamp| (made.epoch, made.boot_ns) < (record.stamp.epoch, record.stamp.boot_ns);
+    let is_recorded = |given: &v1::Address| {
+        let given = Held::from(given);
+        record.addresses.iter().any(|held| held.address() == given.address())
+    };
+    record.boot_id == boot_id
+        && allocation.made.is_some_and(is_older)
+        && !allocation.addresses.iter().all(is_recorded)
 }
 
 /// Whether the ledger should keep a new result.

@@ -1,4 +1,4 @@
-//! A runtime gives the same container id and interface to a second sandbox.
+//! A runtime gives the same container id and interface to a second sandbox, or a claim passes to another pod.
 
 use std::fs;
 use std::path::Path;
@@ -63,4 +63,24 @@ fn a_second_sandbox_that_is_already_gone_releases_nothing() {
     in_sandbox(&mut node, gone.to_str().unwrap()).del().assert_silent();
     assert_eq!(server.names(), "allocate");
     assert!(!Path::new(&gone).exists());
+}
+
+#[test]
+fn a_claim_does_not_get_its_earlier_address_from_old_volumes() {
+    let server = Server::healthy();
+    let mut node = Node::of(&server);
+    in_sandbox(&mut node, "claim:rail").add_one().assert_ok();
+    let mut old = server.allocations().remove(0);
+    old.addresses[0].cidr = "10.0.0.9/24".into();
+    node.del().assert_silent();
+    node.add_one().assert_ok();
+    server.insert(old.clone());
+    let msg = node.add_one().assert_error(11);
+    assert!(msg.starts_with("RECOVERING") && msg.contains("has lost data"), "{msg}");
+    assert_eq!(node.body("ledger/c1:eth0:net")["addresses"][0]["cidr"], "10.0.0.5/24");
+
+    // An operator has released the address, and a killed ADD has got another one.
+    old.made = server.allocations()[0].latest;
+    server.insert(old);
+    assert_eq!(node.add_one().assert_ok()["ips"][0]["address"], "10.0.0.9/24");
 }

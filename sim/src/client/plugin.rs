@@ -98,13 +98,16 @@ pub(super) async fn add(
                 let addresses = addresses(&answer);
                 // The ledger is written before the result is printed.
                 let record = record(node, pod, stamp, &answer);
-                note_kept(node, attachment, &record);
-                node.files().ledger.insert(attachment.clone(), record);
+                let is_usable = !is_outdated(node, attachment, &answer);
+                if is_usable {
+                    note_kept(node, attachment, &record);
+                    node.files().ledger.insert(attachment.clone(), record);
+                }
                 let revision = revision(answer.allocation.as_ref().and_then(|a| a.revision));
                 let fresh = answer.fresh;
                 process
                     .end(call, Answer::Allocated { addresses: addresses.clone(), revision, fresh });
-                return Some(addresses.into_iter().collect());
+                return is_usable.then(|| addresses.into_iter().collect());
             }
             Err(failed) => failed,
         };
@@ -164,6 +167,17 @@ async fn send_add(
         }
     }
     answer
+}
+
+/// Would a claim get addresses that it has released since, from old volumes?
+fn is_outdated(node: &Node, attachment: &Attachment, answer: &v1::AllocateResponse) -> bool {
+    let record = node.files().ledger.get(attachment).cloned();
+    let (Some(record), Some(allocation)) = (record, &answer.allocation) else { return false };
+    let made = allocation.made.unwrap_or_default();
+    dranet::is_claim(attachment)
+        && record.boot_id == node.boot_id()
+        && Stamp { epoch: made.epoch, ns: made.boot_ns } < record.stamp
+        && !allocation.addresses.iter().all(|given| record.cidrs.contains(&given.cidr))
 }
 
 fn record(node: &Node, pod: &Pod, stamp: Stamp, answer: &v1::AllocateResponse) -> LedgerRecord {
