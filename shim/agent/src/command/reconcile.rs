@@ -74,7 +74,7 @@ impl View for Outcome {
             ("only addresses left over from earlier boots are released", &self.runtime_problem),
             ("addresses of this boot's sandboxes are kept", blind),
             ("addresses under an earlier node name are kept", &self.earlier_problem),
-            ("addresses of claims are kept", &self.kubelet_problem),
+            ("addresses of claims are kept unless --gone names them", &self.kubelet_problem),
             ("not all imported addresses are confirmed", &self.import_problem),
             ("one running sandbox is kept because the runtime lists it", &self.unseen),
         ];

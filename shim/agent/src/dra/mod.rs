@@ -20,6 +20,7 @@ use hyper::StatusCode;
 use quorate_netconf::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
 use serde_json::{Value, json};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use self::plugin::InstalledPlugin;
 use self::profiles::Profiles;
@@ -138,7 +139,15 @@ impl Provider {
         for network in networks {
             // A call that has waited gets less time, so that those behind it reach the spool too.
             let budget = caller.left_of(CLAIM_DEL_BUDGET).max(LEAST_BUDGET);
-            self.plugin.del(&request.device, &network, budget, deadline).await?;
+            let del = || self.plugin.del(&request.device, &network, budget, deadline);
+            match del().await {
+                // The plugin may have been killed for lack of memory, and DRANET does not ask again.
+                Err(failure) if Instant::now() + budget < deadline => {
+                    tracing::warn!(why = failure.message, "a release failed; trying once more");
+                    del().await?;
+                }
+                other => other?,
+            }
         }
         Ok(json!({}))
     }

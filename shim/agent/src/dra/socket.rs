@@ -182,7 +182,7 @@ async fn read(
     has_room: bool,
     deadline: Instant,
 ) -> Result<Vec<u8>, CallFailure> {
-    let busy = format!("the agent is busy with {MAX_CALLS} other calls. The kubelet tries again");
+    let busy = format!("the agent is busy with {MAX_CALLS} other calls");
     let mut kept =
         has_room.then(Vec::new).ok_or(CallFailure::new(StatusCode::SERVICE_UNAVAILABLE, busy));
     loop {

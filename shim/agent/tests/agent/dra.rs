@@ -11,13 +11,14 @@ use serde_json::{Value, json};
 
 use crate::support::{Agent, Node, wait_for};
 
-/// Notes its call, waits while `hold-VERB` exists, and prints `result`.
+/// Notes its call, dies once if `die` exists, waits while `hold-VERB` exists, and prints `result`.
 const PLUGIN: &str = r#"#!/bin/sh
 [ "$CNI_COMMAND" = VERSION ] && exec echo '{"supportedVersions": ["1.1.0"]}'
 [ -n "$CNI_COMMAND" ] || exit 1
 cd FOLDER
 echo "$CNI_COMMAND $CNI_CONTAINERID $CNI_IFNAME $CNI_NETNS $CNI_ARGS $(cat)" >>calls
 echo $$ >pid
+[ ! -e die ] || { rm die; kill -KILL $$; }
 while [ -e "hold-$CNI_COMMAND" ]; do sleep 0.05; done
 [ "$CNI_COMMAND" = DEL ] || { cat result; ! grep -q '"code"' result; }
 "#;
@@ -262,6 +263,14 @@ async fn the_socket_is_for_its_owner_answers_without_servers_and_comes_back() {
 }
 
 /// The release would take a later stamp than the request after it, and free an address in use.
+#[tokio::test]
+async fn a_release_whose_plugin_is_killed_runs_once_more() {
+    let site = Site::start();
+    fs::write(site.node.path("die"), "").unwrap();
+    site.dranet.release(&device("u1")).await.unwrap();
+    assert_eq!(site.verbs(), ["DEL", "DEL"]);
+}
+
 #[tokio::test]
 async fn a_release_whose_caller_has_left_does_not_run() {
     let site = Site::start();
