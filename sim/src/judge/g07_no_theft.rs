@@ -6,6 +6,7 @@ use super::Finding;
 use super::causes::is_explained;
 use super::history::{Call, RunHistory, name};
 use super::ownership::OwnerChange;
+use crate::client::dranet::is_claim;
 use crate::event::{Action, Answer, Attachment, Event, Moment, RunEvent};
 
 /// Finds agents that report an interface as gone while it is up, and running containers that a recovery has left out.
@@ -55,7 +56,11 @@ fn not_recovered(
             && history.releases_of(owner).chain(history.rivals_of(owner)).next().is_none()
     });
     running.find_map(|(owner, addresses)| {
-        let mut undisputed = addresses.difference(&history.of_skipped);
+        // A claim that has passed to the next pod may have other addresses.
+        let is_used = |address: &&IpAddr| {
+            !is_claim(owner) || history.up.get(owner).is_some_and(|(_, now)| now.contains(address))
+        };
+        let mut undisputed = addresses.difference(&history.of_skipped).filter(is_used);
         let lost = undisputed.find(|address| !rows.contains(&(**address, owner.clone())))?;
         let message =
             format!("{} still uses {lost}, but does not own it after the recovery", name(owner));
