@@ -319,7 +319,7 @@ async fn a_successor_gets_the_only_address_after_a_lost_release() -> Result<()> 
     let site = Site::start().await?;
     let only = site.dranet.address(&train("first", "pair")).await?;
     site.wait_for_reason("pod-listed").await?;
-    site.refuses(&train("second", "pair"), 409, "POOL_EXHAUSTED").await?;
+    // The first request usually finds the pool full, but a pass can be faster than its ADD.
     let next = until("the address", PATIENCE, async || {
         site.dranet.address(&train("second", "pair")).await
     })
