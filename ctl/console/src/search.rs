@@ -1,4 +1,4 @@
-//! Finds addresses, networks, pools, nodes, namespaces and pods by one text.
+//! Finds addresses, networks, pools, nodes, namespaces, pods and claims by one text.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,7 +78,7 @@ pub(crate) async fn find(session: &Session, text: &str) -> Result<Found> {
             }
             @if exact == 0 && !all.is_empty() { h2 { "Did you mean" } }
             (table(["Name", "Kind", "More"], rows, "Nothing was found."))
-            p.muted { "NAMESPACE/NAME finds every pod. A part of a name is searched among the first " (SKIMMED.0) " addresses, and NAMESPACE/PART among those of the namespace." }
+            p.muted { "NAMESPACE/NAME finds every pod. A claim, or a part of a name, is searched among the first " (SKIMMED.0) " addresses, and NAMESPACE/PART among those of the namespace." }
         }
     };
     Ok(Found::Several(Page { searched: text.to_owned(), ..Page::new("Search", body) }))
@@ -162,7 +162,13 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
     let (agents, holders) = tokio::join!(nodes::agents(session, None), holders(session, text));
     let mut nodes: Vec<_> = agents.into_iter().flatten().filter_map(|agent| agent.node).collect();
     let text = text.to_lowercase();
-    for (pod, attachment) in holders? {
+    let (held, events) = holders?;
+    let claims: Vec<Match> = held.iter().filter_map(|one| by_claim(one, &text)).collect();
+    let held =
+        held.into_iter().filter_map(|one| one.allocation).map(|one| (one.pod, one.attachment));
+    for (pod, attachment) in
+        held.chain(events.into_iter().map(|event| (event.pod, event.attachment)))
+    {
         nodes.extend(attachment.and_then(|attachment| attachment.node));
         let Some((name, pod)) = pod_name(pod.as_ref()).zip(pod) else { continue };
         known.insert(link::pod(&pod.namespace, &pod.name), ("pod", name));
@@ -178,7 +184,26 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
     });
     let mut found: Vec<Match> = found.collect();
     found.sort_by_key(|one| one.kind == "pod");
+    found.extend(claims);
     Ok(found)
+}
+
+/// The address, if the text fits the name or the uid of the claim that holds it.
+fn by_claim(held: &v1::AddressInfo, text: &str) -> Option<Match> {
+    let v1::Allocation { pod, attachment, netns, .. } = held.allocation.as_ref()?;
+    let claim = ResourceClaim::of(netns.as_ref(), attachment.as_ref())?;
+    let name = match pod.as_ref().filter(|pod| !pod.namespace.is_empty()) {
+        Some(pod) => format!("{}/{}", pod.namespace, claim.label()),
+        None => claim.label().to_owned(),
+    };
+    let names = [&name, &attachment.as_ref()?.container_id];
+    Some(Match {
+        fit: names.into_iter().filter_map(|name| fit(&name.to_lowercase(), text)).min()?,
+        kind: "claim",
+        name,
+        link: link::address(&held.space, &held.address),
+        detail: html! { (Text(&held.address)) (parts::space(&held.space)) " on " (parts::node_of(attachment)) },
+    })
 }
 
 /// How well a text fits `GROUP/NAME`, or `NAME` alone.
@@ -198,11 +223,8 @@ fn fit(full: &str, text: &str) -> Option<Fit> {
     }
 }
 
-/// The pods that have exactly this name, namespace or node. If there are none, some others.
-async fn holders(
-    session: &Session,
-    text: &str,
-) -> Result<Vec<(Option<v1::Pod>, Option<v1::Attachment>)>> {
+/// Addresses and changes of the pods that have exactly this name, namespace or node. If there are none, some others.
+async fn holders(session: &Session, text: &str) -> Result<(Vec<v1::AddressInfo>, Vec<v1::Event>)> {
     let (group, name) = text.split_once('/').unwrap_or(("", text));
     let pods = |namespace: &str, name: &str| v1::ListAddressesRequest {
         pod_namespace: namespace.into(),
@@ -232,7 +254,5 @@ async fn holders(
         )?;
         (held, events) = (first, latest.events);
     }
-    let held =
-        held.into_iter().filter_map(|one| one.allocation).map(|one| (one.pod, one.attachment));
-    Ok(held.chain(events.into_iter().map(|event| (event.pod, event.attachment))).collect())
+    Ok((held, events))
 }

@@ -313,6 +313,25 @@ async fn a_claim_shows_as_such_and_stays_until_its_pod_is_gone() -> Result<()> {
     site.worker.wait_for_files("ledger", 1).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_finds_a_claim_by_its_name_or_uid() -> Result<()> {
+    let site = Site::start().await?;
+    site.dranet.prepare(&train("a", "both")).await?;
+    site.dranet.prepare(&train("old", "both").without_pod()).await?;
+    let console = Console::start(&site.cluster, &[]).await?;
+    for (text, own, other) in [
+        ("ml/train-0-nic", 2, 3),
+        ("train-0-nic", 2, 3),
+        ("claim-a", 2, 3),
+        ("claim:claim-old", 3, 2),
+    ] {
+        let (_, page) = console.get(&format!("search?q={text}")).await?;
+        has(&page, &[&format!("address=10.4.0.{own}"), &format!("address=10.8.0.{own}")])?;
+        assert!(!page.contains(&format!("10.4.0.{other}")), "{text}: {page}");
+    }
+    Ok(())
+}
+
 /// The kubelet lists the name all the time, and the successor gets no sandbox without this address.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_gets_the_only_address_after_a_lost_release() -> Result<()> {
