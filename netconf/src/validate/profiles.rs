@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use super::plan::Plan;
 use super::source::{FoundNetwork, Source, get, short, text};
 use super::syntax;
+use crate::config::error::cut;
 use crate::config::remark::Remark;
 use crate::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
 
@@ -26,12 +27,21 @@ pub(super) fn file_of(object: &Map<String, Value>) -> Option<&str> {
     object.get("data")?.get(FILE)?.as_str()
 }
 
+/// The error for a key that occurs twice. A copied line would otherwise give a profile the pools of another.
+pub(super) fn repeated_key(file: &str) -> Option<String> {
+    let error = yaml::documents::<Value, Vec<Value>>(file).err()?;
+    yaml::values(file).is_ok().then(|| error.to_string())
+}
+
 impl Source {
     pub(super) fn add_profiles_of_file(&mut self, place: &str, file: &str) {
         match yaml::values(file) {
             Ok(documents) => {
                 for document in documents.iter().filter_map(Value::as_object) {
                     self.add_profiles(place, document);
+                }
+                if let Some(why) = repeated_key(file) {
+                    self.add_broken(place, format!("{FILE}: {why}"));
                 }
             }
             Err(error) => self.add_broken(place, format!("{FILE}: {}", syntax::yaml(file, &error))),
@@ -41,6 +51,15 @@ impl Source {
     pub(super) fn add_profiles(&mut self, place: &str, document: &Map<String, Value>) {
         let place = [place, "dra.profiles"].join(" ");
         let place = place.trim_start();
+        let mut keys =
+            document.get("dra").and_then(Value::as_object).into_iter().flat_map(Map::keys);
+        if let Some(key) = keys.find(|key| !matches!(key.as_str(), "enabled" | "profiles")) {
+            let why = format!(
+                "dra has the unknown key {:?}: indent each profile under dra.profiles",
+                cut(key)
+            );
+            self.add_broken(place, why);
+        }
         // Helm knows only this spelling.
         match document.get("dra").and_then(|dra| dra.get("profiles")) {
             Some(Value::Object(profiles)) if !profiles.is_empty() => {
@@ -99,6 +118,10 @@ pub(super) fn adjust(plan: &mut Plan) -> Vec<Remark> {
     if plan.del.replace(CLAIM_DEL_BUDGET).is_some() {
         let text = "is ignored, because a release does not read the profile";
         warnings.push(Remark::warning("ipam.delTimeoutMs", text));
+    }
+    if !plan.result.ips.is_empty() {
+        let text = "gives every claim the same addresses: use interface.addresses in the claim";
+        warnings.push(Remark::warning("ipam.addresses", text));
     }
     if !plan.result.dns.is_empty() {
         warnings.push(Remark::warning("ipam.dns", "is ignored, because DRANET does not set DNS"));

@@ -67,6 +67,10 @@ impl NetworkReport {
             Ok(config) => report.read(config, pod),
             Err(text) => report.errors.push(Fault::from(text)),
         }
+        if found.is_profile {
+            // Another type is an error there, and the advice to migrate would contradict it.
+            report.warnings.retain(|warning| warning.field != "ipam.type");
+        }
         if let Some(plan) = report.plan.as_mut().filter(|_| found.is_profile) {
             report.warnings.extend(profiles::adjust(plan));
         }

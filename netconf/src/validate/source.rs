@@ -64,6 +64,11 @@ pub fn read(bytes: &[u8]) -> Result<Source, Error> {
     let text = encoding::text(bytes)?.into_owned();
     let (documents, is_json) = documents(&text)?;
     let mut source = Source { text, ..Source::default() };
+    if documents.iter().filter_map(Value::as_object).any(profiles::are_in)
+        && let Some(why) = profiles::repeated_key(&source.text)
+    {
+        source.add_broken("dra.profiles", why);
+    }
     let several = documents.len() > 1;
     for (position, document) in documents.into_iter().enumerate() {
         let plain = document

@@ -39,6 +39,11 @@ fn mistakes_in_profiles_are_named() {
             "ipam.endpoints: a profile always uses",
         ),
         ("[{pools: [p]}]", 2, "must have a name for each profile"),
+        ("{a: {pools: [p]}, a: {pools: [q]}}", 2, "line 2: duplicate"),
+        ("{a: {pools: [p], pools: [q]}}", 2, "line 2: duplicate"),
+        ("\n    a: {pools: [p]}\n  b: {pools: [q]}", 2, "unknown key \"b\""),
+        ("\n  a: {pools: [p]}", 2, "unknown key \"a\""),
+        ("{a: {addresses: [address: 10.0.0.5/24]}}", 0, "every claim the same addresses"),
         ("{}", 2, "dra.profiles is missing or empty"),
         ("{a: {pools: [p], addTimeoutMs: 10000}}", 0, "too long for DRANET: 8000 is used"),
         ("{a: {pools: [p], delTimeoutMs: 1000}}", 0, "a release does not read the profile"),
@@ -49,8 +54,12 @@ fn mistakes_in_profiles_are_named() {
             "which DRANET does not set",
         ),
     ] {
-        let (shown, found) = text(&format!("dra:\n  profiles: {profiles}\n"));
-        assert!(found == code && shown.contains(cause), "{profiles}: {found} {shown}");
+        let values = format!("dra:\n  profiles: {profiles}\n");
+        let map = json!({"kind": "ConfigMap", "data": {"profiles.yaml": values}});
+        for (shown, found) in [text(&values), text(&map.to_string())] {
+            assert!(found == code && shown.contains(cause), "{profiles}: {found} {shown}");
+            assert!(!shown.contains("when you migrate"), "{shown}");
+        }
     }
     assert!(text("dra:\nprofiles: {a: {pools: [p]}}\n").0.contains("indented under the key dra"));
 }
