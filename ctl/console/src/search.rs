@@ -192,11 +192,12 @@ async fn by_name(session: &Session, pools: &[v1::PoolSpec], text: &str) -> Resul
 fn by_claim(held: &v1::AddressInfo, text: &str) -> Option<Match> {
     let v1::Allocation { pod, attachment, netns, .. } = held.allocation.as_ref()?;
     let claim = ResourceClaim::of(netns.as_ref(), attachment.as_ref())?;
-    let name = match pod.as_ref().filter(|pod| !pod.namespace.is_empty()) {
-        Some(pod) => format!("{}/{}", pod.namespace, claim.label()),
-        None => claim.label().to_owned(),
+    let full = |name: &str| match pod.as_ref().filter(|pod| !pod.namespace.is_empty()) {
+        Some(pod) => format!("{}/{name}", pod.namespace),
+        None => name.to_owned(),
     };
-    let names = [&name, &attachment.as_ref()?.container_id];
+    let name = full(claim.label());
+    let names = [&name, &full(&attachment.as_ref()?.container_id)];
     Some(Match {
         fit: names.into_iter().filter_map(|name| fit(&name.to_lowercase(), text)).min()?,
         kind: "claim",

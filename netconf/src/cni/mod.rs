@@ -3,6 +3,7 @@
 
 pub mod args;
 pub mod cache;
+pub mod device;
 pub mod env;
 pub mod error;
 pub mod result;

@@ -10,6 +10,7 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::{output, parse, query};
 use quorate_ctl_kube::connect;
+use quorate_netconf::cni::device;
 use quorate_netconf::validate::pod::PodName;
 use quorate_netconf::validate::report::NetworkReport;
 use quorate_netconf::validate::{self, source};
@@ -144,6 +145,10 @@ async fn of_config(
         validate::read(&file).map_err(|source| Error::File { path: (&file).into(), source })?;
     let mut attempts = Vec::new();
     for found in networks(file, &bytes)? {
+        let mut attachment = attachment.clone();
+        if found.is_profile {
+            attachment.ifname = device::ifname(&attachment.ifname);
+        }
         let report = NetworkReport::of(found, parsed.as_ref());
         let mut now = None;
         if report.errors.is_empty() && !report.request.slots.is_empty() {
