@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::storage::v1::{AgentChecked, BeginRecovery};
-use quorate_proto::v1;
+use quorate_proto::{resource_claim, v1};
 use quorate_state::access::Standing;
 use quorate_state::command::NodeReport;
 use quorate_state::types::NodeKey;
@@ -37,9 +37,17 @@ impl Handler for v1::AllocateRequest {
         check_not_retired(edge, call)?;
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
-        let Done::Allocated { allocation, fresh } = done else {
+        let Done::Allocated { mut allocation, fresh } = done else {
             return Err(status::unexpected(&done));
         };
+        // The ledger keeps a claim's routes only until its release, and its next pod may still find the allocation.
+        if !fresh
+            && self.netns.as_ref().and_then(resource_claim::name).is_some()
+            && let Ok(add) = command::allocate(&self)
+        {
+            let machine = &edge.replica.machine;
+            allocation = machine.read(|state| state.with_routes_of_pools(&add, &allocation)).into();
+        }
         let allocation = Some(view::allocation(&allocation));
         Ok(v1::AllocateResponse { header, allocation, fresh })
     }

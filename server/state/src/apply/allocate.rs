@@ -188,7 +188,7 @@ impl Apply<'_> {
         let (routes, dns) = match choice.inline {
             Some(_) => Default::default(),
             None => (
-                if own.routes.is_empty() { outer } else { own }.routes.clone(),
+                self.state.routes_of(own).to_vec(),
                 if own.dns == Dns::default() { outer } else { own }.dns.clone(),
             ),
         };

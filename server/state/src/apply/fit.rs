@@ -14,7 +14,7 @@ use crate::planted;
 use crate::pools::PoolEntry;
 use crate::record::{Allocation, Assigned};
 use crate::state::State;
-use crate::types::PoolKey;
+use crate::types::{PoolKey, Route};
 
 /// A pool for a request, or the pool or group that does not fit it.
 pub(super) type Offer = Result<Choice, (PoolKey, Misfit)>;
@@ -253,6 +253,31 @@ impl State {
             PoolChoice::Named(name) => !self.answering_to(space, name, address).is_empty(),
             PoolChoice::Inline(range) => range.cidr.contains(&address),
         })
+    }
+
+    /// The allocation, in which each address without routes has those of the pool that the request names for it. A
+    /// recovery gets addresses back without their routes.
+    pub fn with_routes_of_pools(&self, request: &Allocate, held: &Allocation) -> Allocation {
+        let mut whole = held.clone();
+        let own = whole.addresses.iter_mut().filter(|one| one.kept.is_none());
+        for (one, choices) in own.zip(resolve_held(self, request, held)) {
+            let holds = |choice: &&Choice| {
+                choice.pool.space == one.pool.space && choice.can_hold(one.address.addr())
+            };
+            if one.routes.iter().all(|route| route.dst.is_empty())
+                && let Some(choice) = choices.iter().find(holds).filter(|it| it.inline.is_none())
+                && let Some(pool) = self.pool(&choice.pool)
+            {
+                one.routes = self.routes_of(&pool.spec).to_vec();
+            }
+        }
+        whole
+    }
+
+    /// A subnet has the routes of its parent, unless it has its own.
+    pub(super) fn routes_of<'a>(&'a self, pool: &'a PoolSpec) -> &'a [Route] {
+        let parent = pool.routes.is_empty().then(|| self.parent_of(pool)).flatten();
+        &parent.map_or(pool, |parent| &parent.spec).routes
     }
 
     /// The pools around an address that a name stands for on any node.
