@@ -90,6 +90,9 @@ impl Verb for Release {
         let answer = session.client.release_address(request, session.budget()).await;
         let answer = answer.map_err(Error::call(format!("{address} was not released")))?;
         output::write(session.output, &Released::new(holder, answer))?;
+        if let Some(step) = holder.step_on_node() {
+            print_note(&format!("note: {step}"));
+        }
         // Read again, because the address can pass to another launcher pod. The release is done in any case.
         let now = holders_in(session, address, &holder.space).await;
         let others = now.as_ref().unwrap_or(&holders).iter().filter(|other| {

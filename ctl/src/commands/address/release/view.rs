@@ -47,6 +47,19 @@ impl Holder {
         )
     }
 
+    /// What is left to do after the release of a claim without a pod, whose end no agent can see.
+    pub(crate) fn step_on_node(&self) -> Option<String> {
+        let Allocation { attachment, claim, .. } = self.view();
+        let has_pod = self.allocation.pod.as_ref().is_some_and(|pod| !pod.uid.is_empty());
+        (claim.is_some() && !has_pod).then(|| {
+            format!(
+                "node {} still reports this claim, and a recovery would bring it back. Once it is six minutes old, run \
+                 there: quorate-agent reconcile --gone {}",
+                attachment.node, attachment.container_id
+            )
+        })
+    }
+
     /// Whether both are launcher pods of one virtual machine.
     pub(crate) fn is_of_same_vm(&self, other: &Holder) -> bool {
         self.vm().is_some() && self.vm() == other.vm()
