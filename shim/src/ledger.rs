@@ -131,6 +131,20 @@ impl Record {
         kernel::netns_state(&self.network_namespace()) == NetnsState::Placeholder
     }
 
+    /// Whether it is of this boot, and the cluster's allocation for its attachment is older and has other addresses. The
+    /// cluster runs on old volumes then.
+    pub fn supersedes(&self, allocation: &v1::Allocation, boot_id: &str) -> bool {
+        let is_older =
+            |made: v1::Stamp| (made.epoch, made.boot_ns) < (self.stamp.epoch, self.stamp.boot_ns);
+        let is_recorded = |given: &v1::Address| {
+            let given = Held::from(given);
+            self.addresses.iter().any(|held| held.address() == given.address())
+        };
+        self.boot_id == boot_id
+            && allocation.made.is_some_and(is_older)
+            && !allocation.addresses.iter().all(is_recorded)
+    }
+
     /// The end that removes this record, but not that of a later ADD.
     pub fn end(&self) -> End<'_> {
         End {

@@ -95,6 +95,16 @@ impl Drop for Process {
     }
 }
 
+/// The processes that the threads of a process have started, and not yet waited for.
+pub fn children_of(parent: u32) -> Vec<Pid> {
+    let threads = std::fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
+    // Each id is followed by a space.
+    let ids: String = threads
+        .flat_map(|thread| std::fs::read_to_string(thread.path().join("children")))
+        .collect();
+    ids.split_whitespace().filter_map(|id| Pid::from_raw(id.parse().ok()?)).collect()
+}
+
 /// Runs a program to its end, and returns its standard output.
 ///
 /// # Errors

@@ -31,6 +31,9 @@ impl Verb {
     }
 }
 
+/// The variable for [`Env::boot_ns`].
+pub const BOOT_NS: &str = "QUORATE_BOOT_NS";
+
 /// The environment of one run. Variables that the verb does not use are empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Env {
@@ -48,6 +51,8 @@ pub struct Env {
     pub netns_override: bool,
     /// Trace context, sent to the cluster.
     pub trace: Trace,
+    /// The boot clock in nanoseconds when the agent started this run for a claim. Runtimes do not set it.
+    pub boot_ns: Option<u64>,
 }
 
 /// W3C trace context from the runtime. Malformed values are ignored, because they must not be sent in a header.
@@ -160,6 +165,7 @@ impl Env {
             args: optional("CNI_ARGS")?,
             netns_override: netns_override == "1" || netns_override.eq_ignore_ascii_case("true"),
             trace: Trace::read(&get),
+            boot_ns: get(BOOT_NS).and_then(|ns| ns.to_str()?.parse().ok()),
         };
         env.require(!optional("CNI_PATH")?.is_empty())?;
         env.validate()?;
@@ -175,6 +181,7 @@ impl Env {
             args: String::new(),
             netns_override: false,
             trace: Trace::default(),
+            boot_ns: None,
         }
     }
 

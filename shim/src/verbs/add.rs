@@ -271,7 +271,7 @@ impl Call {
         }
     }
 
-    /// Fails if a claim would get addresses that it has released since. They may have another owner.
+    /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses.
     fn check_with_ledger(
         &self,
         session: &Session,
@@ -284,6 +284,12 @@ impl Call {
             let text = "the cluster has earlier addresses for this claim than the node, so it has lost data";
             let remedy = "see `quoratectl recovery status`; if no recovery begins, delete the pod";
             return Err(failure::of_node("RECOVERING", &self.pools, remedy, &text));
+        }
+        let slots = self.addressing.slots.len();
+        if repeated::is_incomplete(&session.dir, &self.attachment, allocation, (slots, is_claim)) {
+            let text =
+                "after a loss of data, the cluster has only some of this interface's addresses";
+            return Err(failure::of_node("ADDRESS_TAKEN", &self.pools, "delete the pod", &text));
         }
         Ok(())
     }

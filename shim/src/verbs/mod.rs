@@ -132,7 +132,7 @@ impl Invocation {
 /// # Errors
 /// The CNI error to print.
 pub fn run(env: Env, started: Instant) -> Result<Option<Value>, Failure> {
-    let boot_ns = kernel::boot_ns();
+    let boot_ns = kernel::boot_ns().min(env.boot_ns.unwrap_or(u64::MAX));
     let verb = env.verb;
     if verb == Verb::Version {
         // VERSION is answered even if stdin cannot be read.

@@ -8,7 +8,7 @@ use quorate_proto::v1;
 use serde_json::Value;
 
 use crate::attachment::Attachment;
-use crate::ledger::{self, Held, Record};
+use crate::ledger::{self, Record};
 use crate::statedir::StateDir;
 
 /// A longer result is not kept, so that the record stays below its own limit. It would have hundreds of routes.
@@ -30,26 +30,30 @@ pub(super) fn earlier(
     (is_same && record.result.as_ref()?["cniVersion"] == version.as_str()).then_some(record)
 }
 
-/// Whether the cluster answers with an allocation that is older than the ledger's, and has other addresses. It has old
-/// volumes then. The record must stay, since the agent's next report starts a recovery with it.
+/// Whether the ledger [supersedes](Record::supersedes) the cluster's answer. The record must stay then, since the agent's
+/// next report starts a recovery with it.
 pub(super) fn is_outdated(
     dir: &StateDir,
     attachment: &Attachment,
     boot_id: &str,
     allocation: &v1::Allocation,
 ) -> bool {
-    let Ok(Some(record)) = ledger::read(&dir.ledger().join(attachment.file_name())) else {
-        return false;
-    };
-    let is_older =
-        |made: v1::Stamp| (made.epoch, made.boot_ns) < (record.stamp.epoch, record.stamp.boot_ns);
-    let is_recorded = |given: &v1::Address| {
-        let given = Held::from(given);
-        record.addresses.iter().any(|held| held.address() == given.address())
-    };
-    record.boot_id == boot_id
-        && allocation.made.is_some_and(is_older)
-        && !allocation.addresses.iter().all(is_recorded)
+    let record = ledger::read(&dir.ledger().join(attachment.file_name()));
+    matches!(record, Ok(Some(record)) if record.supersedes(allocation, boot_id))
+}
+
+/// Whether the attachment has lost some of its addresses, as in a conflict of a recovery. The record must stay then, since
+/// it shows the duplicate. A claim's next pod finds no record, and needs an address for each of its `slots`.
+pub(super) fn is_incomplete(
+    dir: &StateDir,
+    attachment: &Attachment,
+    allocation: &v1::Allocation,
+    (slots, is_claim): (usize, bool),
+) -> bool {
+    let given = allocation.addresses.len();
+    let record = || ledger::read(&dir.ledger().join(attachment.file_name())).ok().flatten();
+    (1..slots).contains(&given)
+        && record().map_or(is_claim, |record| given < record.addresses.len())
 }
 
 /// Whether the ledger should keep a new result.

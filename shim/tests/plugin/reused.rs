@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use quorate_testbed::worker::Namespace;
+use serde_json::json;
 
 use crate::support::{Node, Server};
 
@@ -83,4 +84,38 @@ fn a_claim_does_not_get_its_earlier_address_from_old_volumes() {
     old.made = server.allocations()[0].latest;
     server.insert(old);
     assert_eq!(node.add_one().assert_ok()["ips"][0]["address"], "10.0.0.9/24");
+}
+
+#[test]
+fn a_repeated_add_never_prints_only_some_addresses() {
+    let ipam = || json!({"ranges": [[{"subnet": "10.0.0.0/24"}], [{"subnet": "fd00::/64"}]]});
+    let sandbox = Namespace::create().unwrap();
+    for netns in ["claim:rail", &sandbox.path()] {
+        let server = Server::healthy();
+        let mut node = Node::of(&server);
+        // A configuration that gains a range leaves the answer as it is.
+        let first = in_sandbox(&mut node, netns).add_one().assert_ok();
+        assert_eq!(node.add(ipam()).assert_ok()["ips"], first["ips"]);
+        node.del().assert_silent();
+
+        node.add(ipam()).assert_ok();
+        let (record, mut half) = (node.body("ledger/c1:eth0:net"), server.allocations().remove(0));
+        half.addresses.remove(0);
+        server.insert(half);
+        let msg = node.add(ipam()).assert_error(11);
+        assert!(msg.starts_with("ADDRESS_TAKEN") && msg.contains("delete the pod"), "{msg}");
+        assert_eq!(node.body("ledger/c1:eth0:net"), record);
+    }
+}
+
+#[test]
+fn a_del_that_outlives_its_agent_is_older_than_the_next_add() {
+    let server = Server::healthy();
+    let mut node = Node::of(&server);
+    let started = quorate_shim::kernel::boot_ns();
+    in_sandbox(&mut node, "claim:rail").add_one().assert_ok();
+    node.point_at("127.0.0.1:1");
+    node.env("QUORATE_BOOT_NS", &started.to_string()).short_del().assert_silent();
+    assert_eq!(node.spooled()[0]["stamp"]["bootNs"], started);
+    assert_eq!(node.names("ledger").len(), 1);
 }

@@ -1,10 +1,12 @@
 //! The provider for DRANET: gives addresses to the devices of ResourceClaims (`docs/develop/agent.md#claims`).
 //!
 //! In reading order: this file (the two calls); `socket`: HTTP and its limits; `request`: what DRANET sends; `profiles`: the
-//! networks that it can name; `turns`: the order of calls; `plugin`: runs the installed plugin; `answer`: what DRANET gets.
+//! networks that it can name; `turns`: the order of calls; `plugin`: runs the installed plugin; `answer`: what DRANET gets;
+//! `abort`: undoes what it does not get.
 //!
 //! The plugin does all the work, so stamps, fences, ledger and spool are those of any other attachment.
 
+mod abort;
 mod answer;
 mod plugin;
 mod profiles;
@@ -18,6 +20,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use quorate_netconf::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
+use quorate_shim::kernel;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -50,6 +53,11 @@ impl CallFailure {
 
     fn bad_request(message: impl Into<String>) -> CallFailure {
         CallFailure::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    /// Whether the plugin may have been killed, or its result is unusable. After other failures, it has cleaned up itself.
+    fn may_leave_addresses(&self) -> bool {
+        matches!(self.status, StatusCode::INTERNAL_SERVER_ERROR | StatusCode::GATEWAY_TIMEOUT)
     }
 }
 
@@ -114,17 +122,23 @@ impl Provider {
         if let Some(pod) = &request.pod {
             self.requests.note(pod);
         }
+        let new = abort::new_attachment(&self.agent.dir, &request).await;
         let budget = caller.left_of(CLAIM_ADD_BUDGET).max(LEAST_BUDGET).min(profile.budget);
-        match self.plugin.add(&request, &profile.ipam, budget, caller.since + LAST_MOMENT).await {
-            Ok(result) => answer::of(&request, &result),
-            Err(mut failure) => {
-                if request.pod.is_none() && failure.message.contains("NO_POOL_FITS") {
-                    let cause = "this DRANET does not name the pod, so pools for namespaces are skipped: upgrade it, or use another pool";
-                    failure.message = format!("{cause}. {}", failure.message);
-                }
-                Err(failure)
-            }
+        let (boot_ns, deadline) = (kernel::boot_ns(), caller.since + LAST_MOMENT);
+        let result = self.plugin.add(&request, &profile.ipam, boot_ns, budget, deadline).await;
+        let answer = result.and_then(|result| answer::of(&request, &result));
+        let is_lost =
+            answer.as_ref().map_or_else(CallFailure::may_leave_addresses, |_| caller.is_gone());
+        if let Some(attachment) = new.filter(|_| is_lost) {
+            abort::run(&self.agent, attachment, boot_ns).await;
         }
+        answer.map_err(|mut failure| {
+            if request.pod.is_none() && failure.message.contains("NO_POOL_FITS") {
+                let cause = "this DRANET does not name the pod, so pools for namespaces are skipped: upgrade it, or use another pool";
+                failure.message = format!("{cause}. {}", failure.message);
+            }
+            failure
+        })
     }
 
     /// `ReleaseProfileConfig`: a DEL. It does not read the profile, which may be gone by now.

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use quorate_netconf::cni::Code;
+use quorate_netconf::cni::env::BOOT_NS;
 use quorate_proto::resource_claim;
+use quorate_shim::kernel;
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
@@ -34,11 +36,12 @@ impl InstalledPlugin {
         InstalledPlugin { program: program.to_owned(), paths: paths.clone() }
     }
 
-    /// Returns the result of the ADD. The plugin gets `budget`, and is killed at `deadline`.
+    /// Returns the result of the ADD, whose stamp has `boot_ns`. The plugin gets `budget`, and is killed at `deadline`.
     pub(super) async fn add(
         &self,
         request: &Preparation,
         ipam: &Map<String, Value>,
+        boot_ns: u64,
         budget: Duration,
         deadline: Instant,
     ) -> Result<Vec<u8>, CallFailure> {
@@ -52,7 +55,7 @@ impl InstalledPlugin {
             pod.uid,
             requested.join(",")
         );
-        let mut command = self.command("ADD", &request.device);
+        let mut command = self.command("ADD", &request.device, boot_ns);
         command.env("CNI_NETNS", resource_claim::mark(&request.claim_name)).env("CNI_ARGS", args);
         run(
             command,
@@ -71,13 +74,15 @@ impl InstalledPlugin {
         deadline: Instant,
     ) -> Result<(), CallFailure> {
         let network = self.network(network, Map::new(), "delTimeoutMs", budget);
-        run(self.command("DEL", device), &network, deadline).await.map(drop)
+        run(self.command("DEL", device, kernel::boot_ns()), &network, deadline).await.map(drop)
     }
 
-    fn command(&self, verb: &str, device: &Device) -> Command {
+    fn command(&self, verb: &str, device: &Device, boot_ns: u64) -> Command {
         let mut command = Command::new(&self.program);
         command.env_clear().env("CNI_COMMAND", verb).current_dir("/");
         command.env("CNI_CONTAINERID", &device.claim_uid).env("CNI_IFNAME", &device.ifname);
+        // A plugin can outlive a killed agent. Its own clock could then put it after the calls of the next agent.
+        command.env(BOOT_NS, boot_ns.to_string());
         command
     }
 
@@ -107,7 +112,7 @@ async fn run(
             format!("cannot run the plugin: {error}. See `quorate-agent status` on the node");
         CallFailure::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     };
-    // A plugin that is killed takes no stamp and sends nothing, so the next call may have its turn at once.
+    // The next call has a later stamp, so it need not wait until a killed plugin has ended.
     command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(broken)?;
     let Ok(stdout) = timeout_at(deadline, exchange(&mut child, network)).await else {

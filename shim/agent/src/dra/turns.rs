@@ -1,6 +1,6 @@
 //! Decides when a call may run the plugin.
 //!
-//! A plugin takes its stamp when it starts. So a release that ran after a later request for the same device would free an
+//! A call takes its stamp in its turn. So a release that ran after a later request for the same device would free an
 //! address in use. DRANET sends the later request only after it has the answer to the release, or has closed its
 //! connection. So it is enough that calls for one device run one at a time, and only while their caller waits.
 

@@ -18,6 +18,7 @@ const PLUGIN: &str = r#"#!/bin/sh
 cd FOLDER
 echo "$CNI_COMMAND $CNI_CONTAINERID $CNI_IFNAME $CNI_NETNS $CNI_ARGS $(cat)" >>calls
 echo $$ >pid
+echo "$QUORATE_BOOT_NS" >stamp
 [ ! -e die ] || { rm die; kill -KILL $$; }
 while [ -e "hold-$CNI_COMMAND" ]; do sleep 0.05; done
 [ "$CNI_COMMAND" = DEL ] || { cat result; ! grep -q '"code"' result; }
@@ -236,6 +237,8 @@ async fn profiles_change_without_a_restart_and_a_release_needs_none() {
     site.dranet.prepare(&other).await.unwrap();
     assert!(site.calls()[0].contains(r#""ipam":{"addTimeoutMs":700,"#), "{:?}", site.calls());
     site.profiles("dra: {profiles: [", "The earlier ones stay in use");
+    site.profiles("dra:\n  profiles:\n  rail1: {pools: [p]}", "unknown key \"rail1\"");
+    site.profiles("dra: {profiles: {a: {pools: [p]}, a: {pools: [q]}}}", "duplicate");
     site.profiles("", "the file is empty");
     site.dranet.prepare(&other).await.unwrap();
     site.profiles("dra: {profiles: {rail1: {pols: [p]}}}", r#"did you mean "pools"?"#);
@@ -262,7 +265,6 @@ async fn the_socket_is_for_its_owner_answers_without_servers_and_comes_back() {
     assert_eq!(health().await, expected);
 }
 
-/// The release would take a later stamp than the request after it, and free an address in use.
 #[tokio::test]
 async fn a_release_whose_plugin_is_killed_runs_once_more() {
     let site = Site::start();
@@ -272,9 +274,24 @@ async fn a_release_whose_plugin_is_killed_runs_once_more() {
 }
 
 #[tokio::test]
+async fn an_add_whose_plugin_is_killed_is_aborted_by_its_stamp() {
+    let site = Site::start();
+    fs::write(site.node.path("die"), "").unwrap();
+    site.refuses(GET, &device("u1").request(), 500, "SIGKILL").await;
+    let stamp: u64 = fs::read_to_string(site.node.path("stamp")).unwrap().trim().parse().unwrap();
+    let parts = ["abort".to_owned(), "claim-u1".to_owned(), stamp.to_string()];
+    wait_for("the abort", || {
+        let files = fs::read_dir(site.node.path("state/spool")).into_iter().flatten().flatten();
+        let mut entries = files.flat_map(|file| fs::read_to_string(file.path()));
+        entries.any(|entry| parts.iter().all(|part| entry.contains(part)))
+    });
+}
+
+/// The release would take a later stamp than the request after it, and free an address in use.
+#[tokio::test]
 async fn a_release_whose_caller_has_left_does_not_run() {
     let site = Site::start();
-    site.agent.signal(Signal::STOP);
+    site.agent.pause();
     drop(site.dranet.send(RELEASE, &device("u1").release().to_string()).await.unwrap());
     let request = site.dranet.send(GET, &device("u1").request().to_string()).await.unwrap();
     site.agent.signal(Signal::CONT);

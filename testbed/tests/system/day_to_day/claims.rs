@@ -11,8 +11,8 @@ use quorate_testbed::cri::Runtime;
 use quorate_testbed::dranet::{ClaimedDevice, Dranet, GET, RELEASE};
 use quorate_testbed::kubelet::Kubelet;
 use quorate_testbed::plugin::Call;
-use quorate_testbed::process::output_of;
-use quorate_testbed::wait::{until, until_contains};
+use quorate_testbed::process::{children_of, output_of};
+use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 
@@ -165,6 +165,9 @@ async fn a_repeated_call_gets_the_same_answer_in_either_form() -> Result<()> {
     // An address waits for the name of the pod together with that of the device.
     site.dranet.release(&device).await?;
     site.dranet.release(&device).await?;
+    let explain =
+        "explain ml/train-0 --config profiles.yaml --node local/gpu --ifname pci-0000-8a-00-0";
+    has(&run(&site.cluster, explain)?.0, &["would get 10.4.0.2"])?;
     let elsewhere = ClaimedDevice { name: "eth7".into(), ..train("b", "rail") };
     assert_eq!(site.dranet.address(&elsewhere).await?, "10.4.0.3/28");
     assert_eq!(site.dranet.address(&train("b", "rail")).await?, "10.4.0.2/28");
@@ -323,6 +326,7 @@ async fn the_console_finds_a_claim_by_its_name_or_uid() -> Result<()> {
         ("ml/train-0-nic", 2, 3),
         ("train-0-nic", 2, 3),
         ("claim-a", 2, 3),
+        ("ml/claim-a", 2, 3),
         ("claim:claim-old", 3, 2),
     ] {
         let (_, page) = console.get(&format!("search?q={text}")).await?;
@@ -330,6 +334,24 @@ async fn the_console_finds_a_claim_by_its_name_or_uid() -> Result<()> {
         assert!(!page.contains(&format!("10.4.0.{other}")), "{text}: {page}");
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_caller_that_leaves_keeps_only_what_it_had_before() -> Result<()> {
+    let site = Site::start().await?;
+    let (held, new) = (train("a", "rail").without_pod(), train("b", "rail").without_pod());
+    site.dranet.prepare(&held).await?;
+    site.cluster.pause(0)?;
+    let send =
+        async |device: &ClaimedDevice| site.dranet.send(GET, &device.request().to_string()).await;
+    let calls = [send(&held).await?, send(&new).await?];
+    until_true("both plugins", async || Ok(children_of(site.worker.agent.id()).len() == 2)).await?;
+    drop(calls);
+    site.cluster.resume(0)?;
+    let ended = r#"dra_calls_total{call="get",code="200"}"#;
+    until_true("both ADDs", async || Ok(site.worker.metric(ended).await? >= 3.0)).await?;
+    site.wait_for_holders(&["claim-a"]).await?;
+    site.worker.wait_for_files("ledger", 1).await
 }
 
 /// The kubelet lists the name all the time, and the successor gets no sandbox without this address.
@@ -406,6 +428,29 @@ async fn a_changed_profile_is_only_for_new_claims() -> Result<()> {
         "10.8.0.9"
     );
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovered_claim_has_routes_for_its_next_pod() -> Result<()> {
+    let mut site = Site::start().await?;
+    let (device, empty) = (train("a", "both").without_pod(), site.cluster.backup()?);
+    let answer = site.dranet.prepare(&device).await?;
+    site.restore(&empty).await?;
+    // As after a release that has not reached the cluster.
+    std::fs::remove_file(site.worker.node.folder().join("state/ledger/claim-a:0000-8a-00-0:both"))?;
+    assert_eq!(
+        until("the new pin", PATIENCE, async || site.dranet.prepare(&device).await).await?,
+        answer
+    );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_release_by_hand_says_what_is_left_on_the_node() -> Result<()> {
+    let site = Site::start().await?;
+    site.dranet.prepare(&train("a", "rail").without_pod()).await?;
+    let (_, notes) = run(&site.cluster, "address release 10.4.0.2 --force --yes")?;
+    has(&notes, &["local/gpu still reports", "--gone claim-a"])
 }
 
 /// Replicas of an old release serve claims, and its agent keeps their addresses after a rollback.

@@ -14,7 +14,7 @@ use quorate_shim::ledger::{self, Held, Record};
 use quorate_shim::spool::{self, Entry, PendingCall};
 use quorate_shim::statedir::StateDir;
 use quorate_testbed::agent;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use serde_json::Value;
 
 use super::{Server, until, wait_for};
@@ -240,6 +240,12 @@ impl Agent {
 
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
+    }
+
+    /// Stops the process, and waits for that: its threads run on until one of them has taken the signal.
+    pub(crate) fn pause(&self) {
+        self.signal(Signal::STOP);
+        waitpid(Some(Pid::from_child(&self.child)), WaitOptions::UNTRACED).unwrap();
     }
 
     /// Waits until the process exits.
