@@ -30,6 +30,11 @@ pub enum Act {
         /// Its device.
         owner: Owner,
     },
+    /// Kills the plugins that an agent runs for claims. Fails if none runs.
+    KillPlugins {
+        /// The agent's node.
+        node: String,
+    },
     /// Waits until the agents have released all claims. Fails with the addresses that are left.
     CleanUp,
     /// Waits until an agent has made a whole round without a problem.
@@ -108,6 +113,7 @@ impl Act {
             Act::Stop { .. } => "stop",
             Act::Prepare { .. } => "prepare",
             Act::Unprepare { .. } => "unprepare",
+            Act::KillPlugins { .. } => "kill-plugins",
             Act::CleanUp => "clean-up",
             Act::Round { .. } => "round",
             Act::Renew { .. } => "renew",

@@ -5,7 +5,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, ExitStatus};
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, kill_process};
+use quorate_testbed::process::children_of;
+use rustix::process::kill_process;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::tool;
@@ -90,10 +91,7 @@ async fn received(signals: &mut Option<Signal>) {
 /// Sends SIGINT to the inner program, which is the child of `unshare`. False if that fails.
 fn interrupt(parent: Option<u32>) -> bool {
     let Some(parent) = parent else { return false };
-    let children = std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children"));
-    let children = children.unwrap_or_default();
-    let inner = children.split_whitespace().next().and_then(|child| child.parse().ok());
-    let Some(inner) = inner.and_then(Pid::from_raw) else { return false };
+    let Some(&inner) = children_of(parent).first() else { return false };
     kill_process(inner, rustix::process::Signal::INT).is_ok()
 }
 

@@ -43,7 +43,11 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         }
     }
     findings.truncate(FINDINGS);
+    let is_kill = |one: &&Operation| {
+        matches!(one.call, Call::Site(Act::KillPlugins { .. })) && one.answer().is_some()
+    };
     let all = [
+        ("killed plugins", subject.operations.iter().filter(is_kill).count() as u64),
         ("preparations", claims.len() as u64),
         ("repeated ones", repeated),
         ("claims in surveys", surveyed),

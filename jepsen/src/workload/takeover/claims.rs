@@ -1,11 +1,11 @@
 //! Pods with claims in a small pool, for which DRANET calls the real agent. Some have no sandbox for longer than the agent's
-//! minimum age, kubelets restart, and many releases are lost or abandoned.
+//! minimum age, kubelets restart, plugins are killed, and many releases are lost or abandoned.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow};
 use quorate_testbed::allocated;
-use quorate_testbed::dranet::{ClaimedDevice, RELEASE};
+use quorate_testbed::dranet::{ClaimedDevice, GET, RELEASE};
 use rand::Rng;
 
 use super::node::Node;
@@ -61,6 +61,25 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     Ok(())
 }
 
+/// Now and then kills the next plugin that an agent starts, at any point of its ADD or DEL.
+pub(super) async fn kill_plugins(site: &Site) -> Result<()> {
+    let mut task = site.task();
+    while site.pause(&mut task, 5..10).await {
+        let Some(node) = site.nodes.iter().find(|node| !node.plugins().is_empty()) else {
+            continue;
+        };
+        site.pause(&mut task, 0..40).await;
+        task.begin(Act::KillPlugins { node: node.name.clone() });
+        if node.kill_plugins() {
+            task.succeed(Answer::Done);
+            site.pause(&mut task, 500..4_000).await;
+        } else {
+            task.fail("the plugin had ended".to_owned());
+        }
+    }
+    Ok(())
+}
+
 /// A new pod. On the same node, it may have the name or the claim of the last one.
 fn next_pod<'a>(site: &'a Site, task: &mut Task, last: Option<ClaimPod<'a>>) -> ClaimPod<'a> {
     let (last, (uid, own)) = (last.filter(|_| task.rng.random_bool(0.6)), site.names(None));
@@ -75,6 +94,11 @@ fn next_pod<'a>(site: &'a Site, task: &mut Task, last: Option<ClaimPod<'a>>) -> 
 
 async fn prepare(task: &mut Task, pod: &ClaimPod<'_>) -> bool {
     task.begin(Act::Prepare { owner: pod.owner() });
+    if task.rng.random_bool(0.3) {
+        // DRANET leaves a first call, whose abort must not take the address from the second.
+        let _call = pod.node.dranet.send(GET, &pod.device.request().to_string()).await;
+        tokio::time::sleep(Duration::from_millis(task.rng.random_range(0..60))).await;
+    }
     match pod.node.dranet.address(&pod.device).await {
         Ok(cidr) => {
             let addresses = cidr.split('/').take(1).map(str::to_owned).collect();

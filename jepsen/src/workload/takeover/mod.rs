@@ -124,6 +124,7 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
             outdated::run(site).boxed(),
             rail::run(site).boxed(),
             successor::run(site).boxed(),
+            claims::kill_plugins(site).boxed(),
         ];
         tasks.extend((0..claims::PLACES).map(|_| claims::run(site).boxed()));
         let vms = (0..).zip(machines::NETWORKS);

@@ -17,8 +17,9 @@ use quorate_testbed::dranet::Dranet;
 use quorate_testbed::http;
 use quorate_testbed::kubelet::Kubelet;
 use quorate_testbed::plugin::{self, CLUSTER, Outcome};
-use quorate_testbed::process::{Process, Signal};
+use quorate_testbed::process::{Process, Signal, children_of};
 use quorate_testbed::worker::Namespace;
+use rustix::process::{Pid, kill_process};
 use serde_json::{Value, json};
 
 use super::kubelet::Sandbox;
@@ -151,6 +152,16 @@ impl Node {
 
     pub(super) fn resume(&self) -> Result<()> {
         self.agent.lock().signal(Signal::CONT)
+    }
+
+    /// The plugins that the agent runs now.
+    pub(super) fn plugins(&self) -> Vec<Pid> {
+        children_of(self.agent.lock().id())
+    }
+
+    /// Kills them. False if there are none.
+    pub(super) fn kill_plugins(&self) -> bool {
+        self.plugins().into_iter().flat_map(|id| kill_process(id, Signal::KILL)).count() > 0
     }
 
     fn netns(&self, sandbox: &Sandbox<'_>) -> PathBuf {
