@@ -89,6 +89,10 @@ pub struct Claims {
     pub pods: usize,
     /// DRANET sends the whole claim, and so names its pod.
     pub names_pods: bool,
+    /// A killed DEL runs once more, and an ADD whose answer is lost is aborted before it is repeated. One claim of each
+    /// node is prepared again as soon as old volumes answer.
+    #[serde(default)]
+    pub repeats_calls: bool,
 }
 
 /// The network with racks.
@@ -303,12 +307,15 @@ impl Plan {
         if self.whereabouts.is_none() && !self.changes_launchers && rng.random_bool(0.3) {
             self.add_claims(rng);
         }
+        if let Some(claims) = &mut self.claims {
+            claims.repeats_calls = rng.random_bool(0.7);
+        }
     }
 
     /// Adds pods with claims, addresses for them, and more often a reboot and a disaster.
     fn add_claims(&mut self, rng: &mut SmallRng) {
         let pods = rng.random_range(1..=2);
-        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.8) });
+        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.8), repeats_calls: false });
         let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
         self.addresses += more;
         if self.addresses_v6 > 0 {

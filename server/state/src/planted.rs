@@ -85,6 +85,8 @@ pub enum Bug {
     TrustsRestartedKubelet,
     /// The release of a claim runs although DRANET has stopped waiting for it.
     RunsAbandonedRelease,
+    /// The plugin prints the addresses that old volumes have for a claim, although its ledger has later ones.
+    PrintsOutdatedAddress,
 }
 
 impl Bug {

@@ -58,6 +58,7 @@ pub(super) async fn run(node: Node) {
     for round in 0_u32.. {
         world::sleep(ROUND_EVERY).await;
         node.until_agent_runs().await;
+        dranet::let_claims_go_first(&node).await;
         // While pods still call, one may get an address after the listing of this round.
         let (quiet, began) = (node.is_quiet(), world::now());
         deliver(&node, &mut known).await;

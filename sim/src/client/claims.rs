@@ -1,14 +1,17 @@
-//! What the agent does about claims. It decides by the real rules, those of `shim/src/reclaim/`.
+//! What agent and plugin decide about claims. They use the real rules, those of `shim/src/reclaim/` and the ledger.
 
 use std::collections::BTreeSet;
 
 use quorate_proto::v1;
+use quorate_shim::attachment::Stamp;
 use quorate_shim::kernel::NetnsState;
+use quorate_shim::ledger::Record;
 use quorate_shim::reclaim::claims::PodListing;
 use quorate_shim::reclaim::{
     self, Candidate, Evidence, Keep, Listings, Netns, Pods, Release, Source, ThisNode, Verdict,
     Visibility,
 };
+use quorate_state::planted;
 
 use super::agent::{SET_UP, record_once};
 use super::dranet::is_claim;
@@ -22,8 +25,9 @@ const POD_GONE: &str = "agent: releases a claim whose pod is gone";
 const POD_LISTED: &str = "agent: keeps a claim whose pod has no sandbox";
 const PODS_UNKNOWN: &str = "agent: keeps a claim while the kubelet has forgotten its pods";
 const NO_POD: &str = "agent: keeps a claim without a pod";
+const OUTDATED: &str = "claim: the plugin refuses an earlier address from old volumes";
 /// What a campaign must have seen of these rules.
-pub(crate) const STEPS: [&str; 4] = [POD_GONE, POD_LISTED, PODS_UNKNOWN, NO_POD];
+pub(crate) const STEPS: [&str; 5] = [POD_GONE, POD_LISTED, PODS_UNKNOWN, NO_POD, OUTDATED];
 
 /// The ledger records of claims.
 pub(super) type ClaimRecords = Vec<(Attachment, LedgerRecord)>;
@@ -96,6 +100,20 @@ pub(super) fn forget(node: &Node, attachment: &Attachment, read: &LedgerRecord) 
     let is_it =
         |record: &LedgerRecord| (record.stamp, &record.boot_id) == (read.stamp, &read.boot_id);
     node.files().ledger.retain(|of, record| of != attachment || !is_it(record));
+}
+
+/// Whether old volumes answer a claim's ADD with addresses that it has released since.
+pub(super) fn is_outdated(node: &Node, of: &Attachment, answer: &v1::AllocateResponse) -> bool {
+    planted!(PrintsOutdatedAddress => return false);
+    let record = node.files().ledger.get(of).filter(|_| is_claim(of)).cloned();
+    let (Some(record), Some(allocation)) = (record, &answer.allocation) else { return false };
+    let stamp = Stamp { epoch: record.stamp.epoch, boot_ns: record.stamp.ns };
+    let record = Record::of(allocation_of(node, of, &record), stamp, record.incarnation);
+    let is_outdated = record.supersedes(allocation, &node.boot_id());
+    if is_outdated {
+        record_once(node, OUTDATED);
+    }
+    is_outdated
 }
 
 fn releases(node: &Node, verdict: Verdict) -> bool {

@@ -212,7 +212,7 @@ impl Controller {
         let is_vm = matches!(self.identity, Identity::Vm(_));
         let is_renamed = is_vm && self.cluster.plan().renames && chance(50);
         let (identity, is_stray) = (Some(self.identity.clone()), self.name() == STRAY);
-        Pod { names, identity, is_renamed, is_stray, network: self.network, slots: Vec::new() }
+        Pod { names, identity, is_renamed, is_stray, network: self.network, ..Pod::default() }
     }
 
     fn name(&self) -> &str {

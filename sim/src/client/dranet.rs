@@ -4,16 +4,20 @@
 //! without asking again.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use quorate_proto::v1;
 use quorate_shim::reclaim::claims::{PodAt, PodListing, PodSandbox, name_of};
 use quorate_state::planted;
 
-use super::NETWORK;
+use super::files::SpooledCall;
 use super::kubelet::{self, Pod, chance, pause};
 use super::node::Node;
 use super::plugin::{self, PluginProcess};
+use super::{NETWORK, agent};
 use crate::event::{Attachment, RunEvent};
+use crate::plan::Disaster;
+use crate::runtime::world;
 
 /// How the uids of claims begin.
 const CLAIM: &str = "claim-";
@@ -21,6 +25,8 @@ const CLAIM: &str = "claim-";
 const DEVICE: &str = "0000-8a-00-0";
 /// Percentage of releases that do not reach the agent.
 const RELEASE_LOST: u32 = 35;
+/// Percentage of answers that come after DRANET has left.
+const CALLER_LEAVES: u32 = 10;
 /// Shortest and longest time in milliseconds of what outlasts the agent's minimum age.
 const LONG: (u64, u64) = (2_700, 3_600);
 
@@ -29,9 +35,18 @@ const PREPARED_AFTER_REBOOT: &str = "claim: prepared again after a reboot";
 const PASSED_ON: &str = "claim: used by the next pod";
 const DELETED_BY_FORCE: &str = "claim: its pod runs beside its successor";
 const ABANDONED: &str = "claim: a release is dropped because DRANET has left";
+const RELEASED_AGAIN: &str = "claim: a killed DEL runs once more";
+const ABORTED: &str = "claim: the agent aborts an ADD whose answer is lost";
 /// What a campaign must have seen of claims.
-pub(crate) const STEPS: [&str; 5] =
-    [PREPARED_AGAIN, PREPARED_AFTER_REBOOT, PASSED_ON, DELETED_BY_FORCE, ABANDONED];
+pub(crate) const STEPS: [&str; 7] = [
+    PREPARED_AGAIN,
+    PREPARED_AFTER_REBOOT,
+    PASSED_ON,
+    DELETED_BY_FORCE,
+    ABANDONED,
+    RELEASED_AGAIN,
+    ABORTED,
+];
 
 /// What Kubernetes, the runtime and the agent know of a node's pods with claims.
 #[derive(Default)]
@@ -42,6 +57,8 @@ pub(super) struct ClaimPods {
     sandboxes: BTreeMap<String, PodSandbox>,
     /// Restarts of the kubelet after which it has not reached the API server yet.
     forgetting: usize,
+    /// A claim is to be prepared again as soon as old volumes answer.
+    awaits_old_volumes: bool,
     /// What the agent has noted of its calls.
     pub requested: Vec<PodAt>,
 }
@@ -96,6 +113,13 @@ async fn run(node: Node, place: usize) {
     if survivor.is_some() {
         pause(1, 800).await;
     }
+    if let Some(Disaster::OldVolumes { copy_ms }) = node.cluster().plan().disaster
+        && repeats_calls(&node)
+        && place == 0
+        && last.is_none()
+    {
+        Box::pin(meet_old_volumes(&node, place, copy_ms)).await;
+    }
     while !node.is_winding_down() {
         let step = survivor.as_ref().map(|_| PREPARED_AFTER_REBOOT);
         let pod = survivor.take().unwrap_or_else(|| next_pod(&node, last.as_ref()));
@@ -121,6 +145,70 @@ async fn run(node: Node, place: usize) {
     }
     node.claim_pods().bound.remove(&place);
     node.pod_ended();
+}
+
+/// A claim is in use when the volumes are copied, and then passes from pod to pod until it has other addresses. Its last pod
+/// has no sandbox yet when the copies are put back, and is prepared again.
+async fn meet_old_volumes(node: &Node, place: usize, copy_ms: u64) {
+    let copied = world::after(Duration::from_millis(copy_ms));
+    let addresses = async |pod: &ClaimPod| {
+        node.claim_pods().bound.insert(place, pod.clone());
+        let is_prepared = prepare(node, pod).await;
+        node.files().ledger.get(&pod.attachment).filter(|_| is_prepared).map(|it| it.cidrs.clone())
+    };
+    let mut pod = next_pod(node, None);
+    let first = addresses(&pod).await;
+    wait_until(node, || world::now() > copied).await;
+    let mut last = first.clone();
+    while (last.is_none() || last == first) && !node.is_winding_down() {
+        end(node, &pod).await;
+        pause(1, 400).await;
+        pod = ClaimPod { attachment: pod.attachment, ..next_pod(node, None) };
+        last = addresses(&pod).await;
+    }
+    if last.is_some() {
+        node.claim_pods().awaits_old_volumes = true;
+        wait_until(node, || node.cluster().holds_adds()).await;
+        let is_in_old_volumes = is_in_old_volumes(node, &pod.attachment).await;
+        node.take_down(&pod.attachment);
+        let is_prepared = is_in_old_volumes && try_prepare(node, &pod, true).await;
+        node.claim_pods().awaits_old_volumes = false;
+        if is_prepared || prepare(node, &pod).await {
+            live(node, &pod).await;
+        }
+    }
+    end(node, &pod).await;
+}
+
+/// Delays an agent's round until such claims have been prepared again. Its report would mostly start a recovery before that.
+pub(super) async fn let_claims_go_first(node: &Node) {
+    let waits = |one: &Node| !one.is_dead() && one.claim_pods().awaits_old_volumes;
+    wait_until(node, || !node.cluster().holds_adds() || !node.cluster().nodes().iter().any(waits))
+        .await;
+}
+
+/// Waits until old volumes answer. True if they have addresses for this claim that nothing is about to release.
+async fn is_in_old_volumes(node: &Node, claim: &Attachment) -> bool {
+    let is_spooled = node.files().spool.iter().any(|entry| entry.attachment == *claim);
+    while !is_spooled && node.cluster().holds_adds() {
+        if let Some(listed) = agent::list(node).await {
+            let claim = Some(plugin::to_wire(claim));
+            return listed.allocations.iter().any(|one| one.attachment == claim);
+        }
+        pause(1, 20).await;
+    }
+    false
+}
+
+/// Also returns when the node winds down.
+async fn wait_until(node: &Node, is_due: impl Fn() -> bool) {
+    while !is_due() && !node.is_winding_down() {
+        pause(20, 100).await;
+    }
+}
+
+fn repeats_calls(node: &Node) -> bool {
+    node.cluster().plan().claims.is_some_and(|claims| claims.repeats_calls)
 }
 
 /// A new pod. It may have the name of the last one, or its claim.
@@ -149,24 +237,38 @@ fn new_claim(node: &Node) -> Attachment {
 
 /// Tries until the claim has its addresses. False if the pod is deleted first.
 async fn prepare(node: &Node, pod: &ClaimPod) -> bool {
-    let names_pods = node.cluster().plan().claims.is_some_and(|claims| claims.names_pods);
-    let asking = Pod {
-        names: if names_pods { pod.names.clone() } else { v1::Pod::default() },
-        ..Pod::default()
-    };
-    loop {
-        node.until_agent_runs().await;
-        let request = (asking.names.clone(), node.boot_ns());
-        node.claim_pods().requested.push(request);
-        if let Some(addresses) = kubelet::add(node, &pod.attachment, &asking).await {
-            node.up(&pod.attachment, addresses);
-            return true;
-        }
+    while !try_prepare(node, pod, false).await {
         if node.is_winding_down() || chance(10) {
             return false;
         }
         pause(20, 300).await;
     }
+    true
+}
+
+async fn try_prepare(node: &Node, pod: &ClaimPod, is_in_old_volumes: bool) -> bool {
+    let names_pods = node.cluster().plan().claims.is_some_and(|claims| claims.names_pods);
+    let asking = Pod {
+        names: if names_pods { pod.names.clone() } else { v1::Pod::default() },
+        is_in_old_volumes,
+        ..Pod::default()
+    };
+    node.until_agent_runs().await;
+    let ns = node.boot_ns();
+    node.claim_pods().requested.push((asking.names.clone(), ns));
+    let is_new = repeats_calls(node) && !node.files().ledger.contains_key(&pod.attachment);
+    let process = PluginProcess::new(node);
+    let printed =
+        kubelet::killable(&process, plugin::add(&process, &pod.attachment, &asking)).await;
+    if is_new && printed.as_ref().is_none_or(|result| result.is_some() && chance(CALLER_LEAVES)) {
+        note(node, ABORTED);
+        node.files().ledger.remove(&pod.attachment);
+        plugin::spool(node, SpooledCall::Abort, &pod.attachment, node.stamp(ns));
+        return false;
+    }
+    let Some(addresses) = printed.flatten() else { return false };
+    node.up(&pod.attachment, addresses);
+    true
 }
 
 /// From the preparation to the deletion of a pod.
@@ -207,8 +309,14 @@ async fn end(node: &Node, pod: &ClaimPod) {
         .entry(pod.names.uid.clone())
         .and_modify(|sandbox| sandbox.is_running = false);
     if !chance(RELEASE_LOST) {
-        let process = PluginProcess::new(node);
-        kubelet::killable(&process, plugin::del(&process, &pod.attachment)).await;
+        let del = async || {
+            let process = PluginProcess::new(node);
+            kubelet::killable(&process, plugin::del(&process, &pod.attachment)).await
+        };
+        if del().await.is_none() && repeats_calls(node) {
+            note(node, RELEASED_AGAIN);
+            del().await;
+        }
     } else if chance(50) {
         note(node, ABANDONED);
         planted!(RunsAbandonedRelease => node.add_place(release_late(node.clone(), pod.attachment.clone())));

@@ -47,6 +47,8 @@ pub(super) struct Pod {
     pub is_renamed: bool,
     /// It has [`Definition::Stray`](whereabouts::Definition::Stray).
     pub is_stray: bool,
+    /// Old volumes have addresses for its claim. Its ADD assigns none then, so it is not held back.
+    pub is_in_old_volumes: bool,
 }
 
 /// A CNI network.

@@ -17,7 +17,7 @@ use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
 use super::kubelet::{Network, Pod};
 use super::node::Node;
 use super::rewind::{self, clock_went_back};
-use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET, dranet};
+use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET, claims, dranet};
 use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, RunEvent, Stamp};
 use crate::faults::FaultKind;
 use crate::runtime::world;
@@ -91,14 +91,14 @@ pub(super) async fn add(
         };
         let call = process.begin(action, budget + SLACK);
         let request = allocate(node, attachment, pod, stamp);
-        let answer = Box::pin(send_add(node, request, deadline)).await;
+        let answer = Box::pin(send_add(node, pod, request, deadline)).await;
         let failed = match answer {
             Ok(answer) => {
                 node.files().breaker = None;
                 let addresses = addresses(&answer);
                 // The ledger is written before the result is printed.
                 let record = record(node, pod, stamp, &answer);
-                let is_usable = !is_outdated(node, attachment, &answer);
+                let is_usable = !claims::is_outdated(node, attachment, &answer);
                 if is_usable {
                     note_kept(node, attachment, &record);
                     node.files().ledger.insert(attachment.clone(), record);
@@ -144,13 +144,14 @@ pub(super) async fn add(
 /// Sends an ADD, and again with the id of the pod's older sandbox if the cluster asks for that.
 async fn send_add(
     node: &Node,
+    pod: &Pod,
     request: v1::AllocateRequest,
     deadline: Moment,
 ) -> Result<v1::AllocateResponse, CallError> {
     let send = |older: String| {
         let request = v1::AllocateRequest { replaces: Some(older), ..request.clone() };
         call::call(node, request, deadline, async move |client, request| {
-            if node.cluster().holds_adds() {
+            if node.cluster().holds_adds() && !pod.is_in_old_volumes {
                 return Err(Status::unavailable("ADDs are held back"));
             }
             client.allocate(request).await
@@ -167,17 +168,6 @@ async fn send_add(
         }
     }
     answer
-}
-
-/// Would a claim get addresses that it has released since, from old volumes?
-fn is_outdated(node: &Node, attachment: &Attachment, answer: &v1::AllocateResponse) -> bool {
-    let record = node.files().ledger.get(attachment).cloned();
-    let (Some(record), Some(allocation)) = (record, &answer.allocation) else { return false };
-    let made = allocation.made.unwrap_or_default();
-    dranet::is_claim(attachment)
-        && record.boot_id == node.boot_id()
-        && Stamp { epoch: made.epoch, ns: made.boot_ns } < record.stamp
-        && !allocation.addresses.iter().all(|given| record.cidrs.contains(&given.cidr))
 }
 
 fn record(node: &Node, pod: &Pod, stamp: Stamp, answer: &v1::AllocateResponse) -> LedgerRecord {
@@ -398,7 +388,7 @@ pub(crate) fn given_rows(
     given.filter_map(address_of).map(move |address| (address, owner.clone()))
 }
 
-fn spool(node: &Node, call: SpooledCall, attachment: &Attachment, stamp: Stamp) {
+pub(super) fn spool(node: &Node, call: SpooledCall, attachment: &Attachment, stamp: Stamp) {
     let entry = SpoolEntry { call, attachment: attachment.clone(), stamp, boot_id: node.boot_id() };
     node.files().spool.push(entry);
 }

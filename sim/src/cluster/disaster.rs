@@ -2,7 +2,7 @@
 //! backup, and the nodes report which addresses their containers have.
 //!
 //! Or all disks go back to old copies. No guarantee holds then until a node has reported what was lost, so ADDs are kept
-//! from the cluster until it recovers or all nodes have reported.
+//! from the cluster until it recovers or all nodes have reported. Only the repeated ADD of a claim that the copies have gets through.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
