@@ -286,7 +286,7 @@ impl Call {
             return Err(failure::of_node("RECOVERING", &self.pools, remedy, &text));
         }
         let slots = self.addressing.slots.len();
-        if repeated::is_incomplete(&session.dir, &self.attachment, allocation, (slots, is_claim)) {
+        if repeated::is_incomplete(&session.dir, &self.attachment, allocation, slots) {
             let text =
                 "after a loss of data, the cluster has only some of this interface's addresses";
             return Err(failure::of_node("ADDRESS_TAKEN", &self.pools, "delete the pod", &text));

@@ -43,17 +43,16 @@ pub(super) fn is_outdated(
 }
 
 /// Whether the attachment has lost some of its addresses, as in a conflict of a recovery. The record must stay then, since
-/// it shows the duplicate. A claim's next pod finds no record, and needs an address for each of its `slots`.
+/// it shows the duplicate. The number of `slots` alone proves nothing: the configuration may have gained one.
 pub(super) fn is_incomplete(
     dir: &StateDir,
     attachment: &Attachment,
     allocation: &v1::Allocation,
-    (slots, is_claim): (usize, bool),
+    slots: usize,
 ) -> bool {
     let given = allocation.addresses.len();
     let record = || ledger::read(&dir.ledger().join(attachment.file_name())).ok().flatten();
-    (1..slots).contains(&given)
-        && record().map_or(is_claim, |record| given < record.addresses.len())
+    (1..slots).contains(&given) && record().is_some_and(|record| given < record.addresses.len())
 }
 
 /// Whether the ledger should keep a new result.

@@ -96,6 +96,9 @@ fn a_repeated_add_never_prints_only_some_addresses() {
         // A configuration that gains a range leaves the answer as it is.
         let first = in_sandbox(&mut node, netns).add_one().assert_ok();
         assert_eq!(node.add(ipam()).assert_ok()["ips"], first["ips"]);
+        // Also after a release that has not reached the cluster.
+        fs::remove_file(node.state().join("ledger/c1:eth0:net")).unwrap();
+        assert_eq!(node.add(ipam()).assert_ok()["ips"], first["ips"]);
         node.del().assert_silent();
 
         node.add(ipam()).assert_ok();
