@@ -55,7 +55,7 @@ impl Source {
             document.get("dra").and_then(Value::as_object).into_iter().flat_map(Map::keys);
         if let Some(key) = keys.find(|key| !matches!(key.as_str(), "enabled" | "profiles")) {
             let why = format!(
-                "dra has the unknown key {:?}: indent each profile under dra.profiles",
+                "dra has the unknown key {:?}: its keys are enabled and profiles. Check spelling and indentation",
                 cut(key)
             );
             self.add_broken(place, why);
