@@ -34,8 +34,10 @@ fn reappeared(history: &RunHistory, change: &OwnerChange) -> Option<Finding> {
     });
     let newest = newest.max()?;
     // An abort ends only what its own ADD allocated. A container that survived the loss of all disks has its address
-    // from another ADD.
-    let counts = |end: &CommittedEnd| !end.aborts || !history.survivors.contains_key(owner);
+    // from another ADD, and so may a claim whose pod has ended.
+    let is_reported = history.survivors.contains_key(owner)
+        || history.of_claims.get(owner).is_some_and(|had| had.contains(&change.address));
+    let counts = |end: &CommittedEnd| !end.aborts || !is_reported;
     let end = committed_ends(history, owner).filter(counts).find(|end| {
         // A DEL that the plugin sends itself is of the current boot and releases everything, so any later revision
         // counts. Another one may release nothing: an ADD took effect after it only if the address was absent since.
