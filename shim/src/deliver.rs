@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::time::{Duration, Instant};
 
-use quorate_client::CallError;
+use quorate_client::{CallError, Effect};
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use tonic::Code;
@@ -85,6 +85,29 @@ pub async fn for_attachment(
     logged(run(session, Some(attachment), bounds, Lock::Required).await)
 }
 
+/// Delivers the entries of a claim before its ADD, despite the breaker and the lock. Unlike a sandbox, a claim keeps its id
+/// from one attempt and one pod to the next. An ADD that came first would take over the addresses that these entries release.
+///
+/// # Errors
+/// If the cluster does not answer one of them. One that it refuses does not keep the pod from starting.
+pub async fn for_claim(
+    session: &mut Session,
+    attachment: &Attachment,
+    deadline: Instant,
+) -> Result<(), CallError> {
+    let (names, _) = spool::first(spool::pending(&session.dir).unwrap_or_default(), attachment);
+    let mut delivered = Delivered { kept: names.len(), ..Delivered::default() };
+    for name in &names {
+        if let Err(error) = attempt(&mut delivered, session, name, deadline).await
+            && error.effect != Effect::Refused
+        {
+            session.record_failure(&error);
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
 /// Delivers all entries, oldest first.
 pub async fn all(session: &mut Session, bounds: Bounds) -> Delivered {
     spool::put_back_newer(&session.dir);
@@ -157,30 +180,35 @@ async fn run(
             delivered.stopped = Some(Stopped::Time);
             break;
         }
-        let Some(entry) = read(&mut delivered, session, name) else { continue };
-        let error = match send(session, entry, deadline.min(Instant::now() + EACH)).await {
-            Ok(()) => {
-                unanswered = 0;
-                done(&mut delivered, session, name);
-                continue;
-            }
-            Err(error) => error,
+        let deadline = deadline.min(Instant::now() + EACH);
+        let Err(error) = attempt(&mut delivered, session, name, deadline).await else {
+            unanswered = 0;
+            continue;
         };
-        match after_failure(&error) {
-            AfterFailure::Done => done(&mut delivered, session, name),
-            AfterFailure::SetAside => set_aside(&mut delivered, session, name, &error),
-            AfterFailure::Retry => {
-                refused += 1;
-                unanswered = if error.reason.is_none() { unanswered + 1 } else { 0 };
-                let too_many = refused >= MAX_REFUSED || unanswered >= MAX_UNANSWERED;
-                if too_many || !is_about_one_entry(&error) {
-                    delivered.stopped = Some(Stopped::Refused(error));
-                    break;
-                }
-            }
+        refused += 1;
+        unanswered = if error.reason.is_none() { unanswered + 1 } else { 0 };
+        if refused >= MAX_REFUSED || unanswered >= MAX_UNANSWERED || !is_about_one_entry(&error) {
+            delivered.stopped = Some(Stopped::Refused(error));
+            break;
         }
     }
     delivered
+}
+
+/// Reads and sends one entry. Fails if it has to be sent again.
+async fn attempt(
+    delivered: &mut Delivered,
+    session: &mut Session,
+    name: &str,
+    deadline: Instant,
+) -> Result<(), CallError> {
+    let Some(entry) = read(delivered, session, name) else { return Ok(()) };
+    match send(session, entry, deadline).await.map_err(|error| (after_failure(&error), error)) {
+        Ok(()) | Err((AfterFailure::Done, _)) => done(delivered, session, name),
+        Err((AfterFailure::SetAside, error)) => set_aside(delivered, session, name, &error),
+        Err((AfterFailure::Retry, error)) => return Err(error),
+    }
+    Ok(())
 }
 
 /// Whether the next entries may succeed although this one failed.

@@ -1,11 +1,14 @@
-//! What the kernel tells: boot id, boot time, and the state of network namespaces.
+//! What the kernel tells: boot id, boot time, whether a caller is still there, and the state of network namespaces.
 
 use std::fs;
 use std::io;
+use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use quorate_proto::v1;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::time::{ClockId, clock_gettime};
 
 /// `NSFS_MAGIC` of `linux/magic.h`.
@@ -31,6 +34,21 @@ pub fn boot_ns() -> u64 {
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     let nanoseconds = u64::try_from(time.tv_nsec).unwrap_or(0);
     seconds.saturating_mul(1_000_000_000).saturating_add(nanoseconds)
+}
+
+/// Whether the other end of a pipe or a connection is closed.
+pub fn is_closed(own_end: impl AsFd) -> bool {
+    let mut polled = [PollFd::new(&own_end, PollFlags::empty())];
+    poll(&mut polled, Some(&Timespec::default())).is_err() || !polled[0].revents().is_empty()
+}
+
+/// Lets the kernel kill this process when the thread that has started it ends. Returns false if the parent has ended
+/// already, and so no longer reads the output.
+pub fn end_with_parent() -> bool {
+    if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
+        tracing::warn!(%error, "this run cannot be made to end with its parent");
+    }
+    !is_closed(io::stdout())
 }
 
 /// The network namespace at a path, as this process sees it. Device and inode are 0 if it cannot be read: the path

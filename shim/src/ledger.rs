@@ -68,6 +68,9 @@ pub struct Record {
     /// What the plugin has printed, if a repeated ADD needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<serde_json::Value>,
+    /// Only for a claim: whether the ADD of `stamp` has assigned the addresses, and has found no earlier record.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_first: bool,
 }
 
 impl Record {
@@ -85,6 +88,7 @@ impl Record {
             routers: routers.filter(|router| !router.is_empty()).cloned().collect(),
             cluster_version: None,
             result: None,
+            is_first: false,
             kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),
@@ -143,6 +147,12 @@ impl Record {
         self.boot_id == boot_id
             && allocation.made.is_some_and(is_older)
             && !allocation.addresses.iter().all(is_recorded)
+    }
+
+    /// Whether the allocation has only some of its addresses, as after a conflict in a recovery. The number of the
+    /// request's `slots` alone proves nothing: the configuration may have gained one.
+    pub fn has_more_than(&self, allocation: &v1::Allocation, slots: usize) -> bool {
+        (1..slots.min(self.addresses.len())).contains(&allocation.addresses.len())
     }
 
     /// The end that removes this record, but not that of a later ADD.
@@ -283,6 +293,25 @@ pub fn forget(dir: &StateDir, end: &End<'_>, boot_id: &str) -> io::Result<()> {
         forget_in(&dir.of_node(), end, boot_id)?;
     }
     forget_in(dir, end, boot_id)
+}
+
+/// Removes the record of a claim's ADD whose answer is lost, if that was [its first](Record::is_first). Returns whether no
+/// record is left. Only then may the ADD be aborted: a recovery takes the stamp of a record for that of the first ADD.
+///
+/// # Errors
+/// If the record cannot be removed, or another run locks it for too long.
+pub fn forget_unanswered(dir: &StateDir, end: &End<'_>) -> io::Result<bool> {
+    let is_own = |record: Record| {
+        record.is_first
+            && record.boot_id == end.boot_id
+            && record.stamp.boot_ns == end.stamp.boot_ns
+    };
+    let mut is_unused = false;
+    durable::remove_if(&dir.ledger().join(end.attachment.file_name()), Kind::Ledger, |found| {
+        is_unused = found.is_ok_and(|record| record.is_none_or(is_own));
+        is_unused
+    })?;
+    Ok(is_unused)
 }
 
 fn forget_in(dir: &StateDir, end: &End<'_>, boot_id: &str) -> io::Result<()> {

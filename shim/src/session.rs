@@ -328,7 +328,8 @@ impl Session {
         answer
     }
 
-    fn record_failure(&mut self, error: &CallError) {
+    /// Logs a failed call, and updates the breaker.
+    pub(crate) fn record_failure(&mut self, error: &CallError) {
         tracing::warn!(%error, "request to the cluster failed");
         match reached(error) {
             Reached::NoMajority if self.records_outages => self.breaker.failed(self.has_full_time),

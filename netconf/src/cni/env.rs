@@ -129,6 +129,11 @@ const MAX_STATE_BYTES: usize = 512;
 const MAX_BAGGAGE_BYTES: usize = 8192;
 
 impl Env {
+    /// Whether the agent has started this run for a claim.
+    pub fn is_from_agent(&self) -> bool {
+        self.boot_ns.is_some()
+    }
+
     /// Reads the environment through `get`. `Ok(None)` if there is no `CNI_COMMAND`, because a person runs the
     /// plugin.
     ///

@@ -39,6 +39,10 @@ pub(super) async fn run(
     invocation: &mut Invocation,
     summary: &mut CallSummary,
 ) -> Result<Value, Failure> {
+    // An ADD that went on beside the next agent could overwrite the record of a later pod.
+    if invocation.env.is_from_agent() && !kernel::end_with_parent() {
+        return Err(Failure::new(Code::TryAgain, "TRY_AGAIN: the agent has ended"));
+    }
     let args = Args::parse(&invocation.env.args)?;
     let addressing = Addressing::parse(&mut invocation.network, &args)?;
     if invocation.network.remarks.iter().any(|remark| remark.level == Level::Warning) {
@@ -115,13 +119,20 @@ struct Call {
 }
 
 /// What the ledger keeps beside the cluster's answer: see [`repeated`].
+#[derive(Default)]
 struct Printed {
     result: Option<Value>,
     /// The routers of that result, if it is from an earlier ADD.
     routers: Vec<String>,
+    /// See [`Record::is_first`].
+    is_first: bool,
 }
 
 impl Call {
+    fn is_claim(&self) -> bool {
+        self.set_by_driver.is_some()
+    }
+
     async fn run(
         &self,
         session: &mut Session,
@@ -129,7 +140,12 @@ impl Call {
         netns: v1::Netns,
         summary: &mut CallSummary,
     ) -> Result<Value, Failure> {
-        deliver::for_attachment(session, &self.attachment, DELIVERY).await;
+        if self.is_claim() {
+            let delivery = deliver::for_claim(session, &self.attachment, self.deadline).await;
+            delivery.map_err(|error| self.call_failure(session, &error))?;
+        } else {
+            deliver::for_attachment(session, &self.attachment, DELIVERY).await;
+        }
         let request = request(session, &self.attachment, &self.addressing, args, netns);
         let beginning = self.begin(session);
         if let Some(pod) = &request.pod {
@@ -161,10 +177,33 @@ impl Call {
             };
         }
         let response = self.judge(session, answer)?;
-        let fresh = response.fresh;
+        self.finish(session, begun, &request, response, summary).await
+    }
+
+    /// Checks and records the cluster's answer, and returns what to print.
+    async fn finish(
+        &self,
+        session: &mut Session,
+        begun: io::Result<Option<Begun>>,
+        request: &v1::AllocateRequest,
+        response: v1::AllocateResponse,
+        summary: &mut CallSummary,
+    ) -> Result<Value, Failure> {
         let incarnation = response.header.unwrap_or_default().incarnation;
         let allocation = response.allocation.unwrap_or_default();
-        self.check_with_ledger(session, &allocation)?;
+        // If the client had to send this ADD twice, the cluster does not call the second answer fresh.
+        let fresh =
+            response.fresh || allocation.made.is_some_and(|made| made.boot_ns == session.boot_ns());
+        let earlier = if fresh && !self.is_claim() {
+            Ok(None)
+        } else {
+            ledger::read(&session.dir.ledger().join(self.attachment.file_name()))
+        };
+        let is_first = self.is_claim() && fresh && matches!(earlier, Ok(None));
+        let earlier = earlier.ok().flatten().filter(|_| !fresh);
+        if let Some(earlier) = &earlier {
+            self.check_with_ledger(earlier, &session.boot_id, &allocation)?;
+        }
         summary.addresses = allocation.addresses.iter().map(|held| held.cidr.clone()).collect();
         for warning in
             allocation.addresses.iter().filter_map(|a| self.addressing.warning_of_given(a))
@@ -173,8 +212,9 @@ impl Call {
             summary.degraded_reason = "CONFIG_WARNING";
         }
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
-        let (document, printed) = self.document(session, &allocation, fresh);
-        let outcome = match self.keep(session, begun, &request, (&allocation, incarnation), printed)
+        let (document, printed) = self.document(earlier.as_ref(), &allocation);
+        let printed = Printed { is_first, ..printed };
+        let outcome = match self.keep(session, begun, request, (&allocation, incarnation), printed)
         {
             Ok(is_alone) if !(was_expected && is_alone) && self.forget_if_ended(session).await => {
                 let text = "a DEL released the addresses while this ADD was running";
@@ -184,15 +224,12 @@ impl Call {
             Err(failure) => Err(failure),
         };
         match outcome {
-            Ok(document) => {
-                deliver::all(session, DELIVERY).await;
-                Ok(document)
-            }
-            Err(failure) => {
-                self.undo(session, fresh).await;
-                Err(failure)
-            }
+            Ok(_) => drop(deliver::all(session, DELIVERY).await),
+            Err(_) if fresh => self.undo(session).await,
+            // The record may have this stamp now. After a recovery, an abort would then release addresses in use.
+            Err(_) => {}
         }
+        outcome
     }
 }
 
@@ -263,30 +300,30 @@ impl Call {
                 if error.effect == Effect::Unknown {
                     self.spool_abort(session);
                 }
-                let is_cut_short =
-                    self.is_cut_short && session::reached(&error) == Reached::NoMajority;
-                let open_for = is_cut_short.then(|| session.breaker.closes_in());
-                Err(failure::of_add(&error, &self.pools, open_for))
+                Err(self.call_failure(session, &error))
             }
         }
     }
 
-    /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses.
+    fn call_failure(&self, session: &Session, error: &CallError) -> Failure {
+        let is_cut_short = self.is_cut_short && session::reached(error) == Reached::NoMajority;
+        failure::of_add(error, &self.pools, is_cut_short.then(|| session.breaker.closes_in()))
+    }
+
+    /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses. The
+    /// record stays then: the agent's next report starts a recovery with it, or shows the duplicate.
     fn check_with_ledger(
         &self,
-        session: &Session,
+        earlier: &Record,
+        boot_id: &str,
         allocation: &v1::Allocation,
     ) -> Result<(), Failure> {
-        let is_claim = self.set_by_driver.is_some();
-        if is_claim
-            && repeated::is_outdated(&session.dir, &self.attachment, &session.boot_id, allocation)
-        {
+        if self.is_claim() && earlier.supersedes(allocation, boot_id) {
             let text = "the cluster has earlier addresses for this claim than the node, so it has lost data";
             let remedy = "see `quoratectl recovery status`; if no recovery begins, delete the pod";
             return Err(failure::of_node("RECOVERING", &self.pools, remedy, &text));
         }
-        let slots = self.addressing.slots.len();
-        if repeated::is_incomplete(&session.dir, &self.attachment, allocation, slots) {
+        if earlier.has_more_than(allocation, self.addressing.slots.len()) {
             let text =
                 "after a loss of data, the cluster has only some of this interface's addresses";
             return Err(failure::of_node("ADDRESS_TAKEN", &self.pools, "delete the pod", &text));
@@ -297,28 +334,24 @@ impl Call {
     /// What the plugin prints, and what the ledger keeps of it.
     fn document(
         &self,
-        session: &Session,
+        earlier: Option<&Record>,
         allocation: &v1::Allocation,
-        fresh: bool,
     ) -> (Result<Value, Failure>, Printed) {
-        let is_claim = self.set_by_driver.is_some();
+        let is_claim = self.is_claim();
         let new = result_of(&self.addressing, &allocation.addresses, is_claim).and_then(|result| {
             requested::check_for_claim(self.set_by_driver.as_deref().unwrap_or_default(), &result)?;
             Ok(result.to_json(self.version)?)
         });
-        let earlier = || {
-            repeated::earlier(&session.dir, &self.attachment, allocation, (self.version, is_claim))
-        };
-        if let Some(Record { result: Some(result), routers, .. }) = (!fresh).then(earlier).flatten()
+        if let Some(earlier) = earlier
+            && let Some(result) = repeated::result(earlier, allocation, (self.version, is_claim))
         {
-            return (
-                new.map(|_| result.clone()),
-                Printed { result: Some(result), routers: Vec::from_iter(routers) },
-            );
+            let routers = earlier.routers.iter().cloned().collect();
+            let printed = Printed { result: Some(result.clone()), routers, is_first: false };
+            return (new.map(|_| result.clone()), printed);
         }
         let result =
             new.as_ref().ok().filter(|new| repeated::needs(new, allocation, is_claim)).cloned();
-        (new, Printed { result, routers: Vec::new() })
+        (new, Printed { result, ..Printed::default() })
     }
 
     fn epoch_failure(&self, error: &epoch::Error) -> Failure {
@@ -371,7 +404,7 @@ impl Call {
         begun: io::Result<Option<Begun>>,
         request: &v1::AllocateRequest,
         (allocation, incarnation): (&v1::Allocation, String),
-        Printed { result, routers }: Printed,
+        Printed { result, routers, is_first }: Printed,
     ) -> Result<bool, Failure> {
         let stamp =
             session.stamp(EpochPolicy::Required).map_err(|error| self.epoch_failure(&error))?;
@@ -387,7 +420,7 @@ impl Call {
             machine_id: request.machine_id.clone(),
             ..allocation.clone()
         };
-        let record = Record { result, ..Record::of(as_requested, stamp, incarnation) };
+        let record = Record { result, is_first, ..Record::of(as_requested, stamp, incarnation) };
         let record = record.with_routers(&request.routers).with_routers(&routers);
         let (dir, begun) = if is_of_node {
             (session.dir.of_node(), begun.map(|_elsewhere| None))
@@ -411,17 +444,27 @@ impl Call {
     /// the record again and returns true. Without an answer the record stays for the agent.
     async fn forget_if_ended(&self, session: &mut Session) -> bool {
         let held = rewind::held(session, &self.attachment, self.deadline).await;
-        let (Ok(None), Ok(stamp)) = (held, session.stamp(EpochPolicy::Required)) else {
-            return false;
-        };
-        let (attachment, boot_id) = (&self.attachment, &session.boot_id);
-        session.forget(&End { attachment, stamp, boot_id, released: &[] });
-        true
+        let has_ended = matches!(held, Ok(None));
+        if has_ended {
+            self.forget(session);
+        }
+        has_ended
     }
 
-    /// Releases the addresses that this ADD got and cannot use. Those of an earlier ADD stay, because the abort is
-    /// for this stamp only.
-    async fn undo(&self, session: &mut Session, fresh: bool) {
+    /// Removes the record, unless a later ADD has replaced it.
+    fn forget(&self, session: &mut Session) {
+        if let Ok(stamp) = session.stamp(EpochPolicy::Required) {
+            let (attachment, boot_id) = (&self.attachment, &session.boot_id);
+            session.forget(&End { attachment, stamp, boot_id, released: &[] });
+        }
+    }
+
+    /// Releases the addresses that this ADD has assigned and cannot use.
+    async fn undo(&self, session: &mut Session) {
+        if self.is_claim() {
+            // See `Record::must_go_before_release`.
+            self.forget(session);
+        }
         let wire = self.attachment.to_wire();
         let boot_id = session.boot_id.clone();
         let answer = session
@@ -440,13 +483,12 @@ impl Call {
             Ok(response) => !response.released.is_empty(),
             Err(error) => {
                 tracing::warn!(%error, "cannot deliver the abort of this ADD; spooling it");
-                // The spooled abort replaces the ledger record, unless the record belongs to an earlier ADD.
-                self.spool_abort(session) && fresh
+                // The spooled abort replaces the ledger record.
+                self.spool_abort(session)
             }
         };
-        if let (true, Ok(stamp)) = (forget, session.stamp(EpochPolicy::Required)) {
-            let (attachment, boot_id) = (&self.attachment, &session.boot_id);
-            session.forget(&End { attachment, stamp, boot_id, released: &[] });
+        if forget {
+            self.forget(session);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! DEL: releases the addresses of an attachment.
 //!
-//! It always succeeds. After an error some runtimes keep the sandbox and others forget it, and neither kind is sure
-//! to retry in time. What cannot be delivered goes to the spool.
+//! For a runtime it always succeeds. After an error some runtimes keep the sandbox and others forget it, and neither kind
+//! is sure to retry in time. What cannot be delivered goes to the spool. Only the agent gets an error if that fails too.
 
 use std::time::{Duration, Instant};
 
+use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::prev_result;
 use quorate_netconf::config::settings::DEL_BUDGET;
 use quorate_proto::v1;
@@ -24,7 +25,36 @@ use crate::{breaker, clusters, epoch, failure, kernel, owner, rewind};
 /// How many other spooled calls a DEL delivers.
 const DELIVERY: Bounds = Bounds { entries: 32, time: Duration::from_millis(500) };
 
-pub(super) async fn run(invocation: &mut Invocation, summary: &mut CallSummary) {
+pub(super) async fn run(
+    invocation: &mut Invocation,
+    summary: &mut CallSummary,
+) -> Result<(), Failure> {
+    let Err(error) = release_or_spool(invocation, summary).await else { return Ok(()) };
+    tracing::error!(
+        %error,
+        "cannot release or spool this DEL; the node's agent will release its addresses later"
+    );
+    if !invocation.env.is_from_agent() {
+        return Ok(());
+    }
+    let remedy = "check the node's disk, then run `quoratectl leaks`";
+    let details = format!("the release has reached neither the servers nor the spool: {error}");
+    Err(failure::of_node_call(Code::TryAgain, "SPOOL", remedy, &details))
+}
+
+/// Why a release that the cluster has not confirmed is not in the spool.
+#[derive(Debug, thiserror::Error)]
+enum NotSpooled {
+    #[error(transparent)]
+    Epoch(#[from] epoch::Error),
+    #[error(transparent)]
+    Spool(#[from] spool::Error),
+}
+
+async fn release_or_spool(
+    invocation: &mut Invocation,
+    summary: &mut CallSummary,
+) -> Result<(), NotSpooled> {
     let previous = prev_result::for_del(&mut invocation.network.top);
     let invocation = &*invocation;
     let node = match NodeFile::read(&invocation.node_file()) {
@@ -36,13 +66,14 @@ pub(super) async fn run(invocation: &mut Invocation, summary: &mut CallSummary) 
             );
             let dir = invocation.fallback_dir();
             if let Err(changed) = machine::check_without_node_file(&dir) {
-                return leave_alone(summary, dir, &changed);
+                leave_alone(summary, dir, &changed);
+                return Ok(());
             }
             let (own, servers) = (invocation.attachment(), &invocation.network.servers);
             let dir = clusters::folder_without_node_file(dir, &own, servers);
             let attachment = owner::of(&dir, own, v1::Node::default(), "");
             if is_of_another(invocation, summary, &dir, &attachment) {
-                return;
+                return Ok(());
             }
             summary.dir = Some(dir);
             return spool_without_session(invocation, summary, attachment, previous);
@@ -51,7 +82,8 @@ pub(super) async fn run(invocation: &mut Invocation, summary: &mut CallSummary) 
     let configured = invocation.network.del_timeout.or(node.del_timeout());
     let budget = configured.unwrap_or(DEL_BUDGET);
     if let Err(changed) = machine::check(&node, &invocation.node_file()) {
-        return leave_alone(summary, node.state(), &changed);
+        leave_alone(summary, node.state(), &changed);
+        return Ok(());
     }
     let attachment = invocation.attachment();
     let servers = clusters::holding(&node, &attachment, &invocation.network.servers);
@@ -59,7 +91,7 @@ pub(super) async fn run(invocation: &mut Invocation, summary: &mut CallSummary) 
     clusters::record_servers(&dir, &servers);
     let attachment = owner::of(&dir, attachment, node.identity(), &node.machine_id);
     if is_of_another(invocation, summary, &dir, &attachment) {
-        return;
+        return Ok(());
     }
     let overridden = node.with(&servers, &invocation.node_file());
     let session = overridden.map_err(|error| error.to_string()).and_then(|node| {
@@ -67,13 +99,14 @@ pub(super) async fn run(invocation: &mut Invocation, summary: &mut CallSummary) 
     });
     match session {
         Ok(mut session) => {
-            release(&mut session, attachment, previous, summary).await;
+            let outcome = release(&mut session, attachment, previous, summary).await;
             summary.add_session(&session);
+            outcome
         }
         Err(error) => {
             tracing::error!(error, "cannot call the cluster; spooling this DEL");
             summary.dir = Some(dir);
-            spool_without_session(invocation, summary, attachment, previous);
+            spool_without_session(invocation, summary, attachment, previous)
         }
     }
 }
@@ -110,7 +143,7 @@ async fn release(
     attachment: Attachment,
     previous: Vec<String>,
     summary: &mut CallSummary,
-) {
+) -> Result<(), NotSpooled> {
     let mut deadline = session.deadline;
     if session.breaker.is_open() {
         deadline = deadline.min(Instant::now() + breaker::DEL_BUDGET);
@@ -132,17 +165,8 @@ async fn release(
                 client.release(request, left).await
             })
             .await;
-        let stamp = match session.stamp(EpochPolicy::BestEffort) {
-            Ok(stamp) => stamp,
-            Err(error) => {
-                summary.degraded_reason = "EPOCH";
-                tracing::error!(
-                    %error,
-                    "cannot release or spool this DEL; the node's agent will release its addresses later"
-                );
-                return;
-            }
-        };
+        let stamp = session.stamp(EpochPolicy::BestEffort);
+        let stamp = stamp.inspect_err(|_| summary.degraded_reason = "EPOCH")?;
         let released = match answer {
             Ok(response) => response.released,
             Err(error) => break (stamp, error),
@@ -165,7 +189,7 @@ async fn release(
         // it.
         if !session.follow_epoch() {
             deliver::all(session, DELIVERY).await;
-            return;
+            return Ok(());
         }
     };
     tracing::warn!(%error, "cannot deliver this release; spooling it");
@@ -175,7 +199,9 @@ async fn release(
     };
     let (call, boot_id) = (PendingCall::Release, request.boot_id);
     let entry = Entry { call, attachment, stamp, boot_id, previous: request.previous };
-    summary.spooled = spool_or_log(&session.dir, &entry) || spooled.is_some();
+    spool_and_forget(&session.dir, &entry).or_else(|error| spooled.ok_or(error))?;
+    summary.spooled = true;
+    Ok(())
 }
 
 /// Spools the release before it is sent if [the record must go first](ledger::Record::must_go_before_release), since
@@ -194,7 +220,9 @@ fn spool_in_advance(
         boot_id: session.boot_id.clone(),
         previous: previous.to_vec(),
     };
-    spool_and_forget(&session.dir, &entry).ok()
+    let name = spool::put(&session.dir, &entry).ok();
+    session.forget(&End { attachment, stamp: entry.stamp, boot_id: &entry.boot_id, released: &[] });
+    name
 }
 
 /// Spools the release without a usable node file. The node's name is filled in by the run that delivers the entry:
@@ -206,7 +234,7 @@ fn spool_without_session(
     summary: &mut CallSummary,
     attachment: Attachment,
     previous: Vec<String>,
-) {
+) -> Result<(), NotSpooled> {
     summary.degraded_reason = "NODE_FILE";
     let dir = summary.dir.clone().unwrap_or_else(|| invocation.fallback_dir());
     let budget = invocation.network.del_timeout.unwrap_or(DEL_BUDGET);
@@ -224,18 +252,9 @@ fn spool_without_session(
     let stamp = Stamp { epoch, boot_ns: invocation.boot_ns };
     let call = PendingCall::Release;
     let entry = Entry { call, attachment, stamp, boot_id, previous };
-    summary.spooled = spool_or_log(&dir, &entry);
-}
-
-/// Returns false if the release could not be spooled: the agent's reconciliation then releases the addresses later.
-fn spool_or_log(dir: &StateDir, entry: &Entry) -> bool {
-    let Err(error) = spool_and_forget(dir, entry) else { return true };
-    tracing::error!(
-        %error,
-        attachment = ?entry.attachment,
-        "cannot release or spool this DEL; the node's agent will release its addresses later"
-    );
-    false
+    spool_and_forget(&dir, &entry)?;
+    summary.spooled = true;
+    Ok(())
 }
 
 /// Spools a release and removes its ledger record. Returns the name of the entry.

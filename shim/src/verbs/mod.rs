@@ -176,10 +176,7 @@ fn carry_out(
     let outcome = runtime.block_on(async {
         match invocation.env.verb {
             Verb::Add => add::run(invocation, summary).await.map(Some),
-            Verb::Del => {
-                del::run(invocation, summary).await;
-                Ok(None)
-            }
+            Verb::Del => del::run(invocation, summary).await.map(|()| None),
             Verb::Check => check::run(invocation, summary).await.map(|()| None),
             Verb::Gc => gc::run(invocation, summary).await.map(|()| None),
             Verb::Status => status::run(invocation, summary).await.map(|()| None),

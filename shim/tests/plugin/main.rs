@@ -14,6 +14,7 @@
 //! - [`renamed`]: a node that got another name; [`cloned`]: a machine with a copy of a node's disk; [`rewound`]: a
 //!   virtual machine that was restored from a snapshot with memory.
 //! - [`clusters`]: networks with their own servers; [`reused`]: one container id for two sandboxes.
+//! - [`claims`]: the spool of a claim, and what its agent needs to know.
 //! - [`stamps`]: which boot each request names, and how far epochs go.
 //! - [`pipes`]: pipes where files should be.
 //! - [`other_verbs`]: CHECK, GC, STATUS; [`gc_visibility`]: which containers GC considers gone.
@@ -21,6 +22,7 @@
 #![allow(clippy::unwrap_used, reason = "what a helper of a test cannot do fails the test")]
 
 mod certificates;
+mod claims;
 mod cloned;
 mod clusters;
 mod contract;

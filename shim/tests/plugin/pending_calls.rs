@@ -50,8 +50,7 @@ fn a_repeated_add_that_cannot_be_printed_keeps_the_first_record() {
         held
     });
     node.add_one().assert_error(999);
-    assert_eq!(server.names(), "allocate allocate abort");
-    assert_eq!(server.allocations().len(), 1, "the abort is of the second ADD only");
+    assert_eq!(server.names(), "allocate allocate", "after a recovery, an abort would release it");
     assert_eq!(node.names("ledger"), ["c1:eth0:net"]);
 }
 

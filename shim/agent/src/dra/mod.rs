@@ -54,11 +54,6 @@ impl CallFailure {
     fn bad_request(message: impl Into<String>) -> CallFailure {
         CallFailure::new(StatusCode::BAD_REQUEST, message)
     }
-
-    /// Whether the plugin may have been killed, or its result is unusable. After other failures, it has cleaned up itself.
-    fn may_leave_addresses(&self) -> bool {
-        matches!(self.status, StatusCode::INTERNAL_SERVER_ERROR | StatusCode::GATEWAY_TIMEOUT)
-    }
 }
 
 /// Answers the calls of DRANET.
@@ -117,20 +112,18 @@ impl Provider {
     async fn prepare(&self, request: Preparation, caller: &Caller) -> Result<Value, CallFailure> {
         let profile = self.profiles.get(&request.profile)?;
         let deadline = caller.since + CLAIM_ADD_BUDGET;
-        let _turn =
+        let turn =
             self.turns.take(Verb::Add, &request.device, caller, deadline - LEAST_BUDGET).await?;
         if let Some(pod) = &request.pod {
             self.requests.note(pod);
         }
-        let new = abort::new_attachment(&self.agent.dir, &request).await;
         let budget = caller.left_of(CLAIM_ADD_BUDGET).max(LEAST_BUDGET).min(profile.budget);
         let (boot_ns, deadline) = (kernel::boot_ns(), caller.since + LAST_MOMENT);
-        let result = self.plugin.add(&request, &profile.ipam, boot_ns, budget, deadline).await;
-        let answer = result.and_then(|result| answer::of(&request, &result));
-        let is_lost =
-            answer.as_ref().map_or_else(CallFailure::may_leave_addresses, |_| caller.is_gone());
-        if let Some(attachment) = new.filter(|_| is_lost) {
-            abort::run(&self.agent, attachment, boot_ns).await;
+        let output = self.plugin.add(&request, &profile.ipam, boot_ns, budget, deadline).await;
+        let has_cleaned_up = matches!(output, Ok(Err(_)));
+        let answer = output.and_then(|result| answer::of(&request, &result?));
+        if !has_cleaned_up && (answer.is_err() || caller.is_gone()) {
+            abort::run(&self.agent, &request, boot_ns, turn).await;
         }
         answer.map_err(|mut failure| {
             if request.pod.is_none() && failure.message.contains("NO_POOL_FITS") {

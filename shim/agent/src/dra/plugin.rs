@@ -24,6 +24,9 @@ const MAX_RESULT_BYTES: u64 = 1 << 20;
 /// Most bytes of the plugin's log that go into the agent's.
 const MAX_LOG_BYTES: u64 = 8 << 10;
 
+/// What a plugin has printed: its result or its error. Before it prints an error, it cleans up.
+pub(super) type Output = Result<Vec<u8>, CallFailure>;
+
 /// See the module.
 #[derive(Debug)]
 pub(super) struct InstalledPlugin {
@@ -36,7 +39,10 @@ impl InstalledPlugin {
         InstalledPlugin { program: program.to_owned(), paths: paths.clone() }
     }
 
-    /// Returns the result of the ADD, whose stamp has `boot_ns`. The plugin gets `budget`, and is killed at `deadline`.
+    /// Runs an ADD whose stamp has `boot_ns`. The plugin gets `budget`, and is killed at `deadline`.
+    ///
+    /// # Errors
+    /// If it has not run to its end. It may have left addresses then.
     pub(super) async fn add(
         &self,
         request: &Preparation,
@@ -44,7 +50,7 @@ impl InstalledPlugin {
         boot_ns: u64,
         budget: Duration,
         deadline: Instant,
-    ) -> Result<Vec<u8>, CallFailure> {
+    ) -> Result<Output, CallFailure> {
         let requested: Vec<String> =
             request.requested.iter().map(|(ip, _)| ip.to_string()).collect();
         let pod = request.pod.clone().unwrap_or_default();
@@ -65,7 +71,7 @@ impl InstalledPlugin {
         .await
     }
 
-    /// The same for a DEL.
+    /// Runs a DEL. It succeeds once the cluster or the spool has the release.
     pub(super) async fn del(
         &self,
         device: &Device,
@@ -74,14 +80,14 @@ impl InstalledPlugin {
         deadline: Instant,
     ) -> Result<(), CallFailure> {
         let network = self.network(network, Map::new(), "delTimeoutMs", budget);
-        run(self.command("DEL", device, kernel::boot_ns()), &network, deadline).await.map(drop)
+        run(self.command("DEL", device, kernel::boot_ns()), &network, deadline).await?.map(drop)
     }
 
     fn command(&self, verb: &str, device: &Device, boot_ns: u64) -> Command {
         let mut command = Command::new(&self.program);
         command.env_clear().env("CNI_COMMAND", verb).current_dir("/");
         command.env("CNI_CONTAINERID", &device.claim_uid).env("CNI_IFNAME", &device.ifname);
-        // A plugin can outlive a killed agent. Its own clock could then put it after the calls of the next agent.
+        // A DEL can outlive a killed agent. Its own clock could then put it after the calls of the next agent.
         command.env(BOOT_NS, boot_ns.to_string());
         command
     }
@@ -106,7 +112,7 @@ async fn run(
     mut command: Command,
     network: &Value,
     deadline: Instant,
-) -> Result<Vec<u8>, CallFailure> {
+) -> Result<Output, CallFailure> {
     let broken = |error: io::Error| {
         let message =
             format!("cannot run the plugin: {error}. See `quorate-agent status` on the node");
@@ -120,10 +126,10 @@ async fn run(
             "the plugin did not end in time, and was killed. Check the node for a slow disk";
         return Err(CallFailure::new(StatusCode::GATEWAY_TIMEOUT, message));
     };
-    stdout.map_err(broken)?
+    stdout.map_err(broken)
 }
 
-async fn exchange(child: &mut Child, network: &Value) -> io::Result<Result<Vec<u8>, CallFailure>> {
+async fn exchange(child: &mut Child, network: &Value) -> io::Result<Output> {
     let stdin = child.stdin.take();
     let writing = async move {
         // If this fails, the plugin has ended, and its output says why.

@@ -16,8 +16,8 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_shim::kernel;
 use quorate_text::words::escape;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, watch};
@@ -29,10 +29,14 @@ use super::{CallFailure, LAST_MOMENT, Provider};
 use crate::health::Part;
 use crate::socket_file::SocketFile;
 
+/// The path of a release.
+const RELEASE: &str = "/ReleaseProfileConfig";
 /// Longest body in bytes. A claim with the most devices and configurations that Kubernetes allows is shorter.
 const MAX_BODY_BYTES: usize = 1 << 20;
 /// Most calls that are read, wait or run. DRANET makes one at a time.
 const MAX_CALLS: usize = 32;
+/// Releases that may be open beyond those. DRANET does not repeat a release that is refused.
+const SPARE_RELEASES: usize = 8;
 /// Most connections. Further ones wait in the kernel.
 const MAX_CONNECTIONS: usize = 128;
 /// Most bytes of headers.
@@ -58,9 +62,14 @@ impl Caller {
 
     /// Whether it has closed the connection. This asks the kernel, since a request can be read long after its caller has left.
     pub(super) fn is_gone(&self) -> bool {
-        let mut polled = [PollFd::new(&self.connection, PollFlags::empty())];
-        poll(&mut polled, Some(&Timespec::default())).is_err() || !polled[0].revents().is_empty()
+        kernel::is_closed(&self.connection)
     }
+}
+
+/// The room for open calls.
+struct OpenCalls {
+    any: Semaphore,
+    releases: Semaphore,
 }
 
 /// The open socket.
@@ -86,7 +95,10 @@ pub(super) async fn serve(
     every: Duration,
     mut stop: watch::Receiver<bool>,
 ) {
-    let calls = Arc::new(Semaphore::new(MAX_CALLS));
+    let calls = Arc::new(OpenCalls {
+        any: Semaphore::new(MAX_CALLS),
+        releases: Semaphore::new(SPARE_RELEASES),
+    });
     let mut connections = JoinSet::new();
     let mut checks = interval(every);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -123,7 +135,7 @@ async fn accept(socket: Option<&Socket>) -> Option<io::Result<(UnixStream, Calle
 
 async fn connection(
     provider: Arc<Provider>,
-    calls: Arc<Semaphore>,
+    calls: Arc<OpenCalls>,
     stream: UnixStream,
     caller: Caller,
 ) {
@@ -147,12 +159,15 @@ async fn connection(
 
 async fn respond(
     provider: Arc<Provider>,
-    calls: Arc<Semaphore>,
+    calls: Arc<OpenCalls>,
     request: Request<Incoming>,
     caller: Arc<Caller>,
 ) -> Response<String> {
     let (head, body) = request.into_parts();
-    let permit = calls.try_acquire();
+    let permit = match calls.any.try_acquire() {
+        Err(_full) if head.uri.path() == RELEASE => calls.releases.try_acquire(),
+        other => other,
+    };
     let body = read(body, permit.is_ok(), caller.since + TRANSFER_TIME).await;
     let (call, answer) = match (&head.method, head.uri.path()) {
         (&Method::GET, "/health") => {
@@ -162,7 +177,7 @@ async fn respond(
             let request = body.and_then(|body| Preparation::parse(&body));
             ("get", async { provider.prepare(request?, &caller).await }.await)
         }
-        (&Method::POST, "/ReleaseProfileConfig") => {
+        (&Method::POST, RELEASE) => {
             let request = body.and_then(|body| Unpreparation::parse(&body));
             ("release", async { provider.release(request?, &caller).await }.await)
         }
@@ -208,7 +223,7 @@ async fn read(
 
 fn unknown_call(path: &str) -> CallFailure {
     let status = match path {
-        "/health" | "/GetProfileConfig" | "/ReleaseProfileConfig" => StatusCode::METHOD_NOT_ALLOWED,
+        "/health" | "/GetProfileConfig" | RELEASE => StatusCode::METHOD_NOT_ALLOWED,
         _ => StatusCode::NOT_FOUND,
     };
     CallFailure::new(

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use hyper::StatusCode;
-use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use super::CallFailure;
@@ -32,17 +32,18 @@ type DeviceLock = tokio::sync::Mutex<()>;
 pub(super) struct Turns {
     /// The devices for which calls run or wait.
     devices: Mutex<BTreeMap<Device, Weak<DeviceLock>>>,
-    adds: Semaphore,
-    dels: Semaphore,
+    adds: Arc<Semaphore>,
+    dels: Arc<Semaphore>,
 }
 
 /// Lets a call run the plugin until it is dropped.
-pub(super) type Turn<'a> = (OwnedMutexGuard<()>, SemaphorePermit<'a>);
+pub(super) type Turn = (OwnedMutexGuard<()>, OwnedSemaphorePermit);
 
 impl Turns {
     /// No call gets a turn before [`Turns::open`].
     pub(super) fn new() -> Turns {
-        Turns { devices: Mutex::default(), adds: Semaphore::new(0), dels: Semaphore::new(0) }
+        let closed = || Arc::new(Semaphore::new(0));
+        Turns { devices: Mutex::default(), adds: closed(), dels: closed() }
     }
 
     pub(super) fn open(&self) {
@@ -60,14 +61,14 @@ impl Turns {
         device: &Device,
         caller: &Caller,
         deadline: Instant,
-    ) -> Result<Turn<'_>, CallFailure> {
+    ) -> Result<Turn, CallFailure> {
         let places = match verb {
             Verb::Add => &self.adds,
             Verb::Del => &self.dels,
         };
         let waiting = async {
             let device = self.lock_of(device).lock_owned().await;
-            Some((device, places.acquire().await.ok()?))
+            Some((device, Arc::clone(places).acquire_owned().await.ok()?))
         };
         let unavailable = |message| CallFailure::new(StatusCode::SERVICE_UNAVAILABLE, message);
         let turn = timeout_at(deadline, waiting).await.ok().flatten().ok_or_else(|| {

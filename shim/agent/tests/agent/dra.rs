@@ -331,10 +331,11 @@ async fn plugins_that_hang_are_few_let_releases_pass_and_end_before_dranet_gives
     }
     wait_for("four plugins", || site.calls().len() >= 4);
     let pid = fs::read_to_string(site.node.path("pid")).unwrap();
-    site.dranet.release(&device("other")).await.unwrap();
     for number in 8..40 {
         calls.push(send(number).await);
     }
+    wait_for("the refusals", || site.counted("get", 503) >= 8.0);
+    site.dranet.release(&device("other")).await.unwrap();
     let mut causes = [("was killed", 0), ("took all the time", 0), ("busy with 32", 0)];
     for call in calls {
         let (_, text) = call.answer().await.unwrap();

@@ -8,12 +8,13 @@ use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::cri::Runtime;
-use quorate_testbed::dranet::{ClaimedDevice, Dranet, GET, RELEASE};
+use quorate_testbed::dranet::{ClaimedDevice, Dranet, GET, RELEASE, SentCall};
 use quorate_testbed::kubelet::Kubelet;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::process::{children_of, output_of};
 use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
+use rustix::process::Pid;
 use serde_json::{Value, json};
 
 use super::pools::{command, run, save, values};
@@ -92,6 +93,15 @@ impl Site {
         let (status, text) = self.dranet.call(GET, &device.request()).await?;
         ensure!(status == code && text.contains(cause), "{status} {text}");
         Ok(())
+    }
+
+    async fn send(&self, device: &ClaimedDevice) -> Result<SentCall> {
+        self.dranet.send(GET, &device.request().to_string()).await
+    }
+
+    async fn wait_for_plugins(&self, count: usize) -> Result<Vec<Pid>> {
+        let running = || Some(children_of(self.worker.agent.id())).filter(|all| all.len() == count);
+        until("the plugins", PATIENCE, async || running().context("not all run yet")).await
     }
 
     async fn holders(&self) -> Result<Vec<String>> {
@@ -339,19 +349,38 @@ async fn the_console_finds_a_claim_by_its_name_or_uid() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_caller_that_leaves_keeps_only_what_it_had_before() -> Result<()> {
     let site = Site::start().await?;
-    let (held, new) = (train("a", "rail").without_pod(), train("b", "rail").without_pod());
+    let [held, unrecorded, new] = ["a", "b", "c"].map(|uid| train(uid, "rail").without_pod());
     site.dranet.prepare(&held).await?;
+    site.dranet.prepare(&unrecorded).await?;
+    let record = site.worker.node.folder().join("state/ledger/claim-b:0000-8a-00-0:rail");
+    std::fs::remove_file(&record)?;
     site.cluster.pause(0)?;
-    let send =
-        async |device: &ClaimedDevice| site.dranet.send(GET, &device.request().to_string()).await;
-    let calls = [send(&held).await?, send(&new).await?];
-    until_true("both plugins", async || Ok(children_of(site.worker.agent.id()).len() == 2)).await?;
+    let calls = [site.send(&held).await?, site.send(&unrecorded).await?, site.send(&new).await?];
+    site.wait_for_plugins(3).await?;
     drop(calls);
     site.cluster.resume(0)?;
     let ended = r#"dra_calls_total{call="get",code="200"}"#;
-    until_true("both ADDs", async || Ok(site.worker.metric(ended).await? >= 3.0)).await?;
-    site.wait_for_holders(&["claim-a"]).await?;
-    site.worker.wait_for_files("ledger", 1).await
+    until_true("the ADDs", async || Ok(site.worker.metric(ended).await? >= 5.0)).await?;
+    site.wait_for_holders(&["claim-a", "claim-b"]).await?;
+    assert!(record.exists());
+    site.worker.wait_for_files("ledger", 2).await
+}
+
+/// It could otherwise write its record after those of the next agent.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_add_ends_with_its_agent() -> Result<()> {
+    let mut site = Site::start().await?;
+    site.dranet.prepare(&train("a", "rail")).await?;
+    site.cluster.pause(0)?;
+    let _call = site.send(&train("b", "rail")).await?;
+    let plugin = site.wait_for_plugins(1).await?[0];
+    let begun = site.worker.node.folder().join("state/ledger/claim-b:0000-8a-00-0:rail");
+    until_true("the record's file", async || Ok(begun.exists())).await?;
+    site.worker.agent.kill()?;
+    site.cluster.resume(0)?;
+    until_true("its end", async || Ok(!std::fs::exists(format!("/proc/{plugin}/cwd"))?)).await?;
+    assert_eq!(std::fs::read(begun)?, b"");
+    Ok(())
 }
 
 /// The kubelet lists the name all the time, and the successor gets no sandbox without this address.
