@@ -93,6 +93,9 @@ pub struct Claims {
     /// node is prepared again as soon as old volumes answer.
     #[serde(default)]
     pub repeats_calls: bool,
+    /// Agents are killed in a call, and some pods never get an answer. An ADD delivers its claim's spool first.
+    #[serde(default)]
+    pub interrupts_calls: bool,
 }
 
 /// The network with racks.
@@ -309,13 +312,30 @@ impl Plan {
         }
         if let Some(claims) = &mut self.claims {
             claims.repeats_calls = rng.random_bool(0.7);
+            claims.interrupts_calls = claims.repeats_calls;
+            let may_skip = self.nodes > 1 && self.racks.is_none() && !self.deletes_nodes;
+            if claims.interrupts_calls && may_skip && rng.random_bool(0.4) {
+                self.addresses_v6 = self.addresses;
+                let backup_ms = self.restore_late_backup(rng);
+                self.skip_dead_node(rng, backup_ms);
+            }
         }
+    }
+
+    /// Whether a recovery can take one of a claim's two addresses. Sandboxes have only one then, so that the other stays.
+    pub(crate) fn splits_claims(&self) -> bool {
+        self.claims.is_some() && self.skips_dead_nodes
     }
 
     /// Adds pods with claims, addresses for them, and more often a reboot and a disaster.
     fn add_claims(&mut self, rng: &mut SmallRng) {
         let pods = rng.random_range(1..=2);
-        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.8), repeats_calls: false });
+        self.claims = Some(Claims {
+            pods,
+            names_pods: rng.random_bool(0.8),
+            repeats_calls: false,
+            interrupts_calls: false,
+        });
         let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
         self.addresses += more;
         if self.addresses_v6 > 0 {
@@ -398,16 +418,27 @@ impl Plan {
         if rng.random_bool(0.4) {
             return;
         }
-        let backup_ms = self.load_ms - rng.random_range(300..1_500);
-        self.disaster = Some(Disaster::Restored { backup_ms });
-        // Launcher pods keep addresses, and other pods get the released ones at once.
-        (self.no_live_migration, self.cool_down_ms) = (true, 0);
-        self.faults.retain(|fault| fault.at_ms + fault.lasts_ms < backup_ms);
-        self.skips_dead_nodes = rng.random_bool(0.5);
-        if self.skips_dead_nodes {
-            let dies = fault(rng, FaultKind::NodeDies, self.load_ms);
-            self.faults.push(Fault { at_ms: backup_ms + 50, lasts_ms: 20, ..dies });
+        // Launcher pods keep addresses.
+        self.no_live_migration = true;
+        let backup_ms = self.restore_late_backup(rng);
+        if rng.random_bool(0.5) {
+            self.skip_dead_node(rng, backup_ms);
         }
+    }
+
+    /// Restores a backup from after all faults, and returns its time. Other pods get released addresses at once.
+    fn restore_late_backup(&mut self, rng: &mut SmallRng) -> u64 {
+        let backup_ms = self.load_ms - rng.random_range(300..1_500);
+        (self.disaster, self.cool_down_ms) = (Some(Disaster::Restored { backup_ms }), 0);
+        self.faults.retain(|fault| fault.at_ms + fault.lasts_ms < backup_ms);
+        backup_ms
+    }
+
+    /// Lets a node die right after the backup. The operator skips it in the recovery.
+    fn skip_dead_node(&mut self, rng: &mut SmallRng, backup_ms: u64) {
+        self.skips_dead_nodes = true;
+        let dies = fault(rng, FaultKind::NodeDies, self.load_ms);
+        self.faults.push(Fault { at_ms: backup_ms + 50, lasts_ms: 20, ..dies });
     }
 
     /// Adds the network of whereabouts, and the faults that matter most to a takeover.

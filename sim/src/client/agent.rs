@@ -11,7 +11,7 @@ use super::call::{self, CallError};
 use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
 use super::node::Node;
 use super::plugin::{
-    MOST_RAISES, answer_of, from_wire, given_rows, netns, released, revision, to_wire,
+    MOST_RAISES, answer_of, forget, from_wire, given_rows, netns, released, revision, to_wire,
 };
 use super::{ADD_BUDGET, claims, dranet, rewind, watch};
 use crate::event::{Action, Answer, Attachment, Moment, Revision, RunEvent};
@@ -61,7 +61,7 @@ pub(super) async fn run(node: Node) {
         dranet::let_claims_go_first(&node).await;
         // While pods still call, one may get an address after the listing of this round.
         let (quiet, began) = (node.is_quiet(), world::now());
-        deliver(&node, &mut known).await;
+        drop(deliver(&node, None, &mut known).await);
         // Agents report at other times too, and the cluster must not confuse that with a report of its recovery.
         let is_due = round.is_multiple_of(ROUNDS_PER_REPORT);
         let is_reported = !(node.cluster().is_recovering() || is_due) || report(&node).await;
@@ -81,9 +81,14 @@ pub(super) async fn run(node: Node) {
     }
 }
 
-/// Delivers the spool in its order, until a call fails.
-async fn deliver(node: &Node, known: &mut bool) {
-    let entries = node.files().spool.clone();
+/// Delivers the spool, or `only` the entries of one attachment, in their order until a call fails.
+pub(super) async fn deliver(
+    node: &Node,
+    only: Option<&Attachment>,
+    known: &mut bool,
+) -> Result<(), CallError> {
+    let mut entries = node.files().spool.clone();
+    entries.retain(|entry| only.is_none_or(|only| entry.attachment == *only));
     for entry in entries {
         let first = entry.boot_id == node.boot_id() && !*known;
         match send(node, &entry, !first).await {
@@ -98,11 +103,12 @@ async fn deliver(node: &Node, known: &mut bool) {
                     }
                     continue;
                 }
-                _ => return,
+                _ => return Err(failed),
             },
         }
         node.files().spool.retain(|waiting| *waiting != entry);
     }
+    Ok(())
 }
 
 async fn send(node: &Node, entry: &SpoolEntry, spooled: bool) -> Result<(), CallError> {
@@ -375,11 +381,7 @@ async fn collect(
         Ok(answer) => {
             *known = true;
             for attachment in answer.released.iter().map(from_wire).filter(dranet::is_claim) {
-                let is_newer = |record: &LedgerRecord| record.stamp.ns > ns;
-                let boot_id = node.boot_id();
-                node.files().ledger.retain(|of, record| {
-                    *of != attachment || record.boot_id == boot_id && is_newer(record)
-                });
+                forget(node, &attachment, ns);
             }
             node.end(call, released(&[], answer.header.as_ref()));
             false

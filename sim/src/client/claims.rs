@@ -26,8 +26,10 @@ const POD_LISTED: &str = "agent: keeps a claim whose pod has no sandbox";
 const PODS_UNKNOWN: &str = "agent: keeps a claim while the kubelet has forgotten its pods";
 const NO_POD: &str = "agent: keeps a claim without a pod";
 const OUTDATED: &str = "claim: the plugin refuses an earlier address from old volumes";
+const INCOMPLETE: &str = "claim: the plugin refuses to print only some addresses";
 /// What a campaign must have seen of these rules.
-pub(crate) const STEPS: [&str; 5] = [POD_GONE, POD_LISTED, PODS_UNKNOWN, NO_POD, OUTDATED];
+pub(crate) const STEPS: [&str; 6] =
+    [POD_GONE, POD_LISTED, PODS_UNKNOWN, NO_POD, OUTDATED, INCOMPLETE];
 
 /// The ledger records of claims.
 pub(super) type ClaimRecords = Vec<(Attachment, LedgerRecord)>;
@@ -88,6 +90,7 @@ pub(super) fn gone(
     let gone: BTreeSet<Attachment> = judged
         .filter(|(_, candidate)| releases(node, reclaim::judge(candidate, &evidence)))
         .map(|(one, _)| owner(one))
+        .filter(|claim| !node.claim_pods().unanswered.contains(claim))
         .collect();
     for (of, record) in ledger.iter().filter(|(of, _)| gone.contains(of)) {
         forget(node, of, record);
@@ -102,18 +105,23 @@ pub(super) fn forget(node: &Node, attachment: &Attachment, read: &LedgerRecord) 
     node.files().ledger.retain(|of, record| of != attachment || !is_it(record));
 }
 
-/// Whether old volumes answer a claim's ADD with addresses that it has released since.
-pub(super) fn is_outdated(node: &Node, of: &Attachment, answer: &v1::AllocateResponse) -> bool {
-    planted!(PrintsOutdatedAddress => return false);
+/// Whether the plugin refuses the answer to a claim's ADD: it has addresses that were released since, or lacks some.
+pub(super) fn is_refused(node: &Node, of: &Attachment, answer: &v1::AllocateResponse) -> bool {
     let record = node.files().ledger.get(of).filter(|_| is_claim(of)).cloned();
     let (Some(record), Some(allocation)) = (record, &answer.allocation) else { return false };
     let stamp = Stamp { epoch: record.stamp.epoch, boot_ns: record.stamp.ns };
     let record = Record::of(allocation_of(node, of, &record), stamp, record.incarnation);
-    let is_outdated = record.supersedes(allocation, &node.boot_id());
-    if is_outdated {
-        record_once(node, OUTDATED);
-    }
-    is_outdated
+    let step = if record.supersedes(allocation, &node.boot_id()) {
+        planted!(PrintsOutdatedAddress => return false);
+        OUTDATED
+    } else if record.has_more_than(allocation, node.cluster().pools().len()) {
+        planted!(PrintsSomeAddresses => return false);
+        INCOMPLETE
+    } else {
+        return allocation.addresses.is_empty();
+    };
+    record_once(node, step);
+    true
 }
 
 fn releases(node: &Node, verdict: Verdict) -> bool {

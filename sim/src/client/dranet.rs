@@ -3,19 +3,18 @@
 //! An interface counts as up from the answer to its preparation on: DRANET gives the addresses to each later sandbox
 //! without asking again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_proto::v1;
 use quorate_shim::reclaim::claims::{PodAt, PodListing, PodSandbox, name_of};
 use quorate_state::planted;
 
-use super::files::SpooledCall;
 use super::kubelet::{self, Pod, chance, pause};
 use super::node::Node;
-use super::plugin::{self, PluginProcess};
-use super::{NETWORK, agent};
+use super::{NETWORK, agent, plugin, provider};
 use crate::event::{Attachment, RunEvent};
+use crate::faults::FaultKind;
 use crate::plan::Disaster;
 use crate::runtime::world;
 
@@ -35,18 +34,10 @@ const PREPARED_AFTER_REBOOT: &str = "claim: prepared again after a reboot";
 const PASSED_ON: &str = "claim: used by the next pod";
 const DELETED_BY_FORCE: &str = "claim: its pod runs beside its successor";
 const ABANDONED: &str = "claim: a release is dropped because DRANET has left";
-const RELEASED_AGAIN: &str = "claim: a killed DEL runs once more";
-const ABORTED: &str = "claim: the agent aborts an ADD whose answer is lost";
+const UNANSWERED: &str = "claim: its pod is deleted after two lost answers";
 /// What a campaign must have seen of claims.
-pub(crate) const STEPS: [&str; 7] = [
-    PREPARED_AGAIN,
-    PREPARED_AFTER_REBOOT,
-    PASSED_ON,
-    DELETED_BY_FORCE,
-    ABANDONED,
-    RELEASED_AGAIN,
-    ABORTED,
-];
+pub(crate) const STEPS: [&str; 6] =
+    [PREPARED_AGAIN, PREPARED_AFTER_REBOOT, PASSED_ON, DELETED_BY_FORCE, ABANDONED, UNANSWERED];
 
 /// What Kubernetes, the runtime and the agent know of a node's pods with claims.
 #[derive(Default)]
@@ -61,6 +52,8 @@ pub(super) struct ClaimPods {
     awaits_old_volumes: bool,
     /// What the agent has noted of its calls.
     pub requested: Vec<PodAt>,
+    /// New claims for which DRANET has no answer. Only aborts may release them, as with a DRANET that names no pods.
+    pub unanswered: BTreeSet<Attachment>,
 }
 
 #[derive(Clone)]
@@ -103,6 +96,27 @@ pub(super) fn start(node: &Node, places: usize) {
     let bound = std::mem::take(&mut node.claim_pods().bound);
     *node.claim_pods() = ClaimPods { bound, ..ClaimPods::default() };
     (0..places).for_each(|place| node.add_place(run(node.clone(), place)));
+    if node.cluster().plan().splits_claims() {
+        node.add_place(meet_skipped_node(node.clone(), places));
+    }
+}
+
+/// A claim may get an address that the backup has for a dead node. It is prepared again after the recovery.
+async fn meet_skipped_node(node: Node, place: usize) {
+    let cluster = node.cluster();
+    wait_until(&node, || cluster.nodes().iter().any(Node::is_dead)).await;
+    pause(50, 200).await;
+    let pod = next_pod(&node, None);
+    node.claim_pods().bound.insert(place, pod.clone());
+    if prepare(&node, &pod).await {
+        wait_until(&node, || cluster.is_recovering()).await;
+        wait_until(&node, || !cluster.is_recovering()).await;
+        node.take_down(&pod.attachment);
+        prepare(&node, &pod).await;
+    }
+    end(&node, &pod).await;
+    node.claim_pods().bound.remove(&place);
+    node.pod_ended();
 }
 
 /// Runs pods in one place of a node, one after the other, until the node winds down.
@@ -207,7 +221,21 @@ async fn wait_until(node: &Node, is_due: impl Fn() -> bool) {
     }
 }
 
-fn repeats_calls(node: &Node) -> bool {
+pub(super) fn interrupts_calls(node: &Node) -> bool {
+    node.cluster().plan().claims.is_some_and(|claims| claims.interrupts_calls)
+}
+
+/// Whether no abort is lost or undone, and no refused ADD takes effect as a copy.
+fn aborts_are_enough(node: &Node) -> bool {
+    use FaultKind::{LinkDuplicating, NodeFiles, NodeInThePast};
+    let plan = node.cluster().plan();
+    let mut kinds = plan.faults.iter().map(|fault| fault.kind);
+    interrupts_calls(node)
+        && plan.disaster.is_none()
+        && !kinds.any(|kind| matches!(kind, LinkDuplicating | NodeFiles | NodeInThePast))
+}
+
+pub(super) fn repeats_calls(node: &Node) -> bool {
     node.cluster().plan().claims.is_some_and(|claims| claims.repeats_calls)
 }
 
@@ -227,16 +255,28 @@ fn next_pod(node: &Node, last: Option<&ClaimPod>) -> ClaimPod {
 
 fn new_claim(node: &Node) -> Attachment {
     let container = format!("{CLAIM}{}", node.new_container());
-    Attachment {
+    let claim = Attachment {
         node: node.name(),
         network: NETWORK.to_owned(),
         container,
         ifname: DEVICE.to_owned(),
+    };
+    if aborts_are_enough(node) {
+        node.claim_pods().unanswered.insert(claim.clone());
     }
+    claim
 }
 
 /// Tries until the claim has its addresses. False if the pod is deleted first.
 async fn prepare(node: &Node, pod: &ClaimPod) -> bool {
+    if node.claim_pods().unanswered.contains(&pod.attachment) && chance(10) {
+        for _ in 0..2 {
+            provider::prepare(node, &pod.attachment, &as_named(node, pod), 100).await;
+            pause(20, 100).await;
+        }
+        note(node, UNANSWERED);
+        return false;
+    }
     while !try_prepare(node, pod, false).await {
         if node.is_winding_down() || chance(10) {
             return false;
@@ -246,27 +286,17 @@ async fn prepare(node: &Node, pod: &ClaimPod) -> bool {
     true
 }
 
-async fn try_prepare(node: &Node, pod: &ClaimPod, is_in_old_volumes: bool) -> bool {
+/// The pod as DRANET's request has it.
+fn as_named(node: &Node, pod: &ClaimPod) -> Pod {
     let names_pods = node.cluster().plan().claims.is_some_and(|claims| claims.names_pods);
-    let asking = Pod {
-        names: if names_pods { pod.names.clone() } else { v1::Pod::default() },
-        is_in_old_volumes,
-        ..Pod::default()
-    };
-    node.until_agent_runs().await;
-    let ns = node.boot_ns();
-    node.claim_pods().requested.push((asking.names.clone(), ns));
-    let is_new = repeats_calls(node) && !node.files().ledger.contains_key(&pod.attachment);
-    let process = PluginProcess::new(node);
-    let printed =
-        kubelet::killable(&process, plugin::add(&process, &pod.attachment, &asking)).await;
-    if is_new && printed.as_ref().is_none_or(|result| result.is_some() && chance(CALLER_LEAVES)) {
-        note(node, ABORTED);
-        node.files().ledger.remove(&pod.attachment);
-        plugin::spool(node, SpooledCall::Abort, &pod.attachment, node.stamp(ns));
-        return false;
-    }
-    let Some(addresses) = printed.flatten() else { return false };
+    Pod { names: if names_pods { pod.names.clone() } else { v1::Pod::default() }, ..Pod::default() }
+}
+
+async fn try_prepare(node: &Node, pod: &ClaimPod, is_in_old_volumes: bool) -> bool {
+    let asking = Pod { is_in_old_volumes, ..as_named(node, pod) };
+    let answer = provider::prepare(node, &pod.attachment, &asking, CALLER_LEAVES).await;
+    let Some(addresses) = answer else { return false };
+    node.claim_pods().unanswered.remove(&pod.attachment);
     node.up(&pod.attachment, addresses);
     true
 }
@@ -308,30 +338,18 @@ async fn end(node: &Node, pod: &ClaimPod) {
         .sandboxes
         .entry(pod.names.uid.clone())
         .and_modify(|sandbox| sandbox.is_running = false);
-    if !chance(RELEASE_LOST) {
-        let del = async || {
-            let process = PluginProcess::new(node);
-            kubelet::killable(&process, plugin::del(&process, &pod.attachment)).await
-        };
-        if del().await.is_none() && repeats_calls(node) {
-            note(node, RELEASED_AGAIN);
-            del().await;
-        }
+    if node.claim_pods().unanswered.contains(&pod.attachment) {
+        // DRANET has recorded nothing that it could release.
+    } else if !chance(RELEASE_LOST) {
+        provider::release(node, &pod.attachment).await;
     } else if chance(50) {
         note(node, ABANDONED);
-        planted!(RunsAbandonedRelease => node.add_place(release_late(node.clone(), pod.attachment.clone())));
+        planted!(RunsAbandonedRelease => node.add_place(provider::release_late(node.clone(), pod.attachment.clone(), None)));
     }
     node.claim_pods().sandboxes.remove(&pod.names.uid);
     node.unlist(&pod.attachment.container);
 }
 
-#[cfg(feature = "planted-bugs")]
-async fn release_late(node: Node, attachment: Attachment) {
-    pause(200, 400).await;
-    plugin::del(&PluginProcess::new(&node), &attachment).await;
-    node.pod_ended();
-}
-
-fn note(node: &Node, step: &'static str) {
+pub(super) fn note(node: &Node, step: &'static str) {
     node.record(RunEvent::Controller { name: node.name(), step });
 }

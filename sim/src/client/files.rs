@@ -46,6 +46,8 @@ pub(super) struct LedgerRecord {
     /// What a launcher pod keeps for its guest.
     pub kept: Vec<v1::KeptAddress>,
     pub routers: Vec<String>,
+    /// The ADD of `stamp` has assigned them.
+    pub is_fresh: bool,
 }
 
 impl LedgerRecord {
@@ -67,6 +69,7 @@ impl LedgerRecord {
             cluster_version: 0,
             kept: allocation.kept.clone(),
             routers,
+            is_fresh: allocation.made.is_some_and(|made| made.boot_ns == stamp.ns),
         }
     }
 }

@@ -285,11 +285,7 @@ pub(super) async fn tear_down(node: &Node, attachment: &Attachment) {
     node.unlist(&attachment.container);
 }
 
-pub(super) async fn add(
-    node: &Node,
-    attachment: &Attachment,
-    pod: &Pod,
-) -> Option<BTreeSet<IpAddr>> {
+async fn add(node: &Node, attachment: &Attachment, pod: &Pod) -> Option<BTreeSet<IpAddr>> {
     let process = PluginProcess::new(node);
     killable(&process, plugin::add(&process, attachment, pod)).await.flatten()
 }

@@ -9,7 +9,7 @@
 //! - `plugin`: ADD and DEL; `rewind`: how it handles a boot clock that went back.
 //! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
 //! - `blue`: pods of the network that begins with whereabouts; `racks`: those of the network with racks.
-//! - `dranet`: pods with claims; `claims`: what the agent does about them.
+//! - `dranet`: pods with claims; `provider`: how the agent answers their calls; `claims`: how it judges them.
 //! - `agent`: delivers the spool, and releases the addresses of containers that are gone; `watch`: records the addresses
 //!   from whereabouts.
 
@@ -27,6 +27,7 @@ mod files;
 mod kubelet;
 pub mod node;
 mod plugin;
+pub(crate) mod provider;
 mod racks;
 mod rewind;
 pub(crate) mod watch;

@@ -77,6 +77,7 @@ pub(super) async fn add(
     let ns = node.boot_ns();
     let budget = budget(node, ADD_BUDGET, ADD_BREAKER);
     let deadline = world::after(budget);
+    let pools = pools(node, attachment, pod);
     let mut unknown = false;
     for _ in 0..=MOST_RAISES {
         let stamp = node.stamp(ns);
@@ -87,7 +88,7 @@ pub(super) async fn add(
             identity: pod.identity.clone(),
             live_migration: !node.cluster().plan().no_live_migration,
             stamp,
-            slots: pools(node, pod).iter().map(|pool| vec![(*pool).to_owned()]).collect(),
+            slots: pools.iter().map(|pool| vec![(*pool).to_owned()]).collect(),
         };
         let call = process.begin(action, budget + SLACK);
         let request = allocate(node, attachment, pod, stamp);
@@ -98,7 +99,7 @@ pub(super) async fn add(
                 let addresses = addresses(&answer);
                 // The ledger is written before the result is printed.
                 let record = record(node, pod, stamp, &answer);
-                let is_usable = !claims::is_outdated(node, attachment, &answer);
+                let is_usable = !claims::is_refused(node, attachment, &answer);
                 if is_usable {
                     note_kept(node, attachment, &record);
                     node.files().ledger.insert(attachment.clone(), record);
@@ -189,16 +190,21 @@ pub(super) fn note_kept(node: &Node, attachment: &Attachment, record: &LedgerRec
 
 /// DEL. It always succeeds.
 pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
+    del_at(process, attachment, process.node.boot_ns()).await;
+}
+
+/// A DEL with this time in its stamp.
+pub(super) async fn del_at(process: &PluginProcess, attachment: &Attachment, ns: u64) {
     let node = &process.node;
     if node.is_copy() {
         return;
     }
-    let ns = node.boot_ns();
     let budget = budget(node, DEL_BUDGET, DEL_BREAKER);
     let deadline = world::after(budget);
     let early = node.stamp(ns);
-    if dranet::is_claim(attachment) && node.files().ledger.remove(attachment).is_some() {
+    if dranet::is_claim(attachment) && node.files().ledger.contains_key(attachment) {
         spool(node, SpooledCall::Release, attachment, early);
+        forget(node, attachment, ns);
     }
     for raises in 0..=MOST_RAISES {
         let stamp = node.stamp(ns);
@@ -214,7 +220,7 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
         let failed = match answer {
             Ok(answer) => {
                 node.files().breaker = None;
-                node.files().ledger.remove(attachment);
+                forget(node, attachment, ns);
                 node.files().spool.retain(|entry| {
                     (entry.call, &entry.attachment, entry.stamp)
                         != (SpooledCall::Release, attachment, early)
@@ -236,7 +242,7 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
             }
             _ => {
                 spool(node, SpooledCall::Release, attachment, stamp);
-                node.files().ledger.remove(attachment);
+                forget(node, attachment, ns);
                 process.end(call, Answer::Spooled);
                 return;
             }
@@ -244,9 +250,21 @@ pub(super) async fn del(process: &PluginProcess, attachment: &Attachment) {
     }
 }
 
+/// Removes the record of an attachment that has ended at `ns`, unless it is of a later ADD.
+pub(super) fn forget(node: &Node, attachment: &Attachment, ns: u64) {
+    let boot_id = node.boot_id();
+    let is_newer = |record: &LedgerRecord| record.boot_id == boot_id && record.stamp.ns > ns;
+    node.files().ledger.retain(|of, record| of != attachment || is_newer(record));
+}
+
 /// The pools from which a pod asks for an address.
-fn pools<'a>(node: &Node, pod: &'a Pod) -> Vec<&'a str> {
+fn pools<'a>(node: &Node, attachment: &Attachment, pod: &'a Pod) -> Vec<&'a str> {
     match pod.network {
+        Network::Storage
+            if node.cluster().plan().splits_claims() && !dranet::is_claim(attachment) =>
+        {
+            node.cluster().pools()[..1].to_vec()
+        }
         Network::Storage => node.cluster().pools().to_vec(),
         Network::Blue => vec![whereabouts::CIDR],
         Network::Racks => pod.slots.iter().map(String::as_str).collect(),
@@ -292,7 +310,7 @@ fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1
     v1::AllocateRequest {
         attachment: Some(to_wire(attachment)),
         stamp: Some(stamp.into()),
-        slots: pools(node, pod).iter().map(slot).collect(),
+        slots: pools(node, attachment, pod).iter().map(slot).collect(),
         pod: Some(pod.names.clone()),
         live_migration: !node.cluster().plan().no_live_migration,
         routers: pod.network.routers(),

@@ -5,7 +5,7 @@ use std::fmt;
 
 use strum::VariantArray;
 
-use crate::client::{agent, blue, claims, controller, dranet, watch};
+use crate::client::{agent, blue, claims, controller, dranet, provider, watch};
 use crate::cluster::{deleted, disaster, enrolment, racks, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
@@ -83,6 +83,7 @@ impl Coverage {
             .chain(agent::STEPS)
             .chain(controller::STEPS)
             .chain(dranet::STEPS)
+            .chain(provider::STEPS)
             .chain(claims::STEPS)
             .chain(watch::STEPS)
             .chain(takeover::STEPS)

@@ -7,8 +7,16 @@ use super::Finding;
 use super::history::{RunHistory, Shows, name};
 use crate::event::{Action, Answer, Attachment, Event, RunEvent};
 
-/// Finds answers that do not have exactly one suitable address for each slot.
+/// Finds answers that do not have exactly one suitable address for each slot, and interfaces that a recovery has left
+/// with fewer.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
+    if let RunEvent::InterfaceUp { attachment, addresses } = &event.kind
+        && history.survivors.get(attachment).is_some_and(|had| addresses.len() < had.len())
+        && history.releases_of(attachment).next().is_none()
+    {
+        let message = format!("{} is set up again with only {addresses:?}", name(attachment));
+        return vec![Finding { guarantee: "G4", at: event.at, calls: Vec::new(), message }];
+    }
     let RunEvent::CallEnded { call, answer: Answer::Allocated { addresses, .. } } = &event.kind
     else {
         return Vec::new();

@@ -499,7 +499,8 @@ impl RunHistory {
 
     /// May it have lost an address in a conflict with a skipped node?
     pub(super) fn is_in_conflict(&self, attachment: &Attachment) -> bool {
-        self.survivors.get(attachment).is_some_and(|has| !has.is_disjoint(&self.of_skipped))
+        let had = self.survivors.get(attachment).or(self.of_claims.get(attachment));
+        had.is_some_and(|has| !has.is_disjoint(&self.of_skipped))
     }
 
     /// Is it a launcher pod in a network with `liveMigration`?

@@ -1,0 +1,92 @@
+//! The agent's side of DRANET's calls: it runs the plugin, aborts an ADD whose answer is lost, and may be killed meanwhile.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use quorate_proto::reason::Effect;
+use quorate_state::planted;
+
+use super::agent;
+use super::dranet::{interrupts_calls, note, repeats_calls};
+use super::files::SpooledCall;
+use super::kubelet::{Pod, chance, killable, pause};
+use super::node::Node;
+use super::plugin::{self, PluginProcess};
+use crate::event::Attachment;
+
+const RELEASED_AGAIN: &str = "claim: a killed DEL runs once more";
+const ABORTED: &str = "claim: the agent aborts an ADD whose answer is lost";
+const NOT_SENT: &str = "claim: an ADD fails because its spool is not delivered";
+const ADD_ENDED: &str = "claim: an ADD ends with its agent";
+const LATE_DEL: &str = "claim: a DEL outlives its agent, and runs after the next ADD";
+/// What a campaign must have seen of these calls.
+pub(crate) const STEPS: [&str; 5] = [RELEASED_AGAIN, ABORTED, NOT_SENT, ADD_ENDED, LATE_DEL];
+
+/// `GetProfileConfig`. `leaves` is the percentage of first answers that come after DRANET has left.
+pub(super) async fn prepare(
+    node: &Node,
+    claim: &Attachment,
+    pod: &Pod,
+    leaves: u32,
+) -> Option<BTreeSet<IpAddr>> {
+    node.until_agent_runs().await;
+    let request = (pod.names.clone(), node.boot_ns());
+    node.claim_pods().requested.push(request);
+    if interrupts_calls(node) && !Box::pin(deliver_first(node, claim)).await {
+        note(node, NOT_SENT);
+        return None;
+    }
+    let (ns, process) = (node.boot_ns(), PluginProcess::new(node));
+    let is_new = repeats_calls(node) && !node.files().ledger.contains_key(claim);
+    let printed = killable(&process, plugin::add(&process, claim, pod)).await;
+    if printed.is_none() && interrupts_calls(node) && chance(30) {
+        note(node, ADD_ENDED);
+        node.claim_pods().requested.clear();
+        node.claim_pods().unanswered.remove(claim);
+        return None;
+    }
+    if !(is_new && printed.as_ref().is_none_or(|result| result.is_some() && chance(leaves))) {
+        return printed.flatten();
+    }
+    if !interrupts_calls(node) || node.files().ledger.get(claim).is_none_or(|it| it.is_fresh) {
+        note(node, ABORTED);
+        plugin::forget(node, claim, ns);
+        plugin::spool(node, SpooledCall::Abort, claim, node.stamp(ns));
+    }
+    None
+}
+
+/// Whether the cluster has answered the claim's entries in the spool.
+async fn deliver_first(node: &Node, claim: &Attachment) -> bool {
+    planted!(OvertakesAbort => return true);
+    let delivery = agent::deliver(node, Some(claim), &mut false).await;
+    delivery.err().is_none_or(|failed| failed.effect == Effect::Refused)
+}
+
+/// `ReleaseProfileConfig`.
+pub(super) async fn release(node: &Node, claim: &Attachment) {
+    if interrupts_calls(node) && chance(15) {
+        node.claim_pods().requested.clear();
+        planted!(StampsLateRelease => return node.add_place(release_late(node.clone(), claim.clone(), None)));
+        return node.add_place(release_late(node.clone(), claim.clone(), Some(node.boot_ns())));
+    }
+    let del = async || {
+        let process = PluginProcess::new(node);
+        killable(&process, plugin::del(&process, claim)).await
+    };
+    if del().await.is_none() && repeats_calls(node) {
+        note(node, RELEASED_AGAIN);
+        del().await;
+    }
+}
+
+/// A DEL that begins long after DRANET's call has failed. `ns` is the time that the agent has passed for its stamp.
+pub(super) async fn release_late(node: Node, claim: Attachment, ns: Option<u64>) {
+    pause(200, 400).await;
+    let ns = ns.unwrap_or_else(|| node.boot_ns());
+    if node.files().ledger.get(&claim).is_some_and(|record| record.stamp.ns > ns) {
+        note(&node, LATE_DEL);
+    }
+    plugin::del_at(&PluginProcess::new(&node), &claim, ns).await;
+    node.pod_ended();
+}
