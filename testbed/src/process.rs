@@ -15,6 +15,7 @@ use crate::wait::until;
 #[derive(Debug)]
 pub struct Process {
     child: Child,
+    command: Command,
     log: PathBuf,
 }
 
@@ -38,7 +39,7 @@ impl Process {
                 let program = command.get_program().display();
                 format!("starting {program}: `scripts/setup.sh jepsen` installs what runs need")
             })?;
-        Ok(Process { child, log: log.to_owned() })
+        Ok(Process { child, command, log: log.to_owned() })
     }
 
     /// The process id.
@@ -79,6 +80,16 @@ impl Process {
     pub fn kill(&mut self) -> Result<()> {
         self.child.kill()?;
         self.child.wait()?;
+        Ok(())
+    }
+
+    /// Kills it, and starts the same command again.
+    ///
+    /// # Errors
+    /// It cannot be waited for, or not be started.
+    pub fn restart(&mut self) -> Result<()> {
+        self.kill()?;
+        self.child = self.command.spawn()?;
         Ok(())
     }
 

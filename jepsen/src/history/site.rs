@@ -35,6 +35,11 @@ pub enum Act {
         /// The agent's node.
         node: String,
     },
+    /// Kills and restarts an agent while one of its DELs is frozen.
+    KillAgent {
+        /// Its node.
+        node: String,
+    },
     /// Waits until the agents have released all claims. Fails with the addresses that are left.
     CleanUp,
     /// Waits until an agent has made a whole round without a problem.
@@ -114,6 +119,7 @@ impl Act {
             Act::Prepare { .. } => "prepare",
             Act::Unprepare { .. } => "unprepare",
             Act::KillPlugins { .. } => "kill-plugins",
+            Act::KillAgent { .. } => "kill-agent",
             Act::CleanUp => "clean-up",
             Act::Round { .. } => "round",
             Act::Renew { .. } => "renew",

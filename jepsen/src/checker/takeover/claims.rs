@@ -1,4 +1,4 @@
-//! Unique (G1), idempotent (G3), no leak (G6) and no theft (G7) for claims.
+//! Unique (G1), idempotent (G3), atomic (G4), no leak (G6) and no theft (G7) for claims.
 //!
 //! A claim uses its address from the end of a preparation to the beginning of the next release, with or without a sandbox.
 
@@ -14,10 +14,9 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let (facts, claims) = (Facts::of(subject), prepared(subject));
     let (mut findings, mut repeated, mut surveyed) = (Vec::new(), 0, 0);
     for (position, second) in claims.iter().enumerate() {
-        for first in claims[..position].iter().filter(|first| second.from < first.until) {
-            repeated += u64::from(first.owner == second.owner);
-            findings.extend(conflict(&facts, first, second));
-        }
+        let others = || claims[..position].iter().filter(|first| second.from < first.until);
+        repeated += u64::from(others().any(|it| it.owner == second.owner && it.from < second.from));
+        findings.extend(others().find_map(|first| conflict(&facts, first, second)));
     }
     for operation in subject.operations {
         if let Some(Answer::Survey { recovering: false, addresses, .. }) = operation.answer() {
@@ -43,12 +42,14 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         }
     }
     findings.truncate(FINDINGS);
-    let is_kill = |one: &&Operation| {
-        matches!(one.call, Call::Site(Act::KillPlugins { .. })) && one.answer().is_some()
+    let done = |is_it: fn(&Act) -> bool| {
+        let answered = subject.operations.iter().filter(|one| one.answer().is_some());
+        answered.filter(|one| matches!(&one.call, Call::Site(act) if is_it(act))).count() as u64
     };
     let all = [
-        ("killed plugins", subject.operations.iter().filter(is_kill).count() as u64),
-        ("preparations", claims.len() as u64),
+        ("killed plugins", done(|act| matches!(act, Act::KillPlugins { .. }))),
+        ("killed agents", done(|act| matches!(act, Act::KillAgent { .. }))),
+        ("prepared addresses", claims.len() as u64),
         ("repeated ones", repeated),
         ("claims in surveys", surveyed),
     ];
@@ -92,16 +93,29 @@ fn prepared(subject: Subject<'_>) -> Vec<Sandbox<'_>> {
 }
 
 fn conflict(facts: &Facts<'_>, first: &Sandbox<'_>, second: &Sandbox<'_>) -> Option<Finding> {
-    let guarantee = match (first.owner == second.owner, first.address == second.address) {
-        (false, true) if facts.is_protected(first, second.start) => "G1",
-        (true, false) if !has_old_volumes(facts, second.start) => "G3",
+    let (had, has) = (addresses_of(first), addresses_of(second));
+    let guarantee = match first.owner == second.owner {
+        false if first.address == second.address && facts.is_protected(first, second.start) => "G1",
+        true if has.len() < had.len() => "G4",
+        true if has != had && !has_old_volumes(facts, second.start) => "G3",
         _ => return None,
     };
     let what = format!(
         "{} got {}, while {} was prepared with {}",
-        second.owner, second.address, first.owner, first.address
+        second.owner,
+        has.join(" and "),
+        first.owner,
+        had.join(" and ")
     );
     Some(Finding::of(guarantee, what, &[first.start, second.start]))
+}
+
+/// All addresses of the same preparation.
+fn addresses_of<'a>(claim: &Sandbox<'a>) -> &'a [String] {
+    match claim.start.answer() {
+        Some(Answer::Plugin { addresses, .. }) => addresses,
+        _ => &[],
+    }
 }
 
 fn must_be_listed(facts: &Facts<'_>, claim: &Sandbox<'_>, survey: &Operation) -> bool {

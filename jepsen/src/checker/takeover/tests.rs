@@ -267,15 +267,21 @@ fn running_pods_share_a_subnet_and_its_gateway_exactly_with_those_of_their_node(
 
 #[test]
 fn a_claim_keeps_its_address_from_its_preparation_to_its_release() {
-    let prepare = |site: Site, time, pod: &str, address: &str| {
-        let answer = Answer::Plugin { addresses: vec![address.to_owned()], gateway: None };
+    let prepare = |site: Site, time, pod: &str, all: &str| {
+        let answer = Answer::Plugin {
+            addresses: all.split(' ').map(str::to_owned).collect(),
+            gateway: None,
+        };
         site.act(Act::Prepare { owner: owner(pod) }, (time, time), answer)
     };
     let held = || prepare(site(), 1, "a/one", A);
+    let both = |site, time| prepare(site, time, "a/one", &format!("{A} {B}"));
     let released = || held().act(Act::Unprepare { owner: owner("a/one") }, (2, 2), Answer::Done);
     for (site, broken) in [
         (prepare(held(), 3, "b/two", A), &["G1"][..]),
         (prepare(held(), 3, "a/one", B), &["G3"]),
+        (prepare(both(site(), 1), 3, "a/one", B), &["G4"]),
+        (both(both(site(), 1), 3), &[]),
         (held().survey(3, false, &[]), &["G7"]),
         (held().lose(2, RESTORE).survey(4, false, &[]), &["G7"]),
         (prepare(held(), 3, "a/one", A).survey(4, false, &[A]), &[]),

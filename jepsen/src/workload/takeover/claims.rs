@@ -1,5 +1,5 @@
 //! Pods with claims in a small pool, for which DRANET calls the real agent. Some have no sandbox for longer than the agent's
-//! minimum age, kubelets restart, plugins are killed, and many releases are lost or abandoned.
+//! minimum age, kubelets restart, plugins and agents are killed, and many releases are lost or abandoned.
 
 use std::time::{Duration, Instant};
 
@@ -7,11 +7,12 @@ use anyhow::{Result, anyhow};
 use quorate_testbed::allocated;
 use quorate_testbed::dranet::{ClaimedDevice, GET, RELEASE};
 use rand::Rng;
+use serde_json::json;
 
 use super::node::Node;
 use super::operator::ctl;
 use super::site::{Site, Task};
-use super::{NAMESPACE, VIOLET};
+use super::{NAMESPACE, Network, TEAL, VIOLET};
 use crate::history::call::{Answer, Owner};
 use crate::history::site::Act;
 
@@ -19,28 +20,48 @@ use crate::history::site::Act;
 pub(super) const PLACES: usize = 3;
 /// Time for the agents to release all claims after the faults.
 const CLEAN_UP: Duration = Duration::from_secs(60);
+/// The second pool of the profile `teal`.
+const TEAL_V6: Network = Network { name: "teal-v6", range: "fd74::/120" };
 
 /// The agents' file.
 pub(super) fn profiles() -> String {
-    format!("dra: {{profiles: {{{0}: {{pools: [{0}], addTimeoutMs: 2000}}}}}}", VIOLET.name)
+    let profiles = json!({
+        VIOLET.name: {"pools": [VIOLET.name], "addTimeoutMs": 2_000},
+        TEAL.name: {"pools": [TEAL.name, TEAL_V6.name], "addTimeoutMs": 2_000},
+    });
+    json!({"dra": {"profiles": profiles}}).to_string()
 }
 
-pub(super) async fn create_pool(site: &Site) -> Result<()> {
-    let create =
-        ["--timeout=30s", "pool", "create", VIOLET.name, "--cidr", VIOLET.range, "--cool-down=0"];
-    ctl(site, &create).await?.map_err(|why| anyhow!(why))
+pub(super) async fn create_pools(site: &Site) -> Result<()> {
+    for Network { name, range } in [VIOLET, TEAL_V6] {
+        let create = ["--timeout=30s", "pool", "create", name, "--cidr", range, "--cool-down=0"];
+        ctl(site, &create).await?.map_err(|why| anyhow!(why))?;
+    }
+    Ok(())
 }
 
 struct ClaimPod<'a> {
     node: &'a Node,
     name: String,
     uid: String,
+    profile: Network,
     device: ClaimedDevice,
 }
 
-impl ClaimPod<'_> {
+impl<'a> ClaimPod<'a> {
+    /// A pod that the kubelet lists from now on.
+    fn bind(node: &'a Node, (uid, name): (String, String), profile: Network) -> ClaimPod<'a> {
+        node.bind(&name, true);
+        let device = ClaimedDevice::of(&format!("{NAMESPACE}/{name}"), &uid, profile.name);
+        ClaimPod { node, name, uid, profile, device }
+    }
+
+    fn with_claim_of(self, last: &ClaimPod<'_>) -> ClaimPod<'a> {
+        ClaimPod { device: self.device.with_claim(&last.device.claim_uid), ..self }
+    }
+
     fn owner(&self) -> Owner {
-        Owner::new(&self.node.name, VIOLET.name, &self.device.claim_uid, &self.device.name)
+        Owner::new(&self.node.name, self.profile.name, &self.device.claim_uid, &self.device.name)
     }
 }
 
@@ -49,7 +70,6 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     let (mut task, mut last) = (site.task(), None);
     while site.pause(&mut task, 10..100).await {
         let pod = next_pod(site, &mut task, last);
-        pod.node.bind(&pod.name, true);
         if prepare(&mut task, &pod).await {
             live(site, &mut task, &pod).await;
         } else {
@@ -80,16 +100,59 @@ pub(super) async fn kill_plugins(site: &Site) -> Result<()> {
     Ok(())
 }
 
+/// Now and then kills an agent during a release. Its DEL goes on when the claim's next pod has been prepared.
+pub(super) async fn kill_agents(site: &Site) -> Result<()> {
+    let mut task = site.task();
+    while site.pause(&mut task, 2_000..5_000).await {
+        // The agent of the last node may be paused.
+        let node = &site.nodes[task.rng.random_range(0..2)];
+        let first = ClaimPod::bind(node, site.names(None), VIOLET);
+        prepare(&mut task, &first).await;
+        task.begin(Act::Unprepare { owner: first.owner() });
+        let freezing = node.freeze_del(&first.device.claim_uid);
+        let _call = node.dranet.send(RELEASE, &first.device.release().to_string()).await;
+        node.bind(&first.name, false);
+        task.succeed(Answer::Done);
+        let Some(frozen) = freezing.await? else { continue };
+        task.begin(Act::KillAgent { node: node.name.clone() });
+        node.restart_agent()?;
+        task.succeed(Answer::Done);
+        let next = ClaimPod::bind(node, site.names(None), VIOLET).with_claim_of(&first);
+        for _attempt in 0..5 {
+            if !site.pause(&mut task, 200..400).await || prepare(&mut task, &next).await {
+                break;
+            }
+        }
+        drop(frozen);
+        site.pause(&mut task, 1_500..2_500).await;
+        end(&mut task, &next).await;
+    }
+    Ok(())
+}
+
+/// Until the end, prepares a claim again and again that has this address of `teal` and a second one.
+pub(super) async fn repeat_with(site: &Site, task: &mut Task, cidr: &str) {
+    let mut pod = ClaimPod::bind(&site.nodes[0], site.names(None), TEAL);
+    pod.device.config["interface"]["addresses"] = json!([cidr]);
+    while site.pause(task, 300..900).await {
+        if prepare(task, &pod).await {
+            // A claim that goes on asking for a lost address would be refused for that alone.
+            pod.device.config["interface"] = json!({});
+        }
+    }
+}
+
 /// A new pod. On the same node, it may have the name or the claim of the last one.
 fn next_pod<'a>(site: &'a Site, task: &mut Task, last: Option<ClaimPod<'a>>) -> ClaimPod<'a> {
     let (last, (uid, own)) = (last.filter(|_| task.rng.random_bool(0.6)), site.names(None));
     let name =
         last.as_ref().filter(|_| task.rng.random_bool(0.5)).map_or(own, |last| last.name.clone());
-    let mut device = ClaimedDevice::of(&format!("{NAMESPACE}/{name}"), &uid, VIOLET.name);
-    if let Some(last) = last.as_ref().filter(|_| task.rng.random_bool(0.5)) {
-        device = device.with_claim(&last.device.claim_uid);
+    let node = last.as_ref().map_or_else(|| site.schedule(task), |last| last.node);
+    let pod = ClaimPod::bind(node, (uid, name), VIOLET);
+    match last.filter(|_| task.rng.random_bool(0.5)) {
+        Some(last) => pod.with_claim_of(&last),
+        None => pod,
     }
-    ClaimPod { node: last.map_or_else(|| site.schedule(task), |last| last.node), name, uid, device }
 }
 
 async fn prepare(task: &mut Task, pod: &ClaimPod<'_>) -> bool {
@@ -99,9 +162,11 @@ async fn prepare(task: &mut Task, pod: &ClaimPod<'_>) -> bool {
         let _call = pod.node.dranet.send(GET, &pod.device.request().to_string()).await;
         tokio::time::sleep(Duration::from_millis(task.rng.random_range(0..60))).await;
     }
-    match pod.node.dranet.address(&pod.device).await {
-        Ok(cidr) => {
-            let addresses = cidr.split('/').take(1).map(str::to_owned).collect();
+    match pod.node.dranet.prepare(&pod.device).await {
+        Ok(config) => {
+            let cidrs = config["interface"]["addresses"].as_array().into_iter().flatten();
+            let addresses = cidrs.filter_map(|cidr| cidr.as_str()?.split('/').next());
+            let addresses = addresses.map(str::to_owned).collect();
             task.succeed(Answer::Plugin { addresses, gateway: None });
             true
         }

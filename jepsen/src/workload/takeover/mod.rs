@@ -6,7 +6,7 @@
 //! | `green` | somebody changes only `type`, and sometimes imports |
 //! | `vms` | virtual machines migrate in a pool that other pods keep full |
 //! | `amber` | two virtual machines migrate under whereabouts, also whenever the cluster stops answering |
-//! | `teal` | in runs with a restore, three launcher pods change right after the backup |
+//! | `teal` | in runs with a restore, three launcher pods and a claim change right after the backup |
 //! | `rail` | in runs with a restore, two nodes swap their subnets right after the backup |
 //! | `violet` | a profile for DRANET: pods with claims come and go |
 //!
@@ -90,7 +90,7 @@ impl Network {
 async fn prepare(setting: &Setting) -> Result<()> {
     let site = Site::create(setting).await?;
     operator::declare_pools(&site).await?;
-    claims::create_pool(&site).await?;
+    claims::create_pools(&site).await?;
     enrolment::register(&site).await?;
     rail::prepare(&site).await?;
     site.last_node().pause()?;
@@ -125,6 +125,7 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
             rail::run(site).boxed(),
             successor::run(site).boxed(),
             claims::kill_plugins(site).boxed(),
+            claims::kill_agents(site).boxed(),
         ];
         tasks.extend((0..claims::PLACES).map(|_| claims::run(site).boxed()));
         let vms = (0..).zip(machines::NETWORKS);

@@ -21,6 +21,7 @@ use quorate_testbed::process::{Process, Signal, children_of};
 use quorate_testbed::worker::Namespace;
 use rustix::process::{Pid, kill_process};
 use serde_json::{Value, json};
+use tokio::task::JoinHandle;
 
 use super::kubelet::Sandbox;
 use super::{NAMESPACE, claims};
@@ -52,6 +53,16 @@ pub(super) struct Node {
     folder: PathBuf,
     /// Each sandbox has a link to this one.
     namespace: Namespace,
+}
+
+/// A stopped plugin. It goes on when this is dropped.
+pub(super) struct Frozen(Pid);
+
+impl Drop for Frozen {
+    fn drop(&mut self) {
+        // It may have been killed meanwhile.
+        kill_process(self.0, Signal::CONT).unwrap_or_default();
+    }
 }
 
 impl Node {
@@ -162,6 +173,29 @@ impl Node {
     /// Kills them. False if there are none.
     pub(super) fn kill_plugins(&self) -> bool {
         self.plugins().into_iter().flat_map(|id| kill_process(id, Signal::KILL)).count() > 0
+    }
+
+    /// Freezes the agent's next DEL of a claim as early as possible. `None` if none is seen within half a second.
+    pub(super) fn freeze_del(&self, claim: &str) -> JoinHandle<Option<Frozen>> {
+        let (agent, began) = (self.agent.lock().id(), Instant::now());
+        let variables = ["CNI_COMMAND=DEL\0".to_owned(), format!("CNI_CONTAINERID={claim}\0")];
+        let is_it = move |id: &Pid| {
+            let all = fs::read_to_string(format!("/proc/{id}/environ")).unwrap_or_default();
+            variables.iter().all(|variable| all.contains(variable))
+        };
+        tokio::task::spawn_blocking(move || {
+            while began.elapsed() < Duration::from_millis(500) {
+                if let Some(id) = children_of(agent).into_iter().find(&is_it) {
+                    return kill_process(id, Signal::STOP).ok().map(|()| Frozen(id));
+                }
+                std::thread::sleep(Duration::from_micros(100));
+            }
+            None
+        })
+    }
+
+    pub(super) fn restart_agent(&self) -> Result<()> {
+        self.agent.lock().restart()
     }
 
     fn netns(&self, sandbox: &Sandbox<'_>) -> PathBuf {

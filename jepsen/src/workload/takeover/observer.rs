@@ -24,12 +24,14 @@ pub(super) async fn rounds(site: &Site, node: &Node) -> Result<()> {
     let mut task = site.task();
     while !site.is_done() {
         task.begin(Act::Round { node: node.name.clone() });
-        let mut first = None;
+        let mut first = u64::MAX;
         loop {
             node.check_agent()?;
-            // The pass that ends next may have begun before. A silent agent does not answer.
-            if let Ok(count) = passes(node).await
-                && count >= *first.get_or_insert(count) + 2
+            // A silent agent does not answer, and a restarted one counts from zero.
+            let count = passes(node).await.ok();
+            first = first.min(count.unwrap_or(first));
+            // The pass that ends next may have begun before.
+            if count.is_some_and(|count| count >= first + 2)
                 && is_content(node).await.unwrap_or(false)
             {
                 task.succeed(Answer::Done);

@@ -5,20 +5,22 @@
 //! | 7 | its interface is removed and added again, and another pod gets the address that it kept | give that address to the other pod |
 //! | 8 | its target pod gets an address that the backup has for a node which the operator skips | keep the guest's address, although the pod loses its own |
 //! | 9 | it migrates, and the ADD of its target pod is repeated without the identity | keep the guest's address |
+//!
+//! A claim loses one of its two addresses to that node too. It must not be prepared with only the other one.
 
 use std::time::Duration;
 
 use anyhow::Result;
-use futures::future::join3;
+use futures::future::join4;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::kubernetes::whereabouts::INTERFACE;
 use serde_json::json;
 
-use super::TEAL;
 use super::kubelet::{Del, Running, Sandbox};
 use super::node::Node;
 use super::site::{Site, Task};
+use super::{TEAL, claims};
 use crate::history::call::{Answer, Owner};
 use crate::history::site::{Act, Ipam};
 
@@ -26,8 +28,10 @@ use crate::history::site::{Act, Ipam};
 pub(super) const SILENT_NODE: (&str, &str) = ("other", "silent");
 /// Long enough for a survey to see a source pod.
 const SEEN: Duration = Duration::from_millis(1_500);
-/// The last byte of the address that the silent node has in the backup.
+/// The last byte of an address that the silent node has in the backup.
 const DISPUTED: u8 = 82;
+/// The same for the claim.
+const CLAIMED: u8 = 84;
 
 /// On a slow machine, the cluster can be lost before a step.
 #[derive(Debug, thiserror::Error)]
@@ -73,11 +77,12 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     if !site.only_restores {
         return Ok(());
     }
-    let (mut first, mut second, mut third) = (site.task(), site.task(), site.task());
+    let [mut first, mut second, mut third, mut fourth] = std::array::from_fn(|_| site.task());
     let source = start(site, &mut first, pod(site, Some(7), 71)).await?;
     let launcher = start(site, &mut first, pod(site, Some(7), 72)).await?;
     site.stop(&mut first, source, Del::Runs).await?;
-    let silent = SilentPod::start(site, &mut second).await?;
+    let silent = SilentPod::start(site, &mut second, DISPUTED).await?;
+    let before_claim = SilentPod::start(site, &mut fourth, CLAIMED).await?;
     if !site.until_backup().await {
         return Ok(());
     }
@@ -96,21 +101,27 @@ pub(super) async fn run(site: &Site) -> Result<()> {
         nameless.config["ipam"]["identity"] = json!("");
         site.add(&nameless).await
     };
-    let (replug, conflict, drop_identity) = join3(replug, conflict, drop_identity).await;
-    let errors = [replug.err(), conflict.err(), drop_identity.err()];
+    let claim = async {
+        before_claim.stop(site, &mut fourth).await?;
+        claims::repeat_with(site, &mut fourth, &format!("{}/24", address(CLAIMED))).await;
+        Ok(())
+    };
+    let (replug, conflict, drop_identity, claim) =
+        join4(replug, conflict, drop_identity, claim).await;
+    let errors = [replug.err(), conflict.err(), drop_identity.err(), claim.err()];
     errors.into_iter().flatten().find(|error| !error.is::<NoAddress>()).map_or(Ok(()), Err)
 }
 
-/// The pod of the silent node.
+/// A pod of the silent node.
 struct SilentPod {
     owner: Owner,
     attachment: Option<v1::Attachment>,
 }
 
 impl SilentPod {
-    async fn start(site: &Site, task: &mut Task) -> Result<SilentPod> {
+    async fn start(site: &Site, task: &mut Task, last: u8) -> Result<SilentPod> {
         let (cluster, name) = (SILENT_NODE.0.to_owned(), SILENT_NODE.1.to_owned());
-        let owner = Owner::new(&name, TEAL.name, "only", INTERFACE);
+        let owner = Owner::new(&name, TEAL.name, &format!("pod-{last}"), INTERFACE);
         let attachment = Some(v1::Attachment {
             node: Some(v1::Node { cluster, name }),
             network: TEAL.name.to_owned(),
@@ -123,12 +134,12 @@ impl SilentPod {
             attachment: attachment.clone(),
             stamp: Some(v1::Stamp { epoch: 1, boot_ns: 1 }),
             slots: vec![slot],
-            requested: vec![address(DISPUTED)],
+            requested: vec![address(last)],
             ..v1::AllocateRequest::default()
         };
         task.begin(Act::Start { owner: owner.clone(), plugin: Ipam::Quorate });
         site.stage.client()?.allocate(request, PATIENCE).await?;
-        task.succeed(Answer::Plugin { addresses: vec![address(DISPUTED)], gateway: None });
+        task.succeed(Answer::Plugin { addresses: vec![address(last)], gateway: None });
         Ok(SilentPod { owner, attachment })
     }
 
