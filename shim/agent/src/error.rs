@@ -64,7 +64,7 @@ pub enum Error {
     )]
     NotEmpty(String),
     /// The ledger or the spool cannot be read, so the node may still hold addresses.
-    #[error("cannot read {what} {}: {source}. Use --force to uninstall without it", path.display())]
+    #[error("cannot read {what} {}: {source}. {remedy}", path.display())]
     Unreadable {
         /// `ledger` or `spool`.
         what: &'static str,
@@ -72,6 +72,8 @@ pub enum Error {
         path: PathBuf,
         /// Error of the system.
         source: io::Error,
+        /// What to do about it.
+        remedy: &'static str,
     },
     /// The cluster did not answer whether the node still holds addresses.
     #[error(

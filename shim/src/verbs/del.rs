@@ -30,15 +30,18 @@ pub(super) async fn run(
     summary: &mut CallSummary,
 ) -> Result<(), Failure> {
     let Err(error) = release_or_spool(invocation, summary).await else { return Ok(()) };
-    tracing::error!(
-        %error,
-        "cannot release or spool this DEL; the node's agent will release its addresses later"
-    );
     if !invocation.env.is_from_agent() {
+        tracing::error!(
+            %error,
+            "cannot release or spool this DEL; the node's agent will release its addresses later"
+        );
         return Ok(());
     }
-    let remedy = "check the node's disk, then run `quoratectl leaks`";
-    let details = format!("the release has reached neither the servers nor the spool: {error}");
+    let remedy = "check the node's disk; `quoratectl leaks` later shows if the addresses stay";
+    let claim = &invocation.env.container_id;
+    let details = format!(
+        "the release of claim {claim} has reached neither the servers nor the spool: {error}"
+    );
     Err(failure::of_node_call(Code::TryAgain, "SPOOL", remedy, &details))
 }
 

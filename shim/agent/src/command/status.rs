@@ -24,6 +24,7 @@ use crate::settings::{Paths, Status};
 /// A running agent on the same machine answers at once.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_ANSWER: u64 = 1 << 20;
+const REPAIR: &str = "Check the disk, and that this is a folder which root can read and write";
 
 /// Prints the status of this node. Needs neither a running agent nor the cluster, and changes
 /// nothing.
@@ -86,7 +87,8 @@ fn breaker(dir: &StateDir) -> BreakerView {
 }
 
 fn ledger_view(dir: &StateDir) -> Result<LedgerView, Error> {
-    let unreadable = |source| Error::Unreadable { what: "ledger", path: dir.ledger(), source };
+    let unreadable =
+        |source| Error::Unreadable { what: "ledger", path: dir.ledger(), source, remedy: REPAIR };
     let ledger = records::read(dir).map_err(unreadable)?;
     Ok(LedgerView {
         attachments: ledger.records.len(),
@@ -96,7 +98,8 @@ fn ledger_view(dir: &StateDir) -> Result<LedgerView, Error> {
 }
 
 fn spool_view(dir: &StateDir) -> Result<SpoolView, Error> {
-    let unreadable = |source| Error::Unreadable { what: "spool", path: dir.spool(), source };
+    let unreadable =
+        |source| Error::Unreadable { what: "spool", path: dir.spool(), source, remedy: REPAIR };
     let pending = spool::pending(dir).map_err(unreadable)?;
     let set_aside = spool::aside(dir).map_err(unreadable)?;
     Ok(SpoolView { entries: pending.into_iter().map(|name| entry(dir, name)).collect(), set_aside })

@@ -96,7 +96,8 @@ fn held(dir: &StateDir, node_file: &Path) -> Result<String, Error> {
 }
 
 fn unreadable(what: &'static str, path: PathBuf) -> impl FnOnce(io::Error) -> Error {
-    move |source| Error::Unreadable { what, path, source }
+    let remedy = "Use --force to uninstall without it";
+    move |source| Error::Unreadable { what, path, source, remedy }
 }
 
 fn ledger_of(dir: &StateDir) -> Result<Ledger, Error> {

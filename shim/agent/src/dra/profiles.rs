@@ -10,8 +10,8 @@ use hyper::StatusCode;
 use quorate_netconf::config::error::cut;
 use quorate_netconf::validate::report::NetworkReport;
 use quorate_netconf::validate::source::{self, FoundNetwork};
-use quorate_text::bounded;
 use quorate_text::words::counted;
+use quorate_text::{bounded, yaml};
 use serde_json::{Map, Value};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -131,6 +131,12 @@ fn parse(bytes: &[u8]) -> Result<ByName, String> {
     let networks = source::read(bytes).map_err(|error| error.to_string())?.networks;
     if let Some(why) = networks.iter().find_map(|found| found.config.as_ref().err()) {
         return Err(why.clone());
+    }
+    // Only an empty list, as the chart writes it, removes all profiles.
+    let documents = yaml::values(&String::from_utf8_lossy(bytes)).unwrap_or_default();
+    let has_list = documents.iter().any(|document| document["dra"]["profiles"].is_object());
+    if !has_list && !networks.iter().any(|found| found.is_profile) {
+        return Err("it has no dra.profiles".to_owned());
     }
     Ok(networks.into_iter().filter(|found| found.is_profile).map(check).collect())
 }

@@ -114,6 +114,16 @@ fn a_damaged_record_is_not_an_empty_ledger() {
 }
 
 #[test]
+fn status_says_how_to_repair_a_spool_that_is_not_a_folder() {
+    let node = Node::new();
+    node.hold("c1");
+    std::fs::write(node.path("state/spool"), "").unwrap();
+    let unused = Server::address_of_none().to_string();
+    let text = stderr(&node.command("status").args(["--http-listen", &unused]).output().unwrap());
+    assert!(text.contains("Check the disk") && !text.contains("uninstall"), "{text}");
+}
+
+#[test]
 fn status_shows_the_node_with_an_agent_and_without() {
     let server = Server::start();
     let node = Node::new();

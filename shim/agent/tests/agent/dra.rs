@@ -239,7 +239,10 @@ async fn profiles_change_without_a_restart_and_a_release_needs_none() {
     site.profiles("dra: {profiles: [", "The earlier ones stay in use");
     site.profiles("dra:\n  profiles:\n  rail1: {pools: [p]}", "unknown key \"rail1\"");
     site.profiles("dra: {profiles: {a: {pools: [p]}, a: {pools: [q]}}}", "duplicate");
-    site.profiles("", "the file is empty");
+    for lacking in ["rail1: {pools: [[p]]}", "dra:", "dra:\n  profiles:"] {
+        site.profiles("", "the file is empty");
+        site.profiles(lacking, "it has no dra.profiles");
+    }
     site.dranet.prepare(&other).await.unwrap();
     site.profiles("dra: {profiles: {rail1: {pols: [p]}}}", r#"did you mean "pools"?"#);
     site.profiles("dra: {profiles: {}}", "there are none");
