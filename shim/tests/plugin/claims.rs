@@ -1,6 +1,7 @@
 //! The spool of a claim, and what its agent needs to know.
 
 use std::fs;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use quorate_proto::reason::Reason;
@@ -96,4 +97,35 @@ fn only_the_agent_gets_an_error_for_a_release_that_is_lost() {
     server.set_script(|_| Reply::Healthy);
     node.del().assert_silent();
     assert!(server.allocations().is_empty());
+}
+
+#[test]
+fn the_record_of_an_unusable_answer_goes_before_its_abort() {
+    let server = Server::healthy();
+    let mut node = claim_on(&server);
+    let (record, (sender, seen)) = (node.state().join(RECORD), std::sync::mpsc::channel());
+    server.set_script(move |call| {
+        sender.send((call.name(), record.exists())).unwrap();
+        Reply::Healthy
+    });
+    node.env("CNI_ARGS", "IP=10.0.0.5/16").add_one().assert_error(7);
+    assert_eq!(seen.try_iter().last(), Some(("abort", false)));
+}
+
+#[test]
+fn an_add_that_begins_after_the_end_of_its_agent_sends_nothing() {
+    let server = Server::healthy();
+    let node = Node::of(&server);
+    node.write_file("input", &node.config("1.1.0", json!({"pools": ["p"]})).to_string());
+    let (_, closed) = std::io::pipe().unwrap();
+    for (output, calls) in [(closed.into(), ""), (Stdio::piped(), "allocate")] {
+        Command::new(env!("CARGO_BIN_EXE_quorate"))
+            .envs([("CNI_COMMAND", "ADD"), ("CNI_CONTAINERID", "c1"), ("CNI_IFNAME", "eth0")])
+            .envs([("CNI_NETNS", "claim:rail"), ("QUORATE_BOOT_NS", "1")])
+            .stdin(fs::File::open(node.state().join("input")).unwrap())
+            .stdout(output)
+            .output()
+            .unwrap();
+        assert_eq!(server.names(), calls);
+    }
 }
