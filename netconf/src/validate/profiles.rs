@@ -101,6 +101,10 @@ fn fault(ipam: &Map<String, Value>) -> Option<String> {
     if !matches!(kind.as_str(), "" | "quorate") {
         return Some(format!("ipam.type {kind:?}: a profile always uses quorate. Remove the key"));
     }
+    if get(ipam, "addresses").and_then(Value::as_array).is_some_and(|all| !all.is_empty()) {
+        let why = "ipam.addresses would give every claim the same addresses: use interface.addresses in the claim";
+        return Some(why.to_owned());
+    }
     let key = REFUSED.iter().find(|key| get(ipam, key).is_some())?;
     Some(format!(
         "ipam.{key}: a profile always uses the files and servers of the agent. Remove the key"
@@ -118,10 +122,6 @@ pub(super) fn adjust(plan: &mut Plan) -> Vec<Remark> {
     if plan.del.replace(CLAIM_DEL_BUDGET).is_some() {
         let text = "is ignored, because a release does not read the profile";
         warnings.push(Remark::warning("ipam.delTimeoutMs", text));
-    }
-    if !plan.result.ips.is_empty() {
-        let text = "gives every claim the same addresses: use interface.addresses in the claim";
-        warnings.push(Remark::warning("ipam.addresses", text));
     }
     if !plan.result.dns.is_empty() {
         warnings.push(Remark::warning("ipam.dns", "is ignored, because DRANET does not set DNS"));

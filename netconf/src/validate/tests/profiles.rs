@@ -43,7 +43,7 @@ fn mistakes_in_profiles_are_named() {
         ("{a: {pools: [p], pools: [q]}}", 2, "line 2: duplicate"),
         ("\n    a: {pools: [p]}\n  b: {pools: [q]}", 2, "unknown key \"b\""),
         ("\n  a: {pools: [p]}", 2, "unknown key \"a\""),
-        ("{a: {addresses: [address: 10.0.0.5/24]}}", 0, "every claim the same addresses"),
+        ("{a: {addresses: [address: 10.0.0.5/24]}}", 2, "every claim the same addresses"),
         ("{}", 2, "dra.profiles is missing or empty"),
         ("{a: {pools: [p], addTimeoutMs: 10000}}", 0, "too long for DRANET: 8000 is used"),
         ("{a: {pools: [p], delTimeoutMs: 1000}}", 0, "a release does not read the profile"),
