@@ -34,7 +34,7 @@ struct Outage {
     last_ns: u64,
 }
 
-/// The breaker file, read once at the start of a run.
+/// The breaker file, read at the start of a run and after a failure.
 #[derive(Debug)]
 pub struct Breaker {
     dir: StateDir,
@@ -91,6 +91,8 @@ impl Breaker {
 
     /// Records that no majority answered. `had_full_time` is false if the call was cut short.
     pub fn failed(&mut self, had_full_time: bool) {
+        // Another run may have opened it during this call.
+        *self = Breaker::load(&self.dir, &self.boot_id);
         let now = kernel::boot_ns();
         let (since_ns, last_ns) =
             self.outage.as_ref().map_or((now, 0), |outage| (outage.since_ns, outage.last_ns));
@@ -126,7 +128,9 @@ mod tests {
         let dir = StateDir::new(folder.path().join("state"));
         let load = || Breaker::load(&dir, "boot");
         assert!(!load().is_open());
+        let mut began_earlier = load();
         load().failed(true);
+        began_earlier.failed(false);
         assert!(load().is_open());
         assert!(load().closes_in() > OPEN_FOR / 2 && load().closes_in() <= OPEN_FOR);
         assert!(!Breaker::load(&dir, "other boot").is_open());
