@@ -15,6 +15,9 @@ use quorate_proto::reason::{CAUSE, NO_POOL_FITS, Reason};
 
 use crate::breaker::ADD_BUDGET;
 
+/// Why a claim's ADD fails after old volumes. The agent looks for this text.
+pub const LOST_DATA: &str =
+    "the cluster has earlier addresses for this claim than the node, so it has lost data";
 /// Most characters of the pool names in a message, to leave room for reason and remedy in the first 120.
 const LABEL_CHARS: usize = 32;
 

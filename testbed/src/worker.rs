@@ -129,7 +129,7 @@ fn run(
     let http = ports::reserve()?.to_string();
     let mut command = cluster.binaries().agent(node.folder())?;
     command.args(["run", "--cluster", CLUSTER, "--node-name", name]).args(flags);
-    command.args(["--http-listen", &http, "--deliver-interval", "500ms"]);
+    command.args(["--http-listen", &http]).env("QUORATE_AGENT_DELIVER_INTERVAL", "500ms");
     // A variable, because the agent of the released build does not have the flag.
     command.env("QUORATE_AGENT_STATUS_INTERVAL", "200ms");
     command.arg("--plugin").arg(cluster.binaries().plugin());

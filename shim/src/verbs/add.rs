@@ -319,9 +319,8 @@ impl Call {
         allocation: &v1::Allocation,
     ) -> Result<(), Failure> {
         if self.is_claim() && earlier.supersedes(allocation, boot_id) {
-            let text = "the cluster has earlier addresses for this claim than the node, so it has lost data";
-            let remedy = "see `quoratectl recovery status`; if no recovery begins, delete the pod";
-            return Err(failure::of_node("RECOVERING", &self.pools, remedy, &text));
+            let remedy = "read \"Problems with claims\" in the manual";
+            return Err(failure::of_node("RECOVERING", &self.pools, remedy, &failure::LOST_DATA));
         }
         if earlier.has_more_than(allocation, self.addressing.slots.len()) {
             let text =

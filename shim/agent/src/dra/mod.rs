@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use quorate_netconf::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
+use quorate_shim::failure::LOST_DATA;
 use quorate_shim::kernel;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -126,6 +127,10 @@ impl Provider {
             abort::run(&self.agent, &request, boot_ns, turn).await;
         }
         answer.map_err(|mut failure| {
+            if failure.message.contains(LOST_DATA) {
+                // Until a report starts the recovery, the cluster can assign addresses that are in use.
+                self.agent.compare.notify_one();
+            }
             if request.pod.is_none() && failure.message.contains("NO_POOL_FITS") {
                 let cause = "this DRANET does not name the pod, so pools for namespaces are skipped: upgrade it, or use another pool";
                 failure.message = format!("{cause}. {}", failure.message);

@@ -55,6 +55,10 @@ impl Site {
     }
 
     async fn on(cluster: Cluster) -> Result<Site> {
+        Site::with_pauses(cluster, &["--reconcile-interval=200ms"]).await
+    }
+
+    async fn with_pauses(cluster: Cluster, pauses: &[&str]) -> Result<Site> {
         let path = |name: &str| cluster.folder().join(name);
         std::fs::write(path("profiles.yaml"), PROFILES)?;
         let (runtime, netns) = (Runtime::serve(path("cri.sock"))?, Namespace::create()?);
@@ -65,13 +69,8 @@ impl Site {
         };
         std::os::unix::fs::symlink(netns.path(), path("netns"))?;
         runtime.add_for(Some(pod), "dranet", &path("netns"));
-        let times = [
-            "--refresh-interval=200ms",
-            "--reconcile-interval=200ms",
-            "--listings-apart=50ms",
-            "--min-age=1s",
-        ];
-        let mut flags = Vec::from(times.map(String::from));
+        let times = ["--refresh-interval=200ms", "--listings-apart=50ms", "--min-age=1s"];
+        let mut flags = Vec::from_iter(times.iter().chain(pauses).map(ToString::to_string));
         flags.push(format!("--runtime-socket={}", runtime.socket().display()));
         flags.push(format!("--dra-profiles={}", path("profiles.yaml").display()));
         let worker = Worker::start_with(&cluster, "gpu", "10.9.0.0/24", flags).await?;
@@ -480,6 +479,29 @@ async fn a_release_by_hand_says_what_is_left_on_the_node() -> Result<()> {
     site.dranet.prepare(&train("a", "rail").without_pod()).await?;
     let (_, notes) = run(&site.cluster, "address release 10.4.0.2 --force --yes")?;
     has(&notes, &["local/gpu still reports", "--gone claim-a"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_address_from_old_volumes_starts_the_recovery_at_once() -> Result<()> {
+    let pauses = ["--reconcile-interval=10m", "--deliver-interval=10m"];
+    let mut site = Site::with_pauses(Cluster::single().await?, &pauses).await?;
+    let mut device = train("a", "plain");
+    site.dranet.prepare(&device).await?;
+    site.cluster.kill(0)?;
+    let copy = site.cluster.copy_disk(0, "old")?;
+    site.cluster.restart(0)?;
+    site.cluster.ready().await?;
+    site.dranet.release(&device).await?;
+    device.config["interface"]["addresses"] = json!(["10.6.0.9/24"]);
+    site.dranet.prepare(&device).await?;
+    site.cluster.restore_disk(0, &copy)?;
+    site.cluster.restart(0)?;
+    site.cluster.ready().await?;
+    site.refuses(&device, 503, "has lost data").await?;
+    until_true("the recovery", async || {
+        Ok(site.cluster.client().list_nodes(Default::default(), PATIENCE).await?.recovering)
+    })
+    .await
 }
 
 /// Replicas of an old release serve claims, and its agent keeps their addresses after a rollback.
