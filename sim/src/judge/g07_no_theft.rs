@@ -9,7 +9,8 @@ use super::ownership::OwnerChange;
 use crate::client::dranet::is_claim;
 use crate::event::{Action, Answer, Attachment, Event, Moment, RunEvent};
 
-/// Finds agents that report an interface as gone while it is up, and running containers that a recovery has left out.
+/// Finds agents that report an interface as gone or release a claim while it is up, and running containers that a recovery
+/// has left out.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     if let RunEvent::CallEnded { call, answer: Answer::Listed { rows, .. } } = &event.kind {
         let listing = history.calls.get(call);
@@ -17,6 +18,21 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
             .and_then(|it| not_recovered(history, it, rows, event.at))
             .into_iter()
             .collect();
+    }
+    if let RunEvent::CallBegan {
+        call,
+        action: Action::Del { attachment, stamp, spooled: false },
+        ..
+    } = &event.kind
+        && is_claim(attachment)
+        && history.up.contains_key(attachment)
+        && history
+            .adds_of(attachment)
+            .all(|add| matches!(add.action, Action::Add { stamp: own, .. } if own.ns < stamp.ns))
+    {
+        let message =
+            format!("a DEL of {} is newer than its ADD, while it is up", name(attachment));
+        return vec![Finding { guarantee: "G7", at: event.at, calls: vec![*call], message }];
     }
     let RunEvent::CallBegan { call, action: Action::Collect { victims, .. }, .. } = &event.kind
     else {

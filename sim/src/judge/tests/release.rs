@@ -76,3 +76,14 @@ fn g7_an_address_in_use_is_not_taken_away() {
     collected.call(Action::Collect { node: "n".to_owned(), victims }, unknown());
     collected.breaks("G7", "as gone while it is up");
 }
+
+#[test]
+fn g7_a_late_del_of_a_claim_in_use_is_older_than_its_add() {
+    let claim = container("claim-a");
+    let mut run = ScriptedRun::new();
+    run.add_and_up(&claim, 5, 1, 3);
+    run.del(&claim, 4, &[], 4);
+    run.is_fine();
+    run.del(&claim, 6, &[1], 5);
+    run.breaks("G7", "newer than its ADD");
+}
