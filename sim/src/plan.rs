@@ -436,7 +436,8 @@ impl Plan {
 
     /// Lets a node die right after the backup. The operator skips it in the recovery.
     fn skip_dead_node(&mut self, rng: &mut SmallRng, backup_ms: u64) {
-        self.skips_dead_nodes = true;
+        // With `liveMigration`, G1 and G14 do not hold then (docs/operate/live-migration.md#in-a-recovery).
+        (self.skips_dead_nodes, self.no_live_migration) = (true, true);
         let dies = fault(rng, FaultKind::NodeDies, self.load_ms);
         self.faults.push(Fault { at_ms: backup_ms + 50, lasts_ms: 20, ..dies });
     }
