@@ -1,6 +1,7 @@
 //! The CNI verbs, one file each, and what they share: the invocation and its time limit.
 
 mod add;
+mod add_result;
 mod call_summary;
 mod check;
 mod del;
