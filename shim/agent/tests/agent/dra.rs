@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use quorate_testbed::agent::DRA_SOCKET;
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::support::{Agent, Node, wait_for};
 
-/// Notes its call, dies once if `die` exists, waits while `hold-VERB` exists, and prints `result`.
+/// Notes its call and the spool, dies once if `die` exists, waits while `hold-VERB` exists, and prints `result`.
 const PLUGIN: &str = r#"#!/bin/sh
 [ "$CNI_COMMAND" = VERSION ] && exec echo '{"supportedVersions": ["1.1.0"]}'
 [ -n "$CNI_COMMAND" ] || exit 1
@@ -19,6 +20,7 @@ cd FOLDER
 echo "$CNI_COMMAND $CNI_CONTAINERID $CNI_IFNAME $CNI_NETNS $CNI_ARGS $(cat)" >>calls
 echo $$ >pid
 echo "$QUORATE_BOOT_NS" >stamp
+cat state/spool/* >spooled 2>/dev/null
 [ ! -e die ] || { rm die; kill -KILL $$; }
 while [ -e "hold-$CNI_COMMAND" ]; do sleep 0.05; done
 [ "$CNI_COMMAND" = DEL ] || { cat result; ! grep -q '"code"' result; }
@@ -32,6 +34,23 @@ struct Site {
 
 impl Site {
     fn start() -> Site {
+        Site::start_as(|_, agent| agent)
+    }
+
+    /// Each opening of this ledger record takes two seconds.
+    fn with_slow_record(name: &str) -> Site {
+        Site::start_as(|node, agent| {
+            let mut slow = Command::new("/usr/bin/strace");
+            // With `-D`, the agent is still the child of this process.
+            slow.args(["-D", "-f", "-o", "/dev/null", "--inject=/^open:delay_enter=2s", "-P"]);
+            slow.arg(node.path("state/ledger").join(name));
+            slow.arg(agent.get_program()).args(agent.get_args()).env_clear();
+            slow.envs(agent.get_envs().filter_map(|(name, value)| Some((name, value?))));
+            slow
+        })
+    }
+
+    fn start_as(wrap: impl FnOnce(&Node, Command) -> Command) -> Site {
         let node = Node::new();
         fs::write(
             node.path("built"),
@@ -42,7 +61,8 @@ impl Site {
             .unwrap();
         let mut command = node.run_command(&["q=127.0.0.1:1"]);
         command.arg("--dra-profiles").arg(node.path("profiles.yaml"));
-        let site = Site { agent: node.start(command), dranet: Dranet(node.path(DRA_SOCKET)), node };
+        let agent = node.start(wrap(&node, command));
+        let site = Site { agent, dranet: Dranet(node.path(DRA_SOCKET)), node };
         site.result(&json!({"ips": [{"address": "10.0.0.5/24"}]}));
         site
     }
@@ -288,6 +308,19 @@ async fn an_add_whose_plugin_is_killed_is_aborted_by_its_stamp() {
         let mut entries = files.flat_map(|file| fs::read_to_string(file.path()));
         entries.any(|entry| parts.iter().all(|part| entry.contains(part)))
     });
+}
+
+/// The next ADD would otherwise repeat the first one, and then no abort could release its addresses.
+#[tokio::test]
+async fn an_abort_on_a_slow_disk_keeps_the_turn_of_its_device() {
+    let site = Site::with_slow_record("claim-u1:0000-8a-00-0:rail0");
+    fs::write(site.node.path("die"), "").unwrap();
+    let begun = Instant::now();
+    site.refuses(GET, &device("u1").request(), 500, "SIGKILL").await;
+    site.dranet.prepare(&device("u1")).await.unwrap();
+    let spooled = fs::read_to_string(site.node.path("spooled")).unwrap();
+    assert!(spooled.contains("abort"), "the second ADD has found {spooled:?}");
+    assert!(begun.elapsed() >= Duration::from_secs(2), "the disk was not slow");
 }
 
 /// The release would take a later stamp than the request after it, and free an address in use.

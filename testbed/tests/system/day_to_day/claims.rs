@@ -347,7 +347,8 @@ async fn the_console_finds_a_claim_by_its_name_or_uid() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_caller_that_leaves_keeps_only_what_it_had_before() -> Result<()> {
-    let site = Site::start().await?;
+    let mut site = Site::start().await?;
+    let empty = site.cluster.backup()?;
     let [held, unrecorded, new] = ["a", "b", "c"].map(|uid| train(uid, "rail").without_pod());
     site.dranet.prepare(&held).await?;
     site.dranet.prepare(&unrecorded).await?;
@@ -361,7 +362,8 @@ async fn a_caller_that_leaves_keeps_only_what_it_had_before() -> Result<()> {
     let ended = r#"dra_calls_total{call="get",code="200"}"#;
     until_true("the ADDs", async || Ok(site.worker.metric(ended).await? >= 5.0)).await?;
     site.wait_for_holders(&["claim-a", "claim-b"]).await?;
-    assert!(record.exists());
+    site.restore(&empty).await?;
+    assert_eq!(site.holders().await?, ["claim-a", "claim-b"]);
     site.worker.wait_for_files("ledger", 2).await
 }
 
