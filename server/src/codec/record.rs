@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
+use quorate_state::command::ReservationSpec;
 use quorate_state::record::{
     AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation,
 };
@@ -139,9 +140,11 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
         ),
         Key::Reservation(_) => {
             let record = storage::ReservationRecord::decode(bytes)?;
-            let message = parse::required("reservation", &record.reservation)?;
+            let mut message = parse::required("reservation", &record.reservation)?.clone();
+            // A recovery can make a note longer than a request may have it.
+            let note = std::mem::take(&mut message.note);
             Record::Reservation(Arc::new(Reservation {
-                spec: command::reservation_spec(message)?,
+                spec: ReservationSpec { note, ..command::reservation_spec(&message)? },
                 revision: revision(&message.revision),
             }))
         }
@@ -175,6 +178,7 @@ fn encode_node(node: &Node) -> storage::NodeRecord {
         waits: node.waits,
         checked: node.checked.map(view::revision),
         opened: node.opened.map(view::revision),
+        skipped: node.skipped.map(view::revision),
     }
 }
 
@@ -190,6 +194,7 @@ fn decode_node(record: storage::NodeRecord) -> Node {
         waits: record.waits,
         checked: parse::revision(&record.checked),
         opened: parse::revision(&record.opened),
+        skipped: parse::revision(&record.skipped),
     }
 }
 
@@ -254,4 +259,30 @@ pub fn address_of(field: &str, bytes: &[u8]) -> Result<IpAddr, Malformed> {
         return Ok(IpAddr::V6(Ipv6Addr::from(v6)));
     }
     Err(Malformed::new(field, &format!("{bytes:?}"), "is not 4 or 16 bytes"))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::limits::MAX_TEXT_BYTES;
+    use quorate_state::types::{AddressKey, NodeKey};
+
+    use super::*;
+
+    #[test]
+    fn a_note_that_a_recovery_has_made_too_long_is_loaded() {
+        let (space, address) = ("default".to_owned(), IpAddr::from([10, 0, 0, 1]));
+        let key = Key::Reservation(AddressKey { space: space.clone(), address });
+        let note = "n".repeat(MAX_TEXT_BYTES + 1);
+        let spec = ReservationSpec { space, first: address, last: address, identity: None, note };
+        let record =
+            Record::Reservation(Arc::new(Reservation { spec, revision: Revision::default() }));
+        assert_eq!(decode(&key, &encode(&record)).unwrap(), record);
+    }
+
+    #[test]
+    fn a_node_stays_skipped() {
+        let skipped = Some(Revision { index: 7, position: 1 });
+        let record = Record::Node(Node { skipped, ..Node::default() });
+        assert_eq!(decode(&Key::Node(NodeKey::default()), &encode(&record)).unwrap(), record);
+    }
 }

@@ -27,7 +27,9 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         | Refusal::OwnerChanged(_)
         | Refusal::NodeInUse(_)
         | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
-        Refusal::AddressTaken { .. } => (Code::AlreadyExists, Reason::AddressTaken),
+        Refusal::AddressTaken { .. } | Refusal::AddressDisputed(_) => {
+            (Code::AlreadyExists, Reason::AddressTaken)
+        }
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
         Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
         Refusal::Fenced { .. } => (Code::FailedPrecondition, Reason::Fenced),
@@ -93,6 +95,11 @@ pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         Refusal::AddressTaken { address, holder } | Refusal::GatewayInUse { address, holder } => {
             vec![("address", address.to_string()), ("holder", holder.clone())]
         }
+        Refusal::AddressDisputed(address) => vec![
+            ("address", address.to_string()),
+            ("holder", "a reservation for a conflict".to_owned()),
+            ("remedy", "see docs/operate/skipped-nodes.md".to_owned()),
+        ],
         Refusal::AddressIsGateway(address) => vec![("address", address.to_string())],
         Refusal::AddressOutsidePools { address, ranges } => {
             vec![("address", address.to_string()), ("ranges", ranges.clone())]

@@ -9,6 +9,7 @@ mod allocate;
 mod availability;
 mod choice;
 mod confirm;
+mod conflict;
 mod cooling;
 mod declare;
 pub mod explain;
@@ -45,10 +46,10 @@ use crate::version::Rule;
 use crate::write::Write;
 
 pub use availability::Full;
+pub(crate) use conflict::blocks_conflict;
 pub use cooling::{FORCED_REUSE_AFTER_MS, MAX_RESTING, WAIT_MS};
 pub use fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};
 pub use import::{ImportConflict, ImportResult};
-pub(crate) use recover::blocks_conflict;
 pub(crate) use reservation::check_reserved_range;
 pub use shortage::Shortage;
 
@@ -144,6 +145,9 @@ impl Apply<'_> {
         if begins(Rule::WatchesForeign) {
             // Earlier reports lack the foreign and the kept addresses.
             self.ask_all_again();
+        }
+        if begins(Rule::DoubtsSkippedNodes) {
+            self.mark_skipped_nodes();
         }
         if begins(Rule::KeepsGuestAddresses) {
             self.keep_resting_addresses();

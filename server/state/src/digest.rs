@@ -332,15 +332,19 @@ impl Bytes {
             waits,
             checked,
             opened,
+            skipped,
         } = node;
         self.number(*epoch).stamp(*floor).text(boot_id).number(*boot_epoch).number(*retired);
         self.texts(dead_machines).revision(*reported).flag(*waits);
-        if checked.is_some() || opened.is_some() {
+        if checked.is_some() || opened.is_some() || skipped.is_some() {
             for revision in [checked, opened] {
                 self.option(*revision, |bytes, revision| {
                     bytes.revision(revision);
                 });
             }
+        }
+        if let Some(skipped) = skipped {
+            self.revision(*skipped);
         }
         self
     }

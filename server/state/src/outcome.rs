@@ -212,6 +212,11 @@ pub enum Refusal {
         /// Its owner, or the reservation.
         holder: String,
     },
+    /// A repeated ADD of a skipped node would get an address that another pod has reported.
+    #[error(
+        "{0} is reserved, because another pod has reported it in a recovery: see docs/operate/skipped-nodes.md"
+    )]
+    AddressDisputed(IpAddr),
     /// A requested address is a gateway, or the next hop of a route.
     #[error(
         "requested address {0} is a gateway or the next hop of a route, which pods do not get: request another one. If \

@@ -93,6 +93,12 @@ pub enum Bug {
     OvertakesAbort,
     /// A DEL that outlives its agent reads the clock itself.
     StampsLateRelease,
+    /// The agent aborts a repeated ADD of a claim whose record was lost.
+    AbortsRepeatedAdd,
+    /// The pods of a skipped node count as reported.
+    TrustsSkippedNode,
+    /// After a recovery, an ADD gets an address of a skipped node although another pod has reported it.
+    GivesDisputedAddress,
 }
 
 impl Bug {

@@ -290,6 +290,9 @@ pub struct Node {
     pub checked: Option<Revision>,
     /// Set if the last report had foreign addresses: the revision at which it began.
     pub opened: Option<Revision>,
+    /// When an operator last skipped the node's report, from cluster version 3 on. An allocation that
+    /// has not changed since may have ended in the time that the cluster has lost.
+    pub skipped: Option<Revision>,
 }
 
 /// A released address that is cooling down.

@@ -3,6 +3,8 @@
 //! copies, and if a cluster is initialized where another one may have been. No new addresses are
 //! assigned until every node has reported those it has.
 
+use std::net::IpAddr;
+
 use crate::command::{Claim, Claimed};
 use crate::packed::Packed;
 use crate::planted;
@@ -133,10 +135,40 @@ impl State {
             || is_renamed()
     }
 
-    /// Whether an allocation is known to be current. During a recovery it is only after its node
-    /// has reported it, which gives it a new revision.
+    /// Whether an allocation keeps its addresses against other claims. During a recovery it does only
+    /// after its node has reported it, which gives it a new revision, or was skipped.
     pub(crate) fn is_confirmed(&self, allocation: &Allocation) -> bool {
-        self.cluster.recovering.is_none_or(|since: Revision| allocation.revision > since)
+        self.cluster.recovering.is_none_or(|since: Revision| {
+            allocation.revision > since || self.skipped_at(allocation) > Some(since)
+        })
+    }
+
+    /// Whether a recovery has skipped the node of an allocation, and no report or ADD has named it since.
+    pub(crate) fn is_skipped(&self, allocation: &Allocation) -> bool {
+        self.skipped_at(allocation) > Some(allocation.revision)
+    }
+
+    fn skipped_at(&self, allocation: &Allocation) -> Option<Revision> {
+        self.nodes.get(&allocation.attachment.node)?.skipped
+    }
+
+    /// Whether a report may still show that an allocation has ended, and another pod has its addresses.
+    /// No ADD gets them until then.
+    pub(crate) fn may_be_outdated(&self, allocation: &Allocation) -> bool {
+        self.cluster.recovering.is_some()
+            && (!self.is_confirmed(allocation) || self.is_skipped(allocation))
+    }
+
+    /// An address of a [skipped](State::is_skipped) allocation that another pod has reported. Only that
+    /// pod may be left with it, so an ADD that got it could begin a duplicate.
+    pub(crate) fn disputed_address(&self, allocation: &Allocation) -> Option<IpAddr> {
+        planted!(GivesDisputedAddress => return None);
+        if !self.is_skipped(allocation) {
+            return None;
+        }
+        let is_blocked =
+            |held: &&Assigned| self.is_in_conflict(&held.pool.space, held.address.addr());
+        allocation.own().find(is_blocked).map(|held| held.address.addr())
     }
 }
 

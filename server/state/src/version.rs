@@ -52,6 +52,12 @@ pub enum Rule {
     KnowsMachineByBoot,
     /// A pool keeps the ranges that ADDs ask for.
     RecordsRanges,
+    /// The pods of a node that a recovery has skipped may have ended, and other pods may have their
+    /// addresses. Example: a virtual machine has stopped since the backup, and a pod has got its
+    /// address. The machine's next launcher pod gets another one.
+    DoubtsSkippedNodes,
+    /// The reservation for a conflict in a recovery names the pod, and not only its container.
+    NamesPodInConflict,
 }
 
 impl Rule {
@@ -71,7 +77,9 @@ impl Rule {
             | Rule::KeepsRouters
             | Rule::CountsCoveredAddresses
             | Rule::KnowsMachineByBoot
-            | Rule::RecordsRanges => 3,
+            | Rule::RecordsRanges
+            | Rule::DoubtsSkippedNodes
+            | Rule::NamesPodInConflict => 3,
         }
     }
 }

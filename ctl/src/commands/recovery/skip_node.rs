@@ -17,7 +17,8 @@ use crate::verb::Verb;
 ///
 /// For a node whose agent cannot report. You confirm that none of its containers got its address after the
 /// backup was made. If the cluster was initialized because its disks were lost, you confirm that none of its
-/// containers has an address at all. The node keeps the addresses that the cluster knows of.
+/// containers has an address at all. The node keeps the addresses that the cluster knows of. Its pods may have
+/// ended, so from cluster version 3 on, no new container gets one of them before the recovery is finished.
 ///
 /// If the node is dead, use quoratectl node retire instead.
 #[derive(Debug, Args)]

@@ -47,7 +47,8 @@ pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
         print_note(&format!(
             "note: the cluster is at version {version}. If it had a later one before it lost its data, run `quoratectl \
              cluster upgrade` before you finish the recovery. Until then, nodes with migrated VMs may keep waiting. Skip or \
-             retire nodes only afterwards, since it makes the recovery wait for all of them again"
+             retire nodes only afterwards, since it makes the recovery wait for all of them again. At this version, skipping a \
+             node can cause a duplicate address if one of its pods has ended since the backup"
         ));
     }
     let nodes = query::nodes_of(session, cluster).await?;

@@ -40,7 +40,7 @@ impl Apply<'_> {
         }
         let own = self.state.allocations.get(attachment);
         if let Some(known) = own.as_ref().or(other.as_ref())
-            && !self.state.is_confirmed(known)
+            && self.state.may_be_outdated(known)
         {
             return Err(Refusal::Recovering);
         }
@@ -55,6 +55,9 @@ impl Apply<'_> {
                 let holder =
                     self.state.returning_identity(attachment, &own.pod).unwrap_or_default();
                 return Err(Refusal::AddressTaken { address, holder });
+            }
+            if let Some(address) = self.state.disputed_address(own) {
+                return Err(Refusal::AddressDisputed(address));
             }
             return Ok(self.repeat(request, own, other.as_deref()));
         }
@@ -306,7 +309,8 @@ fn find_in_launchers<T>(
         return None;
     }
     let Allocate { attachment, pod, .. } = request;
-    let result = |launcher: &Allocation| state.is_confirmed(launcher).then(|| result(launcher))?;
+    let result =
+        |launcher: &Allocation| (!state.may_be_outdated(launcher)).then(|| result(launcher))?;
     if !state.keeps_guest_addresses() {
         return state.launchers(attachment, pod).find_map(|launcher| result(&launcher));
     }
@@ -366,6 +370,7 @@ fn may_pass(state: &State, request: &Allocate, old: &Allocation) -> bool {
     // A recovery accepts imported addresses without waiting for other nodes, which may claim them.
     let is_disputable = old.is_foreign() && state.cluster.recovering.is_some();
     !is_disputable
+        && state.disputed_address(old).is_none()
         && old.own().all(|held| {
             let (space, address) = (&held.pool.space, held.address.addr());
             !state.is_closed(space, address)

@@ -113,7 +113,7 @@ impl Apply<'_> {
         let mut accepted = 0;
         for other in others {
             // A new revision would count as a confirmation, which only the node's report can give.
-            let confirmed = self.state.is_confirmed(&other);
+            let confirmed = self.state.is_confirmed(&other) && !self.state.is_skipped(&other);
             self.store(&Allocation {
                 machine_id: machine_id.to_owned(),
                 revision: if confirmed { self.at.revision } else { other.revision },

@@ -8,10 +8,8 @@
 //! an operator deletes the reservation. Launcher pods of one virtual machine do not conflict.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_proto::CONFLICT_NOTE;
 use quorate_proto::limits::MAX_KEPT;
 
 use crate::access::AccessRefusal;
@@ -19,25 +17,17 @@ use crate::apply::Apply;
 use crate::apply::allocate::add_routers;
 use crate::apply::guest::kept;
 use crate::apply::pick::Pick;
-use crate::command::{Claim, Claimed, NodeReport, ReservationSpec};
-use crate::number::{Family, number};
+use crate::command::{Claim, Claimed, NodeReport};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
-use crate::record::{Allocation, Assigned, Kept, Node, Origin, Reservation};
+use crate::record::{Allocation, Assigned, Kept, Node, Origin};
 use crate::recovery::{ReportStatus, is_same_address};
-use crate::types::{AddressKey, AttachmentKey, NodeKey, Stamp};
+use crate::types::{NodeKey, Stamp};
+use crate::version::Rule;
 use crate::write::Write;
 
 /// Most nodes that an error names.
 const NAMED: usize = 5;
-
-/// No further containers are added to a note of this many bytes.
-const MAX_NOTE: usize = 500;
-
-/// Whether a reservation keeps back an address that a container uses without owning it.
-pub(crate) fn blocks_conflict(spec: &ReservationSpec) -> bool {
-    spec.note.contains(CONFLICT_NOTE)
-}
 
 /// Result of a claim to an address.
 enum ClaimResult {
@@ -95,19 +85,22 @@ impl Apply<'_> {
         Ok(Done::Reported { waits: waits || self.state.has_widened_since(report.opened) })
     }
 
+    /// The node may still use its stored addresses, so another claim to one of them is a conflict from now on.
     pub(super) fn excuse_node(&mut self, node: &NodeKey) -> Outcome {
-        if self.state.cluster.recovering.is_some() {
-            let known = self.state.nodes.get(node).cloned().unwrap_or_default();
-            let excused = Node { reported: self.at.revision, waits: false, opened: None, ..known };
-            self.write(Write::Node(node.clone(), Some(excused)));
-            // The node may still use its stored addresses. Confirm them: another claim to one of
-            // them is then a conflict.
+        if self.state.cluster.recovering.is_none() {
+            return Ok(Done::Excused);
+        }
+        let revision = self.at.revision;
+        let skipped = self.state.follows(Rule::DoubtsSkippedNodes).then_some(revision);
+        crate::planted!(TrustsSkippedNode => let skipped = None);
+        let known = self.state.nodes.get(node).cloned().unwrap_or_default();
+        let excused = Node { reported: revision, waits: false, opened: None, skipped, ..known };
+        self.write(Write::Node(node.clone(), Some(excused)));
+        if skipped.is_none() {
+            // Earlier versions confirm the allocations as a report does.
             let stored: Vec<_> = self.state.allocations_of_node(node, None).collect();
             for allocation in stored {
-                self.store(&Allocation {
-                    revision: self.at.revision,
-                    ..Allocation::clone(&allocation)
-                });
+                self.store(&Allocation { revision, ..Allocation::clone(&allocation) });
             }
         }
         Ok(Done::Excused)
@@ -123,6 +116,22 @@ impl Apply<'_> {
             .map(|(key, node)| Write::Node(key.clone(), Some(Node { waits: true, ..node.clone() })))
             .collect();
         waiting.into_iter().for_each(|write| self.write(write));
+    }
+
+    /// Earlier versions leave no mark on a skipped node, but confirm all its allocations. Each node that
+    /// looks like that counts as skipped, which its next report undoes for the pods that run.
+    pub(super) fn mark_skipped_nodes(&mut self) {
+        let state = &*self.state;
+        let Some(since) = state.cluster.recovering else { return };
+        let looks_skipped = |(key, node): &(&NodeKey, &Node)| {
+            node.reported > since
+                && state.allocations_of_node(key, None).all(|it| state.is_confirmed(&it))
+        };
+        let skipped = Some(self.at.revision);
+        let marked: Vec<_> = (state.nodes.iter().filter(looks_skipped))
+            .map(|(key, node)| Write::Node(key.clone(), Some(Node { skipped, ..node.clone() })))
+            .collect();
+        marked.into_iter().for_each(|write| self.write(write));
     }
 
     /// Ends the recovery if every node has reported. `nodes` is the complete list of nodes.
@@ -360,63 +369,32 @@ impl Apply<'_> {
         let owners = self.state.owners_of(space, address).map(Packed::unpack);
         let owners = owners.filter(|owner| !owner.is_foreign() && owner.attachment != *claimant);
         // The others are of one virtual machine, so the first one decides for all.
-        let rivals: Vec<_> =
-            owners.take_while(|owner| !self.state.is_same_vm(claimant, pod, owner)).collect();
-        if rivals.iter().any(|rival| self.state.is_confirmed(rival)) {
-            self.block_address(space, address, claimant);
-            return ClaimResult::Conflict;
+        let rivals = owners.take_while(|owner| !self.state.is_same_vm(claimant, pod, owner));
+        let (confirmed, unreported): (Vec<_>, Vec<_>) =
+            rivals.partition(|rival| self.state.is_confirmed(rival));
+        if !confirmed.is_empty() {
+            self.block_address(space, address, claim);
+            // The unreported launcher pods must still end, or they could pass the address on.
+            if !self.state.follows(Rule::DoubtsSkippedNodes) {
+                return ClaimResult::Conflict;
+            }
         }
         let status = |rival: &Allocation| self.state.report_status(&rival.attachment.node);
-        if rivals.iter().any(|rival| status(rival) == Some(ReportStatus::Missing)) {
+        if unreported.iter().any(|rival| status(rival) == Some(ReportStatus::Missing)) {
             return ClaimResult::Waiting;
         }
-        for rival in rivals {
+        for rival in unreported {
             let rival = self.disown(&rival, EventKind::Collected);
             self.rest_unowned(&rival, Some(claimed));
         }
+        if !confirmed.is_empty() {
+            return ClaimResult::Conflict;
+        }
         let Some(choice) = self.state.network_of(claimed) else {
-            self.block_address(space, address, claimant);
+            self.block_address(space, address, claim);
             return ClaimResult::Conflict;
         };
         self.end_rest(space, address, Some((claimant, pod)));
         ClaimResult::Granted(Box::new(self.assign(&Pick { choice: &choice, address })))
-    }
-
-    /// Reserves an address that a container uses although it belongs to another one, or to none.
-    /// The container keeps running; nobody gets the address until an operator deletes the
-    /// reservation. Its note names the container, and is part of the replicated state: the texts
-    /// here must never change.
-    fn block_address(&mut self, space: &str, address: IpAddr, user: &AttachmentKey) {
-        let side = self.state.side(space, Family::of(address));
-        let over = side.and_then(|side| side.reservation_over(number(address)));
-        let mut spec = match over {
-            Some(over) => over.spec.clone(),
-            None => ReservationSpec {
-                space: space.to_owned(),
-                first: address,
-                last: address,
-                identity: None,
-                note: String::new(),
-            },
-        };
-        // The short form of a container id.
-        let id: String = user.container_id.chars().take(12).collect();
-        let used = format!("{address} by {id} on {}", user.node.name);
-        if spec.note.contains(&used) && spec.identity.is_none() {
-            return;
-        }
-        let before = spec.identity.take().map(|identity| format!("was for {identity}"));
-        if blocks_conflict(&spec) {
-            if spec.note.len() < MAX_NOTE {
-                spec.note += &format!(", {used}");
-            }
-        } else {
-            let own = (!spec.note.is_empty()).then(|| spec.note.clone());
-            let parts: Vec<String> = before.into_iter().chain(own).collect();
-            spec.note = [parts, vec![format!("{CONFLICT_NOTE} {used}")]].concat().join("; ");
-        }
-        let key = AddressKey { space: space.to_owned(), address: spec.first };
-        let reservation = Reservation { spec, revision: self.at.revision };
-        self.write(Write::Reservation(key, Some(Arc::new(reservation))));
     }
 }

@@ -20,6 +20,7 @@ mod one_sandbox;
 mod overlap_mode;
 mod recovering;
 mod retired;
+mod skipped;
 mod steady;
 mod twins;
 mod unique;

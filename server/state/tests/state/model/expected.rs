@@ -140,6 +140,7 @@ impl From<&Refusal> for Kind {
             Refusal::AlreadyInitialized => Kind::AlreadyInitialized,
             Refusal::Access(_) => unreachable!("no sequence enrols a node"),
             Refusal::Recovering
+            | Refusal::AddressDisputed(_)
             | Refusal::NodesSilent { .. }
             | Refusal::NodesUnchecked { .. }
             | Refusal::NodesUnlisted { .. } => {

@@ -75,6 +75,7 @@ pages! {
     replicas
     rescue_pod
     restore_subnets
+    skipped_nodes
     spaces
     spreadsheets
     takeover

@@ -1,0 +1,79 @@
+//! The reservations by which a recovery keeps back an address that a container uses without owning it.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use quorate_proto::CONFLICT_NOTE;
+
+use crate::apply::Apply;
+use crate::command::{Claim, ReservationSpec};
+use crate::number::{Family, number};
+use crate::record::Reservation;
+use crate::state::State;
+use crate::types::AddressKey;
+use crate::version::Rule;
+use crate::write::Write;
+
+/// No further containers are added to a note of this many bytes.
+const MAX_NOTE: usize = 500;
+
+/// Whether a reservation keeps back an address that a container uses without owning it.
+pub(crate) fn blocks_conflict(spec: &ReservationSpec) -> bool {
+    spec.note.contains(CONFLICT_NOTE)
+}
+
+impl State {
+    /// Whether such a reservation is for this address. It can have been an operator's for a whole
+    /// range, and then its note says which addresses are meant, unless that is full.
+    pub(crate) fn is_in_conflict(&self, space: &str, address: IpAddr) -> bool {
+        self.reservation_of(space, address).is_some_and(|over| {
+            let note = &over.spec.note;
+            blocks_conflict(&over.spec)
+                && (note.len() >= MAX_NOTE || note.contains(&format!(" {address} by ")))
+        })
+    }
+}
+
+impl Apply<'_> {
+    /// Reserves an address that a container uses although it belongs to another one, or to none.
+    /// The container keeps running; nobody gets the address until an operator deletes the
+    /// reservation. Its note names the container, and is part of the replicated state: the texts
+    /// here may change only with the cluster version.
+    pub(super) fn block_address(&mut self, space: &str, address: IpAddr, claim: &Claim) {
+        let Claim { attachment: user, pod, .. } = claim;
+        let side = self.state.side(space, Family::of(address));
+        let over = side.and_then(|side| side.reservation_over(number(address)));
+        let mut spec = match over {
+            Some(over) => over.spec.clone(),
+            None => ReservationSpec {
+                space: space.to_owned(),
+                first: address,
+                last: address,
+                identity: None,
+                note: String::new(),
+            },
+        };
+        // The short form of a container id.
+        let id: String = user.container_id.chars().take(12).collect();
+        let mut used = format!("{address} by {id} on {}", user.node.name);
+        if spec.note.contains(&used) && spec.identity.is_none() {
+            return;
+        }
+        if self.state.follows(Rule::NamesPodInConflict) && !pod.name.is_empty() {
+            used += &format!(" (pod {}/{})", pod.namespace, pod.name);
+        }
+        let before = spec.identity.take().map(|identity| format!("was for {identity}"));
+        if blocks_conflict(&spec) {
+            if spec.note.len() < MAX_NOTE {
+                spec.note += &format!(", {used}");
+            }
+        } else {
+            let own = (!spec.note.is_empty()).then(|| spec.note.clone());
+            let parts: Vec<String> = before.into_iter().chain(own).collect();
+            spec.note = [parts, vec![format!("{CONFLICT_NOTE} {used}")]].concat().join("; ");
+        }
+        let key = AddressKey { space: space.to_owned(), address: spec.first };
+        let reservation = Reservation { spec, revision: self.at.revision };
+        self.write(Write::Reservation(key, Some(Arc::new(reservation))));
+    }
+}
