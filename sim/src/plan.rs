@@ -41,6 +41,10 @@ pub struct Plan {
     /// since the backup lose these in a conflict.
     #[serde(default)]
     pub skips_dead_nodes: bool,
+    /// They are skipped only at the newest cluster version, the leader can die while that recovery is finished, and pods
+    /// start for a while before the nodes are retired.
+    #[serde(default)]
+    pub retires_late: bool,
     /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
     #[serde(default)]
     pub enrols: bool,
@@ -96,6 +100,9 @@ pub struct Claims {
     /// Agents are killed in a call, and some pods never get an answer. An ADD delivers its claim's spool first.
     #[serde(default)]
     pub interrupts_calls: bool,
+    /// Before a disaster, one claim of each node loses its record, and DRANET leaves during its repeated ADD.
+    #[serde(default)]
+    pub loses_records: bool,
 }
 
 /// The network with racks.
@@ -249,6 +256,7 @@ impl Plan {
             renames: false,
             changes_launchers: false,
             skips_dead_nodes: false,
+            retires_late: false,
             enrols: false,
             deletes_nodes: false,
             addresses,
@@ -310,16 +318,38 @@ impl Plan {
         if self.whereabouts.is_none() && !self.changes_launchers && rng.random_bool(0.3) {
             self.add_claims(rng);
         }
+        let may_skip = self.nodes > 1 && self.racks.is_none() && !self.deletes_nodes;
         if let Some(claims) = &mut self.claims {
             claims.repeats_calls = rng.random_bool(0.7);
             claims.interrupts_calls = claims.repeats_calls;
-            let may_skip = self.nodes > 1 && self.racks.is_none() && !self.deletes_nodes;
+            claims.loses_records = claims.repeats_calls;
             if claims.interrupts_calls && may_skip && rng.random_bool(0.4) {
                 self.addresses_v6 = self.addresses;
                 let backup_ms = self.restore_late_backup(rng);
                 self.skip_dead_node(rng, backup_ms);
             }
+        } else if may_skip && self.shares_addresses() && rng.random_bool(0.8) {
+            let backup_ms = self.restore_late_backup(rng);
+            self.skip_dead_node(rng, backup_ms);
         }
+        self.retires_late = self.skips_dead_nodes;
+        self.addresses += self.stopping_vms();
+        if self.addresses_v6 > 0 {
+            self.addresses_v6 += self.stopping_vms();
+        }
+    }
+
+    /// Number of further virtual machines, which stop between the backup and the recovery that skips a node.
+    pub(crate) fn stopping_vms(&self) -> u32 {
+        if self.retires_late && !self.no_live_migration { 3 } else { 0 }
+    }
+
+    /// Whether virtual machines have `liveMigration`, and nothing else changes their addresses.
+    fn shares_addresses(&self) -> bool {
+        self.vms > 0
+            && !self.no_live_migration
+            && !self.changes_launchers
+            && self.whereabouts.is_none()
     }
 
     /// Whether a recovery can take one of a claim's two addresses. Sandboxes have only one then, so that the other stays.
@@ -335,6 +365,7 @@ impl Plan {
             names_pods: rng.random_bool(0.8),
             repeats_calls: false,
             interrupts_calls: false,
+            loses_records: false,
         });
         let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
         self.addresses += more;
@@ -436,8 +467,7 @@ impl Plan {
 
     /// Lets a node die right after the backup. The operator skips it in the recovery.
     fn skip_dead_node(&mut self, rng: &mut SmallRng, backup_ms: u64) {
-        // With `liveMigration`, G1 and G14 do not hold then (docs/operate/live-migration.md#in-a-recovery).
-        (self.skips_dead_nodes, self.no_live_migration) = (true, true);
+        self.skips_dead_nodes = true;
         let dies = fault(rng, FaultKind::NodeDies, self.load_ms);
         self.faults.push(Fault { at_ms: backup_ms + 50, lasts_ms: 20, ..dies });
     }

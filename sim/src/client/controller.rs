@@ -3,7 +3,7 @@
 use quorate_proto::v1;
 use rand::seq::IndexedRandom;
 
-use super::kubelet::{Change, Network, Pod, RunningPod, chance, pause};
+use super::kubelet::{Change, Network, Pod, RunningPod, chance, pause, wait_until};
 use super::node::Node;
 use crate::cluster::Cluster;
 use crate::event::{Identity, RunEvent};
@@ -24,9 +24,10 @@ const TO_QUORATE: &str = "VM: source from whereabouts, target from Quorate";
 const TO_WHEREABOUTS: &str = "VM: source from Quorate, target from whereabouts";
 const REPLUGGED: &str = "VM: interface removed and added again";
 const IDENTITY_DROPPED: &str = "VM: ADD repeated without the identity";
+const BACK_AFTER_SKIP: &str = "VM: started again while a skipped node has its launcher pod";
 
 /// What controllers do. A campaign must have seen all of it.
-pub const STEPS: [&str; 15] = [
+pub const STEPS: [&str; 16] = [
     RESTARTED,
     SCALED_TO_ZERO,
     FORCED,
@@ -42,6 +43,7 @@ pub const STEPS: [&str; 15] = [
     TO_WHEREABOUTS,
     REPLUGGED,
     IDENTITY_DROPPED,
+    BACK_AFTER_SKIP,
 ];
 
 /// How the names of launcher pods begin.
@@ -57,6 +59,9 @@ pub(super) fn start(cluster: &Cluster) {
     }
     for number in 0..cluster.plan().vms {
         world::spawn(0, controller(Identity::Vm(format!("vm{number}"))).run_vm());
+    }
+    for number in 0..cluster.plan().stopping_vms() {
+        world::spawn(0, controller(Identity::Vm(format!("stopping{number}"))).stop_for_restore());
     }
     let Some(blue) = cluster.plan().whereabouts else { return };
     if blue.has_stray_vm {
@@ -114,6 +119,26 @@ impl Controller {
         while let Some(pod) = self.start_pod(None).await {
             self.migrate(pod).await;
             pause(1, 400).await;
+        }
+    }
+
+    /// Runs a virtual machine until a node dies. If that was its own, it starts again in the recovery or right after it,
+    /// when another pod may have its address.
+    async fn stop_for_restore(mut self) {
+        let Some(pod) = self.start_pod(None).await else { return };
+        let (cluster, node) = (self.cluster.clone(), pod.node.clone());
+        wait_until(&node, || cluster.nodes().iter().any(Node::is_dead)).await;
+        pod.delete().await;
+        if !node.is_dead() {
+            return;
+        }
+        wait_until(&node, || cluster.is_recovering()).await;
+        if chance(60) {
+            wait_until(&node, || !cluster.is_recovering()).await;
+        }
+        if let Some(pod) = self.start_pod(None).await {
+            self.record(BACK_AFTER_SKIP);
+            self.migrate(pod).await;
         }
     }
 

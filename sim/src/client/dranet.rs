@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use quorate_shim::reclaim::claims::{PodAt, PodListing, PodSandbox, name_of};
 use quorate_state::planted;
 
-use super::kubelet::{self, Pod, chance, pause};
+use super::kubelet::{self, Pod, chance, pause, wait_until};
 use super::node::Node;
 use super::{NETWORK, agent, plugin, provider};
 use crate::event::{Attachment, RunEvent};
@@ -35,9 +35,17 @@ const PASSED_ON: &str = "claim: used by the next pod";
 const DELETED_BY_FORCE: &str = "claim: its pod runs beside its successor";
 const ABANDONED: &str = "claim: a release is dropped because DRANET has left";
 const UNANSWERED: &str = "claim: its pod is deleted after two lost answers";
+const RECORD_LOST: &str = "claim: recovered after a lost record and an abandoned repeat";
 /// What a campaign must have seen of claims.
-pub(crate) const STEPS: [&str; 6] =
-    [PREPARED_AGAIN, PREPARED_AFTER_REBOOT, PASSED_ON, DELETED_BY_FORCE, ABANDONED, UNANSWERED];
+pub(crate) const STEPS: [&str; 7] = [
+    PREPARED_AGAIN,
+    PREPARED_AFTER_REBOOT,
+    PASSED_ON,
+    DELETED_BY_FORCE,
+    ABANDONED,
+    UNANSWERED,
+    RECORD_LOST,
+];
 
 /// What Kubernetes, the runtime and the agent know of a node's pods with claims.
 #[derive(Default)]
@@ -96,9 +104,42 @@ pub(super) fn start(node: &Node, places: usize) {
     let bound = std::mem::take(&mut node.claim_pods().bound);
     *node.claim_pods() = ClaimPods { bound, ..ClaimPods::default() };
     (0..places).for_each(|place| node.add_place(run(node.clone(), place)));
-    if node.cluster().plan().splits_claims() {
+    let plan = node.cluster().plan();
+    if plan.splits_claims() {
         node.add_place(meet_skipped_node(node.clone(), places));
     }
+    if let Some(disaster) = plan.disaster
+        && plan.claims.is_some_and(|claims| claims.loses_records)
+    {
+        node.add_place(lose_record(node.clone(), places + 1, disaster));
+    }
+}
+
+/// A claim that the saved state lacks loses its record. Only a repeated ADD that DRANET leaves brings it back for the recovery.
+async fn lose_record(node: Node, place: usize, disaster: Disaster) {
+    if let Disaster::Restored { backup_ms: ms } | Disaster::OldVolumes { copy_ms: ms } = disaster {
+        let saved = world::after(Duration::from_millis(ms));
+        wait_until(&node, || world::now() > saved).await;
+    }
+    let (cluster, pod) = (node.cluster(), next_pod(&node, None));
+    let (claim, named) = (&pod.attachment, as_named(&node, &pod));
+    node.claim_pods().bound.insert(place, pod.clone());
+    if let Some(addresses) = provider::prepare(&node, claim, &named, 0).await {
+        node.files().ledger.remove(claim);
+        // No guarantee covers it in between: a disaster would leave no trace of it.
+        if provider::repeat_and_leave(&node, claim, &named).await {
+            node.up(claim, addresses);
+            wait_until(&node, || cluster.is_recovering()).await;
+            wait_until(&node, || !cluster.is_recovering()).await;
+            if !node.is_winding_down() {
+                note(&node, RECORD_LOST);
+            }
+            wait_until(&node, || false).await;
+        }
+    }
+    end(&node, &pod).await;
+    node.claim_pods().bound.remove(&place);
+    node.pod_ended();
 }
 
 /// A claim may get an address that the backup has for a dead node. It is prepared again after the recovery.
@@ -212,13 +253,6 @@ async fn is_in_old_volumes(node: &Node, claim: &Attachment) -> bool {
         pause(1, 20).await;
     }
     false
-}
-
-/// Also returns when the node winds down.
-async fn wait_until(node: &Node, is_due: impl Fn() -> bool) {
-    while !is_due() && !node.is_winding_down() {
-        pause(20, 100).await;
-    }
 }
 
 pub(super) fn interrupts_calls(node: &Node) -> bool {

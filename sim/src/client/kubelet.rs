@@ -318,3 +318,10 @@ pub(crate) async fn pause(least_ms: u64, most_ms: u64) {
 pub(crate) fn chance(percentage: u32) -> bool {
     world::rng(|rng| rng.random_range(0..100) < percentage)
 }
+
+/// Waits for a condition, or until the node winds down.
+pub(super) async fn wait_until(node: &Node, is_due: impl Fn() -> bool) {
+    while !is_due() && !node.is_winding_down() {
+        pause(20, 100).await;
+    }
+}

@@ -573,3 +573,10 @@ impl Node {
         self.0.state.lock().boot.as_mut().map(f)
     }
 }
+
+/// Whether a return to a snapshot lies between two stamps as the judge sees them, and has undone the first. The cluster
+/// takes that one for the newer.
+pub(crate) fn is_undone_before(first: Stamp, second: Stamp) -> bool {
+    let (first, second) = (first.ns / SUSPENDED_NS, second.ns / SUSPENDED_NS);
+    first % 10 == 1 && second == first + 1
+}

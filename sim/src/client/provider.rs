@@ -48,12 +48,34 @@ pub(super) async fn prepare(
     if !(is_new && printed.as_ref().is_none_or(|result| result.is_some() && chance(leaves))) {
         return printed.flatten();
     }
-    if !interrupts_calls(node) || node.files().ledger.get(claim).is_none_or(|it| it.is_fresh) {
+    abort(node, claim, ns);
+    None
+}
+
+/// A `GetProfileConfig` that DRANET leaves. True if the cluster has answered it with the addresses of an earlier ADD.
+pub(super) async fn repeat_and_leave(node: &Node, claim: &Attachment, pod: &Pod) -> bool {
+    let ns = node.boot_ns();
+    if plugin::add(&PluginProcess::new(node), claim, pod).await.is_none() {
+        return false;
+    }
+    let is_repeated = !is_first(node, claim);
+    abort(node, claim, ns);
+    is_repeated
+}
+
+fn is_first(node: &Node, claim: &Attachment) -> bool {
+    node.files().ledger.get(claim).is_none_or(|it| it.is_fresh)
+}
+
+/// Aborts the ADD that began at `ns`, unless an earlier one may have been answered.
+fn abort(node: &Node, claim: &Attachment, ns: u64) {
+    let may_abort = !interrupts_calls(node) || is_first(node, claim);
+    planted!(AbortsRepeatedAdd => let may_abort = true);
+    if may_abort {
         note(node, ABORTED);
         plugin::forget(node, claim, ns);
         plugin::spool(node, SpooledCall::Abort, claim, node.stamp(ns));
     }
-    None
 }
 
 /// Whether the cluster has answered the claim's entries in the spool.

@@ -41,7 +41,9 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 const TRIES: usize = 600;
 /// How long a leader stays away that dies in a recovery. Another one is elected meanwhile.
 const LEADER_AWAY: Duration = Duration::from_secs(2);
-/// After so many of them, the operator also tries to upgrade the cluster.
+/// How long skipped nodes stay after a recovery. Virtual machines migrate and restart meanwhile.
+const RETIRED_AFTER: Duration = Duration::from_millis(1_500);
+/// After so many attempts, the operator also tries to upgrade the cluster.
 const UPGRADE_EVERY: usize = 10;
 
 /// The step of a cluster that has noticed by itself what its old disks lack.
@@ -145,6 +147,9 @@ impl Cluster {
         self.finish_recovery().await?;
         self.record(RunEvent::RecoveryFinished);
         self.set_recovering(false);
+        if self.plan().retires_late {
+            world::sleep(RETIRED_AFTER).await;
+        }
         for node in self.dead_nodes().iter().filter(|_| self.plan().skips_dead_nodes) {
             self.retire(node).await?;
         }
@@ -236,6 +241,8 @@ impl Cluster {
     async fn settle_dead_nodes(&self) -> Result<(), GaveUp> {
         for node in self.dead_nodes() {
             match self.plan().skips_dead_nodes {
+                // The manual has the upgrade first.
+                true if self.plan().retires_late && self.leader_version() < Some(VERSION) => {}
                 true => self.skip(&node).await?,
                 false => self.retire(&node).await?,
             }
@@ -256,7 +263,8 @@ impl Cluster {
         let mut last = String::new();
         // After old volumes, a second operator may finish the recovery with a whole list.
         let mut with_north = matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));
-        let mut loses_leader = self.plan().racks.is_some_and(|racks| racks.loses_leader);
+        let mut loses_leader = self.plan().racks.is_some_and(|racks| racks.loses_leader)
+            || self.plan().retires_late && world::rng(|rng| rng.random());
         for at in 0..TRIES {
             self.admit_waiting().await;
             self.record_leader();
@@ -290,8 +298,7 @@ impl Cluster {
                 Err(status) => status.message().clone_into(&mut last),
             }
             // The state may be from before an upgrade. Nodes with migrated VMs then wait until that is repeated.
-            let leader = self.leader().and_then(|seat| self.replica(seat));
-            let version = leader.map(|leader| leader.machine.read(|state| state.cluster().version));
+            let version = self.leader_version();
             // After an upgrade, the recovery waits for retired nodes again.
             if version.is_some() && std::mem::replace(&mut seen, version) != version {
                 self.settle_dead_nodes().await?;
@@ -302,6 +309,11 @@ impl Cluster {
             world::sleep(RETRY_EVERY).await;
         }
         Err(GaveUp { doing: "finish the recovery", tries: TRIES, last })
+    }
+
+    fn leader_version(&self) -> Option<u32> {
+        let leader = self.leader().and_then(|seat| self.replica(seat));
+        leader.map(|leader| leader.machine.read(|state| state.cluster().version))
     }
 
     fn all_have_reported(&self, since: Moment) -> bool {

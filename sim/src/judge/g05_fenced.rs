@@ -5,7 +5,8 @@
 use super::Finding;
 use super::history::{RunHistory, Shows, name};
 use super::ownership::OwnerChange;
-use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision};
+use crate::client::node::is_undone_before;
+use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, Stamp};
 
 /// Finds owners that get an address after a committed DEL or abort, without a newer ADD.
 pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -> Vec<Finding> {
@@ -58,15 +59,23 @@ struct CommittedEnd {
 }
 
 fn committed_ends(history: &RunHistory, owner: &Attachment) -> impl Iterator<Item = CommittedEnd> {
-    history.releases_of(owner).filter_map(|call| {
+    history.releases_of(owner).filter_map(move |call| {
         let Some(Answer::Released { revision, .. }) = call.answer() else { return None };
         let (ns, releases_all, aborts) = match &call.action {
-            Action::Del { stamp, spooled, .. } => (stamp.ns, !spooled, false),
+            Action::Del { stamp, spooled, .. } => {
+                (stamp.ns, !spooled && !has_undone_add(history, owner, *stamp), false)
+            }
             Action::Abort { stamp, .. } => (stamp.ns, false, true),
             _ => return None,
         };
         Some(CommittedEnd { call: call.id, ns, revision: *revision, releases_all, aborts })
     })
+}
+
+/// A DEL leaves the allocation of such an ADD to the agent.
+fn has_undone_add(history: &RunHistory, owner: &Attachment, del: Stamp) -> bool {
+    let mut adds = history.adds_of(owner);
+    adds.any(|add| matches!(add.action, Action::Add { stamp, .. } if is_undone_before(stamp, del)))
 }
 
 fn finding(owner: &Attachment, at: Moment, calls: Vec<CallId>) -> Finding {
