@@ -156,7 +156,7 @@ pub const PLANTED: [Planted; 16] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 11] = [
+pub const PLANTED_SLOW: [Planted; 13] = [
     Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
     Planted {
         bug: "omits-cluster",
@@ -199,6 +199,16 @@ pub const PLANTED_SLOW: [Planted; 11] = [
     Planted {
         bug: "ignores-gone-launchers",
         breaks: &["G14"],
+        item: Item::new("takeover", &["restore-backup"], 30),
+    },
+    Planted {
+        bug: "trusts-skipped-node",
+        breaks: &["G1"],
+        item: Item::new("takeover", &["restore-backup"], 30),
+    },
+    Planted {
+        bug: "gives-disputed-address",
+        breaks: &["G1"],
         item: Item::new("takeover", &["restore-backup"], 30),
     },
     Planted {

@@ -23,6 +23,8 @@ use crate::history::site::{Ipam, Job};
 
 /// The fault that restores a backup.
 pub const RESTORE: &str = "restore-backup";
+/// The name of the node that the operator skips in a recovery.
+pub(crate) const SKIPPED: &str = "silent";
 /// The fault that gives all replicas old copies of their disks.
 pub const OLD_VOLUMES: &str = "old-volumes";
 /// Both faults lose at least this time before their beginning.
@@ -161,9 +163,15 @@ fn given_to_guest(
     });
     running.find_map(|pod| {
         let (address, launcher) = of_guests.iter().find(|(address, _)| address == pod.address)?;
+        // A skipped node keeps its addresses, so this is a conflict for the operator.
+        let is_conflict = facts.losses_before(end).next().is_some()
+            && facts
+                .sandboxes
+                .iter()
+                .any(|one| one.owner.node() == SKIPPED && one.address == pod.address);
         let what =
             format!("{} runs with {address}, but the cluster has it for {launcher}", pod.owner);
-        Some(Finding::of("G7", what, &[pod.start, survey]))
+        (!is_conflict).then(|| Finding::of("G7", what, &[pod.start, survey]))
     })
 }
 

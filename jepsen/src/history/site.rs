@@ -40,6 +40,11 @@ pub enum Act {
         /// Its node.
         node: String,
     },
+    /// Removes the ledger record of a claim, and leaves during the repeated ADD. Fails unless that writes it again.
+    LoseRecord {
+        /// The claim.
+        owner: Owner,
+    },
     /// Waits until the agents have released all claims. Fails with the addresses that are left.
     CleanUp,
     /// Waits until an agent has made a whole round without a problem.
@@ -120,6 +125,7 @@ impl Act {
             Act::Unprepare { .. } => "unprepare",
             Act::KillPlugins { .. } => "kill-plugins",
             Act::KillAgent { .. } => "kill-agent",
+            Act::LoseRecord { .. } => "lose-record",
             Act::CleanUp => "clean-up",
             Act::Round { .. } => "round",
             Act::Renew { .. } => "renew",

@@ -49,6 +49,7 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let all = [
         ("killed plugins", done(|act| matches!(act, Act::KillPlugins { .. }))),
         ("killed agents", done(|act| matches!(act, Act::KillAgent { .. }))),
+        ("lost records", done(|act| matches!(act, Act::LoseRecord { .. }))),
         ("prepared addresses", claims.len() as u64),
         ("repeated ones", repeated),
         ("claims in surveys", surveyed),

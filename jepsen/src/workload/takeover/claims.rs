@@ -20,6 +20,8 @@ use crate::history::site::Act;
 pub(super) const PLACES: usize = 3;
 /// Time for the agents to release all claims after the faults.
 const CLEAN_UP: Duration = Duration::from_secs(60);
+/// How long a claim stays without a record. No recovery begins and ends in this time.
+const REPEAT: Duration = Duration::from_secs(1);
 /// The second pool of the profile `teal`.
 const TEAL_V6: Network = Network { name: "teal-v6", range: "fd74::/120" };
 
@@ -109,7 +111,7 @@ pub(super) async fn kill_agents(site: &Site) -> Result<()> {
         let first = ClaimPod::bind(node, site.names(None), VIOLET);
         prepare(&mut task, &first).await;
         task.begin(Act::Unprepare { owner: first.owner() });
-        let freezing = node.freeze_del(&first.device.claim_uid);
+        let freezing = node.freeze("DEL", &first.device.claim_uid);
         let _call = node.dranet.send(RELEASE, &first.device.release().to_string()).await;
         node.bind(&first.name, false);
         task.succeed(Answer::Done);
@@ -140,6 +142,33 @@ pub(super) async fn repeat_with(site: &Site, task: &mut Task, cidr: &str) {
             pod.device.config["interface"] = json!({});
         }
     }
+}
+
+/// A claim loses its record, and DRANET leaves during the repeated ADD that brings it back. The claim stays until the end.
+pub(super) async fn lose_record(site: &Site, cidr: &str) -> Result<()> {
+    let (mut task, node) = (site.task(), &site.nodes[1]);
+    while site.pause(&mut task, 10..100).await {
+        let mut pod = ClaimPod::bind(node, site.names(None), TEAL);
+        // No other pod gets this address, so a survey shows if it is lost.
+        pod.device.config["interface"]["addresses"] = json!([cidr]);
+        if prepare(&mut task, &pod).await {
+            task.begin(Act::LoseRecord { owner: pod.owner() });
+            let is_back = node.lose_record(&pod.device.claim_uid, REPEAT)?;
+            let freezing = node.freeze("ADD", &pod.device.claim_uid);
+            let call = node.dranet.send(GET, &pod.device.request().to_string()).await;
+            let frozen = freezing.await?;
+            let has_left = frozen.is_some();
+            drop((call, frozen));
+            if is_back.await? && has_left {
+                task.succeed(Answer::Done);
+                break;
+            }
+            task.fail("the ADD was too fast, or has failed".to_owned());
+        }
+        end(&mut task, &pod).await;
+        drop(node.dranet.release(&pod.device).await);
+    }
+    Ok(())
 }
 
 /// A new pod. On the same node, it may have the name or the claim of the last one.

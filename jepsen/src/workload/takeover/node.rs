@@ -50,6 +50,7 @@ pub(super) struct Node {
     pub(super) dranet: Dranet,
     host: Host,
     file: PathBuf,
+    ledger: PathBuf,
     folder: PathBuf,
     /// Each sandbox has a link to this one.
     namespace: Namespace,
@@ -115,7 +116,20 @@ impl Node {
         }
         let agent =
             Mutex::new(Process::start(agent, &stage.logs.join(format!("node-{number}.log")))?);
-        Ok(Node { agent, name, http, runtime, kubelet, dranet, host, file, folder, namespace })
+        let ledger = made.folder().join("state/ledger");
+        Ok(Node {
+            agent,
+            name,
+            http,
+            runtime,
+            kubelet,
+            dranet,
+            host,
+            file,
+            ledger,
+            folder,
+            namespace,
+        })
     }
 
     /// Waits until the agent has pinned the cluster's incarnation and sent a status.
@@ -175,10 +189,10 @@ impl Node {
         self.plugins().into_iter().flat_map(|id| kill_process(id, Signal::KILL)).count() > 0
     }
 
-    /// Freezes the agent's next DEL of a claim as early as possible. `None` if none is seen within half a second.
-    pub(super) fn freeze_del(&self, claim: &str) -> JoinHandle<Option<Frozen>> {
+    /// Freezes the agent's next ADD or DEL of a claim as early as possible. `None` if none is seen within half a second.
+    pub(super) fn freeze(&self, verb: &str, claim: &str) -> JoinHandle<Option<Frozen>> {
         let (agent, began) = (self.agent.lock().id(), Instant::now());
-        let variables = ["CNI_COMMAND=DEL\0".to_owned(), format!("CNI_CONTAINERID={claim}\0")];
+        let variables = [format!("CNI_COMMAND={verb}\0"), format!("CNI_CONTAINERID={claim}\0")];
         let is_it = move |id: &Pid| {
             let all = fs::read_to_string(format!("/proc/{id}/environ")).unwrap_or_default();
             variables.iter().all(|variable| all.contains(variable))
@@ -192,6 +206,26 @@ impl Node {
             }
             None
         })
+    }
+
+    /// Removes a claim's ledger record. The task tells whether an ADD writes it again in time, even if it does not stay.
+    pub(super) fn lose_record(&self, claim: &str, within: Duration) -> Result<JoinHandle<bool>> {
+        let (mut records, start) = (fs::read_dir(&self.ledger)?.flatten(), format!("{claim}:"));
+        let own = records.find(|file| file.file_name().to_string_lossy().starts_with(&start));
+        let path = own.with_context(|| format!("{claim} has no record"))?.path();
+        fs::remove_file(&path)?;
+        let (began, mut begun) = (Instant::now(), None);
+        Ok(tokio::task::spawn_blocking(move || {
+            while began.elapsed() < within {
+                // An ADD creates the file before its call, and fills it afterwards.
+                begun = begun.or_else(|| fs::File::open(&path).ok());
+                if begun.iter().flat_map(fs::File::metadata).any(|file| file.len() > 0) {
+                    return true;
+                }
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            false
+        }))
     }
 
     pub(super) fn restart_agent(&self) -> Result<()> {

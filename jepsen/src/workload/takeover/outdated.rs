@@ -5,13 +5,14 @@
 //! | 7 | its interface is removed and added again, and another pod gets the address that it kept | give that address to the other pod |
 //! | 8 | its target pod gets an address that the backup has for a node which the operator skips | keep the guest's address, although the pod loses its own |
 //! | 9 | it migrates, and the ADD of its target pod is repeated without the identity | keep the guest's address |
+//! | 10 | it stops on the skipped node, another pod gets its address, and it starts again and again with `liveMigration` | give that address to none of its launcher pods |
 //!
-//! A claim loses one of its two addresses to that node too. It must not be prepared with only the other one.
+//! A claim loses one of its two addresses to that node too. It must not be prepared with only the other one. Another claim
+//! loses its record, and must be recovered all the same.
 
 use std::time::Duration;
 
 use anyhow::Result;
-use futures::future::join4;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::kubernetes::whereabouts::INTERFACE;
@@ -20,18 +21,23 @@ use serde_json::json;
 use super::kubelet::{Del, Running, Sandbox};
 use super::node::Node;
 use super::site::{Site, Task};
-use super::{TEAL, claims};
+use super::{NAMESPACE, TEAL, claims};
+use crate::checker::takeover::SKIPPED;
 use crate::history::call::{Answer, Owner};
 use crate::history::site::{Act, Ipam};
 
 /// The cluster and name of a node without an agent. It is of another cluster, so no takeover waits for it.
-pub(super) const SILENT_NODE: (&str, &str) = ("other", "silent");
+pub(super) const SILENT_NODE: (&str, &str) = ("other", SKIPPED);
 /// Long enough for a survey to see a source pod.
 const SEEN: Duration = Duration::from_millis(1_500);
 /// The last byte of an address that the silent node has in the backup.
 const DISPUTED: u8 = 82;
 /// The same for the claim.
 const CLAIMED: u8 = 84;
+/// The same for the VM that stops there.
+const REUSED: u8 = 86;
+/// The last byte of the claim that loses its record.
+const UNRECORDED: u8 = 88;
 
 /// On a slow machine, the cluster can be lost before a step.
 #[derive(Debug, thiserror::Error)]
@@ -77,12 +83,14 @@ pub(super) async fn run(site: &Site) -> Result<()> {
     if !site.only_restores {
         return Ok(());
     }
-    let [mut first, mut second, mut third, mut fourth] = std::array::from_fn(|_| site.task());
+    let [mut first, mut second, mut third, mut fourth, mut fifth] =
+        std::array::from_fn(|_| site.task());
     let source = start(site, &mut first, pod(site, Some(7), 71)).await?;
     let launcher = start(site, &mut first, pod(site, Some(7), 72)).await?;
     site.stop(&mut first, source, Del::Runs).await?;
-    let silent = SilentPod::start(site, &mut second, DISPUTED).await?;
-    let before_claim = SilentPod::start(site, &mut fourth, CLAIMED).await?;
+    let silent = SilentPod::start(site, &mut second, None, Some(DISPUTED)).await?;
+    let before_claim = SilentPod::start(site, &mut fourth, None, Some(CLAIMED)).await?;
+    let stopping = SilentPod::start(site, &mut fifth, Some(10), Some(REUSED)).await?;
     if !site.until_backup().await {
         return Ok(());
     }
@@ -106,10 +114,34 @@ pub(super) async fn run(site: &Site) -> Result<()> {
         claims::repeat_with(site, &mut fourth, &format!("{}/24", address(CLAIMED))).await;
         Ok(())
     };
-    let (replug, conflict, drop_identity, claim) =
-        join4(replug, conflict, drop_identity, claim).await;
-    let errors = [replug.err(), conflict.err(), drop_identity.err(), claim.err()];
+    let restart = async {
+        stopping.stop(site, &mut fifth).await?;
+        start(site, &mut fifth, pod(site, None, REUSED)).await?;
+        keep_restarting(site, &mut fifth, 10).await;
+        Ok(())
+    };
+    let unrecorded =
+        async { claims::lose_record(site, &format!("{}/24", address(UNRECORDED))).await };
+    let (replug, conflict, drop_identity, claim, restart, unrecorded) =
+        tokio::join!(replug, conflict, drop_identity, claim, restart, unrecorded);
+    let errors = [
+        replug.err(),
+        conflict.err(),
+        drop_identity.err(),
+        claim.err(),
+        restart.err(),
+        unrecorded.err(),
+    ];
     errors.into_iter().flatten().find(|error| !error.is::<NoAddress>()).map_or(Ok(()), Err)
+}
+
+/// Starts and stops a VM that takes any address, until the end. Calls fail while the cluster is lost or recovers.
+async fn keep_restarting(site: &Site, task: &mut Task, vm: u8) {
+    while site.pause(task, 100..400).await {
+        if let Ok(launcher) = SilentPod::start(site, task, Some(vm), None).await {
+            drop(launcher.stop(site, task).await);
+        }
+    }
 }
 
 /// A pod of the silent node.
@@ -119,9 +151,15 @@ struct SilentPod {
 }
 
 impl SilentPod {
-    async fn start(site: &Site, task: &mut Task, last: u8) -> Result<SilentPod> {
+    async fn start(
+        site: &Site,
+        task: &mut Task,
+        vm: Option<u8>,
+        last: Option<u8>,
+    ) -> Result<SilentPod> {
         let (cluster, name) = (SILENT_NODE.0.to_owned(), SILENT_NODE.1.to_owned());
-        let owner = Owner::new(&name, TEAL.name, &format!("pod-{last}"), INTERFACE);
+        let (uid, pod) = site.names(vm);
+        let owner = Owner::new(&name, TEAL.name, &uid, INTERFACE);
         let attachment = Some(v1::Attachment {
             node: Some(v1::Node { cluster, name }),
             network: TEAL.name.to_owned(),
@@ -132,26 +170,35 @@ impl SilentPod {
         let slot = v1::Slot { choices: vec![v1::PoolChoice { choice }], ..v1::Slot::default() };
         let request = v1::AllocateRequest {
             attachment: attachment.clone(),
-            stamp: Some(v1::Stamp { epoch: 1, boot_ns: 1 }),
+            stamp: Some(next_stamp(site)),
+            pod: Some(v1::Pod { namespace: NAMESPACE.to_owned(), name: pod, uid, identity: None }),
             slots: vec![slot],
-            requested: vec![address(last)],
+            requested: Vec::from_iter(last.map(address)),
+            live_migration: true,
             ..v1::AllocateRequest::default()
         };
         task.begin(Act::Start { owner: owner.clone(), plugin: Ipam::Quorate });
-        site.stage.client()?.allocate(request, PATIENCE).await?;
-        task.succeed(Answer::Plugin { addresses: vec![address(last)], gateway: None });
+        let answer = site.stage.client()?.allocate(request, PATIENCE).await;
+        let given = answer.inspect_err(|error| task.fail(error.to_string()))?.allocation;
+        let cidrs = given.into_iter().flat_map(|it| it.addresses).map(|held| held.cidr);
+        let addresses = cidrs.map(|cidr| cidr.replace("/24", "")).collect();
+        task.succeed(Answer::Plugin { addresses, gateway: None });
         Ok(SilentPod { owner, attachment })
     }
 
     async fn stop(self, site: &Site, task: &mut Task) -> Result<()> {
         let request = v1::ReleaseRequest {
             attachment: self.attachment,
-            stamp: Some(v1::Stamp { epoch: 1, boot_ns: 2 }),
+            stamp: Some(next_stamp(site)),
             ..v1::ReleaseRequest::default()
         };
         task.begin(Act::Stop { owner: self.owner });
-        site.stage.client()?.release(request, PATIENCE).await?;
+        let answer = site.stage.client()?.release(request, PATIENCE).await;
         task.succeed(Answer::Done);
-        Ok(())
+        Ok(answer.map(drop)?)
     }
+}
+
+fn next_stamp(site: &Site) -> v1::Stamp {
+    v1::Stamp { epoch: 1, boot_ns: site.serial().into() }
 }
