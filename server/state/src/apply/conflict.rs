@@ -36,7 +36,7 @@ impl State {
 
 impl Apply<'_> {
     /// Reserves an address that a container uses although it belongs to another one, or to none.
-    /// The container keeps running; nobody gets the address until an operator deletes the
+    /// The container keeps running; no pod gets the address until an operator deletes the
     /// reservation. Its note names the container, and is part of the replicated state: the texts
     /// here may change only with the cluster version.
     pub(super) fn block_address(&mut self, space: &str, address: IpAddr, claim: &Claim) {
