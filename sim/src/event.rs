@@ -184,6 +184,13 @@ pub enum RunEvent {
         /// The addresses that the backup has for them. A pod that has got one since does not get it back.
         addresses: BTreeSet<IpAddr>,
     },
+    /// A pod starts, repeats its ADD or ends, in the address space of the node that runs on while it is skipped.
+    PodUses {
+        /// Its name, or that of its virtual machine.
+        pod: String,
+        /// Its address from now on.
+        address: Option<String>,
+    },
     /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
     /// Faults have ended. From here on, everything must recover.

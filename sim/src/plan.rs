@@ -44,6 +44,9 @@ pub struct Plan {
     /// start for a while before the nodes are retired.
     #[serde(default)]
     pub retires_late: bool,
+    /// After a restore, the operator also skips a further node that runs on without its agent.
+    #[serde(default)]
+    pub skips_running_node: bool,
     /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
     #[serde(default)]
     pub enrols: bool,

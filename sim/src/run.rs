@@ -4,13 +4,14 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all, try_join};
 use quorate_state::FORCED_REUSE_AFTER_MS;
 
 use crate::client::Network;
 use crate::client::node::Node;
 use crate::cluster::Cluster;
 use crate::cluster::operator::GaveUp;
+use crate::cluster::skipped::SkippedNode;
 use crate::event::{Event, RunEvent};
 use crate::event_log::EventLog;
 use crate::faults;
@@ -112,6 +113,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.start_all();
     cluster.initialize(true).await?;
     cluster.make_pools().await?;
+    let mut skipped = SkippedNode::start(&cluster).await?;
     cluster.record_leader();
     crate::client::start(&cluster);
     cluster.start_takeovers();
@@ -120,9 +122,20 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.start_succession();
     cluster.start_controllers();
     let disaster = cluster.plan().disaster;
-    let ((), saved) = futures::future::join(load(&cluster), cluster.save(disaster)).await;
+    let save = async {
+        let saved = cluster.save(disaster).await;
+        if let Some(node) = &mut skipped {
+            node.reuse_addresses().await;
+        }
+        saved
+    };
+    let ((), saved) = join(load(&cluster), save).await;
     if disaster.is_some() {
-        cluster.replace_cluster(saved).await?;
+        let (has_backup, replace) = (saved.is_some(), cluster.replace_cluster(saved));
+        match &mut skipped {
+            Some(node) => try_join(replace, node.recover(has_backup)).await.map(drop)?,
+            None => replace.await?,
+        }
         observe(&cluster, AFTER_DISASTER).await;
     }
     recover(&cluster).await;

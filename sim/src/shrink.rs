@@ -64,6 +64,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     });
     add(&|plan| plan.changes_launchers = false);
     add(&|plan| plan.skips_dead_nodes = false);
+    add(&|plan| plan.skips_running_node = false);
     add(&|plan| plan.enrols = false);
     add(&|plan| plan.addresses_v6 = 0);
     add(&|plan| plan.services /= 2);
@@ -89,6 +90,7 @@ mod tests {
             let all = has.into_iter().chain([
                 plan.changes_launchers,
                 plan.skips_dead_nodes,
+                plan.skips_running_node,
                 plan.racks.is_some(),
                 plan.claims.is_some(),
             ]);

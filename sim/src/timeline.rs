@@ -140,6 +140,7 @@ fn describe<'a>(
         RunEvent::NodesSkipped { addresses } => {
             ("operator", format!("will skip the dead nodes, which keep {addresses:?}"))
         }
+        RunEvent::PodUses { pod, address } => (pod, format!("uses {address:?}")),
         RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {
             ("** FAULT", "all disks are lost, or go back to old copies".to_owned())

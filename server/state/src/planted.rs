@@ -99,6 +99,8 @@ pub enum Bug {
     TrustsSkippedNode,
     /// After a recovery, an ADD gets an address of a skipped node although another pod has reported it.
     GivesDisputedAddress,
+    /// After an upgrade, the pods of a node that was skipped before it still count as reported.
+    ForgetsEarlySkip,
 }
 
 impl Bug {

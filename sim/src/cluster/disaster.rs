@@ -258,8 +258,9 @@ impl Cluster {
         // Retired nodes must not be on this list: the cluster would wait for their reports.
         let listed =
             self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
+        let further = self.reused_node().into_iter().chain(self.silent_and_rival());
         let nodes: Vec<v1::Node> =
-            listed.map(|node| node_to_wire(&node.name())).chain(self.reused_node()).collect();
+            listed.map(|node| node_to_wire(&node.name())).chain(further).collect();
         let mut last = String::new();
         // After old volumes, a second operator may finish the recovery with a whole list.
         let mut with_north = matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));
@@ -311,7 +312,7 @@ impl Cluster {
         Err(GaveUp { doing: "finish the recovery", tries: TRIES, last })
     }
 
-    fn leader_version(&self) -> Option<u32> {
+    pub(super) fn leader_version(&self) -> Option<u32> {
         let leader = self.leader().and_then(|seat| self.replica(seat));
         leader.map(|leader| leader.machine.read(|state| state.cluster().version))
     }

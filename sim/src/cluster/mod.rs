@@ -7,6 +7,7 @@
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
+//! - `skipped`: a node that runs on while a recovery skips it.
 //! - `holdings`: the state of the replicas, for the judge.
 
 use std::collections::BTreeMap;
@@ -38,6 +39,7 @@ pub mod operator;
 pub(crate) mod racks;
 mod rollback;
 mod seat;
+pub(crate) mod skipped;
 pub(crate) mod successor;
 pub(crate) mod takeover;
 pub(crate) mod upkeep;

@@ -22,7 +22,7 @@ pub(super) const NAME: &str = "operator";
 /// Deadline of a call.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between two attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+pub(super) const PAUSE: Duration = Duration::from_millis(100);
 /// Number of attempts.
 const TRIES: usize = 100;
 /// Largest number of rows in a listing: more than any pool has here.
@@ -139,27 +139,37 @@ impl Cluster {
         .await
     }
 
-    /// Asks one replica after the other for a change, until it is done.
+    /// Repeats a change until it is done, and records each attempt.
     async fn retry(
         &self,
         doing: &'static str,
         action: Action,
         send: impl AsyncFn(AdminClient<Wire>) -> Result<Option<v1::Header>, Status>,
     ) -> Result<(), GaveUp> {
+        self.repeat(doing, async |wire| {
+            let call = self.begin(action.clone());
+            let result = send(AdminClient::new(wire)).await.map(revision);
+            let answer = match &result {
+                Ok(revision) => Answer::Done { revision: *revision },
+                Err(status) => Answer::Unknown { why: status.message().to_owned() },
+            };
+            self.record(RunEvent::CallEnded { call, answer });
+            result.map(drop)
+        })
+        .await
+    }
+
+    /// Calls one replica after the other, until that succeeds.
+    pub(super) async fn repeat<T>(
+        &self,
+        doing: &'static str,
+        send: impl AsyncFn(Wire) -> Result<T, Status>,
+    ) -> Result<T, GaveUp> {
         let mut last = String::new();
         for at in 0..TRIES {
-            let call = self.begin(action.clone());
-            match send(self.admin(at % self.size())).await {
-                Ok(header) => {
-                    let revision = revision(header);
-                    self.record(RunEvent::CallEnded { call, answer: Answer::Done { revision } });
-                    return Ok(());
-                }
-                Err(status) => {
-                    let why = status.message().to_owned();
-                    last.clone_from(&why);
-                    self.record(RunEvent::CallEnded { call, answer: Answer::Unknown { why } });
-                }
+            match send(self.net().channel(0, NAME, &self.address(at % self.size()))).await {
+                Ok(answer) => return Ok(answer),
+                Err(status) => status.message().clone_into(&mut last),
             }
             world::sleep(PAUSE).await;
         }

@@ -6,7 +6,7 @@ use std::fmt;
 use strum::VariantArray;
 
 use crate::client::{agent, blue, claims, controller, dranet, provider, watch};
-use crate::cluster::{deleted, disaster, enrolment, racks, successor, takeover, upkeep};
+use crate::cluster::{deleted, disaster, enrolment, racks, skipped, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
 
@@ -90,6 +90,7 @@ impl Coverage {
             .chain(upkeep::STEPS)
             .chain(enrolment::STEPS)
             .chain(deleted::STEPS)
+            .chain(skipped::STEPS)
             .chain([successor::REMEMBERED])
             .chain([blue::DELETED_BY_FORCE, disaster::NOTICED, disaster::LEADER_DIED])
             .filter(|name| !self.answers.contains_key(name));

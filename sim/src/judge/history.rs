@@ -146,12 +146,7 @@ impl RunHistory {
                 self.note_answer_to_launcher(*call);
             }
             RunEvent::InterfaceUp { attachment, addresses } => {
-                for address in addresses {
-                    self.users.entry(*address).or_default().insert(attachment.clone());
-                    self.pod_gets(attachment, *address, false);
-                }
-                self.up.insert(attachment.clone(), (event.at, addresses.clone()));
-                self.launcher_starts(attachment, addresses, event.at);
+                self.pod_starts(attachment, addresses, event.at)
             }
             RunEvent::ForeignUp { attachment, address, identity } => {
                 self.identities.extend(identity.clone().map(|name| (attachment.clone(), name)));
@@ -200,6 +195,7 @@ impl RunHistory {
             | RunEvent::SuccessorReports
             | RunEvent::DeletedNodeHeard { .. }
             | RunEvent::DeletedNodeRetired { .. }
+            | RunEvent::PodUses { .. }
             | RunEvent::Refilled { .. } => {}
         }
         // The range was given back.
@@ -232,6 +228,15 @@ impl RunHistory {
             (None, Some(outage)) => outage.other_pod_has(address),
             (None, None) => {}
         }
+    }
+
+    fn pod_starts(&mut self, attachment: &Attachment, addresses: &BTreeSet<IpAddr>, at: Moment) {
+        for address in addresses {
+            self.users.entry(*address).or_default().insert(attachment.clone());
+            self.pod_gets(attachment, *address, false);
+        }
+        self.up.insert(attachment.clone(), (at, addresses.clone()));
+        self.launcher_starts(attachment, addresses, at);
     }
 
     fn pod_ends(&mut self, attachment: &Attachment, at: Moment) {

@@ -45,6 +45,7 @@ impl Plan {
             changes_launchers: false,
             skips_dead_nodes: false,
             retires_late: false,
+            skips_running_node: false,
             enrols: false,
             deletes_nodes: false,
             addresses,
@@ -119,6 +120,24 @@ impl Plan {
         self.addresses += self.stopping_vms();
         if self.addresses_v6 > 0 {
             self.addresses_v6 += self.stopping_vms();
+        }
+        // A takeover would wait for the agent of that node.
+        if let (Some(Disaster::Restored { backup_ms }), None) = (self.disaster, self.whereabouts)
+            && rng.random_bool(0.5)
+        {
+            self.skip_running_node(rng, backup_ms);
+        }
+    }
+
+    /// Adds the node without an agent, and often an upgrade that the backup lacks.
+    fn skip_running_node(&mut self, rng: &mut SmallRng, backup_ms: u64) {
+        self.skips_running_node = true;
+        // These parts need the newest version in their backup.
+        let is_newest = self.racks.is_some() || self.changes_launchers || self.skips_dead_nodes;
+        if !is_newest && rng.random_bool(0.6) {
+            self.faults.retain(|fault| fault.kind != FaultKind::Upgrade);
+            let upgrade = fault(rng, FaultKind::Upgrade, self.load_ms);
+            self.faults.push(Fault { at_ms: upgrade.at_ms.max(backup_ms + 100), ..upgrade });
         }
     }
 

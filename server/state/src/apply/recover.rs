@@ -121,6 +121,7 @@ impl Apply<'_> {
     /// Earlier versions leave no mark on a skipped node, but confirm all its allocations. Each node that
     /// looks like that counts as skipped, which its next report undoes for the pods that run.
     pub(super) fn mark_skipped_nodes(&mut self) {
+        crate::planted!(ForgetsEarlySkip => return);
         let state = &*self.state;
         let Some(since) = state.cluster.recovering else { return };
         let looks_skipped = |(key, node): &(&NodeKey, &Node)| {
