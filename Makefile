@@ -130,11 +130,13 @@ e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on th
 # the default NEMESIS is `none`.
 RUN := $(strip $(WORKLOAD)$(NEMESIS)$(TIME)$(RATE))
 SEEDED = $(if $(SEED),--seed $(SEED))
+# The whole suites have a run that begins with the last release.
+RELEASED = $(if $(RUN)$(filter --quick,$(ARGS)),,QUORATE_RELEASED=$$(scripts/released.sh --build 879ec7f); export QUORATE_RELEASED;)
 
 jepsen: ## Check guarantees under real faults; needs root: the suite, or one run (WORKLOAD= NEMESIS= TIME= SEED= RATE=)
 	@scripts/setup.sh jepsen
 	@$(ENV) $(DEBUG) --bin quorate-jepsen
-	@$(ENV) $(BUILT)/debug/quorate-jepsen $(if $(RUN),test $(if $(WORKLOAD),--workload $(WORKLOAD)) \
+	@$(ENV) $(RELEASED) $(BUILT)/debug/quorate-jepsen $(if $(RUN),test $(if $(WORKLOAD),--workload $(WORKLOAD)) \
 	  $(if $(NEMESIS),--nemesis $(NEMESIS)) $(if $(TIME),--time $(TIME)) $(if $(RATE),--rate $(RATE)),suite) $(SEEDED) $(ARGS)
 
 # The bugs are only in separate binaries, which no other target builds. `--workspace` makes sure that dependencies get the
@@ -144,7 +146,7 @@ jepsen-planted: ## Test the checkers of `make jepsen` with binaries that contain
 	@$(ENV) $(DEBUG) --bin quorate-jepsen
 	@$(ENV) cargo build --locked --workspace --features quorate-server/planted-bugs,quorate-shim/planted-bugs \
 	  --bin quorate-server-planted --bin quorate-planted
-	@$(ENV) $(BUILT)/debug/quorate-jepsen planted $(SEEDED) $(ARGS)
+	@$(ENV) $(RELEASED) $(BUILT)/debug/quorate-jepsen planted $(SEEDED) $(ARGS)
 
 deployment: ## Measure how 500 and 1000 pods are created and deleted, next to published figures; needs root
 	@scripts/setup.sh jepsen

@@ -15,6 +15,7 @@ use anyhow::Result;
 use quorate_client::{Effect, Options};
 use tokio::time::sleep;
 
+pub(crate) use self::end::refused;
 use crate::history::call::{Answer, Call, Unknown};
 use crate::history::event::{Process, What};
 use crate::history::operation::Outcome;

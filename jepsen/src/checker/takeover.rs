@@ -9,6 +9,7 @@ pub mod claims;
 pub mod enrolment;
 mod facts;
 mod guests;
+pub mod skipped;
 pub mod subnets;
 #[cfg(test)]
 mod tests;

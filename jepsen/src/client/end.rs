@@ -12,13 +12,18 @@ pub(super) fn end(call: &Call, failure: Failure) -> Outcome {
         Failure::Malformed(problem) => Outcome::Unknown(problem.to_owned()),
         Failure::Call(error) => match error.effect {
             Effect::Unknown => Outcome::Unknown(error.to_string()),
-            Effect::Refused | Effect::NotProposed => Outcome::Fail(Refused {
-                f: call.name().to_owned(),
-                reason: error.reason.map(Reason::as_str).unwrap_or_default().to_owned(),
-                decided: is_decided(&error),
-                message: error.to_string(),
-            }),
+            Effect::Refused | Effect::NotProposed => Outcome::Fail(refused(call.name(), &error)),
         },
+    }
+}
+
+/// The end of an operation with this name, which had no effect.
+pub(crate) fn refused(name: &str, error: &CallError) -> Refused {
+    Refused {
+        f: name.to_owned(),
+        reason: error.reason.map(Reason::as_str).unwrap_or_default().to_owned(),
+        decided: is_decided(error),
+        message: error.to_string(),
     }
 }
 

@@ -104,6 +104,8 @@ pub enum Job {
     FinishRecovery,
     /// The same with a list that lacks a registered Kubernetes cluster.
     OmitCluster,
+    /// What `quoratectl cluster upgrade` does.
+    Upgrade,
     /// `quoratectl certs revoke`, for a node.
     Revoke,
     /// `quoratectl node retire`, for an enrolled node.

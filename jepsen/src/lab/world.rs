@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
 use quorate_testbed::applicant::Applicant;
-use quorate_testbed::binaries::Binaries;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::certificates::Authority;
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config};
@@ -27,7 +27,7 @@ use crate::plan::Plan;
 /// The size of a replica's disk, which is several thousand times what a run writes between two snapshots.
 const DISK_BYTES: u64 = 256 << 20;
 /// Renewals meet every fault. Runs without faults, which measure speed, have the usual lifetime.
-const SHORT_CERTIFICATES: &str = "--node-certificate-s=12";
+const SHORT_CERTIFICATES: (&str, u64) = ("QUORATE_NODE_CERTIFICATE_S", 12);
 /// The size of the disk for all other files: certificates, and the state of nodes.
 const FOLDER_BYTES: u64 = 2 << 30;
 const CLIENTS: u8 = 2;
@@ -120,24 +120,18 @@ impl World {
         let mut locations = Vec::new();
         for host in &replicas {
             let disk = Disk::create(host.name(), DISK_BYTES)?;
-            locations.push(location(host, &disk, &logs));
+            locations.push(location(plan, host, &disk, &logs));
             disks.push(disk);
         }
-        let cluster = Cluster::start(Config {
+        let config = Config {
             replicas: plan.replicas,
-            arguments: SHORT_LOG
-                .into_iter()
-                .chain(plan.has_faults().then_some(SHORT_CERTIFICATES))
-                .map(str::to_owned)
-                .chain([format!("--min-silence-s={}", crate::checker::deleted::SILENCE_S)])
-                .collect(),
+            arguments: SHORT_LOG.map(str::to_owned).to_vec(),
             tls: true,
             locations,
-            binaries: Some(binaries.clone()),
             parent: Some(folder.clone()),
             ..Config::as_deployed()
-        })
-        .await?;
+        };
+        let cluster = start_cluster(plan, &binaries, config).await?;
         if faked_clock {
             // Real certificates begin an hour ago, and a replica rightly refuses to start with a clock before that.
             for Endpoint { name, .. } in cluster.endpoints() {
@@ -203,7 +197,25 @@ impl World {
     }
 }
 
-fn location(host: &Host, disk: &Disk, logs: &Path) -> Location {
+async fn start_cluster(plan: &Plan, binaries: &Binaries, config: Config) -> Result<Cluster> {
+    if !plan.is_from_release() {
+        return Cluster::start(Config { binaries: Some(binaries.clone()), ..config }).await;
+    }
+    let mut cluster = Cluster::of_release(Release::V0_2, config).await?;
+    cluster.use_binaries(binaries);
+    for replica in 0..cluster.size() {
+        cluster.restart_gracefully(replica).await?;
+        cluster.ready().await?;
+    }
+    Ok(cluster)
+}
+
+fn location(plan: &Plan, host: &Host, disk: &Disk, logs: &Path) -> Location {
+    // Variables, since released replicas would refuse the flags.
+    let settings = [("QUORATE_MIN_SILENCE_S", crate::checker::deleted::SILENCE_S)]
+        .into_iter()
+        .chain(plan.has_faults().then_some(SHORT_CERTIFICATES))
+        .map(|(name, value)| (name.to_owned(), value.to_string()));
     Location {
         name: host.name().to_owned(),
         address: format!("{}:7600", host.address()),
@@ -211,7 +223,7 @@ fn location(host: &Host, disk: &Disk, logs: &Path) -> Location {
         data: disk.mounted_at().join("data"),
         log: logs.join(format!("{}.log", host.name())),
         netns: Some(host.netns().to_owned()),
-        environment: host.environment(),
+        environment: host.environment().into_iter().chain(settings).collect(),
     }
 }
 

@@ -41,7 +41,7 @@ pub fn kinds() -> Vec<Kind> {
     vec![
         kind(
             RESTORE,
-            "All disks are lost, and an older backup is restored. Only for `takeover` and `deleted-nodes`.",
+            "All disks are lost, and an older backup is restored. Only for `takeover`, `deleted-nodes` and `skipped-node`.",
             || Box::new(Loss::of(RESTORE)),
         ),
         kind(

@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use futures::FutureExt as _;
 use futures::future::{join_all, join3};
 use parking_lot::Mutex;
-use quorate_client::{CallError, Client, Effect};
+use quorate_client::Client;
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::plugin::CLUSTER;
@@ -16,6 +16,7 @@ use quorate_testbed::requests;
 use rand::Rng;
 use tokio::time::{Instant, sleep};
 
+use super::recovery::{self, CALL, ROUND};
 use super::task::Task;
 use super::{Setting, Workload};
 use crate::checker;
@@ -38,8 +39,6 @@ pub const WORKLOAD: Workload = Workload {
 const POOL: &str = "deleted";
 /// Nodes that call at the same time.
 const NODES: u32 = 4;
-const CALL: Duration = Duration::from_millis(500);
-const ROUND: Duration = Duration::from_millis(100);
 /// It asks for less than the replicas allow.
 const RULE: v1::RetirementRule = v1::RetirementRule { after_ms: 1, apart_ms: 50 };
 /// How long the operator leaves a recovery alone. Dead nodes would be due by then, if the recovery did not count.
@@ -73,7 +72,7 @@ async fn drive(setting: &Setting) -> Result<()> {
     let operator = async {
         let (mut task, mut calm) = (task(NODES + 2), Instant::now());
         while wait_until(Instant::now() + ROUND, &setting.stop).await {
-            match is_recovering(client, &mut task).await {
+            match recovery::is_running(client, &mut task).await {
                 Ok(true) if calm.elapsed() > DELAY => {
                     drop(end_recovery(setting, client, &mut task, living).await);
                 }
@@ -92,7 +91,7 @@ async fn finish(setting: &Setting) -> Result<()> {
     let mut task = Task::new(&setting.recorder, setting.plan.seed, NODES + 3);
     while !client.list_addresses(Default::default(), PATIENCE).await?.addresses.is_empty() {
         ensure!(Instant::now() < end, "dead nodes still hold addresses");
-        if is_recovering(&client, &mut task).await.unwrap_or_default() {
+        if recovery::is_running(&client, &mut task).await.unwrap_or_default() {
             drop(end_recovery(setting, &client, &mut task, &Living::default()).await);
         }
         drop(control(&client, &mut task).await);
@@ -120,7 +119,10 @@ async fn run_nodes(
             drop(client.report(report.clone(), CALL).await);
             task.begin(Act::Call { node: node.clone() });
             let answer = client.allocate(requests::allocate(&attachment, POOL), CALL).await;
-            end(&mut task, answer.map(|answer| report.claims = vec![claim(answer)]));
+            task.end(answer.as_ref().map(|_| Answer::Done));
+            if let Ok(answer) = answer {
+                report.claims = vec![recovery::claim(answer)];
+            }
             let longest = if task.rng.random_bool(0.2) { 2_500 } else { 800 };
             let pause = Duration::from_millis(task.rng.random_range(50..longest));
             if !wait_until(Instant::now() + pause, &setting.stop).await {
@@ -129,15 +131,6 @@ async fn run_nodes(
         }
         living.lock().remove(&node);
     }
-}
-
-/// What a ledger would have after this answer.
-fn claim(answer: v1::AllocateResponse) -> v1::Claim {
-    let v1::Allocation { attachment, addresses, latest, .. } =
-        answer.allocation.unwrap_or_default();
-    let (addresses, spaces) = addresses.into_iter().map(|one| (one.cidr, one.space)).unzip();
-    let incarnation = answer.header.unwrap_or_default().incarnation;
-    v1::Claim { attachment, addresses, spaces, stamp: latest, incarnation, ..Default::default() }
 }
 
 async fn list_nodes(client: &Client) -> Result<Vec<v1::NodeInfo>> {
@@ -150,15 +143,6 @@ async fn list_nodes(client: &Client) -> Result<Vec<v1::NodeInfo>> {
             return Ok(nodes);
         }
     }
-}
-
-async fn is_recovering(client: &Client, task: &mut Task) -> Result<bool> {
-    task.begin(Act::Survey);
-    let request = v1::ListNodesRequest { page_size: 1, ..Default::default() };
-    let answer = client.list_nodes(request, CALL).await;
-    let recovering = answer.inspect_err(|error| task.fail(error.to_string()))?.recovering;
-    task.succeed(Answer::Survey { recovering, addresses: Vec::new(), of_guests: Vec::new() });
-    Ok(recovering)
 }
 
 /// Retires the dead nodes that a recovery waits for, and tries to finish it. That is refused until the others have reported.
@@ -180,12 +164,7 @@ async fn end_recovery(
         }
         nodes.push(node);
     }
-    if let Some(fault) = setting.stage.finish_cue.lock().await.take() {
-        // The fault may have ended.
-        fault.send(Duration::from_millis(5)).unwrap_or_default();
-    }
-    task.begin(Act::Operate { job: Job::FinishRecovery, target: String::new() });
-    end(task, client.finish_recovery(v1::FinishRecoveryRequest { nodes }, CALL).await.map(drop));
+    recovery::finish(setting, client, task, nodes).await;
     Ok(())
 }
 
@@ -201,15 +180,7 @@ async fn control(client: &Client, task: &mut Task) -> Result<()> {
         let node = Some(requests::node(&due.name));
         let request = v1::RetireDeletedNodeRequest { node, rule: Some(RULE), ..Default::default() };
         task.begin(Act::Operate { job: Job::RetireDeleted, target: due.name });
-        end(task, client.retire_deleted_node(request, CALL).await.map(drop));
+        task.end(client.retire_deleted_node(request, CALL).await.as_ref().map(|_| Answer::Done));
     }
     Ok(())
-}
-
-fn end(task: &mut Task, answer: Result<(), CallError>) {
-    match answer {
-        Ok(()) => task.succeed(Answer::Done),
-        Err(error) if error.effect == Effect::Unknown => task.give_up(error.to_string()),
-        Err(error) => task.fail(error.to_string()),
-    }
 }

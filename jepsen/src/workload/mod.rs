@@ -11,6 +11,8 @@ pub mod names;
 pub mod pools;
 pub mod racks;
 pub mod reads;
+mod recovery;
+pub mod skipped;
 pub mod takeover;
 mod task;
 #[cfg(test)]
@@ -23,6 +25,7 @@ use futures::future::BoxFuture;
 use rand::rngs::StdRng;
 
 use crate::checker::Checker;
+use crate::checker::takeover::RESTORE;
 use crate::history::call::Call;
 use crate::history::operation::Outcome;
 use crate::history::record::Recorder;
@@ -59,15 +62,17 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Selects faults as [`nemesis::select`] does. Only `takeover` and `deleted-nodes` can recover from a loss, so
-    /// for the other workloads `all` leaves these faults out.
+    /// Selects faults as [`nemesis::select`] does. Only `takeover` and `deleted-nodes` can recover from any loss, and
+    /// `skipped-node` from a restore. `all` leaves out the losses from which a workload cannot recover.
     ///
     /// # Errors
     /// A name is unknown, or is that of a loss from which this workload cannot recover.
     pub fn faults(&self, names: &[String]) -> Result<Vec<Kind>> {
         let mut kinds = nemesis::select(names)?;
         if ![takeover::WORKLOAD.name, deleted::WORKLOAD.name].contains(&self.name) {
-            for kind in kinds.extract_if(.., |kind| kind.is_loss()) {
+            let survives =
+                |kind: &Kind| self.name == skipped::WORKLOAD.name && kind.name == RESTORE;
+            for kind in kinds.extract_if(.., |kind| kind.is_loss() && !survives(kind)) {
                 ensure!(
                     !names.iter().any(|name| name == kind.name || name == nemesis::loss::GROUP),
                     "the workload {} cannot recover from {}. Use --workload takeover",
@@ -91,6 +96,7 @@ pub fn all() -> Vec<Workload> {
         reads::WORKLOAD,
         admin::WORKLOAD,
         deleted::WORKLOAD,
+        skipped::WORKLOAD,
         deployment::WORKLOAD,
         takeover::WORKLOAD,
     ]
@@ -151,6 +157,7 @@ mod tests {
         };
         assert_eq!(losses("takeover", "all"), Some(2));
         assert_eq!(losses("deleted-nodes", "loss"), Some(2));
+        assert_eq!(losses("skipped-node", "all"), Some(1));
         assert_eq!(losses("allocate", "all"), Some(0));
         assert_eq!(losses("allocate", "loss"), None);
         assert_eq!(losses("allocate", "old-volumes"), None);

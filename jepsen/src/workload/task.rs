@@ -1,9 +1,10 @@
 //! A task that records its own operations, for workloads whose clients are more than a generator of calls.
 
+use quorate_client::{CallError, Effect};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use crate::client::STRIDE;
+use crate::client::{STRIDE, refused};
 use crate::history::call::{Answer, Call, Refused, Unknown};
 use crate::history::event::{Process, What};
 use crate::history::record::Recorder;
@@ -42,6 +43,15 @@ impl Task {
     pub(super) fn give_up(&mut self, message: String) {
         self.record(What::Info(Unknown { f: self.name.to_owned(), message }));
         self.process = self.process.wrapping_add(STRIDE);
+    }
+
+    /// Ends an operation that was one call.
+    pub(super) fn end(&mut self, answer: Result<Answer, &CallError>) {
+        match answer {
+            Ok(answer) => self.succeed(answer),
+            Err(error) if error.effect == Effect::Unknown => self.give_up(error.to_string()),
+            Err(error) => self.record(What::Fail(refused(self.name, error))),
+        }
     }
 
     fn record(&self, what: What) {
