@@ -299,31 +299,56 @@ async fn a_release_waits_for_an_agent_that_a_new_leader_has_not_heard() {
     ended.assert_exit(1, &["updated during the wait", "may be running"]);
 }
 
+/// Status and summary of a check of `doctor`, in a cluster with one healthy node and one with this status.
+async fn check_with(check: &str, supports: u32, agent: Option<v1::AgentStatus>) -> String {
+    let script = move |call| match call {
+        Call::GetStatus(_) => answer(v1::GetStatusResponse { supports, ..status("leader", "q1") }),
+        Call::ListAgents(_) => {
+            let info = |name, status| v1::AgentInfo {
+                node: attachment(name, "").node,
+                status,
+                has_addresses: true,
+                ..Default::default()
+            };
+            let agents =
+                vec![info("worker-16", Some(Default::default())), info("worker-17", agent.clone())];
+            answer(v1::ListAgentsResponse { agents, ..Default::default() })
+        }
+        _ => sick(call),
+    };
+    let (ended, _) = run(script, "doctor").await;
+    let row = ended.stdout.lines().find_map(|line| line.strip_prefix(check));
+    row.unwrap_or_default().trim().to_owned()
+}
+
 #[tokio::test]
 async fn replicas_and_agents_that_do_not_look_for_duplicates_do_not_rule_them_out() {
     // An agent of an earlier release names no incarnation.
     for (supports, ledger_differences, incarnation, expected) in
         [(2, 0, "i", "unknown"), (3, 0, "", "ok"), (3, 1, "", "unknown"), (3, 1, "i", "ok")]
     {
-        let script = move |call| match call {
-            Call::GetStatus(_) => {
-                answer(v1::GetStatusResponse { supports, ..status("leader", "q1") })
-            }
-            Call::ListAgents(_) => {
-                let status = Some(v1::AgentStatus {
-                    ledger_differences,
-                    checked_incarnation: incarnation.to_owned(),
-                    ..Default::default()
-                });
-                let node = attachment("worker-17", "").node;
-                let agents = vec![v1::AgentInfo { node, status, ..Default::default() }];
-                answer(v1::ListAgentsResponse { agents, ..Default::default() })
-            }
-            _ => sick(call),
-        };
-        let (ended, _) = run(script, "doctor").await;
-        let row = ended.stdout.lines().find(|line| line.starts_with("duplicates")).unwrap();
-        assert_eq!(row.split_whitespace().nth(1), Some(expected));
+        let checked_incarnation = incarnation.to_owned();
+        let agent =
+            v1::AgentStatus { ledger_differences, checked_incarnation, ..Default::default() };
+        let row = check_with("duplicates", supports, Some(agent)).await;
+        assert!(row.starts_with(expected), "{row}");
+    }
+}
+
+#[tokio::test]
+async fn an_agent_that_has_not_compared_its_ledger_rules_nothing_out() {
+    for (check, ledger_unchecked, status, summary) in [
+        ("ledgers", Some(false), "ok", "cluster: 0"),
+        ("ledgers", Some(true), "unknown", "1, such as east/worker-17"),
+        ("duplicates", Some(true), "unknown", "not checked"),
+        // The leader is new, and has no status yet.
+        ("ledgers", None, "unknown", "1, such as east/worker-17"),
+        ("duplicates", None, "unknown", "not checked"),
+    ] {
+        let agent = ledger_unchecked
+            .map(|ledger_unchecked| v1::AgentStatus { ledger_unchecked, ..Default::default() });
+        let row = check_with(check, 3, agent).await;
+        assert!(row.starts_with(status) && row.ends_with(summary), "{row}");
     }
 }
 

@@ -47,7 +47,7 @@ pub struct Agent {
     held: Mutex<Option<usize>>,
     /// Findings of the last pass, and when it ended.
     findings: Mutex<Option<(v1::Findings, Instant)>>,
-    unrecorded: Mutex<Vec<v1::AddressUser>>,
+    unrecorded: Mutex<Option<Vec<v1::AddressUser>>>,
     handovers_checked: Mutex<(Option<v1::Revision>, String)>,
     node_file: PathBuf,
     node_file_writer: Mutex<NodeFileWriter>,
@@ -111,14 +111,14 @@ impl Agent {
     /// Records the containers that the last report found with addresses that they do not own.
     pub fn set_unrecorded(&self, users: Vec<v1::AddressUser>) {
         let mut last = self.unrecorded.lock().unwrap_or_else(PoisonError::into_inner);
-        if *last != users {
+        if last.as_ref() != Some(&users) {
             self.news.notify_one();
         }
-        *last = users;
+        *last = Some(users);
     }
 
-    /// The containers that the last report found with addresses that they do not own.
-    pub fn unrecorded(&self) -> Vec<v1::AddressUser> {
+    /// The containers that the last report found with addresses that they do not own; `None` before the first one.
+    pub fn unrecorded(&self) -> Option<Vec<v1::AddressUser>> {
         self.unrecorded.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 

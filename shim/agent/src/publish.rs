@@ -48,6 +48,7 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
     let session = agent.connection.session(NodeFile::read(agent.node_file())?, BUDGET)?;
     agent.metrics.refresh(&agent.health, agent.node_file());
     let (handovers_checked, checked_incarnation) = agent.handovers_checked();
+    let unrecorded = agent.unrecorded();
     let request = v1::PublishStatusRequest {
         node: Some(session.node.identity()),
         machine_id: session.node.machine_id.clone(),
@@ -62,7 +63,8 @@ async fn send(agent: &Agent) -> Result<(), Box<dyn Error>> {
                 .into_iter()
                 .find_map(|part| agent.health.problem(part))
                 .unwrap_or_default(),
-            unrecorded: agent.unrecorded(),
+            ledger_unchecked: unrecorded.is_none(),
+            unrecorded: unrecorded.unwrap_or_default(),
             ..agent.metrics.status(&agent.dir)
         }),
     };

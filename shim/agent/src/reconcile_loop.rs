@@ -100,9 +100,10 @@ async fn once(
     // older allocation of the same address may be all that keeps it from being assigned again.
     match compare(reconciler, &mut session).await {
         Ok(report) => {
-            agent.set_unrecorded(report.unrecorded());
             report.log(logged);
             incarnation::on_report(agent, &session.node, &report);
+            // This sends a status, which must have the new number of differences.
+            agent.set_unrecorded(report.unrecorded());
             *logged = report.differences;
         }
         Err(error) => {

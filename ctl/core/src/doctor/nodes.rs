@@ -119,6 +119,30 @@ pub(super) fn spools(survey: &Survey) -> Check {
         .find(Note, "Releases wait on nodes.", PAGE, spools(false))
 }
 
+/// The nodes whose comparison with the cluster is still to come, because their agent or the leader is new.
+pub(super) fn unchecked(survey: &Survey) -> Vec<String> {
+    let is_unchecked = |agent: &&AgentInfo| match &agent.status {
+        Some(status) => status.ledger_unchecked,
+        None => agent.has_addresses && agent.age_ms < OUTDATED_MS,
+    };
+    survey.agents.iter().flatten().filter(is_unchecked).map(node_of).collect()
+}
+
+/// The check `ledgers` without its findings.
+fn differences(survey: &Survey) -> Check {
+    let count = total(survey, |status| status.ledger_differences);
+    match (count, &unchecked(survey)[..]) {
+        (Some(0), all @ [first, ..]) => {
+            let text = format!("nodes not compared yet: {}, such as {first}", all.len());
+            Check::unknown("ledgers", &text)
+        }
+        _ => Check::new(
+            "ledgers",
+            count.map(|count| format!("differences between nodes and cluster: {count}")),
+        ),
+    }
+}
+
 pub(super) fn ledgers(survey: &Survey) -> Check {
     const KEPT: &str = "docs/operate/monitoring.md#why-the-agent-keeps-an-address";
     let counted = |number: fn(&AgentStatus) -> u64| {
@@ -153,39 +177,35 @@ pub(super) fn ledgers(survey: &Survey) -> Check {
     let mismatched = of_agents(survey, |status| {
         status.incarnation_mismatch.then(|| "its new pods get no address".to_owned())
     });
-    let differences = total(survey, |status| status.ledger_differences);
-    Check::new(
-        "ledgers",
-        differences.map(|count| format!("differences between nodes and cluster: {count}")),
-    )
-    .find(
-        Critical,
-        "Containers use addresses that the cluster does not record for them.",
-        "docs/operate/alerts-nodes.md#quorateledgerdiffers",
-        counted(|status| status.ledger_differences),
-    )
-    .find(
-        Critical,
-        "Nodes have pinned another incarnation of the cluster.",
-        "docs/operate/alerts-nodes.md#quorateincarnationmismatch",
-        mismatched,
-    )
-    .find(
-        Warning,
-        "Nodes have attachments under an earlier name.",
-        "docs/operate/alerts-nodes.md#quoratenoderenamed",
-        counted(|status| status.earlier_name_attachments),
-    )
-    .find(
-        Warning,
-        "Agents need help to decide on addresses: `quoratectl leaks` lists them.",
-        KEPT,
-        stuck,
-    )
-    .find(
-        Note,
-        "Agents keep addresses that may be unused: `quoratectl leaks` lists them.",
-        KEPT,
-        doubtful,
-    )
+    differences(survey)
+        .find(
+            Critical,
+            "Containers use addresses that the cluster does not record for them.",
+            "docs/operate/alerts-nodes.md#quorateledgerdiffers",
+            counted(|status| status.ledger_differences),
+        )
+        .find(
+            Critical,
+            "Nodes have pinned another incarnation of the cluster.",
+            "docs/operate/alerts-nodes.md#quorateincarnationmismatch",
+            mismatched,
+        )
+        .find(
+            Warning,
+            "Nodes have attachments under an earlier name.",
+            "docs/operate/alerts-nodes.md#quoratenoderenamed",
+            counted(|status| status.earlier_name_attachments),
+        )
+        .find(
+            Warning,
+            "Agents need help to decide on addresses: `quoratectl leaks` lists them.",
+            KEPT,
+            stuck,
+        )
+        .find(
+            Note,
+            "Agents keep addresses that may be unused: `quoratectl leaks` lists them.",
+            KEPT,
+            doubtful,
+        )
 }

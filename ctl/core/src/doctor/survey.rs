@@ -90,6 +90,7 @@ impl Survey {
             // An agent of an earlier release counts the containers that lack their addresses, and does not name them.
             let mut statuses = survey.agents.iter().flatten().filter_map(|one| one.status.as_ref());
             let all_look = all_look
+                && super::nodes::unchecked(&survey).is_empty()
                 && !statuses
                     .any(|one| one.ledger_differences > 0 && one.checked_incarnation.is_empty());
             let found = survey.keep(query::duplicates(session).await);

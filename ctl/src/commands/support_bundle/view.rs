@@ -57,6 +57,7 @@ pub(crate) fn agent(agent: &v1::AgentInfo) -> Value {
             "spool": status.spool.map(spool),
             "kept": status.kept.iter().map(|kept| json!({"reason": kept.reason, "count": kept.count})).collect::<Value>(),
             "ledgerDifferences": status.ledger_differences,
+            "ledgerUnchecked": status.ledger_unchecked,
             "incarnationMismatch": status.incarnation_mismatch,
             "replicasKnown": status.replicas_known,
             "replicasExpected": status.replicas_expected,

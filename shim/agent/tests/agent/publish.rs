@@ -50,3 +50,15 @@ fn a_node_with_another_incarnation_sends_its_troubles() {
         (troubles == (true, 1, 1)).then_some(())
     });
 }
+
+#[test]
+fn a_status_says_whether_the_ledger_was_compared() {
+    let (server, node) = (Server::start(), Node::new());
+    server.state().has_newer_certificate = true;
+    let _agent =
+        node.run_with(&server, &["--status-interval", "1h", "--reconcile-interval", "100ms"]);
+    let is_unchecked = || server.state().statuses.last().map(|status| status.ledger_unchecked);
+    assert!(until("a status", is_unchecked));
+    server.state().has_newer_certificate = false;
+    wait_for("a status after the first report", || is_unchecked() == Some(false));
+}

@@ -159,6 +159,14 @@ async fn found_by_agent(cluster: &Cluster, node: &str, pod: &str, cidr: &str) ->
     Ok(())
 }
 
+/// The status of that check, once the agent of the plugin's node has found nothing.
+async fn check_of_duplicates(cluster: &Cluster) -> Result<Value> {
+    let (node, status) = (Some(requests::node("secret-node")), Some(Default::default()));
+    let request = v1::PublishStatusRequest { node, status, ..Default::default() };
+    cluster.client().publish_status(request, PATIENCE).await?;
+    Ok(run(cluster, "doctor").1["checks"][9]["status"].take())
+}
+
 /// `quoratectl` with tables as its output.
 fn for_people(cluster: &Cluster, line: &str) -> Command {
     let mut command = cluster.ctl_command();
@@ -200,7 +208,7 @@ async fn two_pods_on_one_address_are_named_everywhere() -> Result<()> {
 
     let printed = text(&cluster, "address release 10.1.0.1 --owner id-secret-other")?;
     assert!(printed.ends_with("10.1.0.1 is still held by secret-shop/secret-a"), "{printed}");
-    assert_eq!(run(&cluster, "doctor").1["checks"][9]["status"], "ok");
+    assert_eq!(check_of_duplicates(&cluster).await?, "ok");
     Ok(())
 }
 
@@ -236,7 +244,7 @@ async fn an_address_that_a_launcher_pod_only_keeps_is_shown_as_such() -> Result<
     assert!(!ok(&cluster, "address show 10.1.0.1").to_string().contains("kept"));
     add(&plugin, "virt-launcher-vm-bbbbb")?.succeeded()?;
     assert_eq!(text(&cluster, "address show 10.1.0.1")?.matches(KEPT).count(), 1);
-    assert_eq!(run(&cluster, "doctor").1["checks"][9]["status"], "ok");
+    assert_eq!(check_of_duplicates(&cluster).await?, "ok");
 
     let printed = text(&cluster, "address release 10.1.0.1 --owner virt-launcher-vm-aaaaa")?;
     assert!(printed.contains("vm-bbbbb, another launcher pod of the virtual machine"), "{printed}");
