@@ -20,6 +20,8 @@ use crate::verb::Verb;
 /// containers has an address at all. The node keeps the addresses that the cluster knows of. Its pods may have
 /// ended, so from cluster version 3 on, no new container gets one of them before the recovery is finished.
 ///
+/// If the backup was made during a recovery, skip the node only if you could have skipped it then too.
+///
 /// If the node is dead, use quoratectl node retire instead.
 #[derive(Debug, Args)]
 // Scripts may use the alias. It is hidden because it reads like `node accept`, which does something else.

@@ -104,6 +104,12 @@ impl StateMachine {
             return Err(LoadError::Meta { what: "an allocation" }.into());
         }
         let applied = memory.applied.ok_or(RestoreError::NotInitialized)?;
+        if memory.state.cluster().recovering.is_some() {
+            tracing::warn!(
+                "this data is from a recovery that was not finished, so it can lack pods that are older than it. Skip \
+                 a node only if you could have skipped it in that recovery too"
+            );
+        }
         memory.state.start_recovery(&target.cluster_id, &target.incarnation);
 
         let checkpoint = storage::Checkpoint {

@@ -392,3 +392,23 @@ async fn only_the_nodes_own_release_shows_that_a_claim_has_ended() -> Result<()>
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn restoring_a_backup_from_an_unfinished_recovery_warns_against_skipping_nodes() -> Result<()>
+{
+    let mut cluster = Cluster::single().await?;
+    for is_recovering in [false, true] {
+        let file = cluster.backup()?;
+        cluster.wipe(0)?;
+        let mut restore = Command::new(cluster.binaries().server());
+        let output =
+            restore.args(["restore", "--from", &file]).args(cluster.arguments(0)).output()?;
+        let log = String::from_utf8([output.stdout, output.stderr].concat())?;
+        assert!(output.status.success(), "{log}");
+        assert_eq!(log.contains("a recovery that was not finished"), is_recovering, "{log}");
+        std::fs::remove_file(file)?;
+        cluster.restart_and_wait(0).await?;
+        cluster.ready().await?;
+    }
+    Ok(())
+}
