@@ -244,7 +244,7 @@ async fn an_address_that_a_launcher_pod_only_keeps_is_shown_as_such() -> Result<
     assert!(!ok(&cluster, "address show 10.1.0.1").to_string().contains("kept"));
     add(&plugin, "virt-launcher-vm-bbbbb")?.succeeded()?;
     assert_eq!(text(&cluster, "address show 10.1.0.1")?.matches(KEPT).count(), 1);
-    assert_eq!(check_of_duplicates(&cluster).await?, "ok");
+    assert_eq!(run(&cluster, "doctor").1["checks"][9]["findings"], json!([]));
 
     let printed = text(&cluster, "address release 10.1.0.1 --owner virt-launcher-vm-aaaaa")?;
     assert!(printed.contains("vm-bbbbb, another launcher pod of the virtual machine"), "{printed}");
