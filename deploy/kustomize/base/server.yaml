@@ -68,7 +68,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: server
-          image: "quorate-server:0.3.0"
+          image: "quorate-server:0.4.0"
           imagePullPolicy: IfNotPresent
           args:
             - --name=$(POD_NAME)

@@ -12,7 +12,7 @@ const VERSION: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "groups, limits and perNode need cluster version {VERSION}. Install release 0.3.0 on all replicas, then run \
+    "groups, limits and perNode need cluster version {VERSION}. Install release 0.3.0 or later on all replicas, then run \
      `quoratectl cluster upgrade`"
 )]
 struct TooOld;

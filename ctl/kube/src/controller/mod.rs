@@ -106,7 +106,7 @@ enum ControllerError {
     )]
     OtherCluster { certificate: String, given: String },
     #[error(
-        "the controller needs cluster version {WATCHING_VERSION}. Install release 0.3.0 on all replicas, then run \
+        "the controller needs cluster version {WATCHING_VERSION}. Install release 0.3.0 or later on all replicas, then run \
          `quoratectl cluster upgrade`"
     )]
     TooOld,
