@@ -300,6 +300,8 @@ impl Settings {
             // A follower that is further behind needs a snapshot anyway: the log does not reach back that far.
             replication_lag_threshold: self.keep_entries + self.snapshot_after_entries,
             purge_batch_size: 256,
+            // `raft::upkeep::pulse` sends the heartbeats.
+            enable_tick: false,
             enable_pre_vote: Some(true),
             // A restarted leader must not go on without a new election (openraft issue 1511).
             enable_leader_restore: Some(false),

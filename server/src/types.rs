@@ -65,7 +65,9 @@ impl<RT: AsyncRuntime> RaftTypeConfig for TypeConfig<RT> {
     type Term = u64;
     type LeaderId = LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<LeaderId<u64, u64>>;
-    type Payload = EntryPayload<Batch, u64, Member>;
+    type Membership = openraft::Membership<u64, Member>;
+    type MembershipEdit = openraft::ChangeMembers<u64, Member>;
+    type Payload = EntryPayload<Batch, Self::Membership>;
     type Entry = openraft::Entry<<LeaderId<u64, u64> as RaftLeaderId>::Committed, Self::Payload>;
     type Responder<T: OptionalSend + 'static> = openraft::impls::ProgressResponder<Self, T>;
     type Batch<T: OptionalSend + 'static> = openraft::impls::InlineBatch<T>;

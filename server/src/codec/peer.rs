@@ -1,8 +1,8 @@
 //! Converts openraft's requests and responses to messages between replicas, and back.
 
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use quorate_proto::raft::v1 as pb;
 
@@ -10,7 +10,7 @@ use super::raft::{entry, log_id, parse_entry, parse_log_id, parse_vote, vote};
 use super::{Malformed, parse};
 use crate::runtime::Runtime;
 use crate::types::Durable;
-use crate::types::{LogId, TypeConfig};
+use crate::types::{LogId, TypeConfig, Vote};
 
 /// Most entries of one append request.
 pub const MAX_ENTRIES: usize = 4096;
@@ -48,14 +48,13 @@ pub fn parse_append_request<RT: Runtime>(
 }
 
 /// The response to an append request.
-pub fn append_response<RT: Runtime>(
-    result: &StreamAppendResult<TypeConfig<RT>>,
-) -> pb::AppendResponse {
+pub fn append_response<RT: Runtime>(result: &AppendResult<TypeConfig<RT>>) -> pb::AppendResponse {
     use pb::append_response::Result as Answer;
     let answer = match result {
         Ok(matched) => Answer::Matched(pb::Matched { log_id: matched.as_ref().map(log_id) }),
-        Err(StreamAppendError::Conflict(at)) => Answer::Conflict(log_id(at)),
-        Err(StreamAppendError::HigherVote(higher)) => Answer::HigherVote(vote(higher)),
+        // The hint would only shorten the search for the last common entry.
+        Err(AppendError::Conflict { log_id: at, hint: _ }) => Answer::Conflict(log_id(at)),
+        Err(AppendError::HigherVote(higher)) => Answer::HigherVote(vote(higher)),
     };
     pb::AppendResponse { result: Some(answer) }
 }
@@ -63,12 +62,12 @@ pub fn append_response<RT: Runtime>(
 /// Parses the response to an append request.
 pub fn parse_append_response<RT: Runtime>(
     message: &pb::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig<RT>>, Malformed> {
+) -> Result<AppendResult<TypeConfig<RT>>, Malformed> {
     use pb::append_response::Result as Answer;
     Ok(match parse::required("result", &message.result)? {
         Answer::Matched(matched) => Ok(matched.log_id.as_ref().map(parse_log_id)),
-        Answer::Conflict(at) => Err(StreamAppendError::Conflict(parse_log_id(at))),
-        Answer::HigherVote(higher) => Err(StreamAppendError::HigherVote(parse_vote(higher))),
+        Answer::Conflict(at) => Err(AppendError::Conflict { log_id: parse_log_id(at), hint: None }),
+        Answer::HigherVote(higher) => Err(AppendError::HigherVote(parse_vote(higher))),
     })
 }
 
@@ -81,18 +80,22 @@ pub fn vote_request<RT: Runtime>(
         envelope: Some(envelope),
         vote: Some(vote(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
 /// Parses a vote request.
+///
+/// The message does not say which leader has handed over, so it counts for the one in the receiver's `own_vote`. A late
+/// message can thus end another leader's lease. That is safe, because no read relies on a lease.
 pub fn parse_vote_request<RT: Runtime>(
     message: &pb::VoteRequest,
+    own_vote: Option<Vote>,
 ) -> Result<VoteRequest<TypeConfig<RT>>, Malformed> {
     Ok(VoteRequest {
         vote: parse_vote(parse::required("vote", &message.vote)?),
         last_log_id: message.last_log_id.as_ref().map(parse_log_id),
-        leadership_transfer: message.leadership_transfer,
+        leadership_transfer_from: own_vote.filter(|_| message.leadership_transfer),
     })
 }
 

@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::clock::LeaderClock;
 use crate::codec::batch;
-use crate::raft::handle::Raft;
+use crate::raft::Raft;
 use crate::raft::upkeep::divergence::DISPUTED;
 use crate::runtime::Runtime;
 use crate::storage::StateMachine;

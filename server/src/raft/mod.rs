@@ -1,6 +1,6 @@
 //! One replica: openraft over our storage, and all that it needs around it.
 //!
-//! - [`replica`]: a running replica; [`start`]: how it starts; [`phase`]: what it is doing; [`handle`]: its openraft.
+//! - [`replica`]: a running replica; [`start`]: how it starts; [`phase`]: what it is doing.
 //! - [`batcher`]: joins waiting requests into log entries; [`clock`]: stamps them with cluster time.
 //! - [`transport`]: connections and messages to the other replicas.
 //! - [`membership`]: who is in the cluster, and how a replica gets in.
@@ -11,7 +11,6 @@
 pub mod batcher;
 pub mod clock;
 pub mod departure;
-pub mod handle;
 pub mod membership;
 pub mod phase;
 #[cfg(feature = "planted-bugs")]
@@ -22,10 +21,16 @@ pub mod transport;
 pub mod upkeep;
 
 use membership::{bootstrap, join, members, trust};
+use openraft_rt_tokio::TokioRuntime;
 use replica::Replica;
 use upkeep::{compaction, disk_space, divergence, leadership, pulse};
 
 use crate::runtime::Runtime;
+use crate::storage::StateMachine;
+use crate::types::TypeConfig;
+
+/// The handle of a running openraft over our storage. Clones share it.
+pub type Raft<RT = TokioRuntime> = openraft::Raft<TypeConfig<RT>, StateMachine>;
 
 /// Starts the tasks that a replica needs beside openraft. They end with Raft or with the process. A snapshot is made
 /// each time the log has grown by `snapshot_after` bytes.

@@ -11,9 +11,9 @@ use openraft_rt_tokio::TokioRuntime;
 use quorate_proto::storage::v1::Command;
 use quorate_state::types::ClusterTime;
 
+use super::Raft;
 use super::batcher::{Batcher, Committed, ProposeError};
 use super::departure::Departure;
-use super::handle::Raft;
 use super::membership::identity::Identity;
 use super::membership::join::Joining;
 use super::membership::members::Changes;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use quorate_state::planted;
 
+use super::Raft;
 use super::batcher::{Batcher, Limits};
 use super::departure::Departure;
-use super::handle::Raft;
 use super::membership::identity::Identity;
 use super::membership::join::Joining;
 use super::membership::members::Changes;
@@ -106,8 +106,8 @@ impl<RT: Runtime> Replica<RT> {
         let enable_elect = sole_voter.is_none() && level == Trust::Full;
         let config = openraft::Config { enable_elect, ..settings.raft_config() };
         let config = Arc::new(config.validate()?);
-        let raft = openraft::Raft::new(identity.id, config, network, log.clone(), machine.clone());
-        let raft = Raft::from(raft.await.map_err(|fatal| StartError::Raft(Box::new(fatal)))?);
+        let raft = Raft::new(identity.id, config, network, log.clone(), machine.clone());
+        let raft = raft.await.map_err(|fatal| StartError::Raft(Box::new(fatal)))?;
         let trusted = known.unwrap_or_default().take_vote(&raft, own).await;
         let trust = DiskTrust::new(if trusted { level } else { Trust::Unknown });
         let joining = Joining::at_start(!trust.may_follow() || sole_voter.is_some());
@@ -130,7 +130,7 @@ impl<RT: Runtime> Replica<RT> {
             elections: Arc::default(),
             supports: settings.supports(),
             members_at_start: Arc::new(members),
-            pulse: Pulse::new(settings),
+            pulse: Pulse::new(settings, enable_elect),
             batcher,
             election_max: settings.election_max(),
         })

@@ -62,6 +62,14 @@ impl openraft::Instant for LocalInstant {
     fn now() -> LocalInstant {
         LocalInstant(world::local_ns(world::current()))
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<LocalInstant> {
+        self.0.checked_add(duration.as_nanos().try_into().ok()?).map(LocalInstant)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<LocalInstant> {
+        self.0.checked_sub(duration.as_nanos().try_into().ok()?).map(LocalInstant)
+    }
 }
 
 impl Add<Duration> for LocalInstant {

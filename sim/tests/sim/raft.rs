@@ -1,5 +1,5 @@
-//! Orders of events that random faults hardly ever reach, and in which openraft alone would fail
-//! (docs/develop/replication.md#faults-of-openraft).
+//! Orders of events that random faults hardly ever reach, and which earlier versions of openraft got wrong
+//! (docs/develop/replication.md#what-we-rely-on-in-openraft).
 //!
 //! A replica is cut off, and the test hands it real messages of its leader, as if the network had delayed them.
 
@@ -138,6 +138,22 @@ fn writes_of_a_replaced_leader_are_answered_when_a_snapshot_covers_them() {
             heal(&cluster, seat).await
         });
     }
+}
+
+#[test]
+fn a_follower_whose_disk_hangs_still_gets_heartbeats() {
+    in_a_cluster(async |cluster| {
+        let (leader, seat) = (leader(&cluster).await?, follower(&cluster)?);
+        let slow = cluster.replica(seat).context("the replica has ended")?;
+        cluster.disk(seat).set_latency(3_000 * MS..=3_000 * MS);
+        // The follower answers nothing until it has synced this entry.
+        write(&leader, 1).await?;
+        let before = slow.peer_progress.appends();
+        world::sleep(2_000 * MS).await;
+        let heartbeats = slow.peer_progress.appends() - before;
+        ensure!(heartbeats >= 18, "{heartbeats} heartbeats in 2 s");
+        heal(&cluster, seat).await
+    });
 }
 
 #[test]

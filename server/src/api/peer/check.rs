@@ -27,7 +27,7 @@ pub(super) fn candidate<RT: Runtime>(
     message: &pb::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig<RT>>, Status> {
     accept(replica, message.envelope.as_ref())?;
-    let request = peer::parse_vote_request::<RT>(message)?;
+    let request = peer::parse_vote_request::<RT>(message, replica.log.position().0)?;
     if !replica.trust.may_vote_for(request.last_log_id) {
         return Err(untrusted());
     }

@@ -85,5 +85,5 @@ pub(super) async fn wait_for_peers<RT: Runtime>(replica: &Replica<RT>) {
         }
         RT::sleep(INTERVAL).await;
     }
-    replica.raft.runtime_config().elect(true);
+    replica.set_may_lead(true);
 }

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::identity::Identity;
 use super::startup_check::{self, PeerAnswers, PeerDisk};
-use crate::raft::handle::Raft;
+use crate::raft::Raft;
 use crate::raft::replica::Replica;
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
@@ -223,7 +223,11 @@ impl Known {
         let Some(vote) = self.vote.filter(|_| term(self.vote) > term(own.0)) else { return true };
         let vote = Vote::new(vote.leader_id.term, vote.leader_id.voted_for);
         let last_log_id = self.last.max(own.1);
-        let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
+        // As if the present leader had handed over, so that its lease does not prevent the vote.
+        let Ok(present) = raft.with_raft_state(|state| *state.vote_ref()).await else {
+            return false;
+        };
+        let request = VoteRequest { vote, last_log_id, leadership_transfer_from: Some(present) };
         raft.vote(request).await.is_ok()
     }
 }
@@ -232,13 +236,13 @@ impl Known {
 pub async fn run<RT: Runtime>(replica: Replica<RT>) {
     let mut trust = replica.trust.0.subscribe();
     while trust.wait_for(|trust| *trust != Trust::Full).await.is_ok() {
-        replica.raft.runtime_config().elect(false);
+        replica.set_may_lead(false);
         if let Err(failure) = settle(&replica).await {
             replica.log.fail(failure);
             return;
         }
         if replica.sole_voter.is_none() {
-            replica.raft.runtime_config().elect(true);
+            replica.set_may_lead(true);
         }
     }
 }

@@ -1,8 +1,7 @@
 //! Lets a new commit index wait a moment for the next entry.
 //!
 //! openraft sends it at once, in a request without entries. That doubles the messages of a write, and they compete with
-//! the answer to the caller. The request cannot be dropped, since openraft would take an earlier acknowledgement for it
-//! (see `append_acks`). So openraft is not asked for it.
+//! the answer to the caller. So openraft is not asked for its next request until the log has grown, or the wait is over.
 //!
 //! While entries follow each other closely, they repeat an earlier commit index, which is always safe. A follower then
 //! applies several at a time, instead of one before each sync.

@@ -1,13 +1,13 @@
 //! One stream for all heartbeats to a follower. openraft would make a new call for each.
 //!
 //! An answer proves to a read that the leader still leads, so it must never count for a later heartbeat (G8). Waiting for an
-//! answer therefore takes the stream, and returns it only with a good one. If openraft gives up waiting, the stream is gone.
+//! answer therefore takes the stream, and returns it only with a good one. If the answer is late, the stream is gone.
 
 use futures::StreamExt as _;
 use futures::channel::mpsc;
 use parking_lot::Mutex;
 
-use super::network::{Answers, Append, AppendResult};
+use super::network::{Answer, Answers, Append};
 use crate::runtime::Runtime;
 use crate::types::Vote;
 
@@ -36,7 +36,7 @@ impl<RT: Runtime> Heartbeats<RT> {
     }
 
     /// The answer to the last heartbeat, and the stream if it can take another.
-    pub(super) async fn answer(mut self) -> (Option<AppendResult<RT>>, Option<Self>) {
+    pub(super) async fn answer(mut self) -> (Option<Answer<RT>>, Option<Self>) {
         let answer = self.answers.get_mut().next().await;
         let is_good = matches!(answer, Some(Ok(Ok(_))));
         (answer, is_good.then_some(self))
@@ -45,7 +45,7 @@ impl<RT: Runtime> Heartbeats<RT> {
 
 #[cfg(test)]
 mod tests {
-    use openraft::raft::StreamAppendError;
+    use openraft::raft::AppendError;
     use openraft_rt_tokio::TokioRuntime;
 
     use super::*;
@@ -60,7 +60,7 @@ mod tests {
         };
         let after_a_good_answer = async || {
             let (requests, later) = mpsc::channel(0);
-            let refusals = later.map(|_| Ok(Err(StreamAppendError::HigherVote(Vote::new(2, 2)))));
+            let refusals = later.map(|_| Ok(Err(AppendError::HigherVote(Vote::new(2, 2)))));
             let answers = futures::stream::iter([Ok(Ok(None))]).chain(refusals).boxed();
             Heartbeats::new(heartbeat(1).vote, requests, answers).answer().await.1.unwrap()
         };

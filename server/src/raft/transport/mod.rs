@@ -2,12 +2,10 @@
 //!
 //! - [`peers`]: connections to the other replicas; `address_book`, `lookup`: their IP addresses, with and without DNS.
 //! - [`network`]: openraft's calls over them; [`snapshot`]: how a snapshot is cut into messages.
-//! - `append_acks`, `stream_guard`: two things that openraft's append streams need to be safe over HTTP/2.
 //! - `commit_delay`: halves the messages of a write; `heartbeats`: one stream for all of them.
 //! - [`peer_progress`]: how far each replica's log is known to be durable.
 
 mod address_book;
-mod append_acks;
 mod commit_delay;
 mod heartbeats;
 mod lookup;
@@ -15,4 +13,3 @@ pub mod network;
 pub mod peer_progress;
 pub mod peers;
 pub mod snapshot;
-mod stream_guard;

@@ -3,7 +3,6 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use futures::channel::mpsc;
@@ -14,7 +13,7 @@ use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption,
 };
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderError,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
@@ -23,13 +22,11 @@ use quorate_proto::raft::v1::append_response;
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_state::planted;
 
-use super::append_acks::PendingAppends;
 use super::commit_delay::delay_commits;
 use super::heartbeats::Heartbeats;
 use super::peer_progress::PeerProgress;
 use super::peers::{BadAddress, Peers, Purpose, Wire};
 use super::snapshot;
-use super::stream_guard::guard;
 use crate::codec::{peer, raft as codec};
 use crate::raft::membership::identity::Identity;
 use crate::raft::upkeep::divergence::DISPUTED;
@@ -39,6 +36,8 @@ use crate::types::{Member, TypeConfig, Vote};
 
 /// How long replication waits before it retries an unreachable peer.
 const BACKOFF: Duration = Duration::from_millis(50);
+/// How often a stream of appends checks whether its term is over.
+const TERM_CHECK: Duration = Duration::from_secs(5);
 
 /// Creates openraft's clients for the other replicas.
 #[derive(Debug)]
@@ -98,7 +97,8 @@ impl<RT: Runtime> RaftNetworkFactory<TypeConfig<RT>> for Network<RT> {
 
 type Client = RaftClient<Wire>;
 pub(super) type Append<RT> = AppendEntriesRequest<TypeConfig<RT>>;
-pub(super) type Answers<RT> = BoxStream<'static, AppendResult<RT>>;
+pub(super) type Answer<RT> = Result<AppendResult<TypeConfig<RT>>, RPCError<TypeConfig<RT>>>;
+pub(super) type Answers<RT> = BoxStream<'static, Answer<RT>>;
 
 /// openraft's client for one other replica.
 pub struct Peer<RT: Runtime> {
@@ -168,48 +168,65 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
-    ) -> BoxFuture<
-        's,
-        Result<
-            BoxStream<'s, Result<StreamAppendResult<TypeConfig<RT>>, RPCError<TypeConfig<RT>>>>,
-            RPCError<TypeConfig<RT>>,
-        >,
-    >
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Answer<RT>>, RPCError<TypeConfig<RT>>>>
     where
-        S: Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + OptionalSend + Unpin + 'static,
+        S: Stream<Item = Append<RT>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let (votes, entries) = (self.log.clone(), self.log.clone());
-            let input = until_superseded(input, move || votes.position().0);
+            let log = self.log.clone();
             let mut input = delay_commits(input, move |last| {
-                let log = entries.clone();
+                let log = log.clone();
                 async move { log.grown_past(last).await }
             });
-            // openraft pauses inside the input stream while a peer is down. Connecting before the first request arrives
-            // would skip that pause.
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
             if self.purpose == Purpose::Control {
-                let stream = match self.heartbeats.take().and_then(|open| open.send(&first)) {
-                    Some(open) => open,
-                    None => {
-                        let (vote, (requests, later)) = (first.vote, mpsc::channel(0));
-                        let answers = Box::pin(self.open_session(first, later)).await?;
-                        Heartbeats::new(vote, requests, answers)
-                    }
-                };
-                let answer;
-                (answer, self.heartbeats) = stream.answer().await;
+                // openraft sends no other heartbeat until this one has ended. Keep-alives would not end it if the
+                // follower is alive and waits for its disk. `hard_ttl` is the time until the next heartbeat.
+                let answer = RT::timeout(option.hard_ttl(), self.heartbeat(first)).await;
+                let answer = answer.map_err(|_elapsed| {
+                    RPCError::Network(NetworkError::from_string(
+                        "the heartbeat was not answered in time",
+                    ))
+                })??;
                 return Ok(futures::stream::iter(answer).boxed());
             }
-            Box::pin(self.open_session(first, input)).await
+            let term_is_over = end_of_term::<RT>(self.log.clone(), first.vote.leader_id.term);
+            let answers = Box::pin(self.open_session(first, input)).await?;
+            Ok(answers.take_until(term_is_over).boxed())
         })
     }
 }
 
+/// Returns once this replica has voted in a later term. openraft reads the answers of a stopped replication to their end,
+/// so a follower whose disk hangs would otherwise keep one task for each term.
+async fn end_of_term<RT: Runtime>(log: LogStore, term: u64) {
+    while log.position().0.is_none_or(|vote| vote.leader_id.term <= term) {
+        RT::sleep(TERM_CHECK).await;
+    }
+}
+
 impl<RT: Runtime> Peer<RT> {
+    /// Sends a heartbeat, and waits for its answer. `None` if the follower has ended the stream.
+    async fn heartbeat(
+        &mut self,
+        request: Append<RT>,
+    ) -> Result<Option<Answer<RT>>, RPCError<TypeConfig<RT>>> {
+        let stream = match self.heartbeats.take().and_then(|open| open.send(&request)) {
+            Some(open) => open,
+            None => {
+                let (vote, (requests, later)) = (request.vote, mpsc::channel(0));
+                let answers = Box::pin(self.open_session(request, later)).await?;
+                Heartbeats::new(vote, requests, answers)
+            }
+        };
+        let answer;
+        (answer, self.heartbeats) = stream.answer().await;
+        Ok(answer)
+    }
+
     /// Opens a stream of appends, which all come from one leader in one term.
     async fn open_session(
         &self,
@@ -217,56 +234,27 @@ impl<RT: Runtime> Peer<RT> {
         later: impl Stream<Item = Append<RT>> + Send + Unpin + 'static,
     ) -> Result<Answers<RT>, RPCError<TypeConfig<RT>>> {
         let envelope = self.envelope();
-        let pending = PendingAppends::default();
-        let sent = pending.clone();
         let synced = self.log.synced();
         let (seen, target) = (self.progress.clone(), self.target);
         let (peers, sent_progress) = (self.peers.clone(), self.progress.clone());
         let term = first.vote.leader_id.term;
-        let (input, session) = guard(futures::stream::iter([first]).chain(later));
-        let requests = input.map(move |request| {
-            sent.sent(request.entries.last().map(|e| e.log_id).or(request.prev_log_id));
+        let requests = futures::stream::iter([first]).chain(later).map(move |request| {
             let seen = sent_progress.of(target).unwrap_or_default();
             peer::append_request(&request, envelope.clone(), *synced.borrow(), seen)
         });
         let answer = self.bulk()?.append(requests).await;
-        let results = self.response(answer)?.filter_map(move |answer| {
-            // Keeps the session open for as long as openraft reads the responses.
-            let _open = &session;
+        let results = self.response(answer)?.map(move |answer| {
             note(&seen, target, term, &answer);
             let answer = answer.and_then(|answer| {
                 let answer = check_conflict(&seen, target, term, answer);
                 answer.inspect_err(|lost| peers.report_lost_entries(target, lost))
             });
-            std::future::ready(result(answer, &pending))
+            let message =
+                answer.map_err(|status| RPCError::Unreachable(Unreachable::new(&status)))?;
+            peer::parse_append_response(&message).map_err(|error| malformed(&error))
         });
         Ok(results.boxed())
     }
-}
-
-/// Ends a leader's requests once this replica has stored a vote of a later term.
-///
-/// openraft (0.10.0-alpha.37) checks its vote first, and reads the commit index afterwards. If its thread stalls in
-/// between until this replica leads again, the request has the old vote with the new commit index, and a follower could
-/// apply entries of the old term that were replaced. Here the vote is read after the commit index.
-///
-/// It is also read before each poll. A stream that wakes up late would find the log of the new leader, and fail one of
-/// openraft's debug assertions if that is shorter than what it has sent.
-fn until_superseded<RT: Runtime>(
-    mut requests: impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin,
-    stored: impl Fn() -> Option<Vote> + Clone,
-) -> impl Stream<Item = AppendEntriesRequest<TypeConfig<RT>>> + Unpin {
-    let (before, began) = (stored.clone(), stored().map(|vote| vote.leader_id.term));
-    let requests = futures::stream::poll_fn(move |context| {
-        if before().map(|vote| vote.leader_id.term) > began {
-            return Poll::Ready(None);
-        }
-        requests.poll_next_unpin(context)
-    });
-    requests.take_while(move |request| {
-        let term = request.vote.leader_id.term;
-        std::future::ready(stored().is_none_or(|vote| vote.leader_id.term <= term))
-    })
 }
 
 /// Remembers what a follower has acknowledged. It does so only after the entries are durable.
@@ -299,26 +287,6 @@ fn check_conflict(
          snapshot of its machine, was restored. Stop it, wipe its data folder and start it again",
         at.index, last.index
     )))
-}
-
-/// The result of an append request, for openraft.
-pub(super) type AppendResult<RT> =
-    Result<StreamAppendResult<TypeConfig<RT>>, RPCError<TypeConfig<RT>>>;
-
-/// The result for openraft; `None` if the acknowledgement has to be held back (see `append_acks`).
-fn result<RT: Runtime>(
-    answer: Result<pb::AppendResponse, tonic::Status>,
-    pending: &PendingAppends,
-) -> Option<AppendResult<RT>> {
-    let message = match answer {
-        Ok(message) => message,
-        Err(status) => return Some(Err(RPCError::Unreachable(Unreachable::new(&status)))),
-    };
-    match peer::parse_append_response(&message) {
-        Ok(Ok(matching)) => pending.answered(&matching).then_some(Ok(Ok(matching))),
-        Ok(Err(refused)) => Some(Ok(Err(refused))),
-        Err(error) => Some(Err(malformed(&error))),
-    }
 }
 
 impl<RT: Runtime> NetVote<TypeConfig<RT>> for Peer<RT> {
@@ -424,28 +392,8 @@ impl<RT: Runtime> NetBackoff<TypeConfig<RT>> for Peer<RT> {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
-
     use super::*;
     use crate::types::LogId;
-
-    #[tokio::test]
-    async fn a_request_with_an_old_vote_and_a_newer_commit_index_is_not_sent() {
-        let stored = Cell::new(Vote::new(3, 1));
-        // The replica is elected again while the second request is made.
-        let requests = futures::stream::iter([3, 5, 5]).map(|term| {
-            stored.set(Vote::new(term, 1));
-            AppendEntriesRequest::<TypeConfig> {
-                vote: Vote::new_committed(3, 1),
-                prev_log_id: None,
-                entries: Vec::new(),
-                leader_commit: Some(LogId::new_term_index(term, 9)),
-            }
-        });
-        let sent = until_superseded(requests, || Some(stored.get()));
-        let commits: Vec<_> = sent.map(|request| request.leader_commit).collect().await;
-        assert_eq!(commits, [Some(LogId::new_term_index(3, 9))]);
-    }
 
     #[test]
     fn a_conflict_at_an_acknowledged_entry_is_an_error() {

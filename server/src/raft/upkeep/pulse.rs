@@ -1,7 +1,7 @@
 //! Wakes a replica as seldom as possible: waking costs far more than a heartbeat or a small call.
 //!
-//! openraft looks at its timers five times for each heartbeat. Here these ticks are switched on only while an election
-//! could be due, and the leader's heartbeats have their own timer. Calls that are in no hurry wait for each other.
+//! The leader's heartbeats are sent from here, so that an idle leader can send fewer. openraft's election timer runs only
+//! once it is this follower's turn to stand. Calls that are in no hurry wait for each other.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +32,33 @@ pub struct Pulse<RT: Runtime> {
     election_min: Duration,
     election_max: Duration,
     calls: Arc<Mutex<CallRate>>,
+    candidacy: Arc<Mutex<Candidacy>>,
+}
+
+/// The two conditions for starting an election. openraft has one switch for both.
+#[derive(Debug)]
+struct Candidacy {
+    /// The replica's disk can be trusted.
+    may_lead: bool,
+    /// The leader has been silent for as long as this replica has to wait.
+    is_due: bool,
+}
+
+impl<RT: Runtime> Replica<RT> {
+    /// Allows or forbids this replica to start elections.
+    pub(in crate::raft) fn set_may_lead(&self, may_lead: bool) {
+        self.change_candidacy(|candidacy| candidacy.may_lead = may_lead);
+    }
+
+    fn change_candidacy(&self, change: impl FnOnce(&mut Candidacy)) {
+        let mut candidacy = self.pulse.candidacy.lock();
+        change(&mut candidacy);
+        let (config, stands) = (self.raft.runtime_config(), candidacy.may_lead && candidacy.is_due);
+        // Setting the switch wakes openraft.
+        if config.is_elect_enabled() != stands {
+            config.elect(stands);
+        }
+    }
 }
 
 /// Counts the calls that may wait, by seconds.
@@ -57,12 +84,12 @@ impl CallRate {
 
 impl<RT: Runtime> Clone for Pulse<RT> {
     fn clone(&self) -> Self {
-        Pulse { calls: self.calls.clone(), ..*self }
+        Pulse { calls: self.calls.clone(), candidacy: self.candidacy.clone(), ..*self }
     }
 }
 
 impl<RT: Runtime> Pulse<RT> {
-    pub(in crate::raft) fn new(settings: &Settings) -> Pulse<RT> {
+    pub(in crate::raft) fn new(settings: &Settings, may_lead: bool) -> Pulse<RT> {
         let [heartbeat, election_min] =
             [settings.heartbeat_ms, settings.election_min_ms].map(Duration::from_millis);
         Pulse {
@@ -71,6 +98,7 @@ impl<RT: Runtime> Pulse<RT> {
             election_min,
             election_max: settings.election_max(),
             calls: Arc::default(),
+            candidacy: Arc::new(Mutex::new(Candidacy { may_lead, is_due: true })),
         }
     }
 
@@ -106,7 +134,7 @@ impl<RT: Runtime> Pulse<RT> {
 /// Runs until Raft stops.
 pub async fn run<RT: Runtime>(replica: Replica<RT>) -> Result<(), Fatal<TypeConfig<RT>>> {
     let Replica { raft, pulse, identity, .. } = &replica;
-    let (mut role, mut ticks, mut written) = (raft.server_metrics(), true, None);
+    let (mut role, mut written) = (raft.server_metrics(), None);
     loop {
         let (leads, leader) = {
             let now = role.borrow_and_update();
@@ -127,10 +155,8 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) -> Result<(), Fatal<TypeConf
                 .map(|heard| heard + pulse.patience(ahead))
                 .filter(|due| follows && *due > Moment::<RT>::now())
         };
-        if ticks != quiet_until.is_none() {
-            ticks = !ticks;
-            raft.runtime_config().tick(ticks);
-        }
+        // A leader stands again only if it has handed over, and its successor has not taken the lead.
+        replica.change_candidacy(|candidacy| candidacy.is_due = leads || quiet_until.is_none());
         let until = quiet_until.unwrap_or_else(|| pulse.next(pulse.election_min));
         if let Ok(Err(_stopped)) = RT::timeout_at(until, role.changed()).await {
             return Ok(());
