@@ -187,7 +187,8 @@ level="${1:-}"
 packages="$(
   missing_packages
   case "$level" in
-    test) missing_faults; missing_monitors; missing_meters ;;
+    test) missing_faults; missing_monitors; missing_meters
+      have xz || echo xz-utils; have openssl || echo openssl; have script || echo bsdutils ;;
     browser) have chromedriver || echo chromium-driver ;;
     e2e) missing_runtimes; missing_packers; have podman || echo podman; have curl || echo curl
       installed python3-grpcio || echo python3-grpcio ;;

@@ -32,7 +32,7 @@ pub mod peer;
 pub mod placement;
 pub mod raft;
 pub mod record;
-pub(crate) mod refusal;
+pub mod refusal;
 pub mod usage;
 pub mod view;
 

@@ -66,12 +66,12 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
 }
 
 /// The reason of a refusal, for people.
-pub(crate) fn name(refusal: &Refusal) -> &'static str {
+pub fn name(refusal: &Refusal) -> &'static str {
     if matches!(refusal, Refusal::NoPoolFits(_)) { NO_POOL_FITS } else { kind(refusal).1.as_str() }
 }
 
 /// The metadata of a refusal, for programs.
-pub(crate) fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
+pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
     match refusal {
         Refusal::PoolExhausted { slot, pools, allocated, capacity, cooling } => vec![
             ("slot", slot.to_string()),

@@ -4,10 +4,12 @@
 //! - `properties`: random commands from `sequence`, compared with a naive `model`.
 //! - `guarantees`: one module for each guarantee.
 //! - `site`: the state beside whereabouts, with agents, virtual machines and recoveries.
+//! - `recordings`: what the releases decided for such commands.
 
 mod guarantees;
 mod model;
 mod properties;
+mod recordings;
 mod scenario;
 mod scenarios;
 mod sequence;

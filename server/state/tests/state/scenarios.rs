@@ -8,10 +8,12 @@
 
 use std::fs;
 
+use crate::recordings::Tape;
 use crate::scenario::Runner;
 
 /// The text of a scenario with the present output.
 fn answered(text: &str) -> String {
+    let _tape = Tape::start();
     let mut runner = Runner::new();
     let paragraphs: Vec<String> = text
         .trim_end()

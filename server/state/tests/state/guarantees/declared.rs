@@ -6,6 +6,7 @@ use quorate_state::{At, Done, Refusal, State, VERSION};
 
 use super::{CASES, allocations, watch};
 use crate::properties::config;
+use crate::recordings::OnTape as _;
 use crate::sequence::{judged, sequences};
 
 /// The pools and reservations of a state.
@@ -16,10 +17,10 @@ fn declaration(state: &State, prune: bool) -> Declaration {
 }
 
 fn judge(mut state: State, mut declared: Declaration) {
-    drop(state.apply(&Command::RaiseVersion(VERSION), At::default()));
+    drop(state.apply_on_tape(&Command::RaiseVersion(VERSION), At::default()));
     let (before, shown) = (state.clone(), state.plan(&declared));
     declared.if_diff = shown.as_ref().ok().map(quorate_state::plan::Plan::id);
-    let (outcome, _) = state.apply(&Command::Declare(declared.clone()), At::default());
+    let (outcome, _) = state.apply_on_tape(&Command::Declare(declared.clone()), At::default());
     assert_eq!(outcome, shown.clone().map(|plan| Done::Declared(plan.into())));
     let Ok(plan) = shown else { return assert_eq!(state, before) };
     state.check_invariants().expect("the records are a valid state");

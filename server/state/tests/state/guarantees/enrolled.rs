@@ -9,6 +9,7 @@ use quorate_state::types::{ClusterTime, NodeKey};
 use quorate_state::{Command, Done, Outcome, Refusal, State};
 
 use crate::properties::config;
+use crate::recordings::{OnTape as _, Tape};
 
 const WEEK_MS: u64 = 7 * 86_400_000;
 const SUBJECT: &str = "node/east/a";
@@ -40,11 +41,16 @@ impl Bench {
 
     fn apply(&mut self, command: impl Into<Command>) -> Outcome {
         self.index += 1;
-        self.state.apply(&command.into(), crate::at(self.index, self.now)).0
+        self.state.apply_on_tape(&command.into(), crate::at(self.index, self.now)).0
     }
 
     fn register(&mut self, name: &str, uid: &str, may_rename: bool) -> Outcome {
-        let tokens = TokenIssuer { uid: uid.into(), ..TokenIssuer::default() };
+        let tokens = TokenIssuer {
+            uid: uid.into(),
+            issuer: "issuer".into(),
+            account: "agent".into(),
+            ..TokenIssuer::default()
+        };
         self.apply(AccessCommand::Register { name: name.into(), tokens, may_rename })
     }
 
@@ -71,7 +77,7 @@ impl Bench {
         let done = self.apply(AccessCommand::Enrol(Enrol {
             node: node("east"),
             machine_id: self.machine.into(),
-            machine_hash: format!("hash of {}", self.machine),
+            machine_hash: format!("hash-of-{}", self.machine),
             certificate: CertificateId { serial: self.wall_ms, key: key.into() },
             lifetime_ms: WEEK_MS,
             proof,
@@ -164,6 +170,7 @@ proptest! {
     fn certificates_agree_with_the_model_whatever_the_wall_clock_says(
         steps in prop::collection::vec((step(), 0..50_u64), 40),
     ) {
+        let _tape = Tape::start();
         let (mut bench, mut model) = (Bench::new(), Model::default());
         model.take(&mut bench, &Step::Enrol("m1"));
         for (step, wall_ms) in steps {

@@ -17,6 +17,7 @@ use quorate_state::{At, Done, State, VERSION};
 use super::{CASES, Scene, allocations, has_only_inherited, owned};
 use crate::model::search::names_and_orders;
 use crate::properties::config;
+use crate::recordings::{OnTape as _, Tape};
 use crate::scenario::state_of;
 
 const SPACE: &str = "default";
@@ -144,13 +145,14 @@ proptest! {
     fn addresses_of_another_plugin_are_safe(
         steps in prop::collection::vec((0..80_u8, any::<[u8; 4]>(), any::<[u8; 4]>()), 1..100),
     ) {
+        let _tape = Tape::start();
         let mut state = state_of(VERSION);
         for (index, step) in (1..).zip(steps) {
             let command = &command(&state, Stamp { epoch: 1, boot_ns: index }, step);
             let revision = Revision { index, position: 0 };
             let at = At { revision, clock: ClusterTime(0).plus_ms(index * 3_000), wall_ms: 0 };
             let before = &state.clone();
-            let (outcome, changes) = &state.apply(command, at);
+            let (outcome, changes) = &state.apply_on_tape(command, at);
             judge(&Scene { before, command, at, outcome, changes, after: &state });
             // Only imports give an address to pods of different names.
             names_and_orders(&state, SPACE, usize::from(step.2[0]));

@@ -17,6 +17,7 @@ use quorate_state::{At, Done, Outcome, State, VERSION};
 
 use super::{CASES, Scene, allocations, claim, has_same_interface, judge_each, watch};
 use crate::properties::config;
+use crate::recordings::OnTape as _;
 use crate::scenario::state_of;
 use crate::sequence::{Step, judged, names, placed};
 
@@ -95,7 +96,7 @@ fn judge_subnets(scene: &Scene<'_>) {
 
 fn say(state: &mut State, command: &Command) -> Outcome {
     let revision = Revision { index: state.cluster().revision.index + 1, position: 0 };
-    let (outcome, _) = state.apply(command, At { revision, ..At::default() });
+    let (outcome, _) = state.apply_on_tape(command, At { revision, ..At::default() });
     state.check_invariants().expect("the records are a valid state");
     outcome
 }

@@ -38,6 +38,7 @@ use quorate_state::{At, Changes, Done, Outcome, State};
 
 pub(crate) use recovering::claim;
 
+use crate::recordings::OnTape as _;
 use crate::sequence::{Step, World, judged};
 
 /// Number of sequences for each guarantee.
@@ -75,7 +76,7 @@ fn watch(steps: &[Step], mut judge: impl FnMut(&Scene<'_>)) -> State {
     for step in steps {
         let Some((command, at)) = world.next(step, &state) else { continue };
         let before = state.clone();
-        let (outcome, changes) = state.apply(&command, at);
+        let (outcome, changes) = state.apply_on_tape(&command, at);
         judge(&Scene {
             before: &before,
             command: &command,
@@ -98,7 +99,7 @@ fn pass_time(state: &mut State, at: At) {
     let address = IpAddr::from([192, 0, 2, 1]);
     let nothing =
         Command::DeleteReservation { space: "nowhere".into(), first: address, last: address };
-    let (outcome, _) = state.apply(&nothing, at);
+    let (outcome, _) = state.apply_on_tape(&nothing, at);
     assert!(outcome.is_err(), "the reservation does not exist");
 }
 

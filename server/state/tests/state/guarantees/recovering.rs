@@ -16,6 +16,7 @@ use quorate_state::{AddressStatus, At, Done, Outcome, Refusal, State};
 
 use super::{CASES, allocations, judge_each, watch};
 use crate::properties::config;
+use crate::recordings::OnTape as _;
 use crate::sequence::names::{self, NETWORKS, SPACES};
 use crate::sequence::{Step, judged, sequences};
 
@@ -29,7 +30,7 @@ struct Restored {
 impl Restored {
     fn of(stored: &State) -> Restored {
         let mut state = State::from_records(stored.records()).expect("its own records");
-        state.start_recovery("another cluster", "another incarnation");
+        state.start_recovery("another-cluster", "another-incarnation");
         let clock = state.clock();
         Restored { state, index: 1_000_000, clock }
     }
@@ -38,7 +39,7 @@ impl Restored {
         self.index += 1;
         let revision = Revision { index: self.index, position: 0 };
         let (outcome, _changes) =
-            self.state.apply(command, At { revision, clock: self.clock, wall_ms: 0 });
+            self.state.apply_on_tape(command, At { revision, clock: self.clock, wall_ms: 0 });
         outcome
     }
 

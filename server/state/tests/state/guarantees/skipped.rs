@@ -18,6 +18,7 @@ use quorate_state::{At, Done, Outcome, Refusal, ReportStatus, State, VERSION};
 
 use super::{CASES, claim};
 use crate::properties::config;
+use crate::recordings::OnTape as _;
 use crate::scenario::state_of;
 use crate::sequence::judged;
 use crate::site::{Reached, SPACE};
@@ -148,7 +149,7 @@ impl World {
         self.serial += 1;
         let revision = Revision { index: self.serial, position: 0 };
         let clock = self.state.clock().plus_ms(60_000);
-        let (outcome, _) = self.state.apply(command, At { revision, clock, wall_ms: 0 });
+        let (outcome, _) = self.state.apply_on_tape(command, At { revision, clock, wall_ms: 0 });
         assert_eq!(self.state.check_invariants(), Ok(()), "after {command:?}");
         outcome
     }

@@ -13,6 +13,7 @@ use quorate_state::{At, Done, Outcome, Refusal, State};
 use super::CASES;
 use crate::model::{Expected, Model};
 use crate::properties::config;
+use crate::recordings::OnTape as _;
 use crate::sequence::judged;
 
 /// Number of boots with the same node name. Each has its own machine, epoch file and clock.
@@ -133,7 +134,7 @@ impl Twins {
         let at = self.at();
         let seen = self.seen();
         let expected = self.model.apply(command, at);
-        let (outcome, _) = self.state.apply(command, at);
+        let (outcome, _) = self.state.apply_on_tape(command, at);
         assert_eq!(Expected::from(&outcome), expected, "{command:?}");
         if self.seen() != seen {
             self.ends.clear();

@@ -42,6 +42,7 @@
 
 use std::net::IpAddr;
 
+use crate::recordings::OnTape as _;
 use ipnet::IpNet;
 use quorate_state::command::{
     Allocate, Claim, Claimed, Collect, Command, Declaration, DeclaredPool, InlineRange, NodeReport,
@@ -146,7 +147,7 @@ impl Runner {
     }
 
     pub(super) fn apply(&mut self, command: Command) -> Result<String, String> {
-        let (outcome, changes) = self.state.apply(&command, self.at());
+        let (outcome, changes) = self.state.apply_on_tape(&command, self.at());
         Ok(show::outcome(&outcome, &changes))
     }
 

@@ -8,6 +8,7 @@ mod placement;
 mod show;
 mod words;
 
+use crate::recordings::OnTape as _;
 use quorate_state::types::ClusterTime;
 use quorate_state::{At, Command, State, VERSION};
 
@@ -21,7 +22,7 @@ pub(crate) struct Runner {
 /// An empty state of a cluster with that version.
 pub(crate) fn state_of(version: u32) -> State {
     let mut state = State::new();
-    drop(state.apply(&Command::RaiseVersion(version), At::default()));
+    drop(state.apply_on_tape(&Command::RaiseVersion(version), At::default()));
     state
 }
 

@@ -7,6 +7,8 @@ use std::sync::Once;
 
 use proptest::test_runner::{TestCaseError, TestCaseResult};
 
+use crate::recordings::Tape;
+
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
     static SAID: RefCell<String> = const { RefCell::new(String::new()) };
@@ -25,6 +27,7 @@ pub(crate) fn judged(judgement: impl FnOnce()) -> TestCaseResult {
             }
         }));
     });
+    let _tape = Tape::start();
     QUIET.set(true);
     let result = catch_unwind(AssertUnwindSafe(judgement));
     QUIET.set(false);

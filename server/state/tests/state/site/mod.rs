@@ -27,6 +27,7 @@ use operator::Stage;
 use steps::Action;
 pub(crate) use steps::{Step, days, days_of_guests};
 
+use crate::recordings::OnTape as _;
 use crate::scenario::state_of;
 
 pub(crate) const SPACE: &str = "default";
@@ -229,7 +230,8 @@ impl Site {
     fn say(&mut self, command: &Command) -> Outcome {
         let revision = Revision { index: self.state.cluster().revision.index + 1, position: 0 };
         let clock = self.state.clock().plus_ms(std::mem::take(&mut self.pause_ms));
-        let (outcome, _) = self.state.apply(command, At { revision, clock, wall_ms: self.serial });
+        let (outcome, _) =
+            self.state.apply_on_tape(command, At { revision, clock, wall_ms: self.serial });
         assert_eq!(self.state.check_invariants(), Ok(()), "after {command:?}");
         self.drop_addresses_of_two_guests();
         self.forget_what_no_recovery_keeps();
