@@ -5,15 +5,15 @@
 #   scripts/released.sh                       never builds
 #   scripts/released.sh --build [COMMIT]...   first builds those that are missing from git (default: all releases)
 #   scripts/released.sh --manifests           prints the manifests of 0.1.0 instead; needs kubectl
-#   scripts/released.sh --chart               prints the chart of 0.2.0 instead, as a .tgz
+#   scripts/released.sh --chart COMMIT        prints the chart of that release instead, as a .tgz
 #
-# The folder is QUORATE_RELEASED if that is set. Otherwise it is a cache, into which the archives in ../shared/releases are
-# unpacked if they exist.
+# The folder is QUORATE_RELEASED if that is set. Otherwise it is a cache. If QUORATE_RELEASE_ARCHIVES names a folder
+# with the binaries as COMMIT.tar.xz, they are unpacked instead of built.
 set -euo pipefail
 
-COMMITS=(3dfa2c0 879ec7f)
+COMMITS=(3dfa2c0 879ec7f e03c63c)
 root="$(dirname "$0")/.."
-archives="$root/../shared/releases"
+archives="${QUORATE_RELEASE_ARCHIVES:-}"
 folder="$(realpath -m "${QUORATE_RELEASED:-${XDG_CACHE_HOME:-$HOME/.cache}/quorate/released}")"
 # The releases share it, so that common dependencies are compiled once.
 scratch="$folder/build"
@@ -39,14 +39,14 @@ build() {
   mkdir -p "$scratch/source"
   # New file times keep cargo from reusing what it built from another commit.
   git -C "$root" archive "$1" | tar -C "$scratch/source" --touch -xf -
-  env -C "$scratch/source" CARGO_TARGET_DIR="$scratch/target" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_OPT_LEVEL=0 \
+  env -C "$scratch/source" -u RUSTC_WORKSPACE_WRAPPER CARGO_TARGET_DIR="$scratch/target" CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_OPT_LEVEL=0 \
     CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false CARGO_PROFILE_DEV_PANIC=abort \
     cargo build --locked -p quorate-server -p quorate-shim -p quorate-agent -p quorate-ctl >&2
   install -s -t "$folder/$1" "$scratch/target/debug"/{quorate-server,quorate,quorate-agent,quoratectl}
 }
 
 add_to_cache() {
-  if [ -f "$archives/$1.tar.xz" ]; then
+  if [ -n "$archives" ] && [ -f "$archives/$1.tar.xz" ]; then
     mkdir -p "$folder/$1"
     tar -C "$folder/$1" -xJf "$archives/$1.tar.xz"
   elif [ -n "$may_build" ]; then
@@ -69,14 +69,14 @@ if [ "${1:-}" = --manifests ]; then
 fi
 
 if [ "${1:-}" = --chart ]; then
-  check_history "${COMMITS[1]}"
-  exec git -C "$root" archive --format=tgz --prefix=quorate/ "${COMMITS[1]}:deploy/chart"
+  check_history "$2"
+  exec git -C "$root" archive --format=tgz --prefix=quorate/ "$2:deploy/chart"
 fi
 
 may_build=
 wanted=("${COMMITS[@]}")
 if [ $# -gt 0 ]; then
-  [ "$1" = --build ] || fail "usage: $0 [--build [COMMIT]... | --manifests | --chart]"
+  [ "$1" = --build ] || fail "usage: $0 [--build [COMMIT]... | --manifests | --chart COMMIT]"
   may_build=1
   [ $# -eq 1 ] || wanted=("${@:2}")
 fi
@@ -90,7 +90,6 @@ for commit in "${wanted[@]}"; do
     [ "$commit" != "${COMMITS[-1]}" ] || rm -rf "$scratch"
   fi
   "$folder/$commit/quorate-server" --version >/dev/null ||
-    fail "$folder/$commit/quorate-server does not run here. It needs the RocksDB that it was built with: for those of" \
-      "../shared, librocksdb7.8 of Debian 12."
+    fail "$folder/$commit/quorate-server does not run here. It needs the RocksDB that it was built with."
 done
 echo "$folder"

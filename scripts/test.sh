@@ -16,6 +16,7 @@ skip() {
   [ $# -eq 1 ] || notes+=("SKIPPED: ${#names[@]} tests, each of which $1. $2")
 }
 
+skip "another test runs it as a child process"
 skip "takes minutes: \`make takeover\`"
 [ -n "${LONG:-}" ] || skip "takes long" "\`make test-long\` runs them."
 if ! type -P kube-apiserver etcd kubectl helm >/dev/null; then
@@ -24,8 +25,10 @@ elif [ -z "${LONG:-}" ]; then
   skip "needs Kubernetes, and takes long" "\`make test-long\` runs them."
 fi
 [ "$(id -u)" -eq 0 ] || skip "needs root" "Run them as root."
-[ -f ../shared/cases/real-cluster.tar.xz ] ||
-  skip "needs the files of a real cluster" "They are in ../shared/cases, which is not part of this repository."
+[ -f "${QUORATE_REAL_CLUSTER:-}" ] ||
+  skip "needs the files of a real cluster" "They are not part of this repository: set QUORATE_REAL_CLUSTER to their archive."
+# A machine without the released binaries builds them from git, once. If it cannot, the next call says why.
+scripts/released.sh --build >/dev/null || true
 if released="$(scripts/released.sh 2>&1)"; then
   export QUORATE_RELEASED="$released"
 elif [ -n "${QUORATE_RELEASED:-}" ]; then

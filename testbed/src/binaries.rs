@@ -18,17 +18,20 @@ pub enum Release {
     V0_1,
     /// 0.2.0
     V0_2,
+    /// 0.3.0
+    V0_3,
 }
 
 impl Release {
     /// All releases, oldest first.
-    pub const ALL: [Release; 2] = [Release::V0_1, Release::V0_2];
+    pub const ALL: [Release; 3] = [Release::V0_1, Release::V0_2, Release::V0_3];
 
     /// The highest cluster version that it supports.
     pub fn cluster_version(self) -> u32 {
         match self {
             Release::V0_1 => 1,
             Release::V0_2 => 2,
+            Release::V0_3 => 3,
         }
     }
 
@@ -40,6 +43,7 @@ impl Release {
         let commit = match self {
             Release::V0_1 => "3dfa2c0",
             Release::V0_2 => "879ec7f",
+            Release::V0_3 => "e03c63c",
         };
         let advice = || {
             format!(

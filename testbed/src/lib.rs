@@ -38,6 +38,7 @@ pub mod plugin;
 pub mod ports;
 pub mod process;
 pub mod program;
+pub mod real_cluster;
 pub mod requests;
 pub mod wait;
 pub mod worker;

@@ -50,14 +50,14 @@ not_run=''
 case $* in
   '')
     set -- install life reinstall backups enrolment controller dra clusters host-network wrong-image-{helm,kustomize}
-    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate; else not_run="adoption and shared-certificate"; fi
+    if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate upgrade; else not_run="adoption, shared-certificate and upgrade"; fi
     ;;
   --quick) set -- install ;;
 esac
 for scenario; do [[ -f $HERE/scenarios/$scenario.sh ]] || usage; done
 [[ -n ${QUORATE_BIN_DIR-} ]] || usage
 released=''
-[[ " $* " != *" adoption "* && " $* " != *" shared-certificate "* ]] || released=$("$ROOT/scripts/released.sh")
+[[ ! $* =~ adoption|shared-certificate|upgrade ]] || released=$("$ROOT/scripts/released.sh")
 
 # Not in TMPDIR, which may be below a folder that the nodes replace with their own.
 WORK=$(mktemp -d /tmp/quorate-kubernetes.XXXXXX)

@@ -5,34 +5,18 @@
 # shellcheck source=testbed/e2e/kubernetes/released.sh
 . "$ROOT/testbed/e2e/kubernetes/released.sh"
 
-# Calls the plugin of node N while the file `adding` exists. The pause only limits the load.
-keep_adding() {
-  local count=0
-  while [[ -e adding ]]; do
-    plugin "$1" ADD "load-$((++count))" >>"logs/added-$1.json"
-    plugin "$1" DEL "load-$count"
-    sleep 0.5
-  done
-}
-
 shared_key() { field secret/quorate-node-tls '.data.tls\.key' | sha256sum; }
 
 step "install 0.2.0"
 import_release "$QUORATE_RELEASED/879ec7f" 0.2.0
-"$ROOT/scripts/released.sh" --chart >old-chart.tgz
+"$ROOT/scripts/released.sh" --chart 879ec7f >old-chart.tgz
 helm install quorate old-chart.tgz --namespace quorate --create-namespace
 start_pod old 1
 before=$(fingerprint)
 key=$(shared_key)
 # A node file that keeps the shared certificate.
 cp -p node-1/etc/{cni/net.d/quorate.d/node,shared}.json
-touch adding
-trap 'rm -f adding' EXIT
-adders=()
-for n in 1 2 3; do
-  keep_adding "$n" 3>&- &
-  adders+=($!)
-done
+start_load
 
 step "an upgrade that would refuse the shared certificate too early is stopped"
 refuses 'would refuse the shared certificate' chart upgrade --reuse-values --set enrolment.sharedCertificate=refuse
@@ -58,8 +42,6 @@ run_job renewal quorate-certificates
 has_no_shared_certificate
 start_pod new 3
 
-rm adding
-for pid in "${adders[@]}"; do wait "$pid" || fail "A call of the plugin failed: $(tail -qn 1 logs/added-?.json)"; done
-step "none of $(jq -s length logs/added-?.json) ADDs failed"
+stop_load
 within 60 check_addresses old new
 prints "$before" fingerprint

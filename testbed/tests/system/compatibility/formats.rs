@@ -14,13 +14,14 @@ use quorate_testbed::wait::until;
 use serde_json::{Value, json};
 
 /// The JSON files that a sample may have, and the commands that printed them.
-const LISTS: [(&str, &str); 6] = [
+const LISTS: [(&str, &str); 7] = [
     ("addresses", "address list"),
     ("pools", "pool list"),
     ("reservations", "reservation list"),
     ("resting", "address list --resting"),
     ("history", "history"),
     ("audit", "audit"),
+    ("subnets", "pool subnets"),
 ];
 
 struct Format {
@@ -32,7 +33,7 @@ struct Format {
     attachment: (&'static str, &'static str),
 }
 
-const FORMATS: [Format; 2] = [
+const FORMATS: [Format; 3] = [
     Format {
         name: "format-1",
         archive: include_bytes!("format-1.tar.gz"),
@@ -43,6 +44,12 @@ const FORMATS: [Format; 2] = [
         name: "format-2",
         archive: include_bytes!("format-2.tar.gz"),
         lists: 6,
+        attachment: ("net", "net1"),
+    },
+    Format {
+        name: "format-3",
+        archive: include_bytes!("format-3.tar.gz"),
+        lists: 7,
         attachment: ("net", "net1"),
     },
 ];
@@ -186,9 +193,11 @@ fn let_time_pass(then: &mut Value, now: &mut Value) -> Result<()> {
     // On a busy machine, the 30 seconds of the first address run out.
     if ms(&resting[0], "leftMs") <= 0 {
         resting.remove(0);
-        let blue = then["pools"]["pools"][1].as_object_mut().context("no pool")?;
-        let counts = json!({"cooling": 1, "resting": 1, "free": 65_505, "freeText": "65505"});
-        blue.extend(counts.as_object().cloned().unwrap_or_default());
+        let mut pools = then["pools"]["pools"].as_array_mut().into_iter().flatten();
+        let blue = pools.find(|pool| pool["name"] == "blue").context("no pool")?;
+        let free = blue["free"].as_u64().context("no count")? + 1;
+        (blue["cooling"], blue["resting"]) = (1.into(), 1.into());
+        (blue["free"], blue["freeText"]) = (free.into(), free.to_string().into());
     }
     then["resting"]["addresses"] = resting.into();
     Ok(())

@@ -24,6 +24,15 @@ const COMMANDS: [&str; 7] = [
 const LATER_COMMANDS: [&str; 5] =
     ["history", "audit", "leaks", "address list --resting", "explain shop/db-0"];
 
+/// Commands since 0.3.0.
+const COMMANDS_OF_0_3: [&str; 5] = [
+    "node label local/worker-7 rack=r1",
+    "pool create mine --cidr 10.21.0.0/24 --group racks --nodes worker-7",
+    "pool subnets",
+    "certs revoked",
+    "kubernetes list",
+];
+
 /// Uses `programs` with a replica of `replicas`. One of the two is `release`.
 async fn work_together(programs: &Binaries, replicas: &Binaries, release: Release) -> Result<()> {
     let config = Config { replicas: 1, binaries: Some(replicas.clone()), ..Config::default() };
@@ -39,7 +48,8 @@ async fn work_together(programs: &Binaries, replicas: &Binaries, release: Releas
     ensure!(cluster.ctl(&["address", "list"])?.contains(&address));
     ensure!(cluster.ctl(&["address", "show", &address])?.contains("web"));
     let later = LATER_COMMANDS.iter().filter(|_| release != Release::V0_1);
-    for line in COMMANDS.iter().chain(later) {
+    let latest = COMMANDS_OF_0_3.iter().filter(|_| release.cluster_version() >= 3);
+    for line in COMMANDS.iter().chain(later).chain(latest) {
         serde_json::from_str::<Value>(&cluster.ctl_line(&format!("{line} -o json"))?)
             .context(*line)?;
     }
@@ -87,5 +97,13 @@ async fn a_program_of_the_0_2_0_client_runs() -> Result<()> {
         printed,
         ["10.9.0.2/30 via 10.9.0.1", "full: 1 of 1", "10.9.0.2 of web-0", "released 10.9.0.2"]
     );
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_program_of_the_0_3_0_client_runs() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let printed = super::client_0_3::main(cluster.options()?).await?;
+    assert_eq!(printed, ["NO_POOL_FITS", "10.9.0.2/28 for claim nics", "WRONG_INCARNATION"]);
     Ok(())
 }

@@ -24,8 +24,8 @@ fn restart_with_build(cluster: &mut Cluster, i: usize, build: &Binaries) -> Resu
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn an_old_build_cannot_join_a_newer_cluster() -> Result<()> {
-    let [first, second] = Release::ALL.map(cannot_join);
-    futures::future::try_join(first, second).await.map(drop)
+    let older = Release::ALL.into_iter().filter(|it| it.cluster_version() < quorate_state::VERSION);
+    futures::future::try_join_all(older.map(cannot_join)).await.map(drop)
 }
 
 async fn cannot_join(release: Release) -> Result<()> {

@@ -268,3 +268,9 @@ async fn nothing_is_lost_from_0_1_0_and_back() -> Result<()> {
 async fn nothing_is_lost_from_0_2_0_and_back() -> Result<()> {
     upgrade_from(Release::V0_2).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn nothing_is_lost_from_0_3_0_and_back() -> Result<()> {
+    upgrade_from(Release::V0_3).await
+}

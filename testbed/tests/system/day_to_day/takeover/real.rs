@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use quorate_proto::v1;
 use quorate_testbed::cluster::PATIENCE;
@@ -12,18 +11,13 @@ use serde_json::{Value, json};
 
 use crate::day_to_day::site::Site;
 
-const ARCHIVE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../shared/cases/real-cluster.tar.xz");
 /// Its pod was deleted by force, so only its node knows it.
 const GHOST: &str = "10.52.0.44";
 const DUPLICATE: &str = "duplicate 10.52.0.23 default/thief default/victim";
 const LEAK: &str = "leaked 10.52.0.19 default/leaky";
 
 fn unpack(site: &Site) -> PathBuf {
-    let folder = site.cluster.folder();
-    let status = Command::new("tar").arg("-C").arg(folder).args(["-xJf", ARCHIVE]).status();
-    assert!(status.unwrap().success(), "cannot unpack {ARCHIVE}");
-    folder.join("real-cluster")
+    quorate_testbed::real_cluster::unpack(site.cluster.folder()).unwrap()
 }
 
 /// Makes a state that of the site's Kubernetes.

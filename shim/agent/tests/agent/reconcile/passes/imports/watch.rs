@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 
 use quorate_agent::reconcile::records;
 
@@ -230,23 +229,12 @@ fn on_interfaces(state: &Path, node: &str) -> BTreeSet<String> {
 #[ignore = "needs the files of a real cluster"]
 async fn the_cached_results_of_a_real_cluster_give_the_addresses_of_its_interfaces() {
     let files = tempfile::tempdir().unwrap();
-    let archive =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/cases/real-cluster.tar.xz");
-    assert!(
-        Command::new("tar")
-            .arg("-xJf")
-            .arg(archive)
-            .arg("-C")
-            .arg(files.path())
-            .status()
-            .unwrap()
-            .success()
-    );
+    let states = quorate_testbed::real_cluster::unpack(files.path()).unwrap();
     for (state, name) in ["1-whereabouts-healthy", "3-before-takeover"]
         .map(|state| ["node-1", "node-2", "node-3"].map(|name| (state, name)))
         .concat()
     {
-        let folder = files.path().join("real-cluster").join(state);
+        let folder = states.join(state);
         let (node, runtime) = without_handover(&[]);
         node.cluster.serve("", v1::Service::Served);
         let mut sandboxes = Vec::new();
