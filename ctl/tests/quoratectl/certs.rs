@@ -103,16 +103,16 @@ async fn openssl_reads_and_verifies_them() {
     init(&dir, &["--replica", "q-0", "--dns", "q.example.org"]).await;
     let openssl = |arguments: &[&str]| {
         let mut command = std::process::Command::new("openssl");
-        let Ok(output) = command.args(arguments).current_dir(&dir).output() else { return None };
+        let output =
+            command.args(arguments).current_dir(&dir).output().expect("openssl is installed");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Some(String::from_utf8(output.stdout).unwrap())
+        String::from_utf8(output.stdout).unwrap()
     };
     let verify = ["verify", "-x509_strict", "-CAfile", "ca.crt"];
     let server = [&verify[..], &["-purpose", "sslserver", "q-0.crt"]].concat();
-    // Without openssl on this machine, the other tests must do.
-    let Some(_) = openssl(&server) else { return };
+    openssl(&server);
     openssl(&[&verify[..], &["-purpose", "sslclient", "q-0.crt", "node.crt"]].concat());
-    let text = openssl(&["x509", "-in", "q-0.crt", "-noout", "-text"]).unwrap();
+    let text = openssl(&["x509", "-in", "q-0.crt", "-noout", "-text"]);
     for part in ["URI:quorate://peer/q-0", "DNS:q-0", "DNS:q.example.org", "ASN1 OID: prime256v1"] {
         assert!(text.contains(part), "{part}: {text}");
     }

@@ -818,15 +818,14 @@ async fn a_person_confirms_by_typing_the_name() {
         let mut script = tokio::process::Command::new("script");
         script.args(["-qec", &command, "/dev/null"]).kill_on_drop(true);
         script.stdin(std::process::Stdio::piped()).stdout(std::process::Stdio::piped());
-        // Without it on this machine, the unit test of the question must do.
-        let mut child = script.spawn().ok()?;
+        let mut child = script.spawn().expect("script is installed");
         let mut stdin = child.stdin.take().unwrap();
         tokio::io::AsyncWriteExt::write_all(&mut stdin, typed.as_bytes()).await.unwrap();
         let output = child.wait_with_output().await.unwrap();
         drop(stdin);
-        Some(String::from_utf8(output.stdout).unwrap())
+        String::from_utf8(output.stdout).unwrap()
     };
-    let Some(text) = answer("retire east/worker-3", "yes\n").await else { return };
+    let text = answer("retire east/worker-3", "yes\n").await;
     assert!(
         text.contains("machine 3f0c7e8a9b4d4d0f8f6f2c1a5b7e9d01: 2") && text.contains("is dead"),
         "{text}"
@@ -835,24 +834,23 @@ async fn a_person_confirms_by_typing_the_name() {
     assert!(text.contains("code 1"), "{text}");
     let retired = |asked: Vec<String>| asked.iter().any(|asked| asked.contains("RetireNode"));
     assert!(!retired(replica.asked()));
-    let text = answer("retire east/worker-9", "").await.unwrap();
+    let text = answer("retire east/worker-9", "").await;
     assert!(text.contains("unknown node") && text.contains("code 1"), "{text}");
-    let text = answer("retire east/worker-3", "east/worker-3\n").await.unwrap();
+    let text = answer("retire east/worker-3", "east/worker-3\n").await;
     assert!(text.contains("2 attachments released") && text.contains("code 0"), "{text}");
     assert!(retired(replica.asked()));
 
     let accept = "accept east/worker-3 --machine-id 00c0ffee00c0ffee00c0ffee00c0ffee";
-    let text = answer(accept, "no\n").await.unwrap();
+    let text = answer(accept, "no\n").await;
     for part in ["9d01: 2 attachments", "has not seen machine 00c0ffee", "code 1"] {
         assert!(text.contains(part), "{text}");
     }
     let accepted = |asked: Vec<String>| asked.iter().any(|asked| asked.contains("AcceptNode"));
     assert!(!accepted(replica.asked()));
-    let text = answer("accept east/worker-9 --machine-id 00c0ffee00c0ffee00c0ffee00c0ffee", "")
-        .await
-        .unwrap();
+    let text =
+        answer("accept east/worker-9 --machine-id 00c0ffee00c0ffee00c0ffee00c0ffee", "").await;
     assert!(text.contains("has never called") && text.contains("code 1"), "{text}");
-    let text = answer(accept, "east/worker-3\n").await.unwrap();
+    let text = answer(accept, "east/worker-3\n").await;
     assert!(
         text.contains("node east/worker-3 is now machine") && text.contains("code 0"),
         "{text}"

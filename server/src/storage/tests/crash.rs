@@ -20,14 +20,14 @@ use crate::types::{Entry, LogId, TypeConfig};
 /// Environment variable with the folder of the victim.
 const FOLDER: &str = "QUORATE_CRASH_FOLDER";
 const KILLS: u64 = 25;
-const VICTIM: &str = "storage::tests::crash::victim";
+const VICTIM: &str = "storage::tests::crash::victim_of_a_kill";
 const INSTALLER: &str = "storage::tests::crash::victim_of_installations";
 
 /// Runs a victim until it has printed `reports` lines that begin with `word`, waits for `after`, and kills it. Returns all
 /// printed lines.
 fn kill(victim: &str, folder: &Path, word: &str, reports: usize, after: Duration) -> Vec<String> {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", victim, "--nocapture", "--test-threads=1"])
+        .args(["--exact", victim, "--ignored", "--nocapture", "--test-threads=1"])
         .env(FOLDER, folder)
         // It is killed before it can delete its temporary files.
         .env("TMPDIR", folder)
@@ -111,8 +111,9 @@ async fn acknowledged_entries_survive_kills() {
 
 /// Appends, applies, purges and truncates until it is killed.
 #[tokio::test]
-async fn victim() {
-    let Some(folder) = std::env::var_os(FOLDER) else { return };
+#[ignore = "another test runs it as a child process"]
+async fn victim_of_a_kill() {
+    let folder = std::env::var_os(FOLDER).expect("the parent names a folder");
     end_of_the_harness_line();
     let mut store = Store::open(Path::new(&folder), busy()).unwrap();
     let term = store.log.position().0.map_or(1, |vote| vote.leader_id.term + 1);
@@ -154,7 +155,7 @@ async fn a_full_disk_stops_the_acknowledgements_and_loses_none() {
     let folder = folder();
     drop(Store::fresh(folder.path()));
     // Files cannot grow beyond 64 KiB. Further writes fail as on a full disk.
-    let script = "trap '' XFSZ; ulimit -f 128; exec \"$0\" --exact \"$1\" --nocapture";
+    let script = "trap '' XFSZ; ulimit -f 128; exec \"$0\" --exact \"$1\" --ignored --nocapture";
     let output = Command::new("sh")
         .args(["-c", script])
         .arg(std::env::current_exe().unwrap())
@@ -174,8 +175,9 @@ async fn a_full_disk_stops_the_acknowledgements_and_loses_none() {
 
 /// Appends until the disk is full, and checks that nothing is acknowledged after that.
 #[tokio::test]
+#[ignore = "another test runs it as a child process"]
 async fn victim_of_a_full_disk() {
-    let Some(folder) = std::env::var_os(FOLDER) else { return };
+    let folder = std::env::var_os(FOLDER).expect("the parent names a folder");
     end_of_the_harness_line();
     let mut store = Store::open(Path::new(&folder), options()).unwrap();
     store.vote(1).await;
@@ -243,8 +245,9 @@ const ENDS: [u64; 2] = [30, 60];
 
 /// Installs two snapshots in turn until it is killed.
 #[tokio::test]
+#[ignore = "another test runs it as a child process"]
 async fn victim_of_installations() {
-    let Some(target) = std::env::var_os(FOLDER) else { return };
+    let target = std::env::var_os(FOLDER).expect("the parent names a folder");
     end_of_the_harness_line();
     let mut sources = Vec::new();
     for end in ENDS {

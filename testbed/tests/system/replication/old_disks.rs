@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_proto::raft::v1 as raft;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::requests;
+use quorate_testbed::wait::until_contains;
 use quorate_testbed::wait::{until, until_true};
 
 const POOL: &str = "blue";
@@ -93,7 +94,8 @@ async fn an_old_disk_waits_until_a_slow_leader_answers() -> Result<()> {
     pods.cluster.restore_disk(1, &copy)?;
     pods.cluster.pause(0)?;
     pods.cluster.restart(1)?;
-    tokio::time::sleep(SILENCE).await;
+    until_contains("answers from quorate-0", async || Ok(pods.cluster.status(1).await?.waits_for))
+        .await?;
     pods.cluster.resume(0)?;
     pods.cluster.wait_for_refusal(1, &OLD_COPY).await?;
     pods.cluster.kill(0)?;

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::binaries::Binaries;
 use quorate_testbed::checker::Checker;
 use quorate_testbed::cluster::{Cluster, PATIENCE};
+use quorate_testbed::cri::Runtime;
 use quorate_testbed::wait::until;
 use quorate_testbed::worker::Worker;
 use quorate_testbed::{agent, http, ports};
@@ -36,6 +37,8 @@ pub(crate) struct Desk {
     pub(crate) cluster: Option<Cluster>,
     agent: Option<Worker>,
     pub(crate) checker: Option<Checker>,
+    /// The container runtime of the node, if a page needs one.
+    pub(crate) runtime: Option<Runtime>,
     pub(crate) binaries: Binaries,
     manifests: Manifests,
     folder: tempfile::TempDir,
@@ -48,6 +51,7 @@ impl Desk {
             cluster: None,
             agent: None,
             checker: None,
+            runtime: None,
             binaries: Binaries::find()?,
             manifests: Manifests::read(Path::new("../deploy/kustomize"))?,
             folder,

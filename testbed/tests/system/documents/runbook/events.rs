@@ -15,6 +15,7 @@ use quorate_testbed::worker::Worker;
 use serde_json::json;
 
 use super::desk::Desk;
+use super::losses;
 
 const POOL: &str = "blue";
 const RANGE: &str = "10.77.0.0/24";
@@ -48,6 +49,13 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
         ["kubectl", "prints", "authority"] => desk.run("for part in crt key; do base64 quorate-certs/ca.$part >$DESK/ca.$part; done; rm -r quorate-certs"),
         ["kubectl", "prints", name] => desk.kubectl_prints(name),
         ["network", "of", plugin] => network(desk, three, plugin).await,
+        ["rails"] => losses::rails(desk).await,
+        ["restore"] => losses::restore(desk).await,
+        ["conflict"] => losses::conflict(desk).await,
+        ["lost", "release", "of", claim] => losses::lost_release(desk, claim).await,
+        // What the page promises, as in `expect 10.0.0.7 in address list`.
+        ["expect", "no", text, "in", verb @ ..] => desk.run(&format!("out=$(quoratectl {}); [[ $out != *{text}* ]]", verb.join(" "))),
+        ["expect", text, "in", verb @ ..] => desk.run(&format!("[[ $(quoratectl {}) == *{text}* ]]", verb.join(" "))),
         ["pods", "end"] => desk.pods_end(),
         [verb, names @ ..] => {
             let cluster = desk.cluster.as_mut().context("no cluster runs")?;

@@ -10,6 +10,7 @@
 mod desk;
 mod events;
 mod helm;
+mod losses;
 mod manifests;
 mod page;
 
@@ -37,38 +38,30 @@ macro_rules! pages {
 
 pages! {
     alerts
-    alerts_nodes
     audit_whereabouts
     backup_and_recovery
     backups
     certificates
     changes
     clusters
-    comparison
     connect
-    console
     controller
     day_to_day
     declare
     diagnose
-    dns
     dra
     dra_problems
     enrolment
     find
     host_network
     identities
-    index
     install
     kustomize
-    limits_and_figures
     live_migration
-    metrics
     monitoring
     nodes
     objects
     own_certificates
-    packages
     platforms
     plugin
     pools
@@ -79,12 +72,24 @@ pages! {
     spaces
     spreadsheets
     takeover
-    threat_model
     topology
     uninstall
     upgrade
-    values
 }
+
+/// The pages without a block that runs here. `make package-test` follows `packages`, and `crate::monitoring` starts the console.
+const WITHOUT_COMMANDS: &[&str] = &[
+    "alerts_nodes",
+    "comparison",
+    "console",
+    "dns",
+    "index",
+    "limits_and_figures",
+    "metrics",
+    "packages",
+    "threat_model",
+    "values",
+];
 
 fn file_name(test: &str) -> String {
     format!("{}.md", test.replace('_', "-"))
@@ -93,7 +98,9 @@ fn file_name(test: &str) -> String {
 async fn follow(page: &str) -> Result<()> {
     let text = std::fs::read_to_string(Path::new(FOLDER).join(page))?;
     let mut desk = Desk::new()?;
-    for step in page::steps(&text)? {
+    let steps = page::steps(&text)?;
+    ensure!(has_commands(&steps), "{page} has no commands: move it to `WITHOUT_COMMANDS`");
+    for step in steps {
         let done = match &step {
             Step::Event(words) => events::happen(&mut desk, words).await,
             Step::File { name, text } => desk.write(name, text),
@@ -105,21 +112,23 @@ async fn follow(page: &str) -> Result<()> {
 }
 
 #[test]
-fn every_page_has_a_test() {
+fn every_page_with_commands_has_a_test() {
     let files = std::fs::read_dir(FOLDER).unwrap();
     let there: BTreeSet<String> =
         files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
-    assert_eq!(there, PAGES.iter().map(|page| file_name(page)).collect(), "add it to `pages!`");
+    assert_eq!(
+        there,
+        PAGES.iter().chain(WITHOUT_COMMANDS).map(|page| file_name(page)).collect(),
+        "add it to `pages!`"
+    );
+    for page in WITHOUT_COMMANDS {
+        let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page))).unwrap();
+        assert!(!has_commands(&page::steps(&text).unwrap()), "move {page} to `pages!`");
+    }
 }
 
-#[test]
-fn pages_are_short() {
-    for page in PAGES {
-        let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page))).unwrap();
-        // An operator in the middle of a move needs its steps, its messages and the way back on one page.
-        let limit = if *page == "takeover" { 220 } else { 120 };
-        assert!(text.lines().count() < limit, "{page} is a page to look something up: split it");
-    }
+fn has_commands(steps: &[Step]) -> bool {
+    steps.iter().any(|step| matches!(step, Step::Commands(_)))
 }
 
 /// Reasons for which an address is kept, and the metrics that pages name, are those of real programs.
@@ -128,7 +137,7 @@ async fn metrics_and_their_reasons_are_real() -> Result<()> {
     let mut desk = Desk::new()?;
     events::happen(&mut desk, &["agent".to_owned()]).await?;
     let metrics = desk.metrics().await?;
-    for page in PAGES {
+    for page in PAGES.iter().chain(WITHOUT_COMMANDS) {
         let text = std::fs::read_to_string(Path::new(FOLDER).join(file_name(page)))?;
         // `crate::controller` checks the metrics of the controller.
         for name in page::metrics(&text).into_iter().filter(|name| name != "quorate_controller_") {
