@@ -35,7 +35,8 @@ jobs:
     container:
       # Debian 12. The tests make namespaces, loop devices and overlay mounts, and the last need a real file system.
       image: rust:1.95-bookworm
-      options: --privileged --init
+      # In a cgroup namespace of its own, the container could not give controllers to the groups that the tests make.
+      options: --privileged --init --cgroupns=host
       volumes: [/dev:/dev, /tmp]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -20,6 +20,9 @@ create_cgroup() {
 
 create_cgroups() {
   local name=quorate-kubernetes-$$ controllers path group part
+  if has_cgroup_v2 && ! grep -qw memory /sys/fs/cgroup/cgroup.subtree_control && ! delegate /sys/fs/cgroup; then
+    fail "New control groups get no memory controller, so no pod with a limit could start. Start this container with --cgroupns=host."
+  fi
   if has_cgroup_v2; then
     # Not below the caller's group: a group that has processes cannot delegate.
     echo "/sys/fs/cgroup/$name"
