@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::buffered::BufWriter;
 use object_store::path::Path as Key;
 use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt as _, RetryConfig};
@@ -18,24 +18,49 @@ use quorate_ctl_core::error::{Error, PartError, Result};
 const PART: usize = 8 << 20;
 /// Most time for one request, such as the download of a whole backup.
 const REQUEST_TIME: &str = "15m";
-/// Without one of these, the library would ask the metadata service of the machine, which takes long to fail.
-const CREDENTIALS: [&str; 3] =
-    ["AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_FULL_URI"];
+/// Without both variables of a pair, the library would take the role of the node from its metadata service.
+const CREDENTIALS: [[&str; 2]; 3] = [
+    ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+    ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+    ["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
+];
+/// Words in the library's errors, with what to do about them.
+const ADVICE: [(&str, &str); 4] = [
+    (
+        "CaUsedAsEndEntity",
+        "The service uses the certificate of an authority as its own. Give it one without CA:TRUE, as `certgen --no-ca` makes",
+    ),
+    (
+        "UnknownIssuer",
+        "Set SSL_CERT_FILE to the certificate of the service's authority. AWS_CA_BUNDLE is not read",
+    ),
+    (
+        "empty path segment",
+        "Delete or rename the objects whose keys begin like that, or give the backups a prefix of their own",
+    ),
+    (
+        "illegal character sequence",
+        "Delete or rename that object, or give the backups a prefix of their own",
+    ),
+];
+const USUAL_ADVICE: &str =
+    "Check the bucket and its rights, the keys, AWS_REGION and AWS_ENDPOINT_URL";
 
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "cannot {doing} in bucket {bucket}: {why}. Check the bucket and its rights, the keys, AWS_REGION and AWS_ENDPOINT_URL"
-)]
+#[error("cannot {doing} in bucket {bucket}: {why}. {advice}")]
 struct BucketError {
     doing: &'static str,
     bucket: String,
     why: String,
+    advice: &'static str,
 }
 
 impl PartError for BucketError {}
 
 pub(super) struct Bucket {
     store: Arc<dyn ObjectStore>,
+    /// The same, but its uploads have a checksum. Object Lock needs one, and some other services refuse it.
+    with_checksums: Arc<dyn ObjectStore>,
     name: String,
     prefix: Key,
 }
@@ -50,12 +75,29 @@ fn error(doing: &'static str, bucket: &str, error: &dyn std::error::Error) -> Er
     if why.contains("InvalidContentType") {
         "the service does not use TLS, so its URL must begin with http://".clone_into(&mut why);
     }
-    BucketError { doing, bucket: bucket.to_owned(), why }.into()
+    let advice =
+        ADVICE.iter().find(|(words, _)| why.contains(words)).map_or(USUAL_ADVICE, |it| it.1);
+    BucketError { doing, bucket: bucket.to_owned(), why, advice }.into()
+}
+
+/// S3 has no error code for this, but its message names the missing header.
+fn asks_for_checksum(refusal: &str) -> bool {
+    ["content-md5", "x-amz-checksum"].iter().any(|header| refusal.to_lowercase().contains(header))
 }
 
 fn answer_in(text: &str) -> Option<String> {
     let element = |name| Some(text.split_once(&format!("<{name}>"))?.1.split_once('<')?.0);
     Some(format!("{} ({})", element("Message")?.trim_end_matches('.'), element("Code")?))
+}
+
+fn check_credentials(is_set: impl Fn(&str) -> bool) -> Result<()> {
+    if CREDENTIALS.iter().any(|pair| pair.iter().all(|name| is_set(name))) {
+        return Ok(());
+    }
+    Err(Error::Usage(
+        "S3 needs keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. For a role, set AWS_WEB_IDENTITY_TOKEN_FILE and \
+         AWS_ROLE_ARN, or AWS_CONTAINER_CREDENTIALS_FULL_URI and AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    ))
 }
 
 impl Bucket {
@@ -67,11 +109,7 @@ impl Bucket {
         let settings: Vec<_> = settings
             .filter(|(name, value)| name.starts_with("AWS_") && !value.is_empty())
             .collect();
-        if !settings.iter().any(|(name, _)| CREDENTIALS.contains(&name.as_str())) {
-            return Err(Error::Usage(
-                "S3 needs keys: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
-            ));
-        }
+        check_credentials(|wanted| settings.iter().any(|(name, _)| name == wanted))?;
         let retry = RetryConfig {
             max_retries: 5,
             retry_timeout: Duration::from_secs(60),
@@ -104,10 +142,16 @@ impl Bucket {
         // Fails if the client of Kubernetes has installed one.
         #[expect(deprecated, reason = "the provider with post-quantum key exchange needs cmake")]
         drop(rustls::crypto::ring::default_provider().install_default());
-        let store =
-            builder.with_bucket_name(name).build().map_err(|why| error("use files", name, &why))?;
+        let build = |builder: AmazonS3Builder| {
+            builder
+                .with_bucket_name(name)
+                .build()
+                .map(Arc::new)
+                .map_err(|why| error("use files", name, &why))
+        };
+        let with_checksums = build(builder.clone().with_checksum_algorithm(Checksum::SHA256))?;
         let prefix = Key::parse(prefix).map_err(|why| error("use this prefix", name, &why))?;
-        Ok(Bucket { store: Arc::new(store), name: name.to_owned(), prefix })
+        Ok(Bucket { store: build(builder)?, with_checksums, name: name.to_owned(), prefix })
     }
 
     fn key(&self, name: &str) -> Key {
@@ -128,7 +172,16 @@ impl Bucket {
     }
 
     pub(super) async fn put(&self, from: &Path, name: &str) -> Result<()> {
-        let mut writer = BufWriter::with_capacity(Arc::clone(&self.store), self.key(name), PART)
+        match self.upload(&self.store, from, name).await {
+            Err(refusal) if asks_for_checksum(&refusal.to_string()) => {
+                self.upload(&self.with_checksums, from, name).await
+            }
+            other => other,
+        }
+    }
+
+    async fn upload(&self, store: &Arc<dyn ObjectStore>, from: &Path, name: &str) -> Result<()> {
+        let mut writer = BufWriter::with_capacity(Arc::clone(store), self.key(name), PART)
             .with_max_concurrency(2);
         let unreadable = |source| Error::File { path: from.to_owned(), source };
         let file = File::open(from).map_err(unreadable)?;
@@ -171,4 +224,22 @@ fn the_answer_of_the_service_is_shown_without_its_xml() {
     let text = "404: <Error><Code>NoSuchBucket</Code><Message>No such bucket.</Message></Error>";
     assert_eq!(answer_in(text).unwrap(), "No such bucket (NoSuchBucket)");
     assert_eq!(answer_in("connection refused"), None);
+}
+
+#[test]
+fn half_of_a_pair_of_credentials_is_refused() {
+    for pair in CREDENTIALS {
+        assert!(check_credentials(|name| pair.contains(&name)).is_ok());
+        assert!(pair.iter().all(|half| check_credentials(|name| name == *half).is_err()));
+    }
+}
+
+#[test]
+fn a_foreign_key_and_an_unusable_certificate_get_their_own_advice() {
+    let shown = |why: &dyn std::error::Error| error("list", "b", why).to_string();
+    let key = shown(&object_store::Error::from(Key::parse("quorate//x").unwrap_err()));
+    assert!(key.contains("quorate//x") && key.contains("Delete or rename"), "{key}");
+    let certificate =
+        std::io::Error::other("invalid peer certificate: Other(OtherError(CaUsedAsEndEntity))");
+    assert!(shown(&certificate).contains("--no-ca"));
 }

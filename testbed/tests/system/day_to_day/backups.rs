@@ -1,4 +1,4 @@
-//! Backups in a folder. `make e2e` has those in S3.
+//! Backups in a folder, and in a model of S3. `make e2e` has a real service.
 
 use std::fs;
 
@@ -85,7 +85,7 @@ async fn an_emptied_file_pushes_out_no_backup_and_a_future_one_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_kept_also_if_the_cluster_cannot_note_it_yet() {
-    let site = site("--rehearse-upgrade=-1").await;
+    let site = site(&format!("--rehearse-upgrade=-{}", quorate_state::VERSION - 2)).await;
     site.expect("backup rotate kept", 0, "only after `quoratectl cluster upgrade`");
     assert_eq!(names(&site).len(), 1);
     assert_eq!(check(&site)["summary"], "their age is known from cluster version 3 on");
@@ -102,4 +102,35 @@ async fn doctor_warns_of_an_overdue_backup() {
     quorate_testbed::wait::until("a warning", quorate_testbed::cluster::PATIENCE, warns)
         .await
         .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bucket_with_object_lock_gets_a_checksum() {
+    use axum::body::Bytes;
+    use axum::http::{HeaderMap, Method, StatusCode, Uri};
+
+    let file = tokio::sync::watch::Sender::new(Bytes::new());
+    let stored = file.subscribe();
+    let bucket = move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| async move {
+        let refusal = "<Code>InvalidRequest</Code><Message>Content-MD5 is required</Message>";
+        let (status, body) = match method {
+            Method::PUT if headers.contains_key("x-amz-checksum-sha256") => {
+                (StatusCode::OK, file.send_replace(body))
+            }
+            Method::PUT => (StatusCode::BAD_REQUEST, refusal.into()),
+            _ if uri.query().is_some() => (StatusCode::OK, "<ListBucketResult/>".into()),
+            _ => (StatusCode::OK, file.borrow().clone()),
+        };
+        (status, [("etag", "1")], body)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(bucket)).into_future());
+
+    let site = site("--backup-max-age-s=3600").await;
+    let variables =
+        [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b"), ("AWS_ENDPOINT_URL", &url)];
+    let output =
+        site.command("backup rotate s3://locked/quorate").envs(variables).output().unwrap();
+    assert!(output.status.success() && !stored.borrow().is_empty(), "{output:?}");
 }
