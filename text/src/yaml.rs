@@ -19,6 +19,8 @@ pub use serde_saphyr::SerializeError as WriteError;
 const MAX_DEPTH: usize = 64;
 /// Most bytes that aliases may add to a text. A few kilobytes can stand for gigabytes.
 const MAX_REPEATED: usize = 4 << 20;
+/// Most values that aliases may add to a short text. A longer one may add one for each of its bytes.
+const MAX_REPEATED_VALUES: usize = 50_000;
 /// Most characters of an error message. It can quote a key, and that can be a whole file.
 const MAX_MESSAGE: usize = 400;
 
@@ -101,6 +103,8 @@ fn read<T: DeserializeOwned, C: Default + Extend<T>>(
     use serde_saphyr::Error::{ExternalMessage, TaggedScalarCannotDeserializeIntoString};
     let mut options = options(text.len().saturating_add(MAX_REPEATED), usize::MAX);
     options.duplicate_keys = duplicate_keys;
+    let most = &mut options.alias_limits.max_total_replayed_events;
+    *most = MAX_REPEATED_VALUES.saturating_add(text.len()).min(*most);
     let read = |text: &str| serde_saphyr::from_str_multiple_with_options(text, options.clone());
     // These can change a value without an error.
     if text.contains(repair::OLD_LINE_BREAKS)

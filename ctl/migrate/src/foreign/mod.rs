@@ -11,6 +11,7 @@ mod inventory;
 mod kubectl;
 mod lenient;
 mod meta;
+mod object_limit;
 mod objects;
 mod pod;
 mod pool;

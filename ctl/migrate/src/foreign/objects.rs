@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use super::lenient::{Fields, Text};
+use super::object_limit::{ObjectLimit, end_object};
 use super::pool::StoredEntries;
 use super::stream::Decoder;
 use super::{Definition, IpPool, IpReservation, Meta, Phase, Pod, pod};
@@ -40,7 +41,8 @@ pub(crate) enum Object {
 
 /// Parses what kubectl prints with `-o json`.
 pub(super) fn parse_json(source: impl Read) -> io::Result<Vec<Object>> {
-    let documents = serde_json::Deserializer::from_reader(BufReader::new(source)).into_iter();
+    let documents =
+        serde_json::Deserializer::from_reader(BufReader::new(ObjectLimit::new(source))).into_iter();
     collect(documents.map(|document| {
         document.map_err(|error| match error {
             error if error.is_io() => error.into(),
@@ -60,7 +62,10 @@ pub(super) fn parse(source: impl Read) -> io::Result<Vec<Object>> {
     match start.trim_ascii_start() {
         [] => Err(refusal("it is empty")),
         [b'{' | b'[', ..] => parse_json(text),
-        _ => collect(yaml::stream(&mut text).map(|it| it.map_err(|it| refusal(&it.to_string())))),
+        _ => collect(
+            yaml::stream(&mut ObjectLimit::new(text))
+                .map(|it| it.map_err(|it| refusal(&it.to_string()))),
+        ),
     }
 }
 
@@ -99,6 +104,7 @@ impl Found {
     }
 
     fn add(&mut self, mut raw: RawObject) -> Result<(), String> {
+        end_object();
         let kind = raw.kind.0.strip_suffix("List").or(raw.kind.0.is_empty().then_some(""));
         if let Some((kind, mut items)) = kind.zip(raw.items.take()) {
             for item in std::mem::take(&mut items.kindless) {
