@@ -64,7 +64,10 @@ pub enum HandshakeError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateAlert {
     /// Expired, or not valid yet.
-    #[error("by its clock, the certificate has expired or is not valid yet; compare the clocks")]
+    #[error(
+        "by its clock, the certificate has expired or is not valid yet; issue a new one if `quoratectl certs show` says \
+         that it has expired, and otherwise compare the clocks"
+    )]
     Expired,
     /// Signed by an unknown CA.
     #[error("it does not trust the CA that signed it; issue a certificate with its CA")]

@@ -112,6 +112,7 @@ fn proof_of_token<RT: Runtime>(
     let invalid =
         |error: TokenError| status::denied(&format!("node {node} cannot enrol: its token {error}"));
     if token::is_join_token(token) {
+        token::check_join_token(token).map_err(invalid)?;
         // Cluster time alone would let a token outlive an outage.
         let made = machine.read(|state| Some(state.enrolment(node)?.invitation.as_ref()?.wall_ms));
         if made.is_none_or(|made| RT::wall_ms().saturating_sub(made) >= INVITATION_MS) {

@@ -25,6 +25,14 @@ pub(crate) fn is_join_token(token: &str) -> bool {
     token.starts_with(JOIN_PREFIX)
 }
 
+/// Refuses a join token that was not copied whole.
+pub(crate) fn check_join_token(token: &str) -> Result<(), TokenError> {
+    let digits = token.strip_prefix(JOIN_PREFIX).unwrap_or_default();
+    let is_whole =
+        digits.len() == 32 && digits.bytes().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'f'));
+    is_whole.then_some(()).ok_or(TokenError::Damaged)
+}
+
 /// What the state stores of a join token.
 pub(crate) fn hash(token: &str) -> String {
     Fingerprint::of(token.as_bytes()).to_string()
@@ -35,6 +43,10 @@ pub(crate) fn hash(token: &str) -> String {
 pub(crate) enum TokenError {
     #[error("is neither a join token nor a service account token: check the agent's --token-file")]
     Malformed,
+    #[error(
+        "is cut off or mistyped: a join token has 32 of 0-9 and a-f after {JOIN_PREFIX:?}. Copy it again"
+    )]
+    Damaged,
     #[error(
         "is not signed by a registered key of this Kubernetes cluster. Either its keys have changed and will be \
          registered within minutes, or another cluster has this name: see `quoratectl kubernetes list`"

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::agent::{Agent, StopReason};
+use crate::certificate;
 use crate::folders::Folders;
 use crate::health::Part;
 use crate::install::Plugin;
@@ -105,6 +106,12 @@ pub(crate) fn check_node_file(agent: &Agent) {
         }
         Err(error) => Err(error.to_string()),
     };
+    // The key may be gone, as after the loss of the state folder. The next regular check can be ten minutes away.
+    if (state.is_err() || !certificate::path(&agent.dir).exists())
+        && agent.health.is_ok(Part::Certificate)
+    {
+        agent.check_certificate.notify_one();
+    }
     agent.health.note(Part::NodeFile, state);
 }
 

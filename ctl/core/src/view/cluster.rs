@@ -44,13 +44,19 @@ pub enum ClusterError {
     Unborn,
     /// No replica answers.
     #[error(
-        "none of the {0} replicas answers, for the reasons above. Check --endpoints, and that the replicas run. Give a \
+        "none of the {0} replicas answers. Check --endpoints, and that the replicas run. Give a \
          longer --timeout if they are slow"
     )]
     Unreachable(usize),
+    /// No replica answers, and some handshakes fail because of a certificate.
+    #[error(
+        "{0} of {1} replicas cannot be used because of a certificate, theirs or yours. The line of each replica says \
+         which one, and docs/operate/certificates.md in the manual how to renew it"
+    )]
+    Certificates(usize, usize),
     /// Replicas answer, and refuse to show their status to this certificate.
     #[error(
-        "{0} of {1} replicas refuse your certificate, for the reasons above. Give the certificate of an admin or a \
+        "{0} of {1} replicas refuse your certificate. Give the certificate of an admin or a \
          viewer as --tls-cert and --tls-key"
     )]
     Refused(usize, usize),
@@ -58,7 +64,16 @@ pub enum ClusterError {
 
 impl PartError for ClusterError {
     fn exit_code(&self) -> u8 {
-        if matches!(self, ClusterError::Unreachable(_) | ClusterError::Refused(..)) { 3 } else { 1 }
+        if matches!(
+            self,
+            ClusterError::Unreachable(_)
+                | ClusterError::Certificates(..)
+                | ClusterError::Refused(..)
+        ) {
+            3
+        } else {
+            1
+        }
     }
 }
 
@@ -188,6 +203,7 @@ impl ClusterStatus {
         let count = |is: fn(&Replica) -> bool| self.replicas.iter().filter(|one| is(one)).count();
         let answering = count(|replica| replica.report.is_some());
         let refusing = count(|replica| replica.code == Code::PermissionDenied);
+        let untrusted = count(|replica| replica.code == Code::Unauthenticated);
         let waiting = count(|replica| {
             replica.report.as_ref().is_some_and(|report| report.waits_for.is_some())
         });
@@ -195,6 +211,9 @@ impl ClusterStatus {
             Some(_leader) => Ok(()),
             None if answering == 0 && refusing > 0 => {
                 Err(ClusterError::Refused(refusing, asked).into())
+            }
+            None if answering == 0 && untrusted > 0 => {
+                Err(ClusterError::Certificates(untrusted, asked).into())
             }
             None if answering == 0 => Err(ClusterError::Unreachable(asked).into()),
             None if count(|replica| replica.has_role("unborn")) == answering => {

@@ -19,7 +19,8 @@ use crate::verb::Verb;
 /// Confirm that a node was reinstalled or replaced by another machine
 ///
 /// You confirm that the machine with this id now has the name of the node, and that the containers of
-/// the node's earlier machines are gone. The node's agent then releases their addresses within minutes.
+/// the node's earlier machines are gone. The node's agent then releases their addresses, usually after 11 minutes:
+/// it waits for ten before it releases more than half of what a node has.
 /// Without this command it never does.
 ///
 /// The machine id is in /etc/machine-id on the node as it is now. The output lists the machines that the
@@ -169,7 +170,7 @@ pub(crate) struct NodeAccepted {
 impl View for NodeAccepted {
     fn table(&self, _style: Style) -> String {
         let mut text = format!(
-            "node {} is now machine {}; its agent will release {} of earlier machines",
+            "node {} is now machine {}; its agent will release {} of earlier machines, which can take 11 minutes",
             full_name(&self.cluster, &self.name),
             escape(&self.machine_id),
             counted(self.accepted, "attachment")

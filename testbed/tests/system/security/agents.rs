@@ -278,3 +278,15 @@ async fn a_node_moves_over_from_the_shared_certificate_without_a_failed_add() ->
     )?;
     worker.plugin.add("last").map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_loses_its_key_enrols_again_at_once() -> Result<()> {
+    let cluster = start(1, 3_600).await?;
+    let signer = super::support::register(&cluster, "local").await?;
+    let worker =
+        Worker::start_with(&cluster, "a", RANGE, flags([token_flag(&cluster, &signer)?])).await?;
+    gets_an_address(&worker, "before").await?;
+    fs::rename(worker.node.folder().join("state"), worker.node.folder().join("lost"))?;
+    fs::remove_file(worker.node.node_file())?;
+    gets_an_address(&worker, "after").await.map(drop)
+}

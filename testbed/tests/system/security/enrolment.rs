@@ -36,7 +36,7 @@ async fn a_token_enrols_its_own_node_of_its_own_cluster_and_leaves_no_trace() ->
     refused(node.enrol(&invited).await, "join token does not work")?;
     refused(node.enrol("").await, "neither a join token")?;
     let other = Applicant::new(&cluster, "east", "b")?;
-    refused(other.enrol("quorate-join-0").await, "join token does not work")?;
+    refused(other.enrol("quorate-join-0").await, "cut off")?;
     ensure!(!cluster.client().register_cluster(east.registration("east"), PATIENCE).await?.changed);
     ensure!(revision().await? == before, "these calls must not reach the log");
 
@@ -143,6 +143,8 @@ async fn wrong_clocks_change_nothing_for_an_enrolled_node() -> Result<()> {
         node.ping(&own).await?;
     }
     set("+61m")?;
+    let cut = &late[..late.trim_end().len() - 1];
+    refused(Applicant::new(&cluster, "local", "b")?.enrol(cut).await, "cut off")?;
     refused(Applicant::new(&cluster, "local", "b")?.enrol(&late).await, "older than an hour")
 }
 
