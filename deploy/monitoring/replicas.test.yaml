@@ -187,3 +187,26 @@ tests:
       - { series: 'quorate_backup_last_timestamp_seconds{instance="0"}', values: 60x100 }
     alert_rule_test:
       - { alertname: QuorateBackupTooOld, eval_time: 100m, exp_alerts: [] }
+
+  - name: an object is not ready for a moment and later for good, and then the controller dies
+    interval: 1m
+    input_series:
+      - { series: 'quorate_kubernetes_unready_objects{cluster="east"}', values: 1x5 0x10 2x60 }
+      - { series: 'quorate_kubernetes_controller_silent{cluster="east"}', values: 0x40 1x30 }
+    alert_rule_test:
+      - { alertname: QuorateObjectsNotReady, eval_time: 25m, exp_alerts: [] }
+      - alertname: QuorateObjectsNotReady
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: east }
+            exp_annotations:
+              summary: Pool or Reservation objects of cluster east are not ready.
+              runbook: docs/operate/alerts.md#quorateobjectsnotready
+      - { alertname: QuorateControllerSilent, eval_time: 45m, exp_alerts: [] }
+      - alertname: QuorateControllerSilent
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: { severity: warning, cluster: east }
+            exp_annotations:
+              summary: The controller of cluster east does not report.
+              runbook: docs/operate/alerts.md#quoratecontrollersilent

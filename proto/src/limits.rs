@@ -56,3 +56,5 @@ pub const MAX_DECLARED_RESERVATIONS: usize = 20_000;
 pub const MAX_REMEDY_CHARS: usize = 64;
 /// Largest epoch of a stamp: far above any number of boots, far below an overflow.
 pub const MAX_EPOCH: u64 = 1 << 48;
+/// Most problems that the status of a controller names.
+pub const MAX_PROBLEMS: usize = 8;

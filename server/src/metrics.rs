@@ -13,6 +13,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
+use quorate_proto::v1::ControllerInfo;
 
 use crate::api::Edge;
 use crate::raft::phase::Phase;
@@ -43,6 +44,7 @@ impl Collector for ReplicaCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         encode_gauges(&self.0.replica, &mut encoder)?;
         encode_counters(&self.0.replica, &mut encoder)?;
+        encode_controllers(&self.0, &mut encoder)?;
         encode_backup(&self.0, &mut encoder)?;
         pools::encode(&self.0, &mut encoder)?;
         nodes::encode(&self.0, &mut encoder)
@@ -99,6 +101,27 @@ fn encode_gauges(replica: &Replica, encoder: &mut DescriptorEncoder<'_>) -> fmt:
         "raft_member_answers",
         "1 if the voter has answered this leader lately",
         answers,
+    )
+}
+
+fn encode_controllers(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let all = edge.controller_infos();
+    let each = |value: fn(&ControllerInfo) -> u64| {
+        all.iter().map(move |it| ([("cluster", it.cluster.clone())], value(it)))
+    };
+    let silent = each(|it| it.is_silent.into());
+    gauges(
+        encoder,
+        "kubernetes_controller_silent",
+        "1 if the cluster's controller has missed several rounds",
+        silent,
+    )?;
+    let unready = each(|it| it.status.as_ref().map_or(0, |status| status.unready_objects));
+    gauges(
+        encoder,
+        "kubernetes_unready_objects",
+        "Pool and Reservation objects that are not ready",
+        unready,
     )
 }
 

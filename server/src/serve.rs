@@ -32,6 +32,7 @@ use crate::connection::Connection;
 use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
+use crate::nodes::controllers::Controllers;
 use crate::nodes::deleted::DeletedNodes;
 use crate::raft;
 use crate::raft::replica::Replica;
@@ -125,6 +126,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     edge.node_authority.clone_from(&node_authority);
     edge.deleted = DeletedNodes::new(Duration::from_secs(settings.min_silence_s));
     edge.expects_backup_s = settings.backup_max_age_s;
+    edge.controllers = Controllers::expecting(settings.expected_controller.clone());
     metrics::register(&mut registry, &edge);
     let http = Http { edge: edge.clone(), registry: Arc::new(registry) };
     // On loopback, probes and scrapers do not need TLS.

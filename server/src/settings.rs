@@ -111,6 +111,10 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_POOL_CONTROLLER", value_name = "CLUSTER", default_value = "")]
     pub pool_controller: String,
 
+    /// The Kubernetes cluster whose controller must run. `doctor` and an alert then miss it even if this leader has never heard it.
+    #[arg(long, env = "QUORATE_EXPECTED_CONTROLLER", value_name = "CLUSTER")]
+    pub expected_controller: Option<String>,
+
     /// No controller can retire a node that has called within this time. Keep it above three rounds of the agents.
     #[arg(long, env = "QUORATE_MIN_SILENCE_S", value_name = "S",
           default_value_t = crate::nodes::deleted::MIN_SILENCE_S,

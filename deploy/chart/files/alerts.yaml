@@ -60,6 +60,24 @@ groups:
           summary: No backup of Quorate was stored for {{ $value | humanizeDuration }}.
           runbook: docs/operate/alerts.md#quoratebackuptooold
 
+      - alert: QuorateControllerSilent
+        expr: max by (namespace, cluster) (quorate_kubernetes_controller_silent) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: The controller of cluster {{ $labels.cluster }} does not report.
+          runbook: docs/operate/alerts.md#quoratecontrollersilent
+
+      - alert: QuorateObjectsNotReady
+        expr: max by (namespace, cluster) (quorate_kubernetes_unready_objects) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Pool or Reservation objects of cluster {{ $labels.cluster }} are not ready.
+          runbook: docs/operate/alerts.md#quorateobjectsnotready
+
       # One alert for all certificates, because they are issued and renewed together.
       - alert: QuorateCertificateExpiresSoon
         expr: |

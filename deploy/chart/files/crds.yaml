@@ -22,11 +22,9 @@ spec:
   - additionalPrinterColumns:
     - jsonPath: .status.range
       name: Range
-      priority: 0
       type: string
     - jsonPath: .spec.identity
       name: For
-      priority: 0
       type: string
     - jsonPath: .spec.note
       name: Note
@@ -38,15 +36,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
-      priority: 0
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
-      priority: 0
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
-      priority: 0
       type: date
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
@@ -95,6 +90,8 @@ spec:
             x-kubernetes-validations:
             - message: set either first or address
               rule: has(self.first) != has(self.address)
+            - message: "has an unknown key: the keys are address, first, identity, last, note, space"
+              rule: "size(dyn(self)) <= (has(self.address) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.identity) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.note) ? 1 : 0) + (has(self.space) ? 1 : 0)"
           status:
             default:
               observedGeneration: -1
@@ -187,15 +184,12 @@ spec:
   - additionalPrinterColumns:
     - jsonPath: .status.range
       name: Range
-      priority: 0
       type: string
     - jsonPath: .status.usage.used
       name: Used
-      priority: 0
       type: integer
     - jsonPath: .status.usage.free
       name: Free
-      priority: 0
       type: string
     - jsonPath: .spec.group
       name: Group
@@ -203,7 +197,6 @@ spec:
       type: string
     - jsonPath: .status.disabled
       name: Disabled
-      priority: 0
       type: boolean
     - jsonPath: .status.declares.space
       name: Space
@@ -211,15 +204,12 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
-      priority: 0
       type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
-      priority: 0
       type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
-      priority: 0
       type: date
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
@@ -292,6 +282,9 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "has an unknown key: the keys are domain, nameservers, options, search"
+                  rule: "size(dyn(self)) <= (has(self.domain) ? 1 : 0) + (has(self.nameservers) ? 1 : 0) + (has(self.options) ? 1 : 0) + (has(self.search) ? 1 : 0)"
               exclude:
                 description: Addresses and networks that the pool does not assign.
                 items:
@@ -329,10 +322,14 @@ spec:
               nodeLabels:
                 additionalProperties:
                   maxLength: 63
+                  nullable: true
                   type: string
                 description: Only for pods on nodes that have all these labels.
                 maxProperties: 32
                 type: object
+                x-kubernetes-validations:
+                - message: "a label has no value: write one, or \"\" for an empty one"
+                  rule: self.all(key, type(self[key]) == string)
               nodes:
                 description: Only for pods on these nodes, each as NODE or CLUSTER/NODE. A subnet needs CLUSTER/NODE.
                 items:
@@ -371,6 +368,9 @@ spec:
                 - prefix
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "has an unknown key: the keys are assign, exclude, gatewayIndex, prefix"
+                  rule: "size(dyn(self)) <= (has(self.assign) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.gatewayIndex) ? 1 : 0) + (has(self.prefix) ? 1 : 0)"
               routes:
                 description: The routes of the pods.
                 items:
@@ -407,6 +407,9 @@ spec:
                   - dst
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
+                  x-kubernetes-validations:
+                  - message: "has an unknown key: the keys are advmss, dst, gw, mtu, priority, scope, table"
+                    rule: "size(dyn(self)) <= (has(self.advmss) ? 1 : 0) + (has(self.dst) ? 1 : 0) + (has(self.gw) ? 1 : 0) + (has(self.mtu) ? 1 : 0) + (has(self.priority) ? 1 : 0) + (has(self.scope) ? 1 : 0) + (has(self.table) ? 1 : 0)"
                 maxItems: 256
                 type: array
               space:
@@ -420,6 +423,9 @@ spec:
             - cidr
             type: object
             x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: "has an unknown key: the keys are allocateGateway, cidr, coolDown, coolDownMs, disabled, dns, exclude, first, gateway, group, last, name, namespaces, nodeLabels, nodes, order, perNode, routes, space, wholePrefix"
+              rule: "size(dyn(self)) <= (has(self.allocateGateway) ? 1 : 0) + (has(self.cidr) ? 1 : 0) + (has(self.coolDown) ? 1 : 0) + (has(self.coolDownMs) ? 1 : 0) + (has(self.disabled) ? 1 : 0) + (has(self.dns) ? 1 : 0) + (has(self.exclude) ? 1 : 0) + (has(self.first) ? 1 : 0) + (has(self.gateway) ? 1 : 0) + (has(self.group) ? 1 : 0) + (has(self.last) ? 1 : 0) + (has(self.name) ? 1 : 0) + (has(self.namespaces) ? 1 : 0) + (has(self.nodeLabels) ? 1 : 0) + (has(self.nodes) ? 1 : 0) + (has(self.order) ? 1 : 0) + (has(self.perNode) ? 1 : 0) + (has(self.routes) ? 1 : 0) + (has(self.space) ? 1 : 0) + (has(self.wholePrefix) ? 1 : 0)"
           status:
             default:
               observedGeneration: -1

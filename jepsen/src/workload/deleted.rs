@@ -174,8 +174,12 @@ async fn control(client: &Client, task: &mut Task) -> Result<()> {
     let nodes = active.filter_map(|info| info.node);
     let nodes =
         nodes.map(|node| v1::DeletedNode { name: node.name, ..Default::default() }).collect();
-    let request =
-        v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: Some(RULE) };
+    let request = v1::PublishDeletedNodesRequest {
+        cluster: CLUSTER.into(),
+        nodes,
+        rule: Some(RULE),
+        status: None,
+    };
     if let Some(due) = client.publish_deleted_nodes(request, CALL).await?.due.pop() {
         let node = Some(requests::node(&due.name));
         let request = v1::RetireDeletedNodeRequest { node, rule: Some(RULE), ..Default::default() };

@@ -20,8 +20,10 @@ use crate::codec;
 use crate::enrolment::authority::NodeAuthority;
 use crate::nodes::agents::Agents;
 use crate::nodes::contacts::Contacts;
+use crate::nodes::controllers::Controllers;
 use crate::nodes::deleted::{DeletedNodes, MIN_SILENCE_S};
 use crate::nodes::failures::Failures;
+use crate::nodes::missing_pools::MissingPools;
 use crate::raft::membership::bootstrap;
 use crate::raft::replica::{Leading, ReadError, Replica};
 use crate::runtime::Runtime;
@@ -49,6 +51,10 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub deleted: DeletedNodes,
     /// The failed allocations of its callers.
     pub failures: Failures,
+    /// The pools that ADDs have skipped.
+    pub missing_pools: MissingPools,
+    /// What controllers have said.
+    pub controllers: Controllers,
     /// The certificate of this replica, if it uses TLS.
     pub certificate: Option<quorate_tls::Server>,
     /// Signs the certificates of nodes, if this replica has an authority for that.
@@ -86,6 +92,8 @@ impl<RT: Runtime> Clone for Edge<RT> {
             agents: self.agents.clone(),
             deleted: self.deleted.clone(),
             failures: self.failures.clone(),
+            missing_pools: self.missing_pools.clone(),
+            controllers: self.controllers.clone(),
             certificate: self.certificate.clone(),
             node_authority: self.node_authority.clone(),
             expects_backup_s: self.expects_backup_s,
@@ -106,6 +114,8 @@ impl<RT: Runtime> Edge<RT> {
             agents: Agents::default(),
             deleted: DeletedNodes::new(Duration::from_secs(MIN_SILENCE_S)),
             failures: Failures::default(),
+            missing_pools: MissingPools::default(),
+            controllers: Controllers::default(),
             certificate: None,
             node_authority: None,
             expects_backup_s: 0,
@@ -214,6 +224,17 @@ impl<RT: Runtime> Edge<RT> {
         let can_record =
             self.replica.machine.read(|state| state.cluster().version >= codec::batch::THIRD);
         if can_record { self.expects_backup_s } else { 0 }
+    }
+
+    /// The controllers, if this replica leads a cluster whose version they can work with.
+    pub fn controller_infos(&self) -> Vec<v1::ControllerInfo> {
+        let version = self.replica.machine.read(|state| state.cluster().version);
+        match self.replica.leading() {
+            Leading::Here if version >= codec::batch::THIRD => {
+                self.controllers.list(self.replica.tenure())
+            }
+            _ => Vec::new(),
+        }
     }
 }
 

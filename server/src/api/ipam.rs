@@ -40,6 +40,11 @@ impl Handler for v1::AllocateRequest {
         let Done::Allocated { mut allocation, fresh } = done else {
             return Err(status::unexpected(&done));
         };
+        if self.slots.iter().any(|slot| slot.choices.len() > 1)
+            && let Ok(add) = command::allocate(&self)
+        {
+            edge.replica.machine.read(|state| edge.missing_pools.note(state, &add, RT::wall_ms()));
+        }
         // The ledger keeps a claim's routes only until its release, and its next pod may still find the allocation.
         if !fresh
             && self.netns.as_ref().and_then(resource_claim::name).is_some()

@@ -3,10 +3,13 @@
 //! - [`contacts`]: when each node called last.
 //! - [`agents`]: the last status of its agent; `duplicates`: the addresses that several running pods have.
 //! - [`deleted`]: those that Kubernetes no longer has, and for how long they have been silent.
-//! - [`failures`]: failed allocations.
+//! - [`failures`]: failed allocations; [`missing_pools`]: pools that ADDs have skipped.
+//! - [`controllers`]: the last status of each controller.
 
 pub mod agents;
 pub mod contacts;
+pub mod controllers;
 pub mod deleted;
 mod duplicates;
 pub mod failures;
+pub mod missing_pools;

@@ -95,7 +95,8 @@ impl Cluster {
             let names = self.dead_nodes().into_iter().chain(deleted.lock().clone());
             let nodes = names.map(|name| v1::DeletedNode { name, ..Default::default() }).collect();
             let cluster = crate::client::CLUSTER.to_owned();
-            let request = v1::PublishDeletedNodesRequest { cluster, nodes, rule: Some(RULE) };
+            let request =
+                v1::PublishDeletedNodesRequest { cluster, nodes, rule: Some(RULE), status: None };
             let mut client = ControllerClient::new(self.any_replica());
             let Ok(answer) = client.publish_deleted_nodes(timed(request, PATIENCE)).await else {
                 continue;

@@ -77,8 +77,17 @@ impl JsonSchema for Labels {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        let value = json_schema!({"type": "string", "maxLength": 63});
-        json_schema!({"type": "object", "maxProperties": MAX_LABELS, "additionalProperties": value})
+        // Without `nullable`, Kubernetes would drop such a label, and the pool would be open to all nodes.
+        let value = json_schema!({"type": "string", "maxLength": 63, "nullable": true});
+        json_schema!({
+            "type": "object",
+            "maxProperties": MAX_LABELS,
+            "additionalProperties": value,
+            "x-kubernetes-validations": [{
+                "rule": "self.all(key, type(self[key]) == string)",
+                "message": "a label has no value: write one, or \"\" for an empty one",
+            }],
+        })
     }
 }
 

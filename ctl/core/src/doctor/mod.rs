@@ -1,6 +1,7 @@
 //! Checks a cluster: [`survey`] reads it, and the other modules judge what it has read. Their limits are those of the
 //! alerts, without the time that an alert waits.
 
+mod controllers;
 pub mod diagnosis;
 pub mod duplicates;
 mod enrolment;
@@ -23,10 +24,14 @@ pub fn diagnose(survey: &Survey) -> Diagnosis {
         nodes::agents,
         nodes::spools,
         nodes::ledgers,
-        |survey: &Survey| placement::add_to(pools::room(survey), survey),
+        |survey: &Survey| {
+            pools::add_missing(placement::add_to(pools::room(survey), survey), survey)
+        },
         pools::refusals,
         duplicates::check,
         replicas::backups,
     ];
-    Diagnosis::new(checks.iter().map(|check| check(survey)).collect())
+    Diagnosis::new(
+        checks.iter().map(|check| check(survey)).chain(controllers::check(survey)).collect(),
+    )
 }

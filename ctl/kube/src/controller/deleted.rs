@@ -125,7 +125,8 @@ async fn round(controller: &Controller, Memory { known, listed }: &mut Memory) -
     let rule = v1::RetirementRule { after_ms, apart_ms: 3_600_000 / settings.retire_per_hour };
     let rule = settings.retire_nodes.then_some(rule);
     let cluster = settings.cluster.clone();
-    let request = v1::PublishDeletedNodesRequest { cluster, nodes: deleted, rule };
+    let status = Some(controller.health.status(settings.interval));
+    let request = v1::PublishDeletedNodesRequest { cluster, nodes: deleted, rule, status };
     let answer = session.client.publish_deleted_nodes(request, session.budget()).await;
     let due = answer.map_err(Error::call("the deleted nodes were not published"))?.due;
     let Some(due) = due.first() else { return Ok(()) };
@@ -211,7 +212,9 @@ async fn retire(
     };
     let (api_version, kind, name) =
         (Some("v1".into()), Some("Node".into()), Some(due.name.clone()));
-    let about = ObjectReference { api_version, kind, name, ..Default::default() };
+    // `kubectl describe node` looks for events whose uid is the name, as those of the kubelet have it.
+    let about =
+        ObjectReference { api_version, kind, uid: name.clone(), name, ..Default::default() };
     let note = format!("Quorate has retired {what}, and released {released}");
     controller.announce(&about, EventType::Normal, "Retired", &note).await;
     Ok(())

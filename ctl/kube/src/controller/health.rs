@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
@@ -14,6 +15,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::{Metric, Registry};
 use quorate_ctl_core::time::now_ms;
+use quorate_proto::limits::MAX_PROBLEMS;
+use quorate_proto::v1;
 use quorate_text::words::escape;
 use tokio::net::TcpListener;
 
@@ -30,6 +33,8 @@ pub(super) struct Health {
     registry: Registry,
     watches: Mutex<Problems>,
     tasks: Mutex<Problems>,
+    /// The names of the objects that are not ready, by their kind.
+    unready: Mutex<BTreeMap<&'static str, Vec<String>>>,
     watching: Labelled<1, Gauge>,
     rounds: Labelled<2, Counter>,
     succeeded: Labelled<1, Gauge>,
@@ -47,6 +52,7 @@ impl Default for Health {
         let health = Health {
             watches: Mutex::default(),
             tasks: Mutex::default(),
+            unready: Mutex::default(),
             watching: add(all, "watching", "1 if it has a current listing of that kind"),
             rounds: add(all, "rounds", "Rounds of each task, by their result"),
             succeeded: add(
@@ -109,9 +115,30 @@ impl Health {
         self.changes.get_or_create(&[("change", change)]).inc();
     }
 
-    pub(super) fn set_objects(&self, plural: &'static str, ready: usize, all: usize) {
-        for (label, count) in [("true", ready), ("false", all - ready)] {
+    pub(super) fn set_objects(&self, plural: &'static str, unready: Vec<String>, all: usize) {
+        for (label, count) in [("true", all - unready.len()), ("false", unready.len())] {
             self.objects.get_or_create(&[("kind", plural), ("ready", label)]).set(number(count));
+        }
+        lock(&self.unready).insert(plural, unready);
+    }
+
+    /// What the leader shows in `doctor` and in its metrics.
+    pub(super) fn status(&self, interval: Duration) -> v1::ControllerStatus {
+        let (watches, tasks, unready) =
+            (lock(&self.watches), lock(&self.tasks), lock(&self.unready));
+        let failing = watches
+            .iter()
+            .chain(&*tasks)
+            .filter_map(|(part, problem)| Some(format!("{part}: {:.500}", problem.as_ref()?)));
+        let objects = unready.iter().flat_map(|(plural, names)| {
+            names.iter().map(move |name| {
+                format!("{plural}/{name} is not ready: `kubectl describe {plural} {name}` says why")
+            })
+        });
+        v1::ControllerStatus {
+            interval_ms: interval.as_millis().try_into().unwrap_or(u64::MAX),
+            unready_objects: objects.clone().count() as u64,
+            problems: failing.chain(objects).take(MAX_PROBLEMS).collect(),
         }
     }
 
@@ -134,8 +161,8 @@ fn number(count: usize) -> i64 {
     count.try_into().unwrap_or(i64::MAX)
 }
 
-fn lock(problems: &Mutex<Problems>) -> MutexGuard<'_, Problems> {
-    problems.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Logs a problem when it begins, changes or ends.

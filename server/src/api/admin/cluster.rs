@@ -72,6 +72,11 @@ impl Handler for v1::GetStatusRequest {
             last_backup_wall_ms,
             last_backup_place,
             backup_max_age_ms: edge.backup_max_age_s() * 1_000,
+            missing_pools: edge
+                .replica
+                .machine
+                .read(|state| edge.missing_pools.list(state, wall_ms)),
+            controllers: edge.controller_infos(),
             waits_for: match phase {
                 Phase::Joining(waits_for) => waits_for,
                 _ => String::new(),

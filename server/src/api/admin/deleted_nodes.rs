@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use quorate_proto::limits::MAX_NODES;
+use quorate_proto::limits::{MAX_NODES, MAX_PROBLEMS};
 use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::RetireNode;
 use quorate_proto::v1;
@@ -24,12 +24,17 @@ impl Handler for v1::PublishDeletedNodesRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
-        let v1::PublishDeletedNodesRequest { cluster, mut nodes, rule } = self;
+        let v1::PublishDeletedNodesRequest { cluster, mut nodes, rule, status } = self;
         parse::name("cluster", &cluster)?;
         parse::each("nodes", &nodes, MAX_NODES, |field: &dyn Display, node| {
             parse::name(format_args!("{field}.name"), &node.name)?;
             parse::optional_name(format_args!("{field}.machine_id"), &node.machine_id)
         })?;
+        if let Some(status) = &status {
+            parse::each("status.problems", &status.problems, MAX_PROBLEMS, |field, text| {
+                parse::text(field, text)
+            })?;
+        }
         let (header, is_recovering) = edge.read(|state| {
             // So the state limits the number of lists.
             nodes.retain(|node| {
@@ -39,6 +44,7 @@ impl Handler for v1::PublishDeletedNodesRequest {
             state.cluster().recovering.is_some()
         });
         let now = edge.replica.tenure();
+        edge.controllers.hear(&cluster, status, now);
         edge.deleted.replace(&cluster, &nodes, now);
         if is_recovering {
             edge.deleted.restart_all(&cluster);

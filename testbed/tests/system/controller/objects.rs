@@ -58,12 +58,29 @@ async fn kubernetes_refuses_what_it_can(site: &Site) -> Result<()> {
 }
 
 async fn a_mistake_blocks_no_other_object(site: &Site) -> Result<()> {
-    let typo = json!({"cidr": "10.2.0.0/24", "nodeLabel": {"rack": "a"}});
-    site.create("pools/a-typo", typo).await?;
+    for (mut spec, words) in [
+        (json!({"gatway": "10.2.0.1"}), "unknown key"),
+        (json!({"routes": [{"dst": "0.0.0.0/0", "via": "10.2.0.1"}]}), "unknown key"),
+        (json!({"nodeLabels": {"rack": null}}), "has no value"),
+    ] {
+        spec["cidr"] = json!("10.2.0.0/24");
+        refused(site.create("pools/a-typo", spec).await, words)?;
+    }
+    // A second `kubectl apply` turns null into the removal of the label.
+    for rack in ["a", "null"] {
+        site.api.apply(&format!(
+            "apiVersion: ipam.quorate.io/v1\nkind: Pool\nmetadata: {{name: a-typo}}\n\
+             spec: {{cidr: 10.2.0.0/24, gateway: 10.9.9.9, nodeLabels: {{rack: {rack}}}}}"
+        ))?;
+    }
     site.create("pools/b-refused", json!({"cidr": "10.3.0.0/24", "gateway": "10.9.9.9"})).await?;
     site.create("reservations/overlap", json!({"first": "10.1.0.5"})).await?;
     site.patch("pools/blue", json!({"spec": {"last": "10.1.0.99"}})).await?;
-    site.until("pools/a-typo", "False Invalid: spec.nodeLabel: unknown").await?;
+    site.until("pools/a-typo", "False Invalid: spec.nodeLabels: \"rack\" has no value").await?;
+    until_contains("pools/a-typo is not ready", async || {
+        Ok(String::from_utf8(site.cluster.ctl_command().arg("doctor").output()?.stdout)?)
+    })
+    .await?;
     site.until("pools/b-refused", "False Refused: pool default:b-refused: gateway 10.9.9.9")
         .await?;
     site.until("reservations/overlap", "overlaps reservation 10.1.0.2-10.1.0.9").await?;

@@ -57,7 +57,7 @@ impl Object {
         let patch =
             json!({"metadata": {"resourceVersion": self.resource_version, "finalizers": all}});
         let (api, what) = (of_kind(kubernetes, self.kind), format!("change {}", self.title()));
-        let (options, patch) = (PatchParams::default(), Patch::Merge(patch));
+        let (options, patch) = (patch_options(), Patch::Merge(patch));
         let changed = kubernetes.request(what, api.patch(&self.name, &options, &patch)).await?;
         *self = Object::new(self.kind, changed);
         Ok(())
@@ -72,7 +72,7 @@ impl Object {
             json!({"metadata": {"resourceVersion": self.resource_version}, "status": status});
         let api = of_kind(kubernetes, self.kind);
         let what = format!("write the status of {}", self.title());
-        let (options, patch) = (PatchParams::default(), Patch::Merge(patch));
+        let (options, patch) = (patch_options(), Patch::Merge(patch));
         let changed =
             kubernetes.request(what, api.patch_status(&self.name, &options, &patch)).await?;
         *self = Object::new(self.kind, changed);
@@ -85,4 +85,9 @@ pub(super) async fn is_being_removed(kubernetes: &Kubernetes, kind: Kind) -> Res
     let (api, name) = (kubernetes.cluster_api::<CustomResourceDefinition>(), kind.definition());
     let found = kubernetes.request(format!("read the CRD {name}"), api.get_metadata_opt(&name));
     Ok(found.await?.is_none_or(|found| found.metadata.deletion_timestamp.is_some()))
+}
+
+/// Names the controller in `metadata.managedFields`.
+fn patch_options() -> PatchParams {
+    PatchParams { field_manager: Some("quorate-controller".to_owned()), ..PatchParams::default() }
 }

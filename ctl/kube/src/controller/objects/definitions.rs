@@ -33,7 +33,7 @@ fn make_structural(schema: &mut Value) {
     if let Some(Value::String(text)) = keys.get_mut("description") {
         *text = text.replace('\n', " ");
     }
-    // Otherwise some tools would drop a mistyped limit, and the pool would be open to all. The controller refuses it.
+    // Otherwise some tools would drop a mistyped limit, and the pool would be open to all.
     if keys.get("additionalProperties") == Some(&json!(false)) {
         keys.remove("additionalProperties");
         keys.insert("x-kubernetes-preserve-unknown-fields".to_owned(), json!(true));
@@ -42,6 +42,24 @@ fn make_structural(schema: &mut Value) {
         properties.values_mut().for_each(make_structural);
     }
     keys.get_mut("items").map(make_structural).unwrap_or_default();
+}
+
+/// Adds a rule to each mapping that keeps unknown keys. A rule cannot read such keys, but it can count them.
+fn refuse_unknown_keys(schema: &mut Value) {
+    schema.get_mut("items").map(refuse_unknown_keys).unwrap_or_default();
+    let keeps_unknown = schema["x-kubernetes-preserve-unknown-fields"] == true;
+    let Some(Value::Object(properties)) = schema.get_mut("properties") else { return };
+    properties.values_mut().for_each(refuse_unknown_keys);
+    if keeps_unknown {
+        let keys = Vec::from_iter(properties.keys().cloned());
+        let known = Vec::from_iter(keys.iter().map(|key| format!("(has(self.{key}) ? 1 : 0)")));
+        let mut rules = schema["x-kubernetes-validations"].as_array().cloned().unwrap_or_default();
+        rules.push(json!({
+            "rule": format!("size(dyn(self)) <= {}", known.join(" + ")),
+            "message": format!("has an unknown key: the keys are {}", keys.join(", ")),
+        }));
+        schema["x-kubernetes-validations"] = rules.into();
+    }
 }
 
 /// A rule that a value stays the same once the object declares something. `value` is an expression about `self`.
@@ -54,7 +72,12 @@ fn fixed(value: &str, key: &str) -> Value {
 }
 
 fn column(name: &str, type_: &str, path: &str, is_wide: bool) -> Value {
-    json!({"name": name, "type": type_, "jsonPath": path, "priority": u8::from(is_wide)})
+    let mut column = json!({"name": name, "type": type_, "jsonPath": path});
+    // The API server drops a priority of 0, and Argo CD would show that difference for ever.
+    if is_wide {
+        column["priority"] = json!(1);
+    }
+    column
 }
 
 /// The parts that differ: the description, the spec, the rule for its name, and the first columns.
@@ -96,7 +119,9 @@ fn parts(kind: Kind) -> (&'static str, Value, Value, Vec<Value>) {
 }
 
 fn definition(kind: Kind) -> Value {
-    let ((description, spec, name_rule, own_columns), resource) = (parts(kind), kind.resource());
+    let ((description, mut spec, name_rule, own_columns), resource) =
+        (parts(kind), kind.resource());
+    refuse_unknown_keys(&mut spec);
     let mut status = schema_of::<Status>();
     // Tools such as Flux would take an object without a status for ready.
     status["default"] = json!({"observedGeneration": -1});

@@ -205,9 +205,13 @@ impl Task<'_> {
         let failures: Vec<_> = stream::iter(writes).buffer_unordered(AT_ONCE).try_collect().await?;
         for kind in Kind::ALL.into_iter().filter(|_| stored.is_some() || verdicts.is_empty()) {
             let all = verdicts.iter().filter(|(object, _)| object.kind == kind);
-            let ready =
-                all.clone().filter(|(_, it)| matches!(it, Verdict::Equal | Verdict::Changed));
-            health.set_objects(kind.plural(), ready.count(), all.count());
+            let unready =
+                all.clone().filter(|(_, it)| !matches!(it, Verdict::Equal | Verdict::Changed));
+            health.set_objects(
+                kind.plural(),
+                unready.map(|(object, _)| object.name.clone()).collect(),
+                all.count(),
+            );
         }
         let all = || verdicts.iter().map(|(_, verdict)| verdict).chain(&failures);
         // A change may have removed what another object was refused for.

@@ -17,6 +17,8 @@ use crate::controller::mirror::Facts;
 pub(super) const FINALIZER: &str = "ipam.quorate.io/delete-in-quorate";
 /// An object with this annotation is deleted without its pool or reservation.
 const KEEP: &str = "ipam.quorate.io/keep";
+/// The annotation in which `kubectl apply` keeps the object as it was written.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The two kinds, in the order in which they are applied: no pod must get a reserved address from a new pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,9 +113,11 @@ impl Object {
         let status: Status = serde_json::from_value(data["status"].clone()).unwrap_or_default();
         let name = metadata.name.unwrap_or_default();
         let keep = metadata.annotations.as_ref().and_then(|all| all.get(KEEP));
+        let applied = metadata.annotations.as_ref().and_then(|all| all.get(LAST_APPLIED));
         Object {
             kind,
-            declared: declared(kind, &name, &data["spec"], status.declares.as_ref()),
+            declared: check_labels(&data["spec"], applied)
+                .and_then(|()| declared(kind, &name, &data["spec"], status.declares.as_ref())),
             name,
             is_named: data["spec"]["name"].is_string(),
             uid: metadata.uid.unwrap_or_default(),
@@ -171,6 +175,19 @@ impl Object {
             uid: Some(self.uid.clone()),
             ..ObjectReference::default()
         }
+    }
+}
+
+/// Refuses a label that was written without a value. `kubectl apply` drops it, which would open the pool to other nodes.
+fn check_labels(spec: &Value, applied: Option<&String>) -> Result<(), String> {
+    let applied: Value =
+        applied.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+    let mut written = applied["spec"]["nodeLabels"].as_object().into_iter().flatten();
+    match written.find(|(key, value)| value.is_null() && spec["nodeLabels"][key].is_null()) {
+        Some((key, _)) => Err(format!(
+            "spec.nodeLabels: {key:?} has no value: write one, or \"\" for an empty one"
+        )),
+        None => Ok(()),
     }
 }
 

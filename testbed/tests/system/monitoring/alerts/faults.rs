@@ -180,13 +180,37 @@ pub(crate) async fn the_agent_dies(quorate: &mut Installation) -> Result<()> {
 /// The test calls in place of a controller. Each leader has to learn of the node.
 pub(crate) async fn kubernetes_deletes_the_node(quorate: &mut Installation) -> Result<()> {
     let nodes = vec![v1::DeletedNode { name: NODE.into(), ..Default::default() }];
-    let request = v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: None };
+    let request =
+        v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), nodes, rule: None, status: None };
     for _ in 0..2 {
         quorate.change_leader().await?;
         quorate.cluster.client().publish_deleted_nodes(request.clone(), PATIENCE).await?;
         quorate.record(15, |now| now.sum("node_deleted") * now.sum("node_reported") == 1.0).await?;
     }
     Ok(())
+}
+
+/// The test calls once in place of a controller.
+async fn a_controller_reports(
+    quorate: &Installation,
+    interval_ms: u64,
+    unready_objects: u64,
+) -> Result<()> {
+    let status = Some(v1::ControllerStatus { interval_ms, unready_objects, problems: Vec::new() });
+    let request =
+        v1::PublishDeletedNodesRequest { cluster: CLUSTER.into(), status, ..Default::default() };
+    quorate.cluster.client().publish_deleted_nodes(request, PATIENCE).await?;
+    Ok(())
+}
+
+pub(crate) async fn the_controller_dies(quorate: &mut Installation) -> Result<()> {
+    a_controller_reports(quorate, 1_000, 0).await?;
+    quorate.record(20, |now| now.sum("kubernetes_controller_silent") == 1.0).await
+}
+
+pub(crate) async fn an_object_is_refused(quorate: &mut Installation) -> Result<()> {
+    a_controller_reports(quorate, 60_000, 1).await?;
+    quorate.record(25, |now| now.sum("kubernetes_unready_objects") == 1.0).await
 }
 
 /// A DEL is spooled during an outage, and then another process holds the spool's lock.

@@ -48,6 +48,8 @@ faults! {
     a_pool_is_exhausted(3) => QuorateAllocationsFailing + QuoratePoolNearlyFull;
     the_agent_dies(3) => QuorateAgentSilent;
     kubernetes_deletes_the_node(3) => QuorateNodeDeleted;
+    the_controller_dies(3) => QuorateControllerSilent;
+    an_object_is_refused(3) => QuorateObjectsNotReady;
     a_release_waits(3) => QuorateReleasesStuck;
     a_spool_entry_is_damaged(3) => QuorateReleasesStuck;
     a_living_node_is_retired(3) => QuorateLedgerDiffers;
