@@ -13,4 +13,5 @@ pub mod cni;
 pub mod config;
 #[cfg(test)]
 mod mutations;
+pub mod routes;
 pub mod validate;

@@ -125,8 +125,13 @@ fn remedy(error: &CallError) -> &'static str {
     match reason {
         // Only the cluster knows what fills the pool: reservations, a dead node or too many pods. It says so itself.
         Reason::PoolExhausted => "",
-        Reason::PoolNotFound => "run `quoratectl pool create`, or correct the name",
+        Reason::PoolNotFound => "correct the name, or create the pool",
         Reason::AddressTaken | Reason::AddressIsGateway => "request another address",
+        Reason::AddressOutsidePools
+            if error.metadata.get("ranges").is_some_and(String::is_empty) =>
+        {
+            "request at most one address for each range"
+        }
         Reason::AddressOutsidePools => "request an address that is in the pool",
         Reason::InvalidArgument => "correct the configuration",
         Reason::Fenced => "already deleted; retry with a new ADD",
@@ -183,13 +188,14 @@ fn details(error: &CallError) -> String {
         Reason::AddressIsGateway => format!("{} is a gateway", of("address")),
         Reason::AddressOutsidePools => match error.metadata.get("ranges") {
             Some(ranges) if !ranges.is_empty() => format!("{} is not in {ranges}", of("address")),
-            _ => format!("{} is not", of("address")),
+            Some(_none) => format!("{} is one too many", of("address")),
+None => format!("{} is not", of("address")),
         },
         Reason::InvalidArgument => format!("{} {:?}: {}", of("field"), of("value"), error.message),
         Reason::Superseded => cut(of("container_id")),
-        Reason::PoolNotFound
-        | Reason::Fenced
-        | Reason::NodeRetired
+Reason::PoolNotFound => "if it has a Pool object, `kubectl describe pool` says why that is not ready; otherwise \
+                                 run `quoratectl pool create`".to_owned(),
+Reason::Fenced | Reason::NodeRetired
         | Reason::Recovering
         | Reason::WrongIncarnation
         | Reason::NoLeader

@@ -16,11 +16,12 @@
 //! | `other-clusters/*/` | | the same files for other clusters, and their `servers`: [`crate::clusters`] |
 //! | `agent.sock` | | where the agent receives [`crate::notice`]s |
 //! | `agent.lock` | once | locked (flock) while an agent runs: one for each node |
+//! | `tables.lock` | once | locked (flock) while an ADD chooses the routing tables of a claim |
 //! | `*.format-1` | durably | in place of `epoch`, `machine` or `servers` while that file is of a newer release |
 //! | `*/.tmp-*` | | files that are being written, or were when a plugin was killed |
 //!
-//! Losing the folder does no lasting harm: the cluster knows the node's highest epoch, and the agent's reconciliation
-//! replaces ledger and spool.
+//! A node that loses the folder goes on working: the cluster knows its highest epoch, and the agent releases what the spool
+//! had. But nothing writes the ledger again, so a later recovery can assign the addresses of the pods that ran then.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

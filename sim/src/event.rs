@@ -45,6 +45,15 @@ pub enum RunEvent {
         /// What the caller learns.
         answer: Answer,
     },
+    /// The interface that has just been set up is on a bridge, which has the first address of its network.
+    PodOnBridge {
+        /// The interface.
+        attachment: Attachment,
+        /// Its address, with the prefix length.
+        address: IpNet,
+        /// When its ADD began.
+        began: Moment,
+    },
     /// A container's interface is set up. It uses these addresses until `InterfaceDown`.
     InterfaceUp {
         /// Owner of the addresses.

@@ -47,6 +47,9 @@ pub struct Plan {
     /// After a restore, the operator also skips a further node that runs on without its agent.
     #[serde(default)]
     pub skips_running_node: bool,
+    /// An upgrade begins at cluster version 3. Otherwise it begins at version 2.
+    #[serde(default)]
+    pub upgrades_from_third: bool,
     /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
     #[serde(default)]
     pub enrols: bool,
@@ -105,12 +108,18 @@ pub struct Claims {
     /// Before a disaster, one claim of each node loses its record, and DRANET leaves during its repeated ADD.
     #[serde(default)]
     pub loses_records: bool,
+    /// The kubelet releases the claim of a pod that was deleted by force while that pod still runs.
+    #[serde(default)]
+    pub releases_early: bool,
 }
 
 /// The network with racks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Racks {
+    /// The racks' pods are on bridges that are gateways, and their lists begin with a pool that does not exist.
+    #[serde(default)]
+    pub has_bridges: bool,
     /// Number of pods that each node runs in it at a time.
     pub pods: usize,
     /// Prefix length of a node's subnet.

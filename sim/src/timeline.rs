@@ -140,6 +140,9 @@ fn describe<'a>(
         RunEvent::NodesSkipped { addresses } => {
             ("operator", format!("will skip the dead nodes, which keep {addresses:?}"))
         }
+        RunEvent::PodOnBridge { attachment, address, .. } => {
+            (&attachment.node, format!("{address} is on a bridge"))
+        }
         RunEvent::PodUses { pod, address } => (pod, format!("uses {address:?}")),
         RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {

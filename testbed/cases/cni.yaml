@@ -737,16 +737,14 @@ rows:
       - {run: validate, log: ["ipam.routes[0].gw=10.3.47.1 may be assigned to a pod"]}
       - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING]}
   - id: C47.poolbridge
-    shows: a stored pool can give the address that the bridge plugin gives to the bridge; only that ADD warns of it
+    shows: a stored pool does not give the address that the bridge plugin gives to the bridge
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open]}
     config: {type: bridge, isGateway: true}
     steps:
-      - {run: validate, log: [isGateway assigns the first address of pool open to the bridge]}
-      - {run: ADD a, ips: [10.3.47.1/24], log: [isGateway reserves 10.3.47.1, CONFIG_WARNING]}
-      - {run: ADD b, ips: [10.3.47.2/24], silent: [CONFIG_WARNING]}
+      - {run: ADD a, ips: [10.3.47.2/24], silent: [CONFIG_WARNING]}
   - id: C47.poolstatic
-    shows: the same for a static address
+    shows: a stored pool can give a static address; only that ADD warns of it
     pools: [{name: open, cidr: 10.3.47.0/24}]
     ipam: {pools: [open], addresses: [{address: 10.3.47.1/24}]}
     steps:

@@ -78,7 +78,10 @@ impl Addressing {
     /// The request of an ADD, without what the node adds to it.
     pub fn request(&self, args: Args) -> v1::AllocateRequest {
         let hops = self.routes.iter().filter_map(|route| route.gw);
-        let routers: BTreeSet<IpAddr> = hops.chain(self.gateway).collect();
+        let routers: BTreeSet<IpAddr> =
+            hops.chain(self.gateway).chain(self.fixed.iter().filter_map(|ip| ip.gateway)).collect();
+        // A configured gateway is for one family, and a second slot may have the other.
+        let may_lack_gateway = self.gateway.is_none() || self.slots.len() > 1;
         v1::AllocateRequest {
             space: self.space.clone(),
             slots: self.slots.clone(),
@@ -90,6 +93,7 @@ impl Addressing {
                 uid: args.pod_uid,
             }),
             live_migration: self.live_migration,
+            bridge_is_gateway: self.pool_conflicts.bridge.is_some() && may_lack_gateway,
             routers: routers.iter().take(MAX_LIST).map(ToString::to_string).collect(),
             ..v1::AllocateRequest::default()
         }

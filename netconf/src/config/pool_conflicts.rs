@@ -5,6 +5,7 @@
 //! its container got one.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::space::DEFAULT_SPACE;
@@ -29,7 +30,7 @@ impl Addressing {
         // An address in one of the ranges is already excluded there.
         let ranges: Vec<IpNet> = choices().filter_map(range_net).collect();
         let is_elsewhere = |net: IpNet| !ranges.iter().any(|range| meet(*range, net));
-        let PoolConflicts { addresses, exclude, bridge } = &self.pool_conflicts;
+        let PoolConflicts { addresses, exclude, .. } = &self.pool_conflicts;
         let mut seen = BTreeSet::new();
         let mut remarks = Vec::new();
         for (field, ip) in addresses {
@@ -51,15 +52,15 @@ impl Addressing {
             );
             remarks.push(Remark::warning("ipam.exclude", text).of(joined(&exclude)));
         }
-        if let (Some(key), None) = (bridge, self.gateway) {
-            let text = format!(
-                "assigns the first address of pool {names} to the bridge, and a pod may get the same one: run {} with \
-                 that address, unless the pool has a gateway or already excludes it",
-                self.reserve("ADDRESS")
-            );
-            remarks.push(Remark::warning(*key, text));
-        }
         remarks
+    }
+
+    /// The address that the bridge plugin takes in the network of an assigned address, if it is the gateway and gets none.
+    pub fn bridge_address(&self, given: &v1::Address) -> Option<IpAddr> {
+        let net = self.pool_conflicts.bridge.and(parse_cidr(&given.cidr))?;
+        let has_gateway = !given.gateway.is_empty()
+            || self.gateway.is_some_and(|gateway| same_family(net, gateway));
+        first_host(net.trunc()).filter(|_| !has_gateway)
     }
 
     /// A warning if a pool has assigned an address that pods must not get by this configuration.
@@ -73,13 +74,10 @@ impl Addressing {
         {
             return None;
         }
-        let PoolConflicts { addresses, exclude, bridge } = &self.pool_conflicts;
-        let has_gateway = !given.gateway.is_empty()
-            || self.gateway.is_some_and(|gateway| same_family(net, gateway));
-        let bridge = bridge.filter(|_| !has_gateway && first_host(net.trunc()) == Some(ip));
+        let PoolConflicts { addresses, exclude, .. } = &self.pool_conflicts;
         let named =
             addresses.iter().find(|(_, other)| *other == ip).map(|(field, _)| field.as_str());
-        let (field, remedy) = if let Some(field) = named.or(bridge) {
+        let (field, remedy) = if let Some(field) = named {
             (field, self.reserve(&ip.to_string()))
         } else if exclude.iter().any(|out| out.contains(&ip)) {
             let exclude: Vec<IpNet> =
@@ -97,7 +95,7 @@ impl Addressing {
 
     /// The command that reserves an address in all pools of the space. `pool update --gateway` would be refused while
     /// a pod has the address.
-    fn reserve(&self, address: &str) -> String {
+    pub fn reserve(&self, address: &str) -> String {
         format!("`quoratectl reservation create {address}{}`", self.space_flag())
     }
 

@@ -15,6 +15,7 @@ use crate::config::fields::spelling_in;
 use crate::config::range::is_link_local;
 use crate::config::remark::{Level, Remark};
 use crate::config::{Addressing, Error, Network, servers, settings};
+use crate::routes;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
@@ -73,6 +74,16 @@ impl NetworkReport {
         }
         if let Some(plan) = report.plan.as_mut().filter(|_| found.is_profile) {
             report.warnings.extend(profiles::adjust(plan));
+        } else if let Some(plan) = &report.plan {
+            let warnings = routes::warnings(
+                &plan.result.routes,
+                &routes::networks_of(&report.request, &plan.result.ips),
+            );
+            report.warnings.extend(
+                warnings
+                    .into_iter()
+                    .map(|text| Remark::warning("ipam.routes", format!("may not work: {text}"))),
+            );
         }
         report
     }

@@ -16,6 +16,8 @@ const FIRST: u32 = 1;
 pub const SECOND: u32 = 2;
 /// The cluster version in which agents watch for addresses of other plugins, and pools can have limits.
 pub const THIRD: u32 = 3;
+/// The cluster version in which an ADD can name a bridge as its gateway.
+const FOURTH: u32 = 4;
 
 /// A parsed batch.
 #[derive(Debug)]
@@ -67,6 +69,11 @@ pub fn encode(clock: ClusterTime, wall_ms: u64, commands: Vec<storage::Command>)
 /// Removes the fields of a node's request that this cluster version does not have. Plugins may be newer than the cluster,
 /// and their pods must start all the same.
 pub fn drop_newer_fields(command: &mut storage::command::Command, version: u32) {
+    if version < FOURTH
+        && let storage::command::Command::Allocate(request) = command
+    {
+        request.bridge_is_gateway = false;
+    }
     if version < THIRD {
         drop_fields_of_third(command);
     }

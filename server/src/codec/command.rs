@@ -129,6 +129,7 @@ pub fn allocate(request: &v1::AllocateRequest) -> Result<Allocate, Malformed> {
         replaces: request.replaces.as_ref().map(|id| optional_name("replaces", id)).transpose()?,
         live_migration: request.live_migration,
         routers: routers("routers", &request.routers)?,
+        bridge_is_gateway: request.bridge_is_gateway,
     })
 }
 

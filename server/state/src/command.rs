@@ -191,6 +191,8 @@ pub struct Allocate {
     pub live_migration: bool,
     /// Routers that the plugin's configuration names outside its ranges.
     pub routers: Vec<IpAddr>,
+    /// The first address of a network without a gateway is a router too: the node's bridge has it.
+    pub bridge_is_gateway: bool,
 }
 
 impl Allocate {

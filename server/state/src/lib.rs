@@ -12,6 +12,7 @@
 //! - [`version`]: decisions that depend on the cluster's version.
 //! - [`placement`], `subnets`, `layout`: pools for some nodes or namespaces only.
 //! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
+//! - `network_ends`: broadcast addresses that a wider pool keeps back.
 //! - `handover`: ranges that are shared with another plugin for a while.
 //! - [`access`]: the certificates of nodes, and revocations.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
@@ -37,6 +38,7 @@ mod intervals;
 pub mod invariants;
 mod layout;
 mod load;
+mod network_ends;
 mod number;
 pub mod outcome;
 mod owners;

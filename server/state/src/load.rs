@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::thread;
 
+use ipnet::IpNet;
+
 use crate::allocations::Allocations;
 use crate::digest;
 use crate::identity::Vm;
+use crate::network_ends;
 use crate::number::{Family, number};
 use crate::packed::{self, Packed};
 use crate::range::{Bounds, usable_span};
@@ -146,16 +149,20 @@ pub struct Loading {
     others: Vec<(Key, Record)>,
 }
 
-/// Addresses with their owners, and how often they use each router.
+/// Addresses with their owners, and how often they use each router and network.
 #[derive(Debug, Default)]
 struct Given {
     owners: Vec<(IpAddr, Packed)>,
     routers: BTreeMap<IpAddr, u32>,
+    networks: BTreeMap<IpNet, u32>,
 }
 
 impl Given {
     fn append(&mut self, mut other: Given) {
         self.owners.append(&mut other.owners);
+        for (network, uses) in other.networks {
+            *self.networks.entry(network).or_default() += uses;
+        }
         for (router, uses) in other.routers {
             *self.routers.entry(router).or_default() += uses;
         }
@@ -191,6 +198,7 @@ impl Loading {
         let read = allocation.each_address(|one| {
             let add = |given: &mut Given| {
                 given.owners.push((one.address, allocation.clone()));
+                count_in(&mut given.networks, one.network.trunc());
                 one.routers().for_each(|router| count_in(&mut given.routers, router));
             };
             match addresses.get_mut(one.pool) {
@@ -247,7 +255,7 @@ fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, 
         by_space.entry(pool.space).or_default().append(given);
     }
     let mut spaces = BTreeMap::new();
-    for (name, Given { owners: mut addresses, routers }) in by_space {
+    for (name, Given { owners: mut addresses, routers, networks }) in by_space {
         addresses.sort_unstable_by_key(|(address, _)| *address);
         let mut same_address = addresses.chunk_by(|one, next| one.0 == next.0);
         if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !may_share(owners)) {
@@ -262,6 +270,12 @@ fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, 
         }
         for (router, uses) in routers {
             space.side_mut(Family::of(router)).routers.insert(number(router), uses);
+        }
+        for (network, uses) in networks {
+            for end in network_ends::of(network) {
+                *space.side_mut(Family::of(end)).network_ends.entry(number(end)).or_default() +=
+                    uses;
+            }
         }
         spaces.insert(name, space);
     }

@@ -13,6 +13,7 @@ mod names;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use quorate_proto::identity::LAUNCHER_PREFIX;
 use triomphe::ThinArc;
 
@@ -30,6 +31,8 @@ pub struct Packed(ThinArc<(), u8>);
 pub(crate) struct PoolAddress {
     pub(crate) pool: PoolKey,
     pub(crate) address: IpAddr,
+    /// The address with its prefix length.
+    pub(crate) network: IpNet,
     /// Its gateway and next hops.
     pub(crate) routers: Vec<IpAddr>,
 }
@@ -39,6 +42,8 @@ pub(crate) struct PoolAddress {
 pub(crate) struct PackedAddress<'a> {
     pub(crate) pool: &'a [u8],
     pub(crate) address: IpAddr,
+    /// The address with its prefix length.
+    pub(crate) network: IpNet,
     gateway: Option<IpAddr>,
     routes: Vec<Route>,
 }
@@ -146,8 +151,13 @@ impl Packed {
     pub(crate) fn pool_addresses(&self) -> Option<Vec<PoolAddress>> {
         let mut pool_addresses = Vec::new();
         self.each_address(|one| {
-            let (address, routers) = (one.address, one.routers().collect());
-            pool_addresses.push(pool(one.pool).map(|pool| PoolAddress { pool, address, routers }));
+            let (address, network, routers) = (one.address, one.network, one.routers().collect());
+            pool_addresses.push(pool(one.pool).map(|pool| PoolAddress {
+                pool,
+                address,
+                network,
+                routers,
+            }));
         })?;
         pool_addresses.into_iter().collect()
     }
@@ -179,7 +189,13 @@ impl Packed {
             let pool = &before[..before.len() - bytes.0.len()];
             let routes = bytes.routes()?;
             bytes.dns()?;
-            each(PackedAddress { pool, address: address.addr(), gateway, routes });
+            each(PackedAddress {
+                pool,
+                address: address.addr(),
+                network: address,
+                gateway,
+                routes,
+            });
         }
         Some(bytes)
     }

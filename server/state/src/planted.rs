@@ -95,6 +95,12 @@ pub enum Bug {
     StampsLateRelease,
     /// The agent aborts a repeated ADD of a claim whose record was lost.
     AbortsRepeatedAdd,
+    /// The agent releases a claim's address although the sandbox of its pod still runs.
+    ReleasesUnderRunningPod,
+    /// A wider range gives the broadcast address of a running pod.
+    GivesNetworkEnds,
+    /// A pod gets the address of a bridge that is a gateway.
+    GivesBridgeAddress,
     /// The pods of a skipped node count as reported.
     TrustsSkippedNode,
     /// After a recovery, an ADD gets an address of a skipped node although another pod has reported it.

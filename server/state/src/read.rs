@@ -177,7 +177,7 @@ impl State {
         let counted = side.cidrs.get(cidr.prefix_len(), net)?;
         let capacity = match Division::of(&entry.pool.spec) {
             Some(parent) => parent.capacity_in(&entry.parts()).try_into().unwrap_or(u64::MAX),
-            None => self.capacity(entry.span, &entry.exclude, Some(side)),
+            None => self.capacity(entry.span, &self.exclusions_of(entry), Some(side)),
         };
         Some(PoolCounters {
             capacity,

@@ -132,7 +132,7 @@ impl<'a> Search<'a> {
                 continue;
             };
             let flow = match self.filter.wanted {
-                Wanted::Resting => self.resting(state, side, span),
+                Wanted::Resting => self.resting(state, side, span, entry),
                 Wanted::Free => self.free(state, side, span),
                 _ => self.in_use(state, side, span, entry),
             };
@@ -191,7 +191,8 @@ impl<'a> Search<'a> {
                 for owner in side.all_owners(number) {
                     work += READ;
                     if pattern.fits(owner)
-                        && (*wanted == Wanted::InUse || has_from(owner, address, &giver))
+                        && (*wanted == Wanted::InUse && covers(pool, number)
+                            || has_from(owner, address, &giver))
                     {
                         self.add(state, address, Hit::Owned(owner.clone()))?;
                     }
@@ -202,14 +203,22 @@ impl<'a> Search<'a> {
         Continue(())
     }
 
-    fn resting(&mut self, state: &State, side: &Side, span: Span) -> ControlFlow<()> {
+    fn resting(
+        &mut self,
+        state: &State,
+        side: &Side,
+        span: Span,
+        pool: Option<&PoolEntry>,
+    ) -> ControlFlow<()> {
         let Filter { node, namespace, pod, .. } = self.filter;
         for (&number, cooling) in side.cooling.range(span.first..=span.last) {
             let NodeKey { cluster, name } = &cooling.attachment.node;
             let mut identity = state.waits_for(cooling).unwrap_or_default().rsplit('/');
             let names = [Some(cluster.as_str()), Some(name), identity.next(), identity.next()];
             let mut pairs = [&node.cluster, &node.name, pod, namespace].into_iter().zip(names);
-            if pairs.all(|(wanted, name)| wanted.is_empty() || name == Some(wanted)) {
+            if covers(pool, number)
+                && pairs.all(|(wanted, name)| wanted.is_empty() || name == Some(wanted))
+            {
                 self.add(state, span.family.address(number), Hit::Resting(Arc::clone(cooling)))?;
             }
             self.spend(READ, span.family, number)?;
@@ -220,6 +229,9 @@ impl<'a> Search<'a> {
     fn free(&mut self, state: &State, side: &Side, span: Span) -> ControlFlow<()> {
         let mut at = span.first;
         for (part, pool) in offered(state, self.filter, span) {
+            let stored =
+                state.pool(&PoolKey { space: self.filter.space.clone(), name: pool.to_owned() });
+            let is_end = |at| stored.is_some_and(|it| state.is_inner_end(side, it.spec.cidr, at));
             at = at.max(part.first);
             while at <= part.last {
                 let reserved = || side.reservation_over(at).map(|kept| number(kept.spec.last));
@@ -228,7 +240,7 @@ impl<'a> Search<'a> {
                     .last_of(at)
                     .or_else(reserved)
                     .or_else(|| side.handovers.closed_up_to(at));
-                if blocked_to.is_none() && !state.keeps_out(side, at) {
+                if blocked_to.is_none() && !state.keeps_out(side, at) && !is_end(at) {
                     self.add(state, span.family.address(at), Hit::Free(pool.to_owned()))?;
                 }
                 let last = blocked_to.unwrap_or(at);
@@ -266,6 +278,11 @@ impl<'a> Search<'a> {
         }
         Continue(())
     }
+}
+
+/// Whether a number is in the pool's range and not excluded. Other pools may have the rest of its network.
+fn covers(pool: Option<&PoolEntry>, number: u128) -> bool {
+    pool.is_none_or(|pool| pool.withholds(number).is_none())
 }
 
 /// Whether an allocation has an address from the pool with this packed key.

@@ -163,6 +163,8 @@ pub(crate) struct Side {
     pub(crate) next_hops: BTreeMap<u128, u32>,
     /// Gateways and next hops of allocations, with the number of their uses.
     pub(crate) routers: BTreeMap<u128, u32>,
+    /// The [ends](crate::network_ends) of the networks of allocations, with the number of their uses.
+    pub(crate) network_ends: BTreeMap<u128, u32>,
     /// First and last number of the networks whose routers are pods, with the number of pools that
     /// say so.
     routed_by_pods: BTreeMap<(u128, u128), u32>,
@@ -186,6 +188,7 @@ impl Side {
             gateways: BTreeMap::new(),
             next_hops: BTreeMap::new(),
             routers: BTreeMap::new(),
+            network_ends: BTreeMap::new(),
             routed_by_pods: BTreeMap::new(),
             reservations: BTreeMap::new(),
             cidrs: Cidrs::default(),
@@ -197,6 +200,7 @@ impl Side {
     fn is_empty(&self) -> bool {
         self.taken.is_empty()
             && self.routers.is_empty()
+            && self.network_ends.is_empty()
             && self.reservations.is_empty()
             && self.cidrs.is_empty()
             && self.handovers.is_empty()

@@ -92,9 +92,9 @@ pub struct RangeUsage {
 pub enum Withheld {
     /// The pool excludes it.
     Excluded,
-    /// It is the all-zeros address of the network.
+    /// It is the all-zeros address of the network, or of a narrower one that a pod uses.
     NetworkAddress,
-    /// It is the all-ones address of the network.
+    /// It is the all-ones address of the network, or of a narrower one that a pod uses.
     BroadcastAddress,
     /// It is before the pool's first address, or after its last.
     OutsideRange,
@@ -127,8 +127,17 @@ impl State {
         let has_subnet = self.subnet_over(space, address).is_some();
         let pools = keys.iter().filter_map(|key| self.pools.get(key));
         let mut pools = pools.filter(|it| !has_subnet || it.pool.spec.placement.per_node.is_none());
+        let (side, number) = (self.side(space, Family::of(address)), number(address));
+        let as_end = |pool: &PoolEntry| {
+            let end = if number.is_multiple_of(2) {
+                Withheld::NetworkAddress
+            } else {
+                Withheld::BroadcastAddress
+            };
+            self.is_inner_end(side?, pool.pool.spec.cidr, number).then_some(end)
+        };
         let by_pools = pools.try_fold(Withheld::NoPool, |reason, pool| {
-            Some(reason.min(pool.withholds(number(address))?))
+            Some(reason.min(pool.withholds(number).or_else(|| as_end(pool))?))
         });
         by_pools.or_else(|| self.is_closed(space, address).then_some(Withheld::Handover))
     }
@@ -168,6 +177,7 @@ impl State {
         let mut gaps = Intervals::default();
         let parts = range.parts.iter().map(|(first, last)| (number(*first), number(*last)));
         without(span, parts).iter().for_each(|gap| gaps.insert(gap.first, gap.last));
+        let gaps = self.with_inner_ends(&key.space, self.pool(key)?.spec.cidr, &gaps);
         let usage = self.usage_in(&key.space, span, &gaps);
         Some(RangeUsage { network: range.network.clone(), first, last, usage })
     }
@@ -249,7 +259,7 @@ impl<'a> Measure<'a> {
         let parent = Division::of(&entry.pool.spec);
         let usable = match parent {
             Some(_) => entry.parts(),
-            None => state.capacity_spans(side, entry.span, &entry.exclude),
+            None => state.capacity_spans(side, entry.span, &state.exclusions_of(entry)),
         };
         Measure { side, usable, parent }
     }

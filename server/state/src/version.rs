@@ -9,7 +9,7 @@ use crate::state::State;
 /// The highest cluster version that this build supports. Raise it in a release that changes a
 /// decision of `apply` or adds a field to a command. Such a change must not be used before all
 /// members run that release.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 
 /// A decision that later cluster versions make differently from version 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +58,11 @@ pub enum Rule {
     DoubtsSkippedNodes,
     /// The reservation for a conflict in a recovery names the pod, and not only its container.
     NamesPodInConflict,
+    /// A wider network does not give the first and the broadcast address of a running pod's network.
+    /// Example: while a pod has 10.5.0.1/29, no pod gets 10.5.0.7/28, which it could not reach.
+    KeepsNetworkEnds,
+    /// A pool that does not exist is skipped if its slot has another pool or a range.
+    SkipsMissingPools,
 }
 
 impl Rule {
@@ -80,6 +85,7 @@ impl Rule {
             | Rule::RecordsRanges
             | Rule::DoubtsSkippedNodes
             | Rule::NamesPodInConflict => 3,
+            Rule::KeepsNetworkEnds | Rule::SkipsMissingPools => 4,
         }
     }
 }

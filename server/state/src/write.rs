@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::access::{Enrolment, Registration, Revocation};
 use crate::digest;
 use crate::intervals::Intervals;
+use crate::network_ends;
 use crate::number::{Family, Span, number};
 use crate::packed::{Packed, PoolAddress};
 use crate::placement::Labels;
@@ -169,21 +170,27 @@ impl State {
             |packed: Option<&Packed>| packed.and_then(Packed::pool_addresses).unwrap_or_default();
         let (before, after) = (pool_addresses(old.as_ref()), pool_addresses(new.as_ref()));
         self.allocations.count(&before, &after);
-        for PoolAddress { pool, address, routers } in &before {
+        for PoolAddress { pool, address, network, routers } in &before {
             let stays = |now: &PoolAddress| now.pool.space == pool.space && now.address == *address;
             let leaves = old.as_ref().filter(|_| !after.iter().any(stays));
             self.change_side(&pool.space, Family::of(*address), |side| {
                 routers.iter().for_each(|router| count_out(&mut side.routers, number(*router)));
+                for end in network_ends::of(*network) {
+                    count_out(&mut side.network_ends, number(end));
+                }
                 if let Some(owner) = leaves {
                     side.remove_owner(number(*address), owner);
                 }
             });
         }
         if let Some(owner) = &new {
-            for PoolAddress { pool, address, routers } in &after {
+            for PoolAddress { pool, address, network, routers } in &after {
                 self.change_side(&pool.space, Family::of(*address), |side| {
                     side.set_owner(number(*address), owner);
                     routers.iter().for_each(|router| count_in(&mut side.routers, number(*router)));
+                    for end in network_ends::of(*network) {
+                        count_in(&mut side.network_ends, number(end));
+                    }
                 });
             }
         }

@@ -29,6 +29,12 @@ pub struct PodSandbox {
     pub created_ns: u64,
 }
 
+/// Whether a pod has a running sandbox. Its claims keep their addresses then, even if the kubelet has released them: it does
+/// that early for a pod that was deleted by force.
+pub fn is_running(pod_uid: &str, sandboxes: &[PodSandbox]) -> bool {
+    sandboxes.iter().any(|sandbox| sandbox.is_running && sandbox.pod.uid == pod_uid)
+}
+
 /// One listing of all runtimes, and the kubelet's answer after it.
 #[derive(Clone, Debug, Default)]
 pub struct PodListing {
@@ -108,7 +114,7 @@ impl Pods {
     }
 
     fn runs(&self, pod: &v1::Pod) -> bool {
-        self.sandboxes().any(|sandbox| sandbox.is_running && sandbox.pod.uid == pod.uid)
+        self.listings.iter().any(|listing| is_running(&pod.uid, &listing.sandboxes))
     }
 
     fn is_listed(&self, pod: &v1::Pod) -> bool {

@@ -1,21 +1,23 @@
 //! ADD: gets addresses that a majority has committed, records them on the node, then prints them.
 
+use std::fs::File;
 use std::io;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use quorate_client::{CallError, Effect};
+use quorate_client::{CallError, Effect, Reason};
 use quorate_netconf::cni::args::Args;
 use quorate_netconf::cni::{Code, Failure, Version};
 use quorate_netconf::config::remark::Level;
 use quorate_netconf::config::settings::ADD_BUDGET;
 use quorate_netconf::config::{Addressing, requested};
+use quorate_netconf::routes;
 use quorate_proto::{resource_claim, v1};
 use serde_json::Value;
 
 use super::add_result::result_of;
 use super::call_summary::CallSummary;
-use super::{Invocation, repeated};
+use super::{Invocation, repeated, tables};
 use crate::attachment::Attachment;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
@@ -209,10 +211,15 @@ impl Call {
             summary.degraded_reason = "CONFIG_WARNING";
         }
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
-        let (document, printed) = self.document(earlier.as_ref(), &allocation);
+        let (new, tables_lock) = match self.new_result(session, &allocation) {
+            Ok((result, lock)) => (Ok(result), lock),
+            Err(failure) => (Err(failure), None),
+        };
+        let (document, printed) = self.document(new, earlier.as_ref(), &allocation);
         let printed = Printed { is_first, ..printed };
-        let outcome = match self.keep(session, begun, request, (&allocation, incarnation), printed)
-        {
+        let kept = self.keep(session, begun, request, (&allocation, incarnation), printed);
+        drop(tables_lock);
+        let outcome = match kept {
             Ok(is_alone) if !(was_expected && is_alone) && self.forget_if_ended(session).await => {
                 let text = "a DEL released the addresses while this ADD was running";
                 Err(failure::of_node("FENCED", &self.pools, "retry with a new ADD", &text))
@@ -256,6 +263,10 @@ impl Call {
         request: &v1::AllocateRequest,
     ) -> Result<v1::AllocateResponse, StampedError> {
         let mut answer = self.send(session, request).await;
+        // Another claim of the pod is not an older sandbox: it goes on using its addresses.
+        if self.is_claim() {
+            return answer;
+        }
         for _takeover in 0..MAX_TAKEOVERS {
             let Err(StampedError::Call(refusal)) = &answer else { break };
             let Some(older) = refusal.metadata.get("replaces").cloned() else { break };
@@ -303,6 +314,11 @@ impl Call {
     }
 
     fn call_failure(&self, session: &Session, error: &CallError) -> Failure {
+        if self.is_claim() && error.reason == Some(Reason::Superseded) {
+            let remedy = "give each claim of this device its own profile";
+            let text = "another claim of this pod has the same device and profile, and both would get one address";
+            return failure::of_node("ADDRESS_TAKEN", &self.pools, remedy, &text);
+        }
         let is_cut_short = self.is_cut_short && session::reached(error) == Reached::NoMajority;
         failure::of_add(error, &self.pools, is_cut_short.then(|| session.breaker.closes_in()))
     }
@@ -327,17 +343,41 @@ impl Call {
         Ok(())
     }
 
+    /// The result by the present configuration. That of a claim can come with the lock of [`tables::separate`].
+    fn new_result(
+        &self,
+        session: &Session,
+        allocation: &v1::Allocation,
+    ) -> Result<(Value, Option<File>), Failure> {
+        let mut result = result_of(&self.addressing, &allocation.addresses, self.is_claim())?;
+        let Some(set_by_driver) = &self.set_by_driver else {
+            for warning in routes::warnings(&result.routes, &result.ips) {
+                tracing::warn!("{warning}");
+            }
+            return Ok((result.to_json(self.version)?, None));
+        };
+        requested::check_for_claim(set_by_driver, &result)?;
+        let pod_uid = allocation.pod.as_ref().map_or("", |pod| &pod.uid);
+        let lock = tables::separate(&session.dir, &self.attachment, pod_uid, &mut result.routes)
+            .map_err(|error| {
+                failure::of_node(
+                    "LEDGER",
+                    &self.pools,
+                    "check the node's disk; the ADD is retried",
+                    &error,
+                )
+            })?;
+        Ok((result.to_json(self.version)?, lock))
+    }
+
     /// What the plugin prints, and what the ledger keeps of it.
     fn document(
         &self,
+        new: Result<Value, Failure>,
         earlier: Option<&Record>,
         allocation: &v1::Allocation,
     ) -> (Result<Value, Failure>, Printed) {
         let is_claim = self.is_claim();
-        let new = result_of(&self.addressing, &allocation.addresses, is_claim).and_then(|result| {
-            requested::check_for_claim(self.set_by_driver.as_deref().unwrap_or_default(), &result)?;
-            Ok(result.to_json(self.version)?)
-        });
         if let Some(earlier) = earlier
             && let Some(result) = repeated::result(earlier, allocation, (self.version, is_claim))
         {
@@ -417,7 +457,11 @@ impl Call {
             ..allocation.clone()
         };
         let record = Record { result, is_first, ..Record::of(as_requested, stamp, incarnation) };
-        let record = record.with_routers(&request.routers).with_routers(&routers);
+        let bridges =
+            allocation.addresses.iter().filter_map(|it| self.addressing.bridge_address(it));
+        let bridges = Vec::from_iter(bridges.map(|bridge| bridge.to_string()));
+        let record =
+            record.with_routers(&request.routers).with_routers(&routers).with_routers(&bridges);
         let (dir, begun) = if is_of_node {
             (session.dir.of_node(), begun.map(|_elsewhere| None))
         } else {

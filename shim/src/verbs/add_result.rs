@@ -1,12 +1,11 @@
 //! Builds the result of an ADD from the cluster's addresses and the configuration.
 
-use std::net::IpAddr;
-
 use quorate_netconf::cni::result::{AddResult, Dns, Ip, Route};
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::address::{parse_cidr, parse_ip};
 use quorate_netconf::config::error::cut;
 use quorate_netconf::config::{Addressing, range};
+use quorate_netconf::routes;
 use quorate_proto::v1;
 
 use crate::failure;
@@ -34,6 +33,17 @@ pub(super) fn result_of(
             "" => configured,
             text => Some(parse_ip(text).ok_or_else(|| malformed("gateway", text))?),
         };
+        // A cluster below version 4 does not know that the bridge takes this address.
+        if addressing.bridge_address(address) == Some(net.addr()) {
+            let text = format!(
+                "the bridge takes {0} itself, because it is the gateway. Run `quoratectl cluster upgrade`, or {1}, if the pool \
+                 should have no gateway",
+                net.addr(),
+                addressing.reserve(&net.addr().to_string())
+            );
+            let remedy = "give the pool a gateway, or a gatewayIndex";
+            return Err(failure::of_node("ADDRESS_IS_GATEWAY", &addressing.label(), remedy, &text));
+        }
         result.ips.push(Ip { address: net, gateway });
     }
     result.ips.extend(addressing.fixed.iter().cloned());
@@ -41,11 +51,14 @@ pub(super) fn result_of(
     if result.routes.is_empty() {
         for (address, ip) in addresses.iter().zip(&result.ips) {
             for route in &address.routes {
-                let mut route = pool_route(route)?;
-                // The result does not say which pool a route is from, and a device may have several.
-                if is_claim && route.scope != Some(Route::ON_LINK) {
-                    route.gw =
-                        route.gw.or(ip.gateway.filter(|own| range::same_family(route.dst, *own)));
+                let mut route =
+                    routes::parse(route).ok_or_else(|| malformed("route", &route.dst))?;
+                let gateway_of =
+                    |ip: &Ip| ip.gateway.filter(|it| range::same_family(route.dst, *it));
+                // The result does not say which pool a route is from, so main plugins would take the first gateway.
+                let is_first = result.ips.iter().find_map(gateway_of) == gateway_of(ip);
+                if (is_claim || !is_first) && route.scope != Some(Route::ON_LINK) {
+                    route.gw = route.gw.or(gateway_of(ip));
                 }
                 if !result.routes.contains(&route) {
                     result.routes.push(route);
@@ -60,22 +73,6 @@ pub(super) fn result_of(
         result.dns = of_pools.next().unwrap_or_default();
     }
     Ok(result)
-}
-
-fn pool_route(route: &v1::Route) -> Result<Route, Failure> {
-    let gw: Option<IpAddr> = match route.gw.as_str() {
-        "" => None,
-        text => Some(parse_ip(text).ok_or_else(|| malformed("route gateway", text))?),
-    };
-    Ok(Route {
-        dst: parse_cidr(&route.dst).ok_or_else(|| malformed("route", &route.dst))?,
-        gw,
-        mtu: route.mtu,
-        advmss: route.advmss,
-        priority: route.priority,
-        table: route.table,
-        scope: route.scope,
-    })
 }
 
 fn pool_dns(dns: &v1::Dns) -> Dns {

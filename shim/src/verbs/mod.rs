@@ -9,6 +9,7 @@ mod gc;
 mod gc_decisions;
 mod repeated;
 mod status;
+mod tables;
 mod version;
 
 use std::path::{Path, PathBuf};

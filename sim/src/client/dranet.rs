@@ -360,6 +360,9 @@ async fn live(node: &Node, pod: &ClaimPod) {
 
 /// Runs a pod that the API server no longer has.
 async fn linger(node: Node, pod: ClaimPod) {
+    if node.cluster().plan().claims.is_some_and(|claims| claims.releases_early) {
+        node.add_place(provider::release_when_stopped(node.clone(), pod.attachment.clone()));
+    }
     pause(LONG.0, LONG.1).await;
     end(&node, &pod).await;
     node.pod_ended();

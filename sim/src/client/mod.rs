@@ -28,7 +28,7 @@ mod kubelet;
 pub mod node;
 mod plugin;
 pub(crate) mod provider;
-mod racks;
+pub(crate) mod racks;
 mod rewind;
 pub(crate) mod watch;
 

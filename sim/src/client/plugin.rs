@@ -17,7 +17,9 @@ use super::files::{LedgerRecord, SpoolEntry, SpooledCall};
 use super::kubelet::{Network, Pod};
 use super::node::Node;
 use super::rewind::{self, clock_went_back};
-use super::{ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET, claims, dranet};
+use super::{
+    ADD_BREAKER, ADD_BUDGET, BREAKER, CLUSTER, DEL_BREAKER, DEL_BUDGET, claims, dranet, racks,
+};
 use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, RunEvent, Stamp};
 use crate::faults::FaultKind;
 use crate::runtime::world;
@@ -177,7 +179,13 @@ fn record(node: &Node, pod: &Pod, stamp: Stamp, answer: &v1::AllocateResponse) -
         ..answer.allocation.clone().unwrap_or_default()
     };
     let incarnation = answer.header.clone().unwrap_or_default().incarnation;
-    LedgerRecord::of(&allocation, stamp, node.boot_id(), incarnation, pod.network.routers())
+    let mut routers = pod.network.routers();
+    if racks::is_bridged(node, pod) {
+        let networks =
+            allocation.addresses.iter().filter_map(|it| it.cidr.parse::<ipnet::IpNet>().ok());
+        routers.extend(networks.filter_map(|network| Some(network.hosts().next()?.to_string())));
+    }
+    LedgerRecord::of(&allocation, stamp, node.boot_id(), incarnation, routers)
 }
 
 pub(super) fn note_kept(node: &Node, attachment: &Attachment, record: &LedgerRecord) {
@@ -298,13 +306,19 @@ fn range(text: &str) -> v1::InlineRange {
 }
 
 fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1::AllocateRequest {
+    let is_bridged = racks::is_bridged(node, pod);
     let slot = |pool: &&str| {
         let choice = match pod.network {
             Network::Blue => Choice::Range(blue_range(node)),
             _ if pool.contains('/') => Choice::Range(range(pool)),
             _ => Choice::Pool((*pool).to_owned()),
         };
-        let choices = vec![v1::PoolChoice { choice: Some(choice) }];
+        let missing = is_bridged.then(|| Choice::Pool("deleted".to_owned()));
+        let choices = missing
+            .into_iter()
+            .chain([choice])
+            .map(|it| v1::PoolChoice { choice: Some(it) })
+            .collect();
         v1::Slot { choices, ..v1::Slot::default() }
     };
     v1::AllocateRequest {
@@ -314,6 +328,7 @@ fn allocate(node: &Node, attachment: &Attachment, pod: &Pod, stamp: Stamp) -> v1
         pod: Some(pod.names.clone()),
         live_migration: !node.cluster().plan().no_live_migration,
         routers: pod.network.routers(),
+        bridge_is_gateway: is_bridged,
         netns: Some(netns(attachment)),
         boot_id: node.boot_id(),
         machine_id: node.machine_id(),

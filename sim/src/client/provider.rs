@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_proto::reason::Effect;
+use quorate_shim::reclaim::claims::is_running;
 use quorate_state::planted;
 
 use super::agent;
-use super::dranet::{interrupts_calls, note, repeats_calls};
+use super::dranet::{interrupts_calls, listing, note, repeats_calls};
 use super::files::SpooledCall;
 use super::kubelet::{Pod, chance, killable, pause};
 use super::node::Node;
@@ -18,9 +19,11 @@ const RELEASED_AGAIN: &str = "claim: a killed DEL runs once more";
 const ABORTED: &str = "claim: the agent aborts an ADD whose answer is lost";
 const NOT_SENT: &str = "claim: an ADD fails because its spool is not delivered";
 const ADD_ENDED: &str = "claim: an ADD ends with its agent";
+const POSTPONED: &str = "claim: a release waits until its pod has stopped";
 const LATE_DEL: &str = "claim: a DEL outlives its agent, and runs after the next ADD";
 /// What a campaign must have seen of these calls.
-pub(crate) const STEPS: [&str; 5] = [RELEASED_AGAIN, ABORTED, NOT_SENT, ADD_ENDED, LATE_DEL];
+pub(crate) const STEPS: [&str; 6] =
+    [POSTPONED, RELEASED_AGAIN, ABORTED, NOT_SENT, ADD_ENDED, LATE_DEL];
 
 /// `GetProfileConfig`. `leaves` is the percentage of first answers that come after DRANET has left.
 pub(super) async fn prepare(
@@ -100,6 +103,22 @@ pub(super) async fn release(node: &Node, claim: &Attachment) {
         note(node, RELEASED_AGAIN);
         del().await;
     }
+}
+
+/// A `ReleaseProfileConfig` for a pod that may still run.
+pub(super) async fn release_when_stopped(node: Node, claim: Attachment) {
+    let ns = node.boot_ns();
+    let holder = node.files().ledger.get(&claim).map(|record| record.pod.uid.clone());
+    planted!(ReleasesUnderRunningPod => let holder = None::<String>);
+    let runs = || holder.as_ref().is_some_and(|uid| is_running(uid, &listing(&node).sandboxes));
+    if runs() {
+        note(&node, POSTPONED);
+    }
+    while runs() {
+        pause(50, 200).await;
+    }
+    plugin::del_at(&PluginProcess::new(&node), &claim, ns).await;
+    node.pod_ended();
 }
 
 /// A DEL that begins long after DRANET's call has failed. `ns` is the time that the agent has passed for its stamp.

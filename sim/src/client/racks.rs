@@ -14,6 +14,7 @@ use crate::cluster::racks::{
     Drain, GROUP, LIKE_SUBNET, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT, WIDER_THAN_SUBNET,
     excluded,
 };
+use crate::event::RunEvent;
 use crate::runtime::world;
 
 /// Sandboxes that are tried for one pod. Its labels or its namespace may never fit.
@@ -22,6 +23,17 @@ const TRIES: usize = 3;
 const STAYS: u32 = 30;
 /// How often a pod looks whether the drain has begun.
 const POLL: Duration = Duration::from_millis(20);
+
+/// A campaign must have seen this.
+pub(crate) const BRIDGED: &str = "racks: a pod on a bridge starts although a pool is missing";
+
+/// Whether a pod's bridge takes the first address of its network. The pools of the racks have no gateway.
+pub(super) fn is_bridged(node: &Node, pod: &Pod) -> bool {
+    let is_of_racks =
+        |name: &str| name == GROUP || MEMBERS.contains(&name) || name == OVER_RACKS.to_string();
+    node.cluster().plan().racks.is_some_and(|plan| plan.has_bridges)
+        && matches!(&pod.slots[..], [only] if is_of_racks(only))
+}
 
 /// Runs pods in one place of a node, one after the other, until the node winds down.
 pub(super) async fn run(node: Node) {
@@ -69,7 +81,18 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
     let names = v1::Pod { namespace, uid: format!("uid-{name}"), name, identity: None };
     let pod = Pod { names, network: Network::Racks, slots, ..Pod::default() };
     for _ in 0..TRIES {
+        let began = world::now();
         if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
+            let address =
+                node.files().ledger.get(&attachment).and_then(|it| it.cidrs.first()?.parse().ok());
+            if let Some(address) = address.filter(|_| is_bridged(node, &pod)) {
+                node.record(RunEvent::PodOnBridge {
+                    attachment: attachment.clone(),
+                    address,
+                    began,
+                });
+                node.record(RunEvent::Controller { name: node.name(), step: BRIDGED });
+            }
             let drained = world::until(POLL, || node.cluster().drain() == Drain::Running);
             select(pin!(kubelet::live(node, stays)), pin!(drained)).await;
             return kubelet::tear_down(node, &attachment).await;

@@ -5,6 +5,7 @@ use std::fmt;
 
 use strum::VariantArray;
 
+use crate::client::racks::BRIDGED;
 use crate::client::{agent, blue, claims, controller, dranet, provider, watch};
 use crate::cluster::{deleted, disaster, enrolment, racks, skipped, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
@@ -91,6 +92,7 @@ impl Coverage {
             .chain(enrolment::STEPS)
             .chain(deleted::STEPS)
             .chain(skipped::STEPS)
+            .chain([BRIDGED])
             .chain([successor::REMEMBERED])
             .chain([blue::DELETED_BY_FORCE, disaster::NOTICED, disaster::LEADER_DIED])
             .filter(|name| !self.answers.contains_key(name));

@@ -196,6 +196,7 @@ impl RunHistory {
             | RunEvent::DeletedNodeHeard { .. }
             | RunEvent::DeletedNodeRetired { .. }
             | RunEvent::PodUses { .. }
+            | RunEvent::PodOnBridge { .. }
             | RunEvent::Refilled { .. } => {}
         }
         // The range was given back.

@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_skipped` to `g16_limited`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_neighbours` to `g16_limited`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -19,6 +19,7 @@ mod causes;
 mod cool_down;
 pub mod coverage;
 mod foreign;
+mod g01_neighbours;
 mod g01_skipped;
 mod g01_unique;
 mod g02_committed;
@@ -97,6 +98,7 @@ pub struct Judge {
     enrolments: g15_enrolled::Enrolments,
     silences: g07_silence::Silences,
     users: g01_skipped::Users,
+    neighbours: g01_neighbours::Neighbours,
     limits: g16_limited::Limits,
     /// Findings for [`Judge::finish`]: `observe` returns at most one for each event.
     more: Vec<Finding>,
@@ -124,6 +126,7 @@ impl Judge {
         self.more.extend(self.enrolments.observe(event));
         self.more.extend(self.silences.observe(event));
         self.more.extend(self.users.observe(event));
+        self.more.extend(self.neighbours.observe(event));
         self.more.extend(self.limits.observe(&self.history, event));
         if event.kind == RunEvent::AllDisksLost {
             // The revisions of the next cluster start again at 0, so the answers of the lost one are checked now.

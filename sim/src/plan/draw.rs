@@ -46,6 +46,7 @@ impl Plan {
             skips_dead_nodes: false,
             retires_late: false,
             skips_running_node: false,
+            upgrades_from_third: false,
             enrols: false,
             deletes_nodes: false,
             addresses,
@@ -66,6 +67,7 @@ impl Plan {
             claims: None,
         };
         plan.add_parts(rng);
+        plan.add_rules_of_version_4(rng);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
         plan
@@ -158,6 +160,7 @@ impl Plan {
             repeats_calls: false,
             interrupts_calls: false,
             loses_records: false,
+            releases_early: false,
         });
         let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
         self.addresses += more;
@@ -208,7 +211,26 @@ impl Plan {
                 .retain(|fault| fault.at_ms > drain_ms + 700 && fault.kind != FaultKind::Upgrade);
         }
         let loses_leader = self.disaster.is_some() && rng.random_bool(0.5);
-        self.racks = Some(Racks { pods, prefix, drain_ms, swaps_gateways, loses_leader });
+        self.racks = Some(Racks {
+            has_bridges: false,
+            pods,
+            prefix,
+            drain_ms,
+            swaps_gateways,
+            loses_leader,
+        });
+    }
+
+    fn add_rules_of_version_4(&mut self, rng: &mut SmallRng) {
+        self.upgrades_from_third = rng.random_bool(0.5) && !self.skips_running_node;
+        let has = |kind| self.faults.iter().any(|fault| fault.kind == kind);
+        if let Some(racks) = &mut self.racks {
+            racks.has_bridges = !has(FaultKind::Upgrade) && rng.random_bool(0.5);
+        }
+        if let Some(claims) = &mut self.claims {
+            // The agent finds the pod of a release in its ledger.
+            claims.releases_early = claims.names_pods && !has(FaultKind::NodeFiles);
+        }
     }
 
     fn drop_faults_beyond_the_guarantees(&mut self) {

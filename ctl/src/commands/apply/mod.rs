@@ -23,7 +23,7 @@ use quorate_proto::v1;
 
 use super::pool::holders::warn_about_outsiders;
 use super::pool::stored::PoolName;
-use super::pool::update::note_if_widened;
+use super::pool::update::{note_if_widened, warn_about_routes};
 use super::reservation::create::warn_if_outside;
 use crate::verb::Verb;
 use diff::Diff;
@@ -77,9 +77,10 @@ impl Verb for Apply {
         let changes = answer.pools.clone();
         output::write(session.output, &Diff::new(answer, dry_run))?;
         warn_about_reservations(session, &request, &changes).await;
+        warn_about_routes(changes.iter().filter_map(|change| change.after.as_ref()));
         for change in changes {
             let Some((before, after)) = change.before.zip(change.after) else { continue };
-            note_if_widened(&before, &after);
+            note_if_widened(session, &before, &after).await;
             if change.left_outside > 0 && !dry_run {
                 warn_about_outsiders(session, &PoolName { space: after.space, name: after.name })
                     .await;

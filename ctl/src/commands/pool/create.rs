@@ -11,6 +11,7 @@ use quorate_proto::v1;
 
 use super::fields::PoolFields;
 use super::stored::show;
+use super::update::warn_about_routes;
 use crate::verb::Verb;
 
 /// Create a pool
@@ -54,6 +55,7 @@ impl Verb for Create {
         let request = v1::CreatePoolRequest { spec: Some(spec) };
         let answer = session.client.create_pool(request, session.budget()).await;
         let pool = answer.map_err(Error::call(what))?.pool.ok_or(Error::Incomplete("pool"))?;
+        warn_about_routes(&pool.spec);
         show(session, "created", pool)
     }
 }

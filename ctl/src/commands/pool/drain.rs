@@ -54,7 +54,7 @@ impl Verb for Drain {
             follow(session, pool, held).await?;
         }
         print_note(&format!(
-            "Pool {pool} is drained. `quoratectl pool delete {}` deletes it.",
+            "Pool {pool} is drained. Remove it from the networks that name it, then run `quoratectl pool delete {}`.",
             pool.arguments()
         ));
         Ok(())

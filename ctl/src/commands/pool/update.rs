@@ -7,7 +7,9 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::parse;
 use quorate_ctl_core::query::placement::check_version;
+use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
+use quorate_netconf::routes;
 use quorate_proto::v1;
 
 use super::fields::PoolFields;
@@ -60,7 +62,8 @@ impl Verb for Update {
         let after = replace(session, &before, spec.clone()).await?;
         let has_outsiders = after.usage.as_ref().is_some_and(|usage| usage.outside > 0);
         show(session, "updated", after)?;
-        note_if_widened(old, &spec);
+        note_if_widened(session, old, &spec).await;
+        warn_about_routes([&spec]);
         if has_outsiders {
             warn_about_outsiders(session, &pool).await;
         }
@@ -69,7 +72,7 @@ impl Verb for Update {
 }
 
 /// Says what a wider network does not change.
-pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
+pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: &v1::PoolSpec) {
     // The pods of a parent have the prefix length of their subnets.
     if old.cidr == new.cidr || new.placement.iter().any(|placement| placement.per_node.is_some()) {
         return;
@@ -79,7 +82,9 @@ pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
          only through a router",
         old.name, old.cidr
     ));
-    if let Ok(IpNet::V4(network)) = old.cidr.parse() {
+    if let Ok(IpNet::V4(network)) = old.cidr.parse()
+        && !keeps_broadcast_back(session).await
+    {
         print_note(&format!(
             "warning: they cannot reach a pod that gets their broadcast address. Keep it back: `quoratectl reservation \
              create {} --space {}`",
@@ -95,5 +100,27 @@ pub(crate) fn note_if_widened(old: &v1::PoolSpec, new: &v1::PoolSpec) {
         if old == new && !new.is_empty() {
             print_note(&format!("note: its {bound} address is still {new}"));
         }
+    }
+}
+
+/// Whether the cluster itself keeps back the broadcast address of running pods.
+async fn keeps_broadcast_back(session: &Session) -> bool {
+    const SINCE_VERSION: u32 = 4;
+    let status = session.client.get_status(v1::GetStatusRequest::default(), session.budget()).await;
+    status.is_ok_and(|status| status.cluster_version >= SINCE_VERSION)
+}
+
+/// Warns of routes that would not reach a pod as they are written.
+pub(crate) fn warn_about_routes<'a>(pools: impl IntoIterator<Item = &'a v1::PoolSpec>) {
+    /// A file can have thousands of pools with the same routes.
+    const MAX_SHOWN: usize = 10;
+    let mut all = pools
+        .into_iter()
+        .flat_map(|pool| routes::warnings_of_pool(pool).into_iter().map(move |text| (pool, text)));
+    for (pool, text) in all.by_ref().take(MAX_SHOWN) {
+        print_note(&format!("warning: in pool {}, {text}", pool.name));
+    }
+    if let more @ 1.. = all.count() {
+        print_note(&format!("warning: {more} more about routes are not shown"));
     }
 }

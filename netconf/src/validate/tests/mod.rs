@@ -81,7 +81,6 @@ fn addresses_that_only_a_pool_can_keep_out_are_warned_of() {
         (json!({"gateway": "10.0.0.1"}), true, vec!["ipam.gateway=10.0.0.1", reserve]),
         (json!({"routes": [{"dst": "::/0", "gw": "10.0.0.1"}]}), false, vec!["].gw=", reserve]),
         (json!({"addresses": [{"address": "10.0.0.1/24"}]}), false, vec!["].address=", reserve]),
-        (json!({}), true, vec!["isGateway assigns the first address of pool blue to the bridge"]),
         (json!({"exclude": ["10.0.0.8/29", "10.0.0.5"]}), false, {
             vec!["`quoratectl pool update blue --exclude 10.0.0.8/29 --exclude 10.0.0.5/32`"]
         }),

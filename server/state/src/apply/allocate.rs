@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use quorate_proto::limits::MAX_LIST;
 
-use crate::apply::choice::{Choice, own_gateways};
+use crate::apply::choice::{Choice, bridge_address, own_gateways};
 use crate::apply::fit::{self, resolve, resolve_held};
 use crate::apply::pick::{Pick, pick};
 use crate::apply::{Apply, overlap_mode};
@@ -134,6 +134,11 @@ impl Apply<'_> {
                 }
             };
         add_routers(&mut addresses, &request.routers);
+        if request.bridge_is_gateway {
+            let bridged = addresses.iter().filter(|held| held.gateway.is_none());
+            let bridges = Vec::from_iter(bridged.filter_map(|held| bridge_address(held.address)));
+            add_routers(&mut addresses, &bridges);
+        }
         let mut allocation = Allocation {
             attachment: request.attachment.clone(),
             pod: request.pod.clone(),

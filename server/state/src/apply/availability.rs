@@ -101,7 +101,7 @@ impl State {
         let is_bad = |choice: &&PoolChoice| {
             self.add_offers(&mut offers, space, choice, request.asker()).is_err()
         };
-        let bad: Vec<_> = slot.choices.iter().filter(is_bad).map(of).collect();
+        let bad: Vec<_> = self.present_choices(request, slot).filter(is_bad).map(of).collect();
         match usable(offers) {
             _ if !bad.is_empty() => Err(bad),
             none if none.is_empty() => Err(slot.choices.iter().map(of).collect()),

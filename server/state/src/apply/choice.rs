@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use crate::apply::availability::asked;
-use crate::command::{Claimed, InlineRange, PoolChoice};
+use crate::command::{Allocate, Claimed, InlineRange, PoolChoice};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
@@ -99,6 +99,27 @@ impl State {
         excluded.map(count).fold(count(span), |all, part| (all.0 - part.0, all.1 - part.1))
     }
 
+    /// The routers that a request names, and the addresses that its bridge would take in these pools.
+    pub(super) fn routers_of(&self, request: &Allocate, slots: &[Vec<Choice>]) -> Vec<IpAddr> {
+        planted!(GivesBridgeAddress => return request.routers.clone());
+        let bridged = slots
+            .iter()
+            .flatten()
+            .filter(|choice| request.bridge_is_gateway && self.gateway_of(choice).is_none());
+        let bridges = bridged.filter_map(|choice| bridge_address(choice.cidr));
+        request.routers.iter().copied().chain(bridges).collect()
+    }
+
+    /// The gateway that a pod gets with an address of this choice.
+    fn gateway_of(&self, choice: &Choice) -> Option<IpAddr> {
+        let of_pool = || {
+            let own = &choice.new_subnet.as_ref().or_else(|| self.pool(&choice.pool))?.spec;
+            own.gateway.or_else(|| self.parent_of(own)?.spec.gateway)
+        };
+        let gateway = choice.inline.as_ref().and_then(|inline| inline.gateway).or_else(of_pool);
+        gateway.filter(|gateway| Family::of(*gateway) == choice.span.family)
+    }
+
     /// The stored pool of the address's network, or the one that an inline range would create.
     /// `None` for a gateway, which cannot have an owner.
     pub(super) fn network_of(&self, claimed: &Claimed) -> Option<Choice> {
@@ -132,6 +153,12 @@ impl State {
         };
         (self.pools.contains_key(&pool) || self.is_group(&pool)).then_some(pool)
     }
+}
+
+/// The address that the bridge plugin takes in a network without a gateway.
+pub(super) fn bridge_address(network: IpNet) -> Option<IpAddr> {
+    let Span { family, first, last } = Span::of_net(network);
+    (first < last).then(|| family.address(first + 1))
 }
 
 /// The gateways of the inline ranges, and of subnets that do not exist yet. No slot of the request may

@@ -15,6 +15,7 @@ use crate::pools::PoolEntry;
 use crate::record::{Allocation, Assigned};
 use crate::state::State;
 use crate::types::{PoolKey, Route};
+use crate::version::Rule;
 
 /// A pool for a request, or the pool or group that does not fit it.
 pub(super) type Offer = Result<Choice, (PoolKey, Misfit)>;
@@ -104,10 +105,26 @@ impl State {
         slot: &Slot,
     ) -> Result<Vec<Offer>, Refusal> {
         let mut offers = Vec::with_capacity(slot.choices.len());
-        for choice in &slot.choices {
+        for choice in self.present_choices(request, slot) {
             self.add_offers(&mut offers, request.space_of(slot), choice, request.asker())?;
         }
         Ok(offers)
+    }
+
+    /// The choices of a slot without the pools that do not exist. If none would be left, all stay, and are refused.
+    pub(super) fn present_choices<'a>(
+        &'a self,
+        request: &'a Allocate,
+        slot: &'a Slot,
+    ) -> impl Iterator<Item = &'a PoolChoice> {
+        let is_present = move |choice: &PoolChoice| {
+            matches!(choice, PoolChoice::Inline(_))
+                || self.pool_of_choice(request.space_of(slot), choice).is_some()
+        };
+        let skips = slot.choices.len() > 1
+            && self.follows(Rule::SkipsMissingPools)
+            && slot.choices.iter().any(is_present);
+        slot.choices.iter().filter(move |choice| !skips || is_present(choice))
     }
 
     /// Adds what one name or range stands for: at least one offer.

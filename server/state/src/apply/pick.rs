@@ -64,6 +64,8 @@ pub(super) struct Search<'s, 'a> {
     /// Addresses that are reserved for one of these names are available.
     names: Vec<String>,
     gateways: BTreeSet<IpAddr>,
+    /// The other routers of the request. A pod may get one if an operator has allowed that.
+    routers: Vec<IpAddr>,
     /// The other launcher pods of the pod's virtual machine.
     launchers: Launchers,
     /// Addresses picked so far, in whatever space: an interface cannot use the same address twice.
@@ -94,6 +96,7 @@ impl<'s, 'a> Search<'s, 'a> {
             due: due(state, now),
             names: state.reservation_names(&request.attachment, &request.pod),
             gateways: own_gateways(slots),
+            routers: state.routers_of(request, slots),
             launchers: state.launchers_around(&request.attachment, &request.pod),
             picked: BTreeSet::new(),
             cursors: BTreeMap::new(),
@@ -150,7 +153,7 @@ impl<'s, 'a> Search<'s, 'a> {
         let may_be_pod = || side.is_some_and(|side| side.may_be_router_pod(number(address)));
         self.gateways.contains(&address)
             || side.is_some_and(|side| self.state.keeps_out(side, number(address)))
-            || (self.request.routers.contains(&address) && !may_be_pod())
+            || (self.routers.contains(&address) && !may_be_pod())
     }
 
     /// The owner, handover, pool or reservation that keeps an address from this request.
@@ -163,6 +166,9 @@ impl<'s, 'a> Search<'s, 'a> {
             && !self.state.is_only_kept(self.request, &choice.pool.space, address)
         {
             return Some(owner.unpack().attachment.to_string());
+        }
+        if self.state.is_inner_end(side, choice.cidr, number(address)) {
+            return Some("running pods, as their network or broadcast address".to_owned());
         }
         if let Some(handover) = side.handovers.closing(number(address), number(address)) {
             return Some(format!("the handover of {}", handover.spec.cidr));
@@ -359,6 +365,9 @@ impl<'s, 'a> Search<'s, 'a> {
             return Some(number);
         }
         let side = side?;
+        if self.state.is_inner_end(side, choice.cidr, number) {
+            return Some(number);
+        }
         if let Some(last) = side.handovers.closed_up_to(number) {
             return Some(last);
         }
@@ -433,7 +442,8 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// The exclusions of a choice, with the gateways of the request.
     pub(super) fn exclusions(&self, choice: &Choice) -> Intervals {
-        let mut exclude = Intervals::clone(&choice.exclude);
+        let mut exclude =
+            self.state.with_inner_ends(&choice.pool.space, choice.cidr, &choice.exclude);
         for gateway in self.gateways.iter().filter(|one| choice.can_hold(**one)) {
             exclude.insert(number(*gateway), number(*gateway));
         }

@@ -9,14 +9,13 @@ use hyper::StatusCode;
 use ipnet::IpNet;
 use quorate_netconf::cni::result::Route;
 use quorate_netconf::config::range::{is_link_local, same_family};
+use quorate_netconf::routes::BUILT_IN_TABLES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::CallFailure;
 use super::request::Preparation;
 
-/// Tables that the kernel searches without a rule: unspecified, main and local.
-const BUILT_IN_TABLES: [u32; 3] = [0, 254, 255];
 /// Before the main table at 32766. DRANET would take 0, and leave no room for the claim's own rules.
 const RULE_PRIORITY: u32 = 32_000;
 

@@ -2,7 +2,7 @@
 //!
 //! In reading order: this file (the two calls); `socket`: HTTP and its limits; `request`: what DRANET sends; `profiles`: the
 //! networks that it can name; `turns`: the order of calls; `plugin`: runs the installed plugin; `answer`: what DRANET gets;
-//! `abort`: undoes what it does not get.
+//! `abort`: undoes what it does not get; `running`: keeps addresses while their pod runs.
 //!
 //! The plugin does all the work, so stamps, fences, ledger and spool are those of any other attachment.
 
@@ -11,6 +11,7 @@ mod answer;
 mod plugin;
 mod profiles;
 mod request;
+mod running;
 mod socket;
 mod turns;
 
@@ -29,6 +30,7 @@ use tokio::time::Instant;
 use self::plugin::InstalledPlugin;
 use self::profiles::Profiles;
 use self::request::{Device, Preparation, Unpreparation};
+use self::running::RunningPods;
 use self::socket::Caller;
 use self::turns::{Turns, Verb};
 use crate::agent::Agent;
@@ -65,6 +67,7 @@ pub(crate) struct Provider {
     profiles: Profiles,
     plugin: InstalledPlugin,
     turns: Turns,
+    running: RunningPods,
     requests: PodRequests,
 }
 
@@ -82,6 +85,7 @@ impl Provider {
             socket: settings.dra_socket.clone(),
             plugin: InstalledPlugin::new(plugin, &settings.paths),
             turns: Turns::new(),
+            running: RunningPods::new(&agent.dir, settings),
             requests,
         }))
     }
@@ -97,7 +101,15 @@ impl Provider {
         self.profiles.refresh(&self.agent.health);
         let provider = Arc::clone(self);
         async move {
+            let mut stopped = stop.clone();
+            let releases = async {
+                tokio::select! {
+                    () = provider.running.release_when_stopped(&provider.plugin) => {}
+                    _ = stopped.changed() => {}
+                }
+            };
             tokio::join!(
+                Box::pin(releases),
                 socket::serve(&provider, socket, every, stop.clone()),
                 profiles::follow(&provider, every, stop),
             );
@@ -117,6 +129,16 @@ impl Provider {
             self.turns.take(Verb::Add, &request.device, caller, deadline - LEAST_BUDGET).await?;
         if let Some(pod) = &request.pod {
             self.requests.note(pod);
+            if let Some(holder) = self.running.holder(&request.device, &request.profile).await
+                && holder != pod.uid
+                && self.running.may_run(&holder).await
+            {
+                let message = format!(
+                    "an earlier pod (uid {holder}) may still run with this claim's addresses: wait until it has stopped, and \
+                     check that the container runtime answers"
+                );
+                return Err(CallFailure::new(StatusCode::CONFLICT, message));
+            }
         }
         let budget = caller.left_of(CLAIM_ADD_BUDGET).max(LEAST_BUDGET).min(profile.budget);
         let (boot_ns, deadline) = (kernel::boot_ns(), caller.since + LAST_MOMENT);
@@ -149,9 +171,13 @@ impl Provider {
             None => self.networks_of(&request.device).await?,
         };
         for network in networks {
+            if self.running.postpone(&request.device, &network).await {
+                continue;
+            }
             // A call that has waited gets less time, so that those behind it reach the spool too.
             let budget = caller.left_of(CLAIM_DEL_BUDGET).max(LEAST_BUDGET);
-            let del = || self.plugin.del(&request.device, &network, budget, deadline);
+            let del =
+                || self.plugin.del(&request.device, &network, kernel::boot_ns(), budget, deadline);
             match del().await {
                 // The plugin may have been killed for lack of memory, and DRANET does not ask again.
                 Err(failure) if Instant::now() + budget < deadline => {

@@ -9,7 +9,6 @@ use hyper::StatusCode;
 use quorate_netconf::cni::Code;
 use quorate_netconf::cni::env::BOOT_NS;
 use quorate_proto::resource_claim;
-use quorate_shim::kernel;
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
@@ -71,16 +70,17 @@ impl InstalledPlugin {
         .await
     }
 
-    /// Runs a DEL. It succeeds once the cluster or the spool has the release.
+    /// Runs a DEL whose stamp has `boot_ns`. It succeeds once the cluster or the spool has the release.
     pub(super) async fn del(
         &self,
         device: &Device,
         network: &str,
+        boot_ns: u64,
         budget: Duration,
         deadline: Instant,
     ) -> Result<(), CallFailure> {
         let network = self.network(network, Map::new(), "delTimeoutMs", budget);
-        run(self.command("DEL", device, kernel::boot_ns()), &network, deadline).await?.map(drop)
+        run(self.command("DEL", device, boot_ns), &network, deadline).await?.map(drop)
     }
 
     fn command(&self, verb: &str, device: &Device, boot_ns: u64) -> Command {

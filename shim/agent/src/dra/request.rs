@@ -43,6 +43,8 @@ struct Config {
 struct Interface {
     addresses: Option<Vec<String>>,
     dhcp: Option<bool>,
+    /// `Static`, `DHCP` or `Unnumbered`. It replaces `dhcp` after DRANET 1.4.0.
+    addressing: Option<String>,
     vrf: Option<IgnoredAny>,
 }
 
@@ -95,10 +97,18 @@ impl Preparation {
         let device = body.device()?;
         let Config { profile, interface } = body.config.unwrap_or_default();
         let profile = required("config.profile", profile.as_ref())?.to_owned();
-        let Interface { addresses, dhcp, vrf } = interface.unwrap_or_default();
+        let Interface { addresses, dhcp, addressing, vrf } = interface.unwrap_or_default();
         if dhcp == Some(true) {
             let message = "DHCP would replace the address of the profile: remove interface.dhcp or profile from the claim";
             return Err(CallFailure::bad_request(message));
+        }
+        if let Some(mode) =
+            addressing.filter(|it| !it.is_empty() && !it.eq_ignore_ascii_case("static"))
+        {
+            return Err(CallFailure::bad_request(format!(
+                "interface.addressing {:?} does not use the address of a profile: remove it or profile from the claim",
+                cut(&mode)
+            )));
         }
         let (claim_name, pod) = body.claim.map(ResourceClaim::names).transpose()?.unzip();
         Ok(Preparation {

@@ -98,7 +98,7 @@ impl Listing {
     }
 
     /// All sandboxes, as the rules for claims need them.
-    pub(super) fn sandboxes(&self) -> Vec<PodSandbox> {
+    pub(crate) fn sandboxes(&self) -> Vec<PodSandbox> {
         let (now, now_ns) = (SystemTime::now(), kernel::boot_ns());
         let created_ns = |id: &String| {
             let created = Duration::from_nanos(u64::try_from(*self.created.get(id)?).ok()?);

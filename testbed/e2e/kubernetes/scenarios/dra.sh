@@ -89,7 +89,7 @@ claim_pod eight 2 eight-rails
 within 60 says 'there is no profile "rail2"' events_of eight
 before=$(agents)
 for n in {2..7}; do
-  echo "  - {name: rail$n, cidr: 172.$((16 + n)).0.0/16, perNode: {prefix: 28, gatewayIndex: 1}, routes: [{dst: 0.0.0.0/0, table: $((100 + n))}]}" >>rails.yaml
+  echo "  - {name: rail$n, cidr: 172.$((16 + n)).0.0/16, perNode: {prefix: 28, gatewayIndex: 1}, routes: [{dst: 0.0.0.0/0, table: $((500 + n))}]}" >>rails.yaml
   echo "    rail$n: {pools: [[rail$n]]}" >>dra.yaml
 done
 manual dra.md 'apply -f rails.yaml'
@@ -102,7 +102,7 @@ prints 8 wc -w < <(held_by eight)
 for n in {0..7}; do
   read -r address gateway < <(ask ".addresses[] | select(.pod.name == \"eight\" and .network == \"rail$n\") | \"\(.address) \(.addresses[0].gateway)\"" address list)
   says "inet $address/28" kubectl exec eight -- ip -4 address show dev "rail$n"
-  says "from $address lookup $((100 + n))" kubectl exec eight -- ip rule
+  says "from $address lookup $((500 + n))" kubectl exec eight -- ip rule
   says "via $gateway dev rail$n" kubectl exec eight -- ip route get 192.0.2.1 from "$address"
 done
 

@@ -167,6 +167,14 @@ impl Site {
         Ok(())
     }
 
+    /// A wider range reaches the broadcast address of a running pod.
+    fn wider_ranges(&mut self) -> Result<()> {
+        for (name, prefix) in [("narrow", 30), ("wide", 29), ("wider", 28)] {
+            self.run("ADD", (1, name, name, "net1", &json!({"range": self.range(3, prefix)})))?;
+        }
+        Ok(())
+    }
+
     /// An address is imported into the open handover and confirmed by its node, and a pod gets one of Quorate's part.
     async fn imports(&mut self, cluster: &Cluster) -> Result<()> {
         let (client, container) = (cluster.client(), format!("moved-{}", self.round));
@@ -188,6 +196,7 @@ impl Site {
         self.names()?;
         self.migrations()?;
         self.gateways()?;
+        self.wider_ranges()?;
         if release != Release::V0_1 {
             self.imports(cluster).await?;
         }

@@ -267,9 +267,10 @@ async fn a_backup_has_the_log_and_the_hourly_counts() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_view_of_the_past_names_a_lost_time_also_after_a_restart_at_version_1() -> Result<()>
 {
-    for (versions_back, views) in
-        [(2, &["history", "audit", "address show 10.1.0.1"][..]), (0, &["pool trend blue"])]
-    {
+    for (versions_back, views) in [
+        (quorate_state::VERSION - 1, &["history", "audit", "address show 10.1.0.1"][..]),
+        (0, &["pool trend blue"]),
+    ] {
         let arguments = vec![format!("--rehearse-upgrade=-{versions_back}")];
         let mut cluster = single(Config { arguments, ..Config::default() }).await?;
         add(cluster.client(), "a").await?;
@@ -353,7 +354,7 @@ async fn the_history_of_the_released_build_survives_a_rollback_and_the_upgrade()
     let all = lines(&events(&client, EventFilter::default()).await?);
     assert_eq!(
         all[1..5],
-        ["Allocated b", "Allocated c", "UpgradeCluster(version=3)", "Allocated d"]
+        ["Allocated b", "Allocated c", "UpgradeCluster(version=4)", "Allocated d"]
     );
     Ok(())
 }

@@ -531,3 +531,60 @@ async fn claims_work_beside_released_programs() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_release_waits_while_the_pod_runs() -> Result<()> {
+    let site = Site::start().await?;
+    let device = train("a", "pair");
+    site.dranet.prepare(&device).await?;
+    let uid = device.request()["claim"]["status"]["reservedFor"][0]["uid"].take();
+    let pod =
+        PodSandboxMetadata { uid: uid.as_str().context("no uid")?.into(), ..Default::default() };
+    site.runtime.add_for(Some(pod), "sandbox", &site.cluster.folder().join("netns"));
+    site.dranet.release(&device).await?;
+    assert_eq!(site.holders().await?, [device.claim_uid.as_str()]);
+    // Its claim does not pass to the next pod either.
+    site.refuses(&train("b", "pair").with_claim(&device.claim_uid), 409, "may still run").await?;
+    // A reconciliation would keep the address, since the sandbox is still listed.
+    site.runtime.stop("sandbox");
+    site.wait_for_holders(&[]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_claims_of_a_pod_on_one_device_never_share_an_address() -> Result<()> {
+    let site = Site::start().await?;
+    site.dranet.prepare(&train("a", "rail").with_claim("first")).await?;
+    site.refuses(&train("a", "rail").with_claim("second"), 503, "its own profile").await?;
+    site.dranet.prepare(&train("a", "plain").with_claim("second")).await?;
+    site.wait_for_holders(&["first", "second"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_device_of_a_pod_has_its_own_table() -> Result<()> {
+    let site = Site::start().await?;
+    let named = |name: &str, device| ClaimedDevice { name: name.into(), ..device };
+    let devices = [
+        (named("vf0", train("a", "rail")), 100),
+        (named("vf1", train("a", "rail")), 10_100),
+        (named("vf2", train("a", "rail").with_claim("other")), 20_100),
+        (named("vf3", ClaimedDevice::of("ml/next", "b", "rail")), 100),
+    ];
+    for (device, table) in devices.iter().chain(devices.iter().rev()) {
+        let answer = site.dranet.prepare(device).await?;
+        assert_eq!([&answer["rules"][0]["table"], &answer["routes"][1]["table"]], [table; 2]);
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_static_addressing_gets_an_address() -> Result<()> {
+    let site = Site::start().await?;
+    let mut device = train("a", "rail");
+    for mode in ["DHCP", "Unnumbered"] {
+        device.config["interface"] = json!({"addressing": mode});
+        site.refuses(&device, 400, mode).await?;
+    }
+    ensure!(site.holders().await?.is_empty());
+    device.config["interface"] = json!({"addressing": "Static"});
+    site.dranet.address(&device).await.map(drop)
+}

@@ -90,7 +90,7 @@ async fn explain_follows_a_pod_from_its_refusal_to_its_address() -> Result<()> {
     let explain = || ok(&cluster, "explain secret-shop/db-0");
     let network = &explain()["networks"][0];
     assert!(
-        network["refused"]["reason"] == "POOL_NOT_FOUND" && network["refused"]["times"] == 2,
+        network["refused"]["reason"] == "POOL_EXHAUSTED" && network["refused"]["times"] == 2,
         "{network:#}"
     );
     assert_eq!([0, 1].map(|i| &network["now"]["pools"][i]["state"]), ["disabled", "unusable"]);

@@ -174,7 +174,8 @@ async fn a_pool_shrinks_widens_and_is_drained() -> Result<()> {
         "pool update p --cidr 10.1.0.0/23",
         "capacity allocated reserved free outside",
     )?;
-    assert_eq!(numbers, json!([509, 1, 2, 506, 1]));
+    // The broadcast address of the running pods is kept back.
+    assert_eq!(numbers, json!([508, 1, 2, 505, 1]));
 
     assert_eq!(run(&cluster, "pool drain p -o name")?.0, "a\nb\n");
     cluster.terminate(0).await?;

@@ -98,7 +98,7 @@ async fn no_range_and_no_other_pool_takes_the_addresses_of_a_tenant() -> Result<
     assert_eq!(got(&add(&named, "bank/a")?)?, "10.3.0.1/24 via none");
     has(&add(&named, "shop/b")?.stdout, &["NO_POOL_FITS", "namespace"])?;
     let wider = node.plugin(cluster.binaries().plugin(), "wider", "10.3.0.0/23")?;
-    assert_eq!(add(&wider, "shop/c")?.addresses()?, ["10.3.0.255"]);
+    assert_eq!(add(&wider, "shop/c")?.addresses()?, ["10.3.1.0"]);
     let same = node.plugin(cluster.binaries().plugin(), "same", "10.3.0.0/24")?;
     has(&add(&same, "shop/d")?.stdout, &["POOL_EXHAUSTED", "bank"])?;
     refused(&cluster, "pool create twin --cidr 10.3.0.0/25", "overlaps pool bank")
@@ -246,7 +246,7 @@ async fn released_programs_use_groups_and_subnets_and_remove_no_limit() -> Resul
         let node = cluster.node("n")?;
         let racks = plugin(&node, old, &["racks"])?;
         let early = add(&racks, "shop/a")?;
-        assert_eq!(early.error_code()?, 101);
+        assert_eq!(early.error_code()?, if release.cluster_version() < 3 { 101 } else { 11 });
         has(&early.stdout, &["labels"])?;
         ensure!(node.files("spool")?.is_empty(), "the plugin takes the outcome for unknown");
         run(&cluster, "node label local/n rack=r2")?;

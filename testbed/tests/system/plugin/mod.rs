@@ -4,4 +4,5 @@ mod agent;
 mod cases;
 mod end_to_end;
 mod identities;
+mod stored_pools;
 mod usable_addresses;

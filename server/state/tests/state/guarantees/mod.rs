@@ -39,6 +39,7 @@ use quorate_state::{At, Changes, Done, Outcome, State};
 pub(crate) use recovering::claim;
 
 use crate::recordings::OnTape as _;
+use crate::sequence::names::{self, NETWORKS};
 use crate::sequence::{Step, World, judged};
 
 /// Number of sequences for each guarantee.
@@ -162,6 +163,16 @@ fn is_router_in_use(state: &State, space: &str, address: IpAddr) -> bool {
             && held.address.addr().is_ipv4() == address.is_ipv4()
             && (held.gateway == Some(address) || held.routes.iter().any(|route| route.gw == text))
     })
+}
+
+/// Whether an address may be the first or the broadcast address of a pod's network, or that of the request's bridge.
+fn may_belong_to_network(state: &State, ask: &Allocate, address: IpAddr) -> bool {
+    let all = allocations(state);
+    let mut used = all.iter().flat_map(|(_, held)| &held.addresses).map(|held| held.address);
+    let mut networks = NETWORKS.iter().map(|text| text.parse().expect("a constant"));
+    state.cluster().version >= 4
+        && used.any(|net| [net.network(), net.broadcast()].contains(&address))
+        || ask.bridge_is_gateway && networks.any(|net| names::address(net, 1) == address)
 }
 
 /// Space, address and owner of each address in use.

@@ -8,7 +8,7 @@ use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release
 use quorate_state::types::{Pod, Stamp};
 use quorate_state::{AddressStatus, At, Done, MAX_RESTING, State, VERSION, WAIT_MS};
 
-use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each};
+use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each, may_belong_to_network};
 use crate::properties::config;
 use crate::sequence::names::{are_one_vm, returns_as};
 use crate::sequence::sequences;
@@ -71,7 +71,9 @@ fn judge(scene: &Scene<'_>) {
         && !allocation
             .own()
             .any(|one| is_router_in_use(&state, &one.pool.space, one.address.addr()))
-        && !had.iter().any(|one| ask.routers.contains(one))
+        && !had
+            .iter()
+            .any(|one| ask.routers.contains(one) || may_belong_to_network(&state, ask, *one))
         && ask.slots.iter().all(|slot| slot.space.is_none() && slot.choices.len() == 1);
     if is_plain && had.len() == 1 && returns_as(&ask.pod, version).is_some() {
         after(1, &mut state, &del(ask));

@@ -147,7 +147,10 @@ impl Model {
     pub(super) fn request<'a>(&self, ask: &'a Allocate) -> Result<Request<'a>, Kind> {
         let mut slots = Vec::new();
         for slot in &ask.slots {
-            let offers = slot.choices.iter().map(|it| self.offers(space_of(ask, slot), it, ask));
+            let offers = self
+                .counted(ask, slot)
+                .into_iter()
+                .map(|it| self.offers(space_of(ask, slot), it, ask));
             slots.push(usable(offers.collect::<Result<Vec<_>, _>>()?.concat()));
         }
         Ok(Request::new(ask, slots))
@@ -286,6 +289,7 @@ impl Model {
             if !self.could_have(request, space, *wanted)
                 && !self.could_reuse(request, space, *wanted)
                 || request.slots[slot][choice].closed.contains(wanted)
+                || request.slots[slot][choice].ends.contains(wanted)
             {
                 return Err(Kind::AddressTaken(*wanted));
             }
@@ -307,7 +311,7 @@ impl Model {
     fn is_router(&self, request: &Request<'_>, space: &str, address: IpAddr) -> bool {
         self.is_gateway(space, address)
             || request.is_own_gateway(address)
-            || request.ask.routers.contains(&address) && !self.may_be_router_pod(space, address)
+            || request.names_router(address) && !self.may_be_router_pod(space, address)
     }
 
     /// Whether only an owner or a cool-down keeps the address from this request.
@@ -423,6 +427,7 @@ impl Model {
     /// Creates missing pools, and stores the addresses of all slots.
     fn hand_over(&mut self, request: Request<'_>, moved: bool, revision: Revision) -> Expected {
         let ask = request.ask;
+        let mut routers = ask.routers.clone();
         let (mut given, mut has_returned) = (Vec::new(), false);
         for (slot, taken) in request.taken.iter().enumerate() {
             let (address, index) = taken.expect("every slot is served");
@@ -432,6 +437,7 @@ impl Model {
             let late = made
                 .filter(|_| choice.routers.is_empty())
                 .and_then(|it| it.spec.gateway.or(self.parent(&it.spec)?.gateway));
+            routers.extend(choice.bridge().filter(|_| ask.bridge_is_gateway && late.is_none()));
             given.push(Given {
                 address,
                 prefix_len: choice.cidr.prefix_len(),
@@ -460,7 +466,7 @@ impl Model {
                     Some(address);
             }
         }
-        for router in &ask.routers {
+        for router in &routers {
             if let Some(near) = given.iter_mut().find(|given| given.subnet().contains(router)) {
                 near.routers.insert(*router);
             }
@@ -495,6 +501,12 @@ pub(super) fn space_of<'a>(ask: &'a Allocate, slot: &'a Slot) -> &'a str {
 impl<'a> Request<'a> {
     pub(super) fn new(ask: &'a Allocate, slots: Vec<Vec<Choice>>) -> Request<'a> {
         Request { ask, taken: vec![None; slots.len()], slots, cursors: BTreeMap::new() }
+    }
+
+    fn names_router(&self, address: IpAddr) -> bool {
+        let mut choices = self.slots.iter().flatten();
+        self.ask.routers.contains(&address)
+            || self.ask.bridge_is_gateway && choices.any(|choice| choice.bridge() == Some(address))
     }
 
     /// Whether an address is the gateway of one of the request's inline ranges.

@@ -70,7 +70,7 @@ impl Model {
     ) -> Result<Vec<(Choice, PoolKey)>, Vec<PoolKey>> {
         let space = space_of(ask, slot);
         let (mut offers, mut names, mut bad) = (Vec::new(), Vec::new(), Vec::new());
-        for choice in &slot.choices {
+        for choice in self.counted(ask, slot) {
             let Ok(found) = self.offers(space, choice, ask) else {
                 bad.push(asked(space, choice));
                 continue;

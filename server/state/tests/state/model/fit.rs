@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 
-use quorate_state::command::{Allocate, InlineRange, PoolChoice, PoolSpec};
+use quorate_state::command::{Allocate, InlineRange, PoolChoice, PoolSpec, Slot};
 use quorate_state::placement::Placement;
 use quorate_state::types::{Order, PoolKey};
 
+use super::allocate::space_of;
 use super::range::{Bounds, Choice};
 use super::subnet::is_place;
 use super::{Kind, Model};
@@ -63,6 +64,19 @@ impl Model {
         Ok(())
     }
 
+    /// From version 4 on, names without a pool do not count, unless the slot has nothing else.
+    pub(super) fn counted<'a>(&self, ask: &Allocate, slot: &'a Slot) -> Vec<&'a PoolChoice> {
+        let exists = |it: &&PoolChoice| {
+            !matches!(self.offers(space_of(ask, slot), it, ask), Err(Kind::PoolNotFound(_)))
+        };
+        let existing = Vec::from_iter(slot.choices.iter().filter(exists));
+        if self.version < 4 || existing.is_empty() {
+            slot.choices.iter().collect()
+        } else {
+            existing
+        }
+    }
+
     pub(super) fn offers(
         &self,
         space: &str,
@@ -118,7 +132,9 @@ impl Model {
             cursor: self.pools.get(&spec.key).and_then(|pool| pool.cursor),
             addresses: self.offered(spec),
             closed: Vec::new(),
+            ends: Vec::new(),
             gateway: None,
+            has_gateway: spec.gateway.or(outer.gateway).is_some(),
             routers: (routes.iter().filter_map(|route| route.gw.parse().ok()))
                 .chain(spec.gateway.or(outer.gateway))
                 .collect(),
@@ -183,8 +199,10 @@ impl Model {
         Ok(Choice {
             addresses,
             closed: Vec::new(),
+            ends: Vec::new(),
             gateway: range.gateway,
             routers: Vec::from_iter(gateway),
+            has_gateway: gateway.is_some_and(|it| it.is_ipv4() == range.cidr.addr().is_ipv4()),
             to_make: pool.is_none().then(|| new.clone()),
             ..self.named(spec)
         })
@@ -216,6 +234,7 @@ impl Choice {
             model.closer(&self.pool.space, *address).is_some_and(|it| !opens.contains(&it))
         };
         self.closed = self.addresses.iter().copied().filter(is_closed).collect();
+        self.ends = model.inner_ends(&self.pool.space, self.cidr);
         self
     }
 }

@@ -328,6 +328,26 @@ impl Model {
         })
     }
 
+    /// From version 4 on: the unused first and broadcast addresses of the pods' networks, except for those of `cidr` itself.
+    fn inner_ends(&self, space: &str, cidr: IpNet) -> Vec<IpAddr> {
+        let given = self.holdings.values().flat_map(|holding| &holding.given);
+        let mut ends = Vec::new();
+        for net in given.filter(|it| self.version >= 4 && it.pool.space == space).map(Given::subnet)
+        {
+            match net {
+                IpNet::V4(_) if net.prefix_len() <= 30 => {
+                    ends.extend([net.network(), net.broadcast()])
+                }
+                IpNet::V6(_) if net.prefix_len() <= 126 => ends.push(net.network()),
+                _ => {}
+            }
+        }
+        ends.retain(|end| {
+            ![cidr.network(), cidr.broadcast()].contains(end) && self.owner(space, *end).is_none()
+        });
+        ends
+    }
+
     /// Whether an operator has allowed a pod to have this address although it is a router.
     fn may_be_router_pod(&self, space: &str, address: IpAddr) -> bool {
         let mut specs = self.pools.values().map(|pool| &pool.spec);

@@ -24,18 +24,30 @@ pub(super) struct Choice {
     pub(super) addresses: Vec<IpAddr>,
     /// Those of them that another pool closes.
     pub(super) closed: Vec<IpAddr>,
+    /// Those of them that are the first or broadcast address of a pod's narrower network.
+    pub(super) ends: Vec<IpAddr>,
     /// Gateway of an inline range or a new subnet, which this request does not get.
     pub(super) gateway: Option<IpAddr>,
     /// Gateway and next hops of an address that it gives, of either family.
     pub(super) routers: Vec<IpAddr>,
+    /// Whether a pod gets a gateway with its address.
+    pub(super) has_gateway: bool,
     /// Set if the pool does not exist.
     pub(super) to_make: Option<PoolSpec>,
 }
 
 impl Choice {
-    /// The addresses that no other pool closes.
+    /// The address of a bridge that is the gateway.
+    pub(super) fn bridge(&self) -> Option<IpAddr> {
+        addresses_of(self.cidr).get(1).copied().filter(|_| !self.has_gateway)
+    }
+
+    /// The addresses that no other pool closes, and no pod keeps back.
     pub(super) fn open(&self) -> impl Iterator<Item = IpAddr> {
-        self.addresses.iter().copied().filter(|address| !self.closed.contains(address))
+        self.addresses
+            .iter()
+            .copied()
+            .filter(|address| !self.closed.contains(address) && !self.ends.contains(address))
     }
 }
 
@@ -149,7 +161,10 @@ impl Model {
             return capacity_of_parent(spec);
         }
         let mut all = self.offered(spec);
-        all.retain(|address| !self.is_gateway(&spec.key.space, *address));
+        let ends = self.inner_ends(&spec.key.space, spec.cidr);
+        all.retain(|address| {
+            !self.is_gateway(&spec.key.space, *address) && !ends.contains(address)
+        });
         all
     }
 

@@ -31,6 +31,7 @@ pub(super) fn check(state: &State, model: &Model) {
     let is_free_in = |spec: &PoolSpec, address| {
         let outer = model.parent(spec).unwrap_or(spec);
         model.offered(spec).contains(&address)
+            && !model.inner_ends(space, spec.cidr).contains(&address)
             && spec.placement.per_node.is_none()
             && (outer == spec || !spec.placement.nodes.is_empty())
             && !(spec.disabled || outer.disabled)
@@ -43,8 +44,10 @@ pub(super) fn check(state: &State, model: &Model) {
             |address| given.clone().any(|one| one.pool == *key && one.address == address);
         let is_inside = |address| offered.contains(&address) && !model.is_gateway(space, address);
         let fits = |&address: &IpAddr| match (wanted, state.address(space, address)) {
-            (Wanted::InUse, AddressStatus::Allocated(_))
-            | (Wanted::Resting, AddressStatus::Cooling(_)) => true,
+            (Wanted::InUse, AddressStatus::Allocated(_)) => {
+                offered.contains(&address) || is_given(address)
+            }
+            (Wanted::Resting, AddressStatus::Cooling(_)) => offered.contains(&address),
             (Wanted::Given, _) => is_given(address),
             (Wanted::Outside, _) => is_given(address) && !is_inside(address),
             (Wanted::Free, AddressStatus::Free) => {

@@ -119,6 +119,7 @@ fn allocate(ask: &Allocate) -> v1::AllocateRequest {
         machine_id: &ask.machine_id,
         replaces: ask.replaces.clone(),
         live_migration: ask.live_migration,
+        bridge_is_gateway: ask.bridge_is_gateway,
         routers: texts(&ask.routers)
     })
 }

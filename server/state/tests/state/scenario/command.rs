@@ -175,7 +175,7 @@ impl Runner {
                 &WHO[..],
                 &["requested", "pod", "uid", "boot", "pool", "or-pool", "range", "or-range"],
                 &["first", "last", "exclude", "gateway", "whole", "lenient", "in"],
-                &["replaces", "identity", "live-migration", "routers"],
+                &["replaces", "identity", "live-migration", "routers", "bridge"],
             ]
             .concat(),
         )?;
@@ -187,6 +187,7 @@ impl Runner {
             requested: words.list("requested")?,
             pod: pod(words),
             live_migration: words.has("live-migration"),
+            bridge_is_gateway: words.has("bridge"),
             netns: Netns::default(),
             boot_id: boot(words, self.stamp(words)?),
             machine_id: words.text_or("machine", "m1"),

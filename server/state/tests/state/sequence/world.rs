@@ -235,6 +235,7 @@ impl World {
             boot_id: boot(self.now(&ask.who.key().node.name, ask.stamp)),
             machine_id: machine(ask.machine),
             live_migration: ask.machine != 3,
+            bridge_is_gateway: ask.machine == 2 && state.cluster().version >= 4,
             // Some name the other sandbox of their pod, which is wrong if they are repeated elsewhere.
             replaces: (ask.machine == 1).then(|| format!("ctr{}", ask.who.container ^ 1)),
             routers: Vec::from_iter(router.map(|(net, offset)| address(network(net), offset))),
