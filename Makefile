@@ -68,9 +68,9 @@ fix: ## Fix the format, and lints that can be fixed automatically
 	@$(ENV) cargo fmt --all
 
 bench: ## Measure single allocations and throughput, compared with etcd (ARGS="--rounds 3 --before FOLDER")
-	@scripts/setup.sh bench
+	@scripts/setup.sh etcd
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
-	@$(ENV) $(BUILT)/release/quorate-bench allocation $(ARGS)
+	@$(ENV) PATH="$$QUORATE_TOOLS/etcd/usr/bin:$$PATH" $(BUILT)/release/quorate-bench allocation $(ARGS)
 
 bench-fleet: setup ## Measure what 50, 500 and 5,000 nodes cost the replicas, at rest and in faults (ARGS="--nodes 50")
 	@$(ENV) cargo build --release --locked $(BINARIES) -p quorate-bench
@@ -130,7 +130,7 @@ e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on th
 # the default NEMESIS is `none`.
 RUN := $(strip $(WORKLOAD)$(NEMESIS)$(TIME)$(RATE))
 SEEDED = $(if $(SEED),--seed $(SEED))
-# The whole suites have a run that begins with the last release.
+# The whole suites have a run that begins with release 0.2.0.
 RELEASED = $(if $(RUN)$(filter --quick,$(ARGS)),,QUORATE_RELEASED=$$(scripts/released.sh --build 879ec7f); export QUORATE_RELEASED;)
 
 jepsen: ## Check guarantees under real faults; needs root: the suite, or one run (WORKLOAD= NEMESIS= TIME= SEED= RATE=)

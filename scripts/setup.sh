@@ -12,7 +12,8 @@
 #   scripts/setup.sh arm64     also compilers for arm64 and qemu-user, for `make test-arm64`
 #   scripts/setup.sh helm      also Helm, for `make validate-deploy`
 #   scripts/setup.sh jepsen    also tools that cause network, disk and clock faults, for `make jepsen`
-#   scripts/setup.sh bench     also etcd and GNU time, for `make bench` and `make bench-shim`
+#   scripts/setup.sh bench     also GNU time, for `make bench-shim`
+#   scripts/setup.sh etcd      also the etcd of Debian's testing, for `make bench`
 #   scripts/setup.sh instructions  also valgrind, for `make instructions`
 #   scripts/setup.sh lint      also rustfmt, clippy, shellcheck and actionlint
 #   scripts/setup.sh python    also ruff and mypy
@@ -183,6 +184,25 @@ conda_install() {
   micromamba create --quiet --yes --prefix "$QUORATE_TOOLS/$name" --channel conda-forge "$@" >/dev/null
 }
 
+# Unpacks a package of Debian's testing from the machine's own mirror, and installs nothing: unpack_newest FOLDER PACKAGE
+unpack_newest() (
+  say "unpacking $2 of Debian's testing"
+  apt_update
+  scratch="$(mktemp -d)"
+  trap 'rm -rf "$scratch"' EXIT
+  chown _apt "$scratch"
+  cd "$scratch"
+  mkdir -p lists/partial "$QUORATE_TOOLS/$1"
+  # shellcheck disable=SC2016
+  mirror="$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)"
+  [ -n "$mirror" ] || die "apt knows no mirror of Debian. Unpack $2 into $QUORATE_TOOLS/$1 yourself"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror forky main" >sources.list
+  apt=(apt-get -qq -o Dir::Etc::SourceList="$PWD/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::Lists="$PWD/lists" -o Dir::Cache="$PWD")
+  "${apt[@]}" update
+  "${apt[@]}" download "$2"
+  dpkg -x ./*.deb "$QUORATE_TOOLS/$1"
+)
+
 level="${1:-}"
 packages="$(
   missing_packages
@@ -229,6 +249,8 @@ case "$level" in
   release) { have crane && have syft; } || conda_install release crane syft ;;
   lint | verify) have actionlint || conda_install actionlint actionlint ;;&
   verify) have cargo-deny || ! have micromamba || conda_install cargo-deny cargo-deny ;;
+  # The 3.4 of Debian 12 and conda-forge is half as fast as later releases.
+  etcd) [ -x "$QUORATE_TOOLS/etcd/usr/bin/etcd" ] || unpack_newest etcd etcd-server ;;
   python) { have ruff && have mypy; } || conda_install python ruff mypy ;;
   # The tests also run without it, one crate after the other.
   test) have cargo-nextest || ! have micromamba || conda_install nextest cargo-nextest ;;
