@@ -215,6 +215,10 @@ impl Call {
             Ok((result, lock)) => (Ok(result), lock),
             Err(failure) => (Err(failure), None),
         };
+        // The tables that a claim had in its last pod may be in use in this one.
+        let is_same_pod =
+            |it: &Record| allocation.pod.as_ref().is_none_or(|pod| pod.uid == it.pod_uid);
+        let earlier = earlier.filter(|it| tables_lock.is_none() || is_same_pod(it));
         let (document, printed) = self.document(new, earlier.as_ref(), &allocation);
         let printed = Printed { is_first, ..printed };
         let kept = self.keep(session, begun, request, (&allocation, incarnation), printed);

@@ -85,7 +85,7 @@ impl Provider {
             socket: settings.dra_socket.clone(),
             plugin: InstalledPlugin::new(plugin, &settings.paths),
             turns: Turns::new(),
-            running: RunningPods::new(&agent.dir, settings),
+            running: RunningPods::new(agent, settings),
             requests,
         }))
     }

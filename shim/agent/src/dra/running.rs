@@ -5,12 +5,14 @@
 //! waits, and its reconciliation treats that like any lost release.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_netconf::config::settings::CLAIM_DEL_BUDGET;
+use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
+use quorate_shim::node::NodeFile;
 use quorate_shim::reclaim::claims::{PodSandbox, is_running};
-use quorate_shim::statedir::StateDir;
 use quorate_shim::{kernel, ledger};
 use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
@@ -19,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::LAST_MOMENT;
 use super::plugin::InstalledPlugin;
 use super::request::Device;
+use crate::agent::Agent;
 use crate::reconcile::Sockets;
 use crate::reconcile::runtimes::Runtimes;
 use crate::reconcile_loop::pass_settings;
@@ -26,15 +29,17 @@ use crate::settings::Run;
 
 /// How long a call waits for the runtimes.
 const LIST_TIME: Duration = Duration::from_secs(1);
+/// How long a release without a record waits for the cluster. In an outage, it must still reach the spool.
+const ASK_TIME: Duration = Duration::from_millis(500);
 /// Pause between two listings while a release waits.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// See the module.
 #[derive(Debug)]
 pub(super) struct RunningPods {
-    dir: StateDir,
+    agent: Arc<Agent>,
     runtimes: Mutex<Runtimes>,
-    /// By device and network. Each had a ledger record, which limits their number.
+    /// By device and network. Each had addresses, which limits their number.
     waiting: Mutex<BTreeMap<(Device, String), WaitingRelease>>,
     postponed: Notify,
 }
@@ -46,7 +51,7 @@ struct WaitingRelease {
 }
 
 impl RunningPods {
-    pub(super) fn new(dir: &StateDir, settings: &Run) -> RunningPods {
+    pub(super) fn new(agent: &Arc<Agent>, settings: &Run) -> RunningPods {
         let sockets = match pass_settings(&settings.runtime).sockets {
             // Such an agent needs no runtime.
             Sockets::Given(given) if settings.no_reconcile => Sockets::IfThere(given),
@@ -54,7 +59,7 @@ impl RunningPods {
         };
         let runtimes = Runtimes::new(sockets).into();
         RunningPods {
-            dir: dir.clone(),
+            agent: Arc::clone(agent),
             runtimes,
             waiting: Mutex::default(),
             postponed: Notify::new(),
@@ -63,17 +68,25 @@ impl RunningPods {
 
     /// The uid of the pod that got a device's addresses in this boot, if the ledger names it.
     pub(super) async fn holder(&self, device: &Device, network: &str) -> Option<String> {
-        let Device { claim_uid: container_id, ifname } = device.clone();
-        let attachment = Attachment {
-            container_id,
-            ifname,
-            network: network.to_owned(),
-            ..Attachment::default()
-        };
-        let file = self.dir.ledger().join(attachment.file_name());
-        let record = spawn_blocking(move || ledger::read(&file)).await.ok()?.ok()??;
-        let has_rebooted = kernel::boot_id().is_ok_and(|boot_id| boot_id != record.boot_id);
-        Some(record.pod_uid).filter(|uid| !uid.is_empty() && !has_rebooted)
+        let record = self.record(device, network).await?;
+        of_this_boot(record.pod_uid, &record.boot_id)
+    }
+
+    async fn record(&self, device: &Device, network: &str) -> Option<ledger::Record> {
+        let file = self.agent.dir.ledger().join(attachment(device, network).file_name());
+        spawn_blocking(move || ledger::read(&file)).await.ok()?.ok()?
+    }
+
+    /// [`RunningPods::holder`] by the cluster's answer, for a record that is lost or damaged.
+    async fn holder_in_cluster(&self, device: &Device, network: &str) -> Option<String> {
+        let node = NodeFile::read(self.agent.node_file()).ok()?;
+        let client = self.agent.connection.client(&node).ok()?;
+        let own =
+            Attachment { cluster: node.cluster, node: node.node, ..attachment(device, network) };
+        let request = v1::GetAttachmentRequest { attachment: Some(own.to_wire()), caller: None };
+        let allocation =
+            Box::pin(client.get_attachment(request, ASK_TIME)).await.ok()?.allocation?;
+        of_this_boot(allocation.pod?.uid, &allocation.boot_id)
     }
 
     /// Whether a pod runs, or a runtime does not answer.
@@ -89,7 +102,11 @@ impl RunningPods {
 
     /// Lets a release wait if its pod may still run, and returns whether it does. The caller must have the device's turn.
     pub(super) async fn postpone(&self, device: &Device, network: &str) -> bool {
-        let Some(pod_uid) = self.holder(device, network).await else { return false };
+        let holder = match self.record(device, network).await {
+            Some(record) => of_this_boot(record.pod_uid, &record.boot_id),
+            None => self.holder_in_cluster(device, network).await,
+        };
+        let Some(pod_uid) = holder else { return false };
         if !self.may_run(&pod_uid).await {
             return false;
         }
@@ -131,4 +148,16 @@ impl RunningPods {
             }
         }
     }
+}
+
+/// The attachment of a device, without its node.
+fn attachment(device: &Device, network: &str) -> Attachment {
+    let Device { claim_uid: container_id, ifname } = device.clone();
+    Attachment { container_id, ifname, network: network.to_owned(), ..Attachment::default() }
+}
+
+/// The uid of a pod, unless DRANET has not named it, or the node has rebooted since its ADD.
+fn of_this_boot(pod_uid: String, boot_id: &str) -> Option<String> {
+    let has_rebooted = kernel::boot_id().is_ok_and(|present| present != boot_id);
+    (!pod_uid.is_empty() && !has_rebooted).then_some(pod_uid)
 }

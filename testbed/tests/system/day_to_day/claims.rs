@@ -545,6 +545,10 @@ async fn a_release_waits_while_the_pod_runs() -> Result<()> {
     assert_eq!(site.holders().await?, [device.claim_uid.as_str()]);
     // Its claim does not pass to the next pod either.
     site.refuses(&train("b", "pair").with_claim(&device.claim_uid), 409, "may still run").await?;
+    // If the record is lost, the cluster still knows the pod.
+    std::fs::remove_file(site.worker.node.folder().join("state/ledger/claim-a:0000-8a-00-0:pair"))?;
+    site.dranet.release(&device).await?;
+    assert_eq!(site.holders().await?, [device.claim_uid.as_str()]);
     // A reconciliation would keep the address, since the sandbox is still listed.
     site.runtime.stop("sandbox");
     site.wait_for_holders(&[]).await
@@ -573,6 +577,8 @@ async fn each_device_of_a_pod_has_its_own_table() -> Result<()> {
         let answer = site.dranet.prepare(device).await?;
         assert_eq!([&answer["rules"][0]["table"], &answer["routes"][1]["table"]], [table; 2]);
     }
+    let inherited = named("vf3", train("a", "rail").with_claim("claim-b"));
+    assert_eq!(site.dranet.prepare(&inherited).await?["rules"][0]["table"], 30_100);
     Ok(())
 }
 
