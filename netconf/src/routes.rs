@@ -56,7 +56,7 @@ pub fn warnings(routes: &[Route], ips: &[Ip]) -> Vec<String> {
         match route.gw {
             None if !has_gateway => on_link.push(route.dst),
             None if route.scope == Some(Route::ON_LINK) => warn(
-                "has scope 253, but CNI plugins add the gateway to it, and from their release 1.6.0 on no pod starts. \
+                "has scope 253, but CNI plugins add the gateway to it. With plugins 1.6.0 or later, no pod starts. \
                  Use it only with DRANET, or remove the gateway and give the other routes a gw",
             ),
             Some(hop) if hop.is_unspecified() || is_link_local(hop) || ips.is_empty() => {}

@@ -111,7 +111,7 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_POOL_CONTROLLER", value_name = "CLUSTER", default_value = "")]
     pub pool_controller: String,
 
-    /// The Kubernetes cluster whose controller must run. `doctor` and an alert then miss it even if this leader has never heard it.
+    /// The Kubernetes cluster whose controller must run. `doctor` and an alert then report it as silent even if this leader has never heard it.
     #[arg(long, env = "QUORATE_EXPECTED_CONTROLLER", value_name = "CLUSTER")]
     pub expected_controller: Option<String>,
 

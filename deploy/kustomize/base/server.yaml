@@ -98,7 +98,6 @@ spec:
             # until that one is back. A variable instead of the flag, which the images of 0.1.0 would refuse.
             - name: QUORATE_STOP_WAIT_S
               value: "300"
-            # Also without a controller, so that turning it on restarts no replica.
             - { name: QUORATE_POOL_CONTROLLER, value: "kubernetes" }
             # Nodes can enrol once these files exist.
             - { name: QUORATE_NODE_CA_CERT, value: /etc/quorate/node-ca/tls.crt }

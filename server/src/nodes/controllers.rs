@@ -23,7 +23,7 @@ type LastCall = (Tenure, Option<v1::ControllerStatus>);
 /// Clones share the calls.
 #[derive(Clone, Debug, Default)]
 pub struct Controllers {
-    /// The cluster whose controller must run, so that a new leader misses it too.
+    /// The cluster whose controller must run, so that a new leader notices its silence too.
     expected: Option<String>,
     calls: Arc<Mutex<BTreeMap<String, LastCall>>>,
 }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_leader_misses_only_the_expected_controller() {
+    fn a_new_leader_waits_only_for_the_expected_controller() {
         let at = |term, seconds| Tenure { term, elapsed: Duration::from_secs(seconds) };
         let all = Controllers::expecting(Some("east".into()));
         let silent = |now| {

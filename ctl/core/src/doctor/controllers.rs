@@ -13,14 +13,14 @@ pub(super) fn check(survey: &Survey) -> Option<Check> {
         return None;
     }
     let silent = all.iter().filter(|it| it.is_silent);
-    let silent = silent.map(|it| format!("{}: for at least {}", it.cluster, roughly(it.silent_ms)));
+    let silent =
+        silent.map(|it| format!("{}: silent for at least {}", it.cluster, roughly(it.silent_ms)));
     let statuses = all.iter().filter_map(|it| Some((&it.cluster, it.status.as_ref()?)));
     let unready = statuses.clone().map(|(_, it)| it.unready_objects).reduce(u64::saturating_add);
-    let summary = unready
-        .map_or("no status yet".to_owned(), |count| format!("objects that are not ready: {count}"));
+    let summary = unready.map(|count| format!("objects that are not ready: {count}"));
     let problems = statuses
         .flat_map(|(cluster, it)| it.problems.iter().map(move |text| format!("{cluster}: {text}")));
-    let check = Check::new("controller", Some(summary))
+    let check = Check::new("controller", summary)
         .find(
             Warning,
             "A controller does not report, so changes of objects and labels may have no effect.",

@@ -28,7 +28,18 @@ pub(super) fn certificates(survey: &Survey) -> Check {
                 .then(|| certificate_problem.clone())
         })
     };
+    let unusable = survey.replicas.iter().filter_map(|(endpoint, answer)| {
+        let error =
+            answer.as_ref().err().filter(|error| error.code == tonic::Code::Unauthenticated)?;
+        Some(format!("{}: {}", endpoint.name, error.message))
+    });
     replicas::certificates(survey)
+        .find(
+            Warning,
+            "Connections to replicas fail because of a certificate.",
+            "docs/operate/certificates.md",
+            unusable,
+        )
         .find(Warning, "Nodes cannot renew their certificates.", FAILS, failing(true))
         .find(
             Warning,

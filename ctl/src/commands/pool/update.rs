@@ -82,9 +82,11 @@ pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: 
          only through a router",
         old.name, old.cidr
     ));
-    if let Ok(IpNet::V4(network)) = old.cidr.parse()
-        && !keeps_broadcast_back(session).await
-    {
+    if keeps_broadcast_back(session).await {
+        print_note(
+            "note: until then, the pool keeps back the first and the broadcast address of their network",
+        );
+    } else if let Ok(IpNet::V4(network)) = old.cidr.parse() {
         print_note(&format!(
             "warning: they cannot reach a pod that gets their broadcast address. Keep it back: `quoratectl reservation \
              create {} --space {}`",

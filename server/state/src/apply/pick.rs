@@ -168,7 +168,7 @@ impl<'s, 'a> Search<'s, 'a> {
             return Some(owner.unpack().attachment.to_string());
         }
         if self.state.is_inner_end(side, choice.cidr, number(address)) {
-            return Some("running pods, as their network or broadcast address".to_owned());
+            return Some("pods, as a network or broadcast address".to_owned());
         }
         if let Some(handover) = side.handovers.closing(number(address), number(address)) {
             return Some(format!("the handover of {}", handover.spec.cidr));

@@ -87,6 +87,9 @@ async fn a_mistake_blocks_no_other_object(site: &Site) -> Result<()> {
     let route = json!({"cidr": "10.33.0.0/24", "routes": [{"dst": "nowhere"}]});
     site.create("pools/c-route", route).await?;
     site.until("pools/c-route", "False Refused: spec.routes[0].dst").await?;
+    let far = json!({"spec": {"routes": [{"dst": "0.0.0.0/0", "gw": "10.99.0.1"}]}});
+    site.patch("pools/c-route", far).await?;
+    site.until("pools/c-route", "True Applied: the route to 0.0.0.0/0 has the next hop").await?;
     site.remove("pools/c-route").await?;
     site.create("reservations/unnamed", json!({"first": "10.1.0.77", "identity": "db"})).await?;
     site.until("reservations/unnamed", "False Refused: spec.identity").await?;

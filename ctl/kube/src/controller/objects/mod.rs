@@ -22,6 +22,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kube::runtime::events::EventType;
 use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, Result};
+use quorate_netconf::routes::warnings_of_pool;
 use tokio::time::Instant;
 
 use super::mirror::Mirror;
@@ -313,11 +314,14 @@ fn about_one_object(error: Error) -> Result<Verdict> {
 fn status_after(object: &Object, verdict: &Verdict, stored: Option<&Stored>) -> Option<Status> {
     let reserved = object.status.declares.as_ref().filter(|_| object.kind == Kind::Reservation);
     let is_outside = stored.zip(reserved).is_some_and(|(stored, key)| stored.outside.contains(key));
+    let route_warning = object.pool().and_then(|pool| warnings_of_pool(pool).into_iter().next());
     let (why, message) = match verdict {
         Verdict::Equal | Verdict::Changed if is_outside => {
             (Why::Applied, "no pool of its space has these addresses, so it has no effect yet")
         }
-        Verdict::Equal | Verdict::Changed => (Why::Applied, ""),
+        Verdict::Equal | Verdict::Changed => {
+            (Why::Applied, route_warning.as_deref().unwrap_or_default())
+        }
         Verdict::Condition(why, message) => (*why, message.as_str()),
         Verdict::Failed(message) => (Why::Waiting, message.as_str()),
         Verdict::Nothing | Verdict::Outdated => return None,
