@@ -65,6 +65,10 @@ impl Model {
                 self.end(key);
             }
             self.fence(key, ask.stamp);
+            // That sandbox may have had the end of a network, or been the last pod in one.
+            for choice in request.slots.iter_mut().flatten() {
+                choice.ends = self.inner_ends(&choice.pool.space, choice.cidr);
+            }
         }
         let launchers = if ask.live_migration { self.counterparts(ask) } else { Vec::new() };
         let moves = moves || launchers.iter().any(|key| self.shares(&mut request, key));
