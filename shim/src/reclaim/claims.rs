@@ -29,9 +29,30 @@ pub struct PodSandbox {
     pub created_ns: u64,
 }
 
-/// Whether a pod has a running sandbox. Its claims keep their addresses then, even if the kubelet has released them: it does
-/// that early for a pod that was deleted by force.
-pub fn is_running(pod_uid: &str, sandboxes: &[PodSandbox]) -> bool {
+/// The pod that has got a claim's addresses in this boot.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Holder {
+    /// There is none, or DRANET has not named it.
+    Nobody,
+    /// Its uid.
+    Pod(String),
+    /// The ledger has no record, and the cluster does not answer. So it can be any pod.
+    Unknown,
+}
+
+impl Holder {
+    /// Whether it may have a running sandbox. The claim keeps its addresses then, even if the kubelet has released it: the
+    /// kubelet does that early for a pod that was deleted by force.
+    pub fn may_run(&self, sandboxes: &[PodSandbox]) -> bool {
+        match self {
+            Holder::Nobody => false,
+            Holder::Pod(uid) => is_running(uid, sandboxes),
+            Holder::Unknown => sandboxes.iter().any(|sandbox| sandbox.is_running),
+        }
+    }
+}
+
+fn is_running(pod_uid: &str, sandboxes: &[PodSandbox]) -> bool {
     sandboxes.iter().any(|sandbox| sandbox.is_running && sandbox.pod.uid == pod_uid)
 }
 

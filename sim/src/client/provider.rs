@@ -2,28 +2,33 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use quorate_proto::reason::Effect;
-use quorate_shim::reclaim::claims::is_running;
+use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
+use quorate_shim::reclaim::claims::Holder;
 use quorate_state::planted;
 
-use super::agent;
 use super::dranet::{interrupts_calls, listing, note, repeats_calls};
 use super::files::SpooledCall;
 use super::kubelet::{Pod, chance, killable, pause};
 use super::node::Node;
 use super::plugin::{self, PluginProcess};
+use super::{agent, call};
 use crate::event::Attachment;
+use crate::runtime::world;
 
 const RELEASED_AGAIN: &str = "claim: a killed DEL runs once more";
 const ABORTED: &str = "claim: the agent aborts an ADD whose answer is lost";
 const NOT_SENT: &str = "claim: an ADD fails because its spool is not delivered";
 const ADD_ENDED: &str = "claim: an ADD ends with its agent";
 const POSTPONED: &str = "claim: a release waits until its pod has stopped";
+const ASKED: &str = "claim: a release without a record asks the cluster for its pod";
 const LATE_DEL: &str = "claim: a DEL outlives its agent, and runs after the next ADD";
 /// What a campaign must have seen of these calls.
-pub(crate) const STEPS: [&str; 6] =
-    [POSTPONED, RELEASED_AGAIN, ABORTED, NOT_SENT, ADD_ENDED, LATE_DEL];
+pub(crate) const STEPS: [&str; 7] =
+    [POSTPONED, ASKED, RELEASED_AGAIN, ABORTED, NOT_SENT, ADD_ENDED, LATE_DEL];
 
 /// `GetProfileConfig`. `leaves` is the percentage of first answers that come after DRANET has left.
 pub(super) async fn prepare(
@@ -108,17 +113,36 @@ pub(super) async fn release(node: &Node, claim: &Attachment) {
 /// A `ReleaseProfileConfig` for a pod that may still run.
 pub(super) async fn release_when_stopped(node: Node, claim: Attachment) {
     let ns = node.boot_ns();
-    let holder = node.files().ledger.get(&claim).map(|record| record.pod.uid.clone());
-    planted!(ReleasesUnderRunningPod => let holder = None::<String>);
-    let runs = || holder.as_ref().is_some_and(|uid| is_running(uid, &listing(&node).sandboxes));
-    if runs() {
+    let mut holder = holder_of(&node, &claim).await;
+    planted!(ReleasesUnderRunningPod => holder = Holder::Nobody);
+    if holder.may_run(&listing(&node).sandboxes) {
         note(&node, POSTPONED);
     }
-    while runs() {
+    while holder.may_run(&listing(&node).sandboxes) {
         pause(50, 200).await;
+        if holder == Holder::Unknown {
+            holder = holder_of(&node, &claim).await;
+        }
     }
     plugin::del_at(&PluginProcess::new(&node), &claim, ns).await;
     node.pod_ended();
+}
+
+async fn holder_of(node: &Node, claim: &Attachment) -> Holder {
+    if let Some(record) = node.files().ledger.get(claim) {
+        return Holder::Pod(record.pod.uid.clone());
+    }
+    note(node, ASKED);
+    let request =
+        v1::GetAttachmentRequest { caller: None, attachment: Some(plugin::to_wire(claim)) };
+    let deadline = world::after(Duration::from_millis(250));
+    match call::call(node, request, deadline, IpamClient::get_attachment).await {
+        Ok(answer) => answer
+            .allocation
+            .and_then(|it| it.pod)
+            .map_or(Holder::Nobody, |pod| Holder::Pod(pod.uid)),
+        Err(_) => Holder::Unknown,
+    }
 }
 
 /// A DEL that begins long after DRANET's call has failed. `ns` is the time that the agent has passed for its stamp.

@@ -228,8 +228,7 @@ impl Plan {
             racks.has_bridges = !has(FaultKind::Upgrade) && rng.random_bool(0.5);
         }
         if let Some(claims) = &mut self.claims {
-            // The agent finds the pod of a release in its ledger.
-            claims.releases_early = claims.names_pods && !has(FaultKind::NodeFiles);
+            claims.releases_early = claims.names_pods;
         }
     }
 

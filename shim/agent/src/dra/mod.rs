@@ -23,6 +23,7 @@ use hyper::StatusCode;
 use quorate_netconf::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
 use quorate_shim::failure::LOST_DATA;
 use quorate_shim::kernel;
+use quorate_shim::reclaim::claims::Holder;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -129,13 +130,15 @@ impl Provider {
             self.turns.take(Verb::Add, &request.device, caller, deadline - LEAST_BUDGET).await?;
         if let Some(pod) = &request.pod {
             self.requests.note(pod);
-            if let Some(holder) = self.running.holder(&request.device, &request.profile).await
-                && holder != pod.uid
-                && self.running.may_run(&holder).await
-            {
+            let earlier = self.running.predecessor(&request.device, &request.profile, &pod.uid);
+            if let Some(holder) = Box::pin(earlier).await {
+                let (which, source) = match holder {
+                    Holder::Pod(uid) => (format!(" (uid {uid})"), "the container runtime answers"),
+                    _ => (String::new(), "the replicas answer"),
+                };
                 let message = format!(
-                    "an earlier pod (uid {holder}) may still run with this claim's addresses: wait until it has stopped, and \
-                     check that the container runtime answers"
+                    "an earlier pod{which} may still run with this claim's addresses: wait until it has stopped, and \
+                     check that {source}"
                 );
                 return Err(CallFailure::new(StatusCode::CONFLICT, message));
             }

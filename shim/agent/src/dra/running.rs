@@ -12,7 +12,7 @@ use quorate_netconf::config::settings::CLAIM_DEL_BUDGET;
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
 use quorate_shim::node::NodeFile;
-use quorate_shim::reclaim::claims::{PodSandbox, is_running};
+use quorate_shim::reclaim::claims::{Holder, PodSandbox};
 use quorate_shim::{kernel, ledger};
 use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
@@ -29,8 +29,10 @@ use crate::settings::Run;
 
 /// How long a call waits for the runtimes.
 const LIST_TIME: Duration = Duration::from_secs(1);
-/// How long a release without a record waits for the cluster. In an outage, it must still reach the spool.
-const ASK_TIME: Duration = Duration::from_millis(500);
+/// How long a call waits for the cluster to name a pod. In an outage, its ADD must still fail quickly.
+const ASK_TIME: Duration = Duration::from_millis(250);
+/// Most releases that wait. A further one counts as lost.
+const MAX_WAITING: usize = 4096;
 /// Pause between two listings while a release waits.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -39,14 +41,14 @@ const PAUSE: Duration = Duration::from_secs(2);
 pub(super) struct RunningPods {
     agent: Arc<Agent>,
     runtimes: Mutex<Runtimes>,
-    /// By device and network. Each had addresses, which limits their number.
+    /// By device and network.
     waiting: Mutex<BTreeMap<(Device, String), WaitingRelease>>,
     postponed: Notify,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct WaitingRelease {
-    pod_uid: String,
+    holder: Holder,
     boot_ns: u64,
 }
 
@@ -66,33 +68,55 @@ impl RunningPods {
         }
     }
 
-    /// The uid of the pod that got a device's addresses in this boot, if the ledger names it.
-    pub(super) async fn holder(&self, device: &Device, network: &str) -> Option<String> {
-        let record = self.record(device, network).await?;
-        of_this_boot(record.pod_uid, &record.boot_id)
-    }
-
-    async fn record(&self, device: &Device, network: &str) -> Option<ledger::Record> {
+    /// The pod of a device's addresses. If the ledger has no readable record, the cluster gets `limit` to name it.
+    async fn holder(&self, device: &Device, network: &str, limit: Duration) -> Holder {
         let file = self.agent.dir.ledger().join(attachment(device, network).file_name());
-        spawn_blocking(move || ledger::read(&file)).await.ok()?.ok()?
+        match spawn_blocking(move || ledger::read(&file)).await {
+            Ok(Ok(Some(record))) => of_this_boot(record.pod_uid, &record.boot_id),
+            _ => self.holder_in_cluster(device, network, limit).await.unwrap_or(Holder::Unknown),
+        }
     }
 
-    /// [`RunningPods::holder`] by the cluster's answer, for a record that is lost or damaged.
-    async fn holder_in_cluster(&self, device: &Device, network: &str) -> Option<String> {
+    async fn holder_in_cluster(
+        &self,
+        device: &Device,
+        network: &str,
+        limit: Duration,
+    ) -> Option<Holder> {
         let node = NodeFile::read(self.agent.node_file()).ok()?;
         let client = self.agent.connection.client(&node).ok()?;
         let own =
             Attachment { cluster: node.cluster, node: node.node, ..attachment(device, network) };
         let request = v1::GetAttachmentRequest { attachment: Some(own.to_wire()), caller: None };
-        let allocation =
-            Box::pin(client.get_attachment(request, ASK_TIME)).await.ok()?.allocation?;
-        of_this_boot(allocation.pod?.uid, &allocation.boot_id)
+        let answer = Box::pin(client.get_attachment(request, limit)).await.ok()?;
+        let allocation = answer.allocation.unwrap_or_default();
+        Some(of_this_boot(allocation.pod.unwrap_or_default().uid, &allocation.boot_id))
     }
 
-    /// Whether a pod runs, or a runtime does not answer.
-    pub(super) async fn may_run(&self, pod_uid: &str) -> bool {
+    /// Whether a holder runs, or a runtime does not answer.
+    async fn may_run(&self, holder: &Holder) -> bool {
+        if *holder == Holder::Nobody {
+            return false;
+        }
         let listed = timeout(LIST_TIME, self.sandboxes()).await.ok().flatten();
-        listed.is_none_or(|sandboxes| is_running(pod_uid, &sandboxes))
+        listed.is_none_or(|sandboxes| holder.may_run(&sandboxes))
+    }
+
+    /// The other pod that may still run with the addresses for which this pod asks.
+    pub(super) async fn predecessor(
+        &self,
+        device: &Device,
+        network: &str,
+        pod_uid: &str,
+    ) -> Option<Holder> {
+        let mut holder = self.holder(device, network, ASK_TIME).await;
+        if holder == Holder::Unknown {
+            // A new claim has no record either. But a claim passes to another pod only after a release.
+            let key = (device.clone(), network.to_owned());
+            holder = self.waiting.lock().await.get(&key)?.holder.clone();
+        }
+        let is_other = holder != Holder::Pod(pod_uid.to_owned());
+        (is_other && self.may_run(&holder).await).then_some(holder)
     }
 
     /// `None` if a runtime does not answer.
@@ -102,21 +126,19 @@ impl RunningPods {
 
     /// Lets a release wait if its pod may still run, and returns whether it does. The caller must have the device's turn.
     pub(super) async fn postpone(&self, device: &Device, network: &str) -> bool {
-        let holder = match self.record(device, network).await {
-            Some(record) => of_this_boot(record.pod_uid, &record.boot_id),
-            None => self.holder_in_cluster(device, network).await,
-        };
-        let Some(pod_uid) = holder else { return false };
-        if !self.may_run(&pod_uid).await {
+        let holder = self.holder(device, network, ASK_TIME).await;
+        if !self.may_run(&holder).await {
             return false;
         }
-        tracing::info!(
-            claim = device.claim_uid,
-            pod_uid,
-            "a release waits until the runtime shows that its pod has stopped"
-        );
-        let release = WaitingRelease { pod_uid, boot_ns: kernel::boot_ns() };
-        self.waiting.lock().await.insert((device.clone(), network.to_owned()), release);
+        let claim = &device.claim_uid;
+        let mut waiting = self.waiting.lock().await;
+        if waiting.len() >= MAX_WAITING {
+            tracing::warn!(claim, "too many releases wait; this one is left to the reconciliation");
+            return true;
+        }
+        tracing::info!(claim, ?holder, "a release waits until its pod is known to have stopped");
+        let release = WaitingRelease { holder, boot_ns: kernel::boot_ns() };
+        waiting.insert((device.clone(), network.to_owned()), release);
         self.postponed.notify_one();
         true
     }
@@ -131,7 +153,11 @@ impl RunningPods {
             let waiting = self.waiting.lock().await.clone();
             let Some(sandboxes) = self.sandboxes().await else { continue };
             for (key @ (device, network), release) in &waiting {
-                if is_running(&release.pod_uid, &sandboxes) {
+                let holder = match &release.holder {
+                    Holder::Unknown => self.holder(device, network, CLAIM_DEL_BUDGET).await,
+                    known => known.clone(),
+                };
+                if holder.may_run(&sandboxes) {
                     continue;
                 }
                 let deadline = Instant::now() + LAST_MOMENT;
@@ -156,8 +182,8 @@ fn attachment(device: &Device, network: &str) -> Attachment {
     Attachment { container_id, ifname, network: network.to_owned(), ..Attachment::default() }
 }
 
-/// The uid of a pod, unless DRANET has not named it, or the node has rebooted since its ADD.
-fn of_this_boot(pod_uid: String, boot_id: &str) -> Option<String> {
+/// A pod, unless DRANET has not named it, or the node has rebooted since its ADD.
+fn of_this_boot(pod_uid: String, boot_id: &str) -> Holder {
     let has_rebooted = kernel::boot_id().is_ok_and(|present| present != boot_id);
-    (!pod_uid.is_empty() && !has_rebooted).then_some(pod_uid)
+    if pod_uid.is_empty() || has_rebooted { Holder::Nobody } else { Holder::Pod(pod_uid) }
 }
