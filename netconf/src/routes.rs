@@ -30,7 +30,11 @@ pub fn warnings_of_pool(pool: &v1::PoolSpec) -> Vec<String> {
     let gateway = parse_ip(&pool.gateway).or(of_subnets);
     // No address is on the links of all subnets.
     let address = if per_node.is_some() { address.addr().into() } else { address };
-    warnings(&Vec::from_iter(pool.routes.iter().filter_map(parse)), &[Ip { address, gateway }])
+    warnings(
+        &Vec::from_iter(pool.routes.iter().filter_map(parse)),
+        &[Ip { address, gateway }],
+        false,
+    )
 }
 
 /// The networks of a request's ranges and of static addresses. Empty if it names a pool, whose network is not known here.
@@ -46,13 +50,13 @@ pub(crate) fn networks_of(request: &v1::AllocateRequest, fixed: &[Ip]) -> Vec<Ip
 }
 
 /// What would go wrong with these routes on an interface with these addresses. `ips` is empty if they are not known yet.
-pub fn warnings(routes: &[Route], ips: &[Ip]) -> Vec<String> {
+pub fn warnings(routes: &[Route], ips: &[Ip], bridge_is_gateway: bool) -> Vec<String> {
     let mut found = Vec::new();
     let mut on_link = Vec::from_iter(ips.iter().map(|ip| ip.address));
     for route in routes {
         let mut warn = |text: &str| found.push(format!("the route to {} {text}", route.dst));
-        let has_gateway =
-            ips.iter().filter_map(|ip| ip.gateway).any(|it| same_family(route.dst, it));
+        let has_gateway = bridge_is_gateway
+            || ips.iter().filter_map(|ip| ip.gateway).any(|it| same_family(route.dst, it));
         match route.gw {
             None if !has_gateway => on_link.push(route.dst),
             None if route.scope == Some(Route::ON_LINK) => warn(
@@ -84,6 +88,15 @@ pub fn warnings(routes: &[Route], ips: &[Ip]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bridge_counts_as_a_gateway() {
+        let on_link =
+            v1::Route { dst: "10.9.0.0/24".into(), scope: Some(253), ..Default::default() };
+        let routes = Vec::from_iter(parse(&on_link));
+        assert!(warnings(&routes, &[], false).is_empty());
+        assert!(warnings(&routes, &[], true).concat().contains("scope 253"));
+    }
 
     #[test]
     fn only_routes_that_would_not_work_get_a_warning() {

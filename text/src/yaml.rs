@@ -189,9 +189,10 @@ mod tests {
     #[test]
     fn small_texts_cannot_stand_for_huge_ones() {
         let level = |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9));
-        let laughs = "a0: &a0 x\n".to_owned() + &(1..12).map(level).collect::<String>();
+        let laughs =
+            |levels| "a0: &a0 x\n".to_owned() + &(1..levels).map(level).collect::<String>();
         let long = format!("- &a {}\n{}", "x".repeat(100_000), "- *a\n".repeat(1_000));
-        for text in [laughs, long] {
+        for text in [laughs(12), laughs(6), long] {
             let error = values(&text).unwrap_err().to_string();
             assert!(error.contains("aliases repeat too much"), "{error}");
         }

@@ -78,6 +78,7 @@ impl NetworkReport {
             let warnings = routes::warnings(
                 &plan.result.routes,
                 &routes::networks_of(&report.request, &plan.result.ips),
+                report.request.bridge_is_gateway,
             );
             report.warnings.extend(
                 warnings

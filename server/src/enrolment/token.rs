@@ -44,7 +44,7 @@ pub(crate) enum TokenError {
     #[error("is neither a join token nor a service account token: check the agent's --token-file")]
     Malformed,
     #[error(
-        "is cut off or mistyped: a join token has 32 of 0-9 and a-f after {JOIN_PREFIX:?}. Copy it again"
+        "is cut off or mistyped: a join token has 32 hexadecimal digits after {JOIN_PREFIX:?}. Copy it again"
     )]
     Damaged,
     #[error(

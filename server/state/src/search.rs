@@ -28,7 +28,7 @@ const READ: usize = 32;
 pub struct Filter {
     /// The address space; never empty.
     pub space: String,
-    /// Only addresses in the network of this pool.
+    /// Only addresses that this pool has assigned, or may assign.
     pub pool: String,
     /// Only addresses in this network.
     pub cidr: Option<IpNet>,

@@ -321,7 +321,8 @@ impl Call {
         if self.is_claim() && error.reason == Some(Reason::Superseded) {
             let remedy = "give each claim of this device its own profile";
             let text = "another claim of this pod has the same device and profile, and both would get one address";
-            return failure::of_node("ADDRESS_TAKEN", &self.pools, remedy, &text);
+            let refusal = failure::of_node("ADDRESS_TAKEN", &self.pools, remedy, &text);
+            return Failure { code: Code::AddressTaken, ..refusal };
         }
         let is_cut_short = self.is_cut_short && session::reached(error) == Reached::NoMajority;
         failure::of_add(error, &self.pools, is_cut_short.then(|| session.breaker.closes_in()))
@@ -355,7 +356,9 @@ impl Call {
     ) -> Result<(Value, Option<File>), Failure> {
         let mut result = result_of(&self.addressing, &allocation.addresses, self.is_claim())?;
         let Some(set_by_driver) = &self.set_by_driver else {
-            for warning in routes::warnings(&result.routes, &result.ips) {
+            let has_bridge =
+                allocation.addresses.iter().any(|it| self.addressing.bridge_address(it).is_some());
+            for warning in routes::warnings(&result.routes, &result.ips, has_bridge) {
                 tracing::warn!("{warning}");
             }
             return Ok((result.to_json(self.version)?, None));

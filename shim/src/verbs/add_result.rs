@@ -36,12 +36,12 @@ pub(super) fn result_of(
         // A cluster below version 4 does not know that the bridge takes this address.
         if addressing.bridge_address(address) == Some(net.addr()) {
             let text = format!(
-                "the bridge takes {0} itself, because it is the gateway. Run `quoratectl cluster upgrade`, or {1}, if the pool \
-                 should have no gateway",
+                "the bridge takes {0} itself, because it is the gateway. Run {1}, or for a pool with perNode, add 1 to \
+                 perNode.exclude. Cluster version 4 keeps it from new pods by itself",
                 net.addr(),
                 addressing.reserve(&net.addr().to_string())
             );
-            let remedy = "give the pool a gateway, or a gatewayIndex";
+            let remedy = "keep this address from pods, then delete the pod";
             return Err(failure::of_node("ADDRESS_IS_GATEWAY", &addressing.label(), remedy, &text));
         }
         result.ips.push(Ip { address: net, gateway });

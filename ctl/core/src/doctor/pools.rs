@@ -96,9 +96,11 @@ pub(super) fn room(survey: &Survey) -> Check {
 /// Adds the pools that ADDs have skipped. A replica remembers those from the time in which it led.
 pub(super) fn add_missing(check: Check, survey: &Survey) -> Check {
     let all = survey.statuses().flat_map(|status| &status.missing_pools);
-    check.find(Warning, "Networks name pools that do not exist, so their pods get addresses of the next pool. Create the pool, or \
-         correct the network: this warning then ends within a day.", "docs/operate/pools.md#drain-a-pool",
-BTreeSet::from_iter(all.map(|it| format!("{}, in network {}", it.pool, it.network))))
+    let missing =
+        BTreeSet::from_iter(all.map(|it| format!("{}, in network {}", it.pool, it.network)));
+    let text = "Networks name pools that do not exist, so their pods get addresses of the next pool. Create the pool, or \
+                correct the network: this warning then ends within a day.";
+    check.find(Warning, text, "docs/operate/pools.md#drain-a-pool", missing)
 }
 
 pub(super) fn refusals(survey: &Survey) -> Check {

@@ -38,7 +38,7 @@ pub(crate) struct List {
     /// Only addresses of this space [default: every space]
     #[arg(long)]
     space: Option<String>,
-    /// Only addresses in the network of this pool, or of this group's pools
+    /// Only addresses that this pool or group has assigned, or may assign
     #[arg(long, value_name = "NAME")]
     pool: Option<String>,
     /// Only addresses in this network

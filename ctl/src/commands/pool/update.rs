@@ -84,7 +84,7 @@ pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: 
     ));
     if keeps_broadcast_back(session).await {
         print_note(
-            "note: until then, the pool keeps back the first and the broadcast address of their network",
+            "note: until then, the pool keeps back their network address and their broadcast address",
         );
     } else if let Ok(IpNet::V4(network)) = old.cidr.parse() {
         print_note(&format!(
@@ -98,6 +98,10 @@ pub(crate) async fn note_if_widened(session: &Session, old: &v1::PoolSpec, new: 
         "warning: if a network has the \"range\" {}, change that too: it no longer uses this pool's gateway",
         old.cidr
     ));
+    print_note(
+        "warning: a bridge network with \"isGateway\" starts no pod until its bridge has the new prefix length: see \
+         \"Widen a pool\" in the manual",
+    );
     for (bound, old, new) in [("first", &old.first, &new.first), ("last", &old.last, &new.last)] {
         if old == new && !new.is_empty() {
             print_note(&format!("note: its {bound} address is still {new}"));

@@ -532,33 +532,73 @@ async fn claims_work_beside_released_programs() -> Result<()> {
     Ok(())
 }
 
+impl Site {
+    /// Prepares a claim, and starts the sandbox of its pod.
+    async fn run_pod(&self) -> Result<ClaimedDevice> {
+        let device = train("a", "pair");
+        self.dranet.prepare(&device).await?;
+        let uid = device.request()["claim"]["status"]["reservedFor"][0]["uid"].take();
+        let pod = PodSandboxMetadata {
+            uid: uid.as_str().context("no uid")?.into(),
+            ..Default::default()
+        };
+        self.runtime.add_for(Some(pod), "sandbox", &self.cluster.folder().join("netns"));
+        Ok(device)
+    }
+
+    fn lose_record(&self) -> std::io::Result<()> {
+        std::fs::remove_file(
+            self.worker.node.folder().join("state/ledger/claim-a:0000-8a-00-0:pair"),
+        )
+    }
+
+    async fn refuses_next_pod(&self) -> Result<()> {
+        self.refuses(&train("b", "pair").with_claim("claim-a"), 409, "may still run").await
+    }
+
+    async fn keeps_claim_until_pod_stops(&self) -> Result<()> {
+        self.refuses_next_pod().await?;
+        self.worker.empty_spool().await?;
+        assert_eq!(self.holders().await?, ["claim-a"]);
+        // A reconciliation would keep the address, since the sandbox is still listed.
+        self.runtime.stop("sandbox");
+        self.wait_for_holders(&[]).await
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_release_waits_while_the_pod_runs() -> Result<()> {
     let site = Site::start().await?;
-    let device = train("a", "pair");
-    site.dranet.prepare(&device).await?;
-    let uid = device.request()["claim"]["status"]["reservedFor"][0]["uid"].take();
-    let pod =
-        PodSandboxMetadata { uid: uid.as_str().context("no uid")?.into(), ..Default::default() };
-    site.runtime.add_for(Some(pod), "sandbox", &site.cluster.folder().join("netns"));
+    site.dranet.release(&site.run_pod().await?).await?;
+    site.keeps_claim_until_pod_stops().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cluster_names_the_running_pod_of_a_lost_record() -> Result<()> {
+    let site = Site::start().await?;
+    let device = site.run_pod().await?;
+    site.lose_record()?;
     site.dranet.release(&device).await?;
-    assert_eq!(site.holders().await?, [device.claim_uid.as_str()]);
-    // Its claim does not pass to the next pod either.
-    site.refuses(&train("b", "pair").with_claim(&device.claim_uid), 409, "may still run").await?;
-    // If the record is lost, the cluster still knows the pod.
-    std::fs::remove_file(site.worker.node.folder().join("state/ledger/claim-a:0000-8a-00-0:pair"))?;
+    site.keeps_claim_until_pod_stops().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_release_without_a_record_waits_for_the_cluster() -> Result<()> {
+    let site = Site::start().await?;
+    let device = site.run_pod().await?;
+    site.lose_record()?;
+    site.cluster.pause(0)?;
     site.dranet.release(&device).await?;
-    assert_eq!(site.holders().await?, [device.claim_uid.as_str()]);
-    // A reconciliation would keep the address, since the sandbox is still listed.
-    site.runtime.stop("sandbox");
-    site.wait_for_holders(&[]).await
+    site.refuses_next_pod().await?;
+    site.cluster.resume(0)?;
+    site.keeps_claim_until_pod_stops().await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_claims_of_a_pod_on_one_device_never_share_an_address() -> Result<()> {
     let site = Site::start().await?;
     site.dranet.prepare(&train("a", "rail").with_claim("first")).await?;
-    site.refuses(&train("a", "rail").with_claim("second"), 503, "its own profile").await?;
+    site.refuses(&train("a", "rail").with_claim("second"), 409, "its own profile").await?;
     site.dranet.prepare(&train("a", "plain").with_claim("second")).await?;
     site.wait_for_holders(&["first", "second"]).await
 }

@@ -57,6 +57,15 @@ async fn below_version_4_the_plugin_refuses_the_address_of_its_bridge() -> Resul
     ensure!(refused.contains("ADDRESS_IS_GATEWAY") && refused.contains(advice), "{refused}");
     cluster.ctl_line(advice)?;
     assert_eq!(plugin.add("c")?, "10.1.0.2");
+
+    let parent =
+        |more| format!("{{name: parent, cidr: 10.2.0.0/16, perNode: {{prefix: 24{more}}}}}");
+    apply(&cluster, &parent(""))?;
+    let plugin = network(&cluster, &cluster.node("b")?, json!(["parent"]), true)?;
+    let refused = plugin.run(Call::new("ADD", "d"))?.stdout;
+    ensure!(refused.contains("add 1 to perNode.exclude"), "{refused}");
+    apply(&cluster, &parent(", exclude: [1]"))?;
+    assert_eq!(plugin.add("d")?, "10.2.0.2");
     Ok(())
 }
 

@@ -225,3 +225,14 @@ async fn print_config_shows_refused_settings_and_the_reason() -> Result<()> {
     ensure!(shown["name"] == "q", "{shown}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_blames_a_certificate_that_it_cannot_accept() -> Result<()> {
+    let (cluster, other) = (secure(1, true).await?, Authority::new());
+    let mut doctor = Command::new(cluster.binaries().ctl());
+    doctor.args(cluster.endpoints().iter().map(|endpoint| format!("--endpoints={endpoint}")));
+    doctor.args(other.issue_named("quorate://admin/otto")?.arguments()).arg("doctor");
+    let said = String::from_utf8(doctor.output()?.stdout)?;
+    ensure!(said.contains("fail because of a certificate"), "{said}");
+    Ok(())
+}
