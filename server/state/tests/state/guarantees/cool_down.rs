@@ -84,7 +84,8 @@ fn inside(slot: &Slot, space: &str, state: &State, address: IpAddr) -> bool {
             }
             PoolChoice::Named(name) => {
                 let named = |pool: &&Arc<quorate_state::record::Pool>| pool.spec.key.name == *name;
-                let pool = state.pools(Some(space), None).find(named).expect("it was found");
+                // An ADD skips a missing pool.
+                let Some(pool) = state.pools(Some(space), None).find(named) else { return false };
                 let s = &pool.spec;
                 (s.cidr, s.first, s.last, s.exclude.clone(), s.whole_prefix, false)
             }
