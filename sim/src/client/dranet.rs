@@ -360,7 +360,12 @@ async fn live(node: &Node, pod: &ClaimPod) {
 
 /// Runs a pod that the API server no longer has.
 async fn linger(node: Node, pod: ClaimPod) {
-    if node.cluster().plan().claims.is_some_and(|claims| claims.releases_early) {
+    let plan = node.cluster().plan();
+    if plan.claims.is_some_and(|claims| claims.releases_early) {
+        // After a disaster, the cluster would not know the pod either.
+        if plan.disaster.is_none() && chance(40) {
+            node.files().ledger.remove(&pod.attachment);
+        }
         node.add_place(provider::release_when_stopped(node.clone(), pod.attachment.clone()));
     }
     pause(LONG.0, LONG.1).await;
