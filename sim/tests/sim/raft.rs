@@ -146,8 +146,11 @@ fn a_follower_whose_disk_hangs_still_gets_heartbeats() {
         let (leader, seat) = (leader(&cluster).await?, follower(&cluster)?);
         let slow = cluster.replica(seat).context("the replica has ended")?;
         cluster.disk(seat).set_latency(3_000 * MS..=3_000 * MS);
-        // The follower answers nothing until it has synced this entry.
+        // Without this entry it does not become the next leader.
         write(&leader, 1).await?;
+        // It answers no heartbeat of that leader until it has synced the new vote.
+        leader.hand_over().await;
+        ensure!(self::leader(&cluster).await?.identity.id != leader.identity.id, "no new leader");
         let before = slow.peer_progress.appends();
         world::sleep(2_000 * MS).await;
         let heartbeats = slow.peer_progress.appends() - before;
