@@ -25,7 +25,7 @@ pub struct Plan {
     pub replicas: usize,
     /// The most faults that are in force at a time.
     pub overlap: usize,
-    /// The planted bug to run with, if any: see `quorate_state::Bug`.
+    /// The planted bug to run with, if any: see `quorate_bugs::Bug`.
     pub planted: Option<String>,
     /// Options of the workload, such as `pods`.
     #[serde(default)]

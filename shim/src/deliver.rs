@@ -3,14 +3,16 @@
 
 use std::fs::File;
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use quorate_bugs::planted;
 use quorate_client::{CallError, Effect};
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use tonic::Code;
 
 use crate::attachment::Attachment;
+use crate::clock::Instant;
 use crate::durable::ReadError;
 use crate::ledger::End;
 use crate::lock;
@@ -95,6 +97,7 @@ pub async fn for_claim(
     attachment: &Attachment,
     deadline: Instant,
 ) -> Result<(), CallError> {
+    planted!(OvertakesAbort => return Ok(()));
     let (names, _) = spool::first(spool::pending(&session.dir).unwrap_or_default(), attachment);
     let mut delivered = Delivered { kept: names.len(), ..Delivered::default() };
     for name in &names {

@@ -5,13 +5,14 @@
 //! watches, and an ADD waits while there is one for its name. These files are only hints, and are not synced.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, io};
 
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_proto::v1;
 use quorate_text::bounded;
 
+use crate::clock::{Instant, sleep};
 use crate::statedir::StateDir;
 
 /// Longest wait of an ADD. It lasts that long if the predecessor still runs, or the agent does not.
@@ -56,7 +57,7 @@ pub(crate) async fn wait_for_predecessor(dir: &StateDir, pod: &v1::Pod, deadline
     let until = now + MAX_WAIT.min(deadline.saturating_duration_since(now) / 4);
     let is_other = |uid: Vec<u8>| uid != pod.uid.as_bytes();
     while bounded::read(&path, MAX_NAME_BYTES).is_ok_and(is_other) && Instant::now() < until {
-        tokio::time::sleep(POLL).await;
+        sleep(POLL).await;
     }
 }
 

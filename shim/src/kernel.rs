@@ -11,6 +11,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Signal, set_parent_process_death_signal};
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::host;
+
 /// `NSFS_MAGIC` of `linux/magic.h`.
 const NSFS_MAGIC: i64 = 0x6e73_6673;
 /// `PROC_SUPER_MAGIC` of `linux/magic.h`.
@@ -25,11 +27,17 @@ const MAX_LINKS: usize = 40;
 /// # Errors
 /// If `/proc` is not mounted.
 pub fn boot_id() -> io::Result<String> {
+    if let Some(host) = host::simulated() {
+        return Ok(host.boot_id());
+    }
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
 /// `CLOCK_BOOTTIME` in nanoseconds. It is monotonic, includes suspended time, and starts at zero with each boot.
 pub fn boot_ns() -> u64 {
+    if let Some(host) = host::simulated() {
+        return host.boot_ns();
+    }
     let time = clock_gettime(ClockId::Boottime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
     let nanoseconds = u64::try_from(time.tv_nsec).unwrap_or(0);
@@ -45,6 +53,9 @@ pub fn is_closed(own_end: impl AsFd) -> bool {
 /// Lets the kernel kill this process when the thread that has started it ends. Returns false if the parent has ended
 /// already, and so no longer reads the output.
 pub fn end_with_parent() -> bool {
+    if let Some(host) = host::simulated() {
+        return host.end_with_parent();
+    }
     if let Err(error) = set_parent_process_death_signal(Some(Signal::KILL)) {
         tracing::warn!(%error, "this run cannot be made to end with its parent");
     }
@@ -54,6 +65,9 @@ pub fn end_with_parent() -> bool {
 /// The network namespace at a path, as this process sees it. Device and inode are 0 if it cannot be read: the path
 /// may only exist in another mount namespace.
 pub fn netns(path: &str) -> v1::Netns {
+    if let Some(host) = host::simulated() {
+        return host.netns(path);
+    }
     let seen = if path.is_empty() { None } else { fs::metadata(path).ok() };
     v1::Netns {
         path: path.to_owned(),
@@ -65,6 +79,7 @@ pub fn netns(path: &str) -> v1::Netns {
 /// Whether this process runs in the namespace.
 pub fn is_own(netns: &v1::Netns) -> bool {
     netns.inode != 0
+        && host::simulated().is_none()
         && fs::metadata("/proc/self/ns/net")
             .is_ok_and(|own| own.dev() == netns.device && own.ino() == netns.inode)
 }
@@ -90,6 +105,9 @@ pub enum NetnsState {
 
 /// The state of a namespace that was recorded on this node in this boot.
 pub fn netns_state(recorded: &v1::Netns) -> NetnsState {
+    if let Some(host) = host::simulated() {
+        return host.netns_state(recorded);
+    }
     let path = Path::new(&recorded.path);
     if is_placeholder(recorded) {
         return NetnsState::Placeholder;
@@ -187,7 +205,7 @@ fn is_in_processes(path: &Path) -> bool {
 /// Whether a path is in `/proc`. A link elsewhere that leads there does not count, because its existence still proves
 /// that its own folder is visible.
 pub fn is_by_process(path: &str) -> bool {
-    is_in_processes(Path::new(path))
+    host::simulated().is_none() && is_in_processes(Path::new(path))
 }
 
 /// Whether `/proc` shows all processes of the host. In a container it shows only the container's own, with other ids,
@@ -216,6 +234,9 @@ pub enum NetnsLocation {
 /// The location of a path. `None` if its folder is not visible, or if it is in `/proc` and that does not show the
 /// host's processes.
 pub fn netns_location(path: &str) -> Option<NetnsLocation> {
+    if let Some(host) = host::simulated() {
+        return host.netns_location(path);
+    }
     let path = Path::new(path);
     if is_in_processes(path) {
         return sees_all_processes().then_some(NetnsLocation::Processes);

@@ -9,6 +9,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use quorate_bugs::planted;
 use quorate_proto::v1;
 use serde::{Deserialize, Serialize};
 
@@ -138,6 +139,7 @@ impl Record {
     /// Whether it is of this boot, and the cluster's allocation for its attachment is older and has other addresses. The
     /// cluster runs on old volumes then.
     pub fn supersedes(&self, allocation: &v1::Allocation, boot_id: &str) -> bool {
+        planted!(PrintsOutdatedAddress => return false);
         let is_older =
             |made: v1::Stamp| (made.epoch, made.boot_ns) < (self.stamp.epoch, self.stamp.boot_ns);
         let is_recorded = |given: &v1::Address| {
@@ -152,6 +154,7 @@ impl Record {
     /// Whether the allocation has only some of its addresses, as after a conflict in a recovery. The number of the
     /// request's `slots` alone proves nothing: the configuration may have gained one.
     pub fn has_more_than(&self, allocation: &v1::Allocation, slots: usize) -> bool {
+        planted!(PrintsSomeAddresses => return false);
         (1..slots.min(self.addresses.len())).contains(&allocation.addresses.len())
     }
 

@@ -12,30 +12,24 @@
 //!   that they share; `sweep` removes half-written ones.
 //! - [`kernel`]: boot id, boot time, network namespaces; [`reclaim`]: decides which containers are gone, for GC and
 //!   for the node's agent.
+//! - [`host`]: how the simulation takes the place of the kernel, the [`clock`] and the [`client`].
 //! - [`notice`]: the outcome of a call, for the agent.
 //! - [`program`]: the binary; [`stdin`], [`output`], [`log`], [`about`]: its input, result, log and help text.
 //!
 //! Deliberately absent: daemons, the Kubernetes API, and any decision about which address to assign, which is the
 //! cluster's alone.
 
-/// The place of a planted bug, which returns a wrong answer if it has one. Other builds do not compile this line.
-macro_rules! planted {
-    (return $wrong:expr) => {
-        #[cfg(feature = "planted-bugs")]
-        if let Some(wrong) = $wrong {
-            return Ok(wrong);
-        }
-    };
-}
-
 pub mod about;
 pub mod attachment;
 pub mod breaker;
+pub mod client;
+pub mod clock;
 pub mod clusters;
 pub mod deliver;
 pub mod durable;
 pub mod epoch;
 pub mod failure;
+pub mod host;
 pub mod imported;
 pub mod kernel;
 pub mod ledger;

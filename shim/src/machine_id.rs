@@ -5,6 +5,8 @@ use std::path::Path;
 use quorate_proto::limits::MAX_NAME_BYTES;
 use quorate_text::bounded;
 
+use crate::host;
+
 pub(crate) const MACHINE_ID: &str = "/etc/machine-id";
 
 /// The id, if it identifies a machine: systemd writes `uninitialized` before there is one.
@@ -14,6 +16,9 @@ pub fn known(id: &str) -> Option<&str> {
 
 /// The id of this machine, if it has a usable one.
 pub fn read() -> Option<String> {
+    if let Some(host) = host::simulated() {
+        return Some(host.machine_id());
+    }
     let bytes = bounded::read(Path::new(MACHINE_ID), MAX_NAME_BYTES).ok()?;
     known(&String::from_utf8_lossy(&bytes)).map(ToOwned::to_owned)
 }

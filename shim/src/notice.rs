@@ -6,6 +6,7 @@ use std::os::unix::net::UnixDatagram;
 
 use serde::{Deserialize, Serialize};
 
+use crate::host;
 use crate::statedir::StateDir;
 
 /// The agent's socket in the plugin's folder.
@@ -47,6 +48,10 @@ pub struct Notice {
 /// # Errors
 /// If no agent listens, or its queue is full. Callers only log that.
 pub fn send(dir: &StateDir, notice: &Notice) -> io::Result<()> {
+    if let Some(host) = host::simulated() {
+        host.notify_agent(notice);
+        return Ok(());
+    }
     let bytes = serde_json::to_vec(notice)?;
     if bytes.len() > MAX_BYTES {
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the notice is too long"));

@@ -2,11 +2,11 @@
 
 use std::io::{self, Write as _};
 use std::process::ExitCode;
-use std::time::Instant;
 
 use quorate_netconf::cni::{Env, Failure};
 use quorate_netconf::validate;
 
+use crate::clock::Instant;
 use crate::{about, output, verbs};
 
 /// Exit code for invalid arguments.

@@ -8,13 +8,12 @@
 //! its own again, which gives it a higher epoch. All later stamps are newer than those from before the restore.
 //! Running containers keep their addresses and their boot id.
 
-use std::time::Instant;
-
 use quorate_client::CallError;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 
 use crate::attachment::Attachment;
+use crate::clock::Instant;
 use crate::session::{EpochPolicy, Session, StampedError};
 use crate::{epoch, kernel};
 

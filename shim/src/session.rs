@@ -1,9 +1,9 @@
 //! The connection of one run to the cluster: a client, and the stamp that orders the run's requests.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use quorate_client::{CallError, Client, Options, OptionsError};
+use quorate_client::{CallError, Options, OptionsError};
 use quorate_netconf::cni::env::Trace;
 use quorate_proto::reason::{Effect, Reason};
 use quorate_proto::v1;
@@ -11,6 +11,8 @@ use tonic::Code;
 
 use crate::attachment::Stamp;
 use crate::breaker::Breaker;
+use crate::client::NodeClient;
+use crate::clock::Instant;
 use crate::ledger::{self, End};
 use crate::node::{self, NodeFile, Tls};
 use crate::statedir::StateDir;
@@ -107,7 +109,7 @@ pub struct Session {
     pub records_outages: bool,
     boot_ns: u64,
     epoch: Option<u64>,
-    client: Client,
+    client: NodeClient,
 }
 
 impl Session {
@@ -117,8 +119,12 @@ impl Session {
     /// If endpoints or certificates of the node file cannot be used, or `/proc` is missing.
     pub fn open(node: NodeFile, context: CallContext) -> Result<Session, Error> {
         let Trace { parent: traceparent, state: tracestate, baggage } = context.trace.clone();
-        let client =
-            Client::new(Options { traceparent, tracestate, baggage, ..client_options(&node)? })?;
+        let client = NodeClient::new(Options {
+            traceparent,
+            tracestate,
+            baggage,
+            ..client_options(&node)?
+        })?;
         Session::with_client(node, &context, client)
     }
 
@@ -129,7 +135,7 @@ impl Session {
     pub fn with_client(
         node: NodeFile,
         context: &CallContext,
-        client: Client,
+        client: NodeClient,
     ) -> Result<Session, Error> {
         let dir = node.state();
         let boot_id = kernel::boot_id()?;
@@ -151,7 +157,7 @@ impl Session {
     }
 
     /// The client, for calls that must leave no trace in the breaker or the log.
-    pub fn client(&self) -> &Client {
+    pub fn client(&self) -> &NodeClient {
         &self.client
     }
 
@@ -206,7 +212,7 @@ impl Session {
         &mut self,
         policy: EpochPolicy,
         deadline: Instant,
-        call: impl AsyncFn(&Client, v1::Stamp, Duration) -> Result<T, CallError>,
+        call: impl AsyncFn(&NodeClient, v1::Stamp, Duration) -> Result<T, CallError>,
     ) -> Result<T, StampedError> {
         let stamp = self.stamp(policy)?;
         match self.call_with(stamp, Some(policy), deadline, call).await {
@@ -229,7 +235,7 @@ impl Session {
         stamp: Stamp,
         is_first: bool,
         deadline: Instant,
-        call: impl AsyncFn(&Client, v1::Stamp, Duration) -> Result<T, CallError>,
+        call: impl AsyncFn(&NodeClient, v1::Stamp, Duration) -> Result<T, CallError>,
     ) -> Result<T, CallError> {
         let policy = is_first.then_some(EpochPolicy::Required);
         self.call_with(stamp, policy, deadline, call).await.map_err(|(error, _epoch)| {
@@ -247,7 +253,7 @@ impl Session {
         mut stamp: Stamp,
         policy: Option<EpochPolicy>,
         deadline: Instant,
-        call: impl AsyncFn(&Client, v1::Stamp, Duration) -> Result<T, CallError>,
+        call: impl AsyncFn(&NodeClient, v1::Stamp, Duration) -> Result<T, CallError>,
     ) -> Result<T, (CallError, Option<epoch::Error>)> {
         let mut raises = 0;
         let mut is_unknown = false;
@@ -317,7 +323,7 @@ impl Session {
     pub async fn call<T>(
         &mut self,
         deadline: Instant,
-        call: impl AsyncFn(&Client, Duration) -> Result<T, CallError>,
+        call: impl AsyncFn(&NodeClient, Duration) -> Result<T, CallError>,
     ) -> Result<T, CallError> {
         let left = deadline.saturating_duration_since(Instant::now());
         let answer = call(&self.client, left).await;

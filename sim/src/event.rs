@@ -95,7 +95,7 @@ pub enum RunEvent {
     },
     /// A node has reported an imported address of a running container. The incarnation that had confirmed it answers
     /// that the address has no owner, and begins no recovery.
-    ClaimIgnored {
+    ImportIgnored {
         /// The container's interface.
         attachment: Attachment,
         /// When the report began.
@@ -277,6 +277,16 @@ pub struct Attachment {
     pub container: String,
     /// Interface name.
     pub ifname: String,
+}
+
+impl Attachment {
+    /// How the uids of claims begin.
+    pub const CLAIM: &str = "claim-";
+
+    /// Whether it is that of a claim.
+    pub fn is_claim(&self) -> bool {
+        self.container.starts_with(Attachment::CLAIM)
+    }
 }
 
 /// A name that outlives pods.
@@ -525,7 +535,7 @@ pub struct LeaderState {
 
 impl LeaderState {
     /// Is the version high enough for G13 and G14?
-    pub fn keeps_promises(&self) -> bool {
+    pub fn has_version_3(&self) -> bool {
         self.version >= 3
     }
 }

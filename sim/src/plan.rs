@@ -11,6 +11,12 @@ use crate::faults::FaultKind;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Plan {
+    /// Only in a [saved](crate::saved) plan: the faults and answers that its run must have, as a campaign lists them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reaches: Vec<String>,
+    /// Only in the saved plan of a known fault: a part of the finding that its run must have, such as `G1: `.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fails_with: Option<String>,
     /// Seed of everything that is drawn during the run.
     pub seed: u64,
     /// How long clients call while faults come and go, in milliseconds.
@@ -53,6 +59,12 @@ pub struct Plan {
     /// Nodes of another Kubernetes cluster enrol and renew, until they are revoked, retired or replaced.
     #[serde(default)]
     pub enrols: bool,
+    /// The agents of the nodes with pods enrol. Otherwise they can act for any node.
+    #[serde(default)]
+    pub enrols_workers: bool,
+    /// Each part of a report has at most two records.
+    #[serde(default)]
+    pub splits_reports: bool,
     /// Controllers retire the nodes that Kubernetes has deleted.
     #[serde(default)]
     pub deletes_nodes: bool,
@@ -98,19 +110,9 @@ pub struct Claims {
     pub pods: usize,
     /// DRANET sends the whole claim, and so names its pod.
     pub names_pods: bool,
-    /// A killed DEL runs once more, and an ADD whose answer is lost is aborted before it is repeated. One claim of each
-    /// node is prepared again as soon as old volumes answer.
+    /// Agents are killed during calls of DRANET.
     #[serde(default)]
-    pub repeats_calls: bool,
-    /// Agents are killed in a call, and some pods never get an answer. An ADD delivers its claim's spool first.
-    #[serde(default)]
-    pub interrupts_calls: bool,
-    /// Before a disaster, one claim of each node loses its record, and DRANET leaves during its repeated ADD.
-    #[serde(default)]
-    pub loses_records: bool,
-    /// The kubelet releases the claim of a pod that was deleted by force while that pod still runs.
-    #[serde(default)]
-    pub releases_early: bool,
+    pub kills_agents: bool,
 }
 
 /// The network with racks.
@@ -128,7 +130,8 @@ pub struct Racks {
     /// then get them in another order.
     pub drain_ms: u64,
     /// Each node has a pod in its subnet until then, and the operator declares every subnet afterwards. So what is saved at
-    /// the drain has ended pods at the new gateways. In the recovery, agents only report, so those pods are left until its end.
+    /// the drain has ended pods at the new gateways. The runtime goes on listing their
+    /// sandboxes, so the agents leave those pods to the recovery.
     #[serde(default)]
     pub swaps_gateways: bool,
     /// The leader dies while the operator finishes the recovery, which decides the nodes and gateways of the subnets.
@@ -229,6 +232,11 @@ impl Plan {
             "syncUs and delayUs need the lower value first"
         );
         Ok(())
+    }
+
+    /// Whether it has a fault of this kind.
+    pub(crate) fn has(&self, kind: FaultKind) -> bool {
+        self.faults.iter().any(|fault| fault.kind == kind)
     }
 
     /// See [`Racks::swaps_gateways`].

@@ -5,16 +5,17 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::{ArgGroup, Parser};
 use tracing_subscriber::EnvFilter;
 
 use crate::campaign::{self, CampaignReport};
 use crate::plan::Plan;
 use crate::run::{self, RunVerdict};
+use crate::saved;
 use crate::{judge, shrink, summary, timeline};
 
-/// Runs real replicas on a simulated network, disk and clock, and checks what they answer.
+/// Runs real replicas, plugins and agents on a simulated network, disk and clock, and checks what they answer.
 ///
 /// Without --seed or --plan it runs a campaign: many seeds, each with a cluster and faults of its own. A seed that
 /// fails once fails every time: --seed shows what happened, --shrink looks for a smaller run that fails in the same
@@ -40,6 +41,14 @@ struct Arguments {
     /// Run only the plan in this JSON file (`-` for standard input), and show what happened.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "base"])]
     plan: Option<PathBuf>,
+    /// Run these saved plans, each until it reaches what it names.
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["one", "seeds", "base"])]
+    saved: Vec<PathBuf>,
+
+    /// In each seed, also rename, reinstall, copy or replace a machine, or delete its state folder. Many seeds fail then.
+    #[arg(long, conflicts_with_all = ["plan", "saved"])]
+    machines: bool,
+
     /// Look for the smallest plan that fails in the same way, and show that one.
     #[arg(long, requires = "one")]
     shrink: bool,
@@ -55,6 +64,12 @@ struct Arguments {
     /// Stop the campaign at the first seed that breaks a guarantee.
     #[arg(long)]
     first: bool,
+}
+
+impl Arguments {
+    fn draw(&self) -> fn(u64) -> Plan {
+        if self.machines { Plan::draw_with_machine_fault } else { Plan::draw }
+    }
 }
 
 const EXIT_CODES: &str = "\
@@ -114,23 +129,29 @@ fn start(arguments: &Arguments) -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Some(plan) => run_one(arguments, &plan),
+        None if !arguments.saved.is_empty() => run_saved(&arguments.saved),
         None => run_campaign(arguments),
     }
 }
 
 /// The plan of --seed or --plan.
 fn plan(arguments: &Arguments) -> Result<Option<Plan>> {
-    let Some(path) = &arguments.plan else { return Ok(arguments.seed.map(Plan::draw)) };
-    let (name, text) = match path.to_str() {
-        Some("-") => ("standard input".into(), std::io::read_to_string(std::io::stdin())),
-        _ => (path.display().to_string(), std::fs::read_to_string(path)),
-    };
-    let text = text.with_context(|| format!("cannot read the plan from {name}"))?;
-    let invalid =
-        || format!("{name} has no valid plan (`quorate-sim --seed 1 --print-plan` prints one)");
-    let plan: Plan = serde_json::from_str(&text).with_context(invalid)?;
-    plan.check().with_context(invalid)?;
-    Ok(Some(plan))
+    let Some(path) = &arguments.plan else { return Ok(arguments.seed.map(arguments.draw())) };
+    saved::read(path).map(Some)
+}
+
+fn run_saved(paths: &[PathBuf]) -> Result<ExitCode> {
+    let (mut out, mut code) = (std::io::stdout(), ExitCode::SUCCESS);
+    for path in paths {
+        match saved::replay(&saved::read(path)?, saved::MOST_SEEDS) {
+            Ok(seed) => writeln!(out, "{}: reached with seed {seed}", path.display())?,
+            Err(error) => {
+                writeln!(out, "{}: FAILED, {error}", path.display())?;
+                code = ExitCode::FAILURE;
+            }
+        }
+    }
+    Ok(code)
 }
 
 fn run_one(arguments: &Arguments, plan: &Plan) -> Result<ExitCode> {
@@ -170,7 +191,7 @@ fn run_campaign(arguments: &Arguments) -> Result<ExitCode> {
     writeln!(out, "Running {} seeds from {base} on {threads} threads", arguments.seeds)?;
     let seeds = base..base.saturating_add(arguments.seeds);
     let enough = if arguments.first { 1 } else { campaign::ENOUGH };
-    let report = campaign::run(seeds, threads, enough, progress(arguments));
+    let report = campaign::run(seeds, arguments.draw(), threads, enough, progress(arguments));
     print_campaign(&mut out, arguments, &report)
 }
 
@@ -222,7 +243,8 @@ fn print_campaign(
         if failed.verdict == RunVerdict::Invalid {
             writeln!(out, "  this must hold: {}", judge::promise(kind))?;
         }
-        writeln!(out, "  to see what happened: make sim SEED={seed}")?;
+        let more = if arguments.machines { " ARGS=--machines" } else { "" };
+        writeln!(out, "  to see what happened: make sim SEED={seed}{more}")?;
     }
     if let Some(worst) = report.failed.iter().map(|failed| failed.verdict).min() {
         return Ok(exit_code(worst));

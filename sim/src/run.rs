@@ -7,8 +7,6 @@ use std::time::Duration;
 use futures::future::{join, join_all, try_join};
 use quorate_state::FORCED_REUSE_AFTER_MS;
 
-use crate::client::Network;
-use crate::client::node::Node;
 use crate::cluster::Cluster;
 use crate::cluster::operator::GaveUp;
 use crate::cluster::skipped::SkippedNode;
@@ -16,7 +14,9 @@ use crate::event::{Event, RunEvent};
 use crate::event_log::EventLog;
 use crate::faults;
 use crate::judge::Finding;
+use crate::node::Node;
 use crate::plan::Plan;
+use crate::pods::{self, Network, kubelet};
 use crate::runtime::{self, RunLimits, world};
 
 /// Time between two listings of all addresses while clients call.
@@ -115,7 +115,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.make_pools().await?;
     let mut skipped = SkippedNode::start(&cluster).await?;
     cluster.record_leader();
-    crate::client::start(&cluster);
+    pods::start(&cluster);
     cluster.start_takeovers();
     cluster.start_racks();
     cluster.start_enrolments();
@@ -222,14 +222,20 @@ async fn refill(cluster: &Cluster) {
     } else {
         plan.cool_down_ms
     };
+    // Idle agents would take most of the time of a run.
+    cluster.nodes().iter().for_each(Node::kill_agent);
     // The leader's clock may run a little slow.
     world::sleep(Duration::from_millis(rest * 11 / 10)).await;
     let wanted =
         if plan.addresses_v6 > 0 { plan.addresses.min(plan.addresses_v6) } else { plan.addresses };
     let Some(node) = cluster.nodes().into_iter().find(Node::lives) else { return };
+    // The node may still have to pin a new incarnation.
+    let since = world::now();
+    node.start_agent();
+    world::until(CHECK_EVERY, || node.is_done(since)).await;
     let blue = plan.whereabouts.map(|network| (Network::Blue, network.addresses.into()));
     for (network, wanted) in [(Network::Storage, wanted)].into_iter().chain(blue) {
-        let given = node.refill(network, wanted).await;
+        let given = kubelet::refill(&node, network, wanted).await;
         cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
     }
 }

@@ -66,6 +66,8 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     add(&|plan| plan.skips_dead_nodes = false);
     add(&|plan| plan.skips_running_node = false);
     add(&|plan| plan.enrols = false);
+    add(&|plan| plan.enrols_workers = false);
+    add(&|plan| plan.splits_reports = false);
     add(&|plan| plan.addresses_v6 = 0);
     add(&|plan| plan.services /= 2);
     add(&|plan| plan.vms /= 2);

@@ -116,7 +116,7 @@ fn describe<'a>(
         RunEvent::RoundEnded { node, began } => {
             (node, format!("ends the round that began at {}", clock(*began).trim_start()))
         }
-        RunEvent::ClaimIgnored { attachment, .. } => (
+        RunEvent::ImportIgnored { attachment, .. } => (
             &attachment.node,
             format!("the reported address of {} has no owner", short(attachment)),
         ),

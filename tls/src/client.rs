@@ -103,6 +103,11 @@ impl Client {
         self.last().enrolled.is_some()
     }
 
+    /// What the replicas have written into the certificate, if it is from an enrolment.
+    pub fn enrolled(&self) -> Option<crate::Enrolled> {
+        self.last().enrolled
+    }
+
     fn last(&self) -> Arc<Material> {
         match &self.inner {
             Inner::Fixed(material) => material.clone(),

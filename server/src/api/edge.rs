@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft_rt_tokio::TokioRuntime;
+use quorate_bugs::planted;
 use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::{Command, command};
 use quorate_proto::v1;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
-use quorate_state::{Done, Outcome, State, planted};
+use quorate_state::{Done, Outcome, State};
 use quorate_tls::Credential;
 use tokio::sync::Semaphore;
 use tonic::{Code, Status};

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures::stream::{BoxStream, StreamExt as _};
 use openraft::Instant as _;
+use quorate_bugs::planted;
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
-use quorate_state::planted;
 use quorate_tls::Role;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Response, Status};

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use quorate_state::Bug;
+use quorate_bugs::Bug;
 
 /// Exit code for wrong usage.
 const MISUSED: u8 = 2;

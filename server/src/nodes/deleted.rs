@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use quorate_bugs::planted;
 use quorate_proto::v1;
-use quorate_state::planted;
 use quorate_state::types::NodeKey;
 
 use crate::raft::upkeep::leadership::Tenure;

@@ -13,9 +13,9 @@ use openraft::Instant as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft_rt_tokio::TokioRuntime;
 use prost::Message;
+use quorate_bugs::planted;
 use quorate_proto::storage::v1::Command;
 use quorate_state::Outcome;
-use quorate_state::planted;
 use quorate_state::types::{ClusterTime, Revision};
 use tokio::sync::{mpsc, oneshot};
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_state::planted;
+use quorate_bugs::planted;
 
 use super::Raft;
 use super::batcher::{Batcher, Limits};

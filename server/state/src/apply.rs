@@ -84,7 +84,7 @@ impl Apply<'_> {
             Apply { state, at, actor, writes: Vec::new(), undo: Vec::new(), events: Vec::new() };
         apply.fold_due_fences();
         apply.end_due_cool_downs();
-        crate::planted!(FreesBySilence => apply.free_the_silent());
+        quorate_bugs::planted!(FreesBySilence => apply.free_the_silent());
         let outcome = apply.command(command);
         apply.remove_unclaimed_subnets();
         (outcome, apply.finish())

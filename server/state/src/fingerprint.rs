@@ -6,10 +6,10 @@
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::command::{Claim, NodeReport};
-use crate::planted;
 use crate::recovery::is_same_address;
 use crate::state::State;
 use crate::types::NodeKey;
+use quorate_bugs::planted;
 
 impl State {
     /// Changes with each allocation of the node, and with the incarnation and version of the cluster.

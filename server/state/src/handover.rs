@@ -7,13 +7,13 @@ use std::sync::Arc;
 use crate::command::Claimed;
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
-use crate::planted;
 use crate::record::Handover;
 use crate::state::State;
 use crate::types::{NodeKey, Revision};
 use crate::usage::without;
 use crate::version::Rule;
 use crate::write::exclusions;
+use quorate_bugs::planted;
 
 /// The handovers of one family in a space, by their first numbers. They do not overlap.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin, is_cut};
 
 use crate::packed::Packed;
-use crate::planted;
 use crate::record::{Allocation, Cooling, Rank};
 use crate::state::State;
 use crate::types::{AttachmentKey, Pod};
 use crate::version::Rule;
+use quorate_bugs::planted;
 
 /// The identity of a pod, if it is expected to return. A pod without a namespace has none.
 fn returning(pod: &Pod) -> Option<Identity<'_>> {
     let identity = Identity::of(&pod.name, pod.identity.as_deref());
-    planted!(IgnoresNumberedPods if planted::is_numbered(&identity) => return None);
+    planted!(IgnoresNumberedPods if identity.origin == quorate_proto::identity::Origin::Numbered => return None);
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 

@@ -45,8 +45,6 @@ mod owners;
 mod packed;
 pub mod placement;
 pub mod plan;
-#[cfg(feature = "planted-bugs")]
-mod planted;
 mod pools;
 pub mod range;
 mod read;
@@ -72,8 +70,6 @@ pub use invariants::Broken;
 pub use load::Loading;
 pub use outcome::{Changes, Done, Outcome, Refusal};
 pub use packed::Packed;
-#[cfg(feature = "planted-bugs")]
-pub use planted::Bug;
 pub use read::{Difference, NodeSummary};
 pub use record::{Key, Record};
 pub use recovery::ReportStatus;
@@ -81,25 +77,3 @@ pub use state::{AddressStatus, At, Corrupt, PoolCounters, State};
 pub use subnets::SubnetCounts;
 pub use usage::{PoolUsage, RangeUsage};
 pub use version::{Rule, VERSION};
-
-/// The place of a planted bug. The code around it is complete without this line, and a crate that
-/// is built without its feature `planted-bugs` does not compile it.
-///
-/// - `planted!(Bug => action)` does something more, or returns early. `Bug if condition` acts only
-///   then.
-/// - `planted!(Bug => let name = value)` replaces the value of a variable. `A | B` names two bugs.
-///
-/// Whatever does not fit into the line is in a module `planted` nearby.
-#[macro_export]
-macro_rules! planted {
-    ($($bug:ident)|+ => let $name:ident = $wrong:expr) => {
-        #[cfg(feature = "planted-bugs")]
-        let $name = if $($crate::Bug::$bug.is_planted())||+ { $wrong } else { $name };
-    };
-    ($bug:ident $(if $condition:expr)? => $action:expr) => {
-        #[cfg(feature = "planted-bugs")]
-        if $crate::Bug::$bug.is_planted() $(&& $condition)? {
-            $action;
-        }
-    };
-}

@@ -10,11 +10,11 @@ use ipnet::IpNet;
 
 use crate::intervals::Intervals;
 use crate::number::Span;
-use crate::planted;
 use crate::pools::PoolEntry;
 use crate::space::Side;
 use crate::state::State;
 use crate::version::Rule;
+use quorate_bugs::planted;
 
 /// The ends of an address's network. A link of one or two addresses has none.
 pub(crate) fn of(address: IpNet) -> impl Iterator<Item = IpAddr> {

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::planted;
 use crate::state::State;
 use crate::types::NodeKey;
+use quorate_bugs::planted;
 
 /// Labels of a node, by their keys.
 pub type Labels = BTreeMap<String, String>;

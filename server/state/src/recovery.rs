@@ -7,11 +7,11 @@ use std::net::IpAddr;
 
 use crate::command::{Claim, Claimed};
 use crate::packed::Packed;
-use crate::planted;
 use crate::record::{Allocation, Assigned, Node};
 use crate::state::State;
 use crate::types::{NodeKey, Revision, Stamp};
 use crate::version::Rule;
+use quorate_bugs::planted;
 
 /// Whether a recovery still needs a node's report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

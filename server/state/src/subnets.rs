@@ -12,7 +12,6 @@ use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::packed::Packed;
 use crate::placement::{PerNode, Placement};
-use crate::planted;
 use crate::pools::PoolEntry;
 use crate::record::{Allocation, Assigned, Pool};
 use crate::space::{Side, kept_out};
@@ -20,6 +19,7 @@ use crate::state::State;
 use crate::types::{NodeKey, PoolKey};
 use crate::usage::without;
 use crate::write::exclusions;
+use quorate_bugs::planted;
 
 /// The definition of a parent, and the arithmetic of its subnets.
 #[derive(Clone, Copy, Debug)]

@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_proto::v1;
+use quorate_shim::clock::Instant;
+use quorate_shim::notice::Notice;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
 
@@ -79,6 +81,19 @@ impl Agent {
                 &settings.paths,
             )),
             dir,
+        }
+    }
+
+    /// Counts a call of the plugin, and wakes the delivery if that can help.
+    pub fn on_notice(&self, notice: &Notice) {
+        self.metrics.count_call(notice);
+        if notice.spooled || notice.code != 0 {
+            self.connection.replace();
+        }
+        if notice.spooled {
+            self.spooled.notify_one();
+        } else if notice.code == 0 && notice.attempts > 0 {
+            self.reached.notify_one();
         }
     }
 

@@ -5,9 +5,11 @@
 //! connection is replaced now and then, and whenever a new one might fail.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use quorate_client::{Client, Options};
+use quorate_client::Options;
+use quorate_shim::client::NodeClient;
+use quorate_shim::clock::Instant;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Error, Session, client_options};
 use quorate_tls::Moment;
@@ -25,7 +27,7 @@ pub struct Connection(Mutex<Option<Kept>>);
 
 #[derive(Debug)]
 struct Kept {
-    client: Client,
+    client: NodeClient,
     /// The node file that it was made for.
     node: NodeFile,
     until: Instant,
@@ -38,7 +40,7 @@ impl Kept {
         let options = Options { connect_timeout: CONNECT, ..client_options(&node)? };
         let expires =
             options.tls.as_ref().filter(|tls| !tls.is_enrolled()).map(|tls| tls.expires());
-        let (client, until) = (Client::long_lived(options)?, Instant::now() + jittered(LIFE));
+        let (client, until) = (NodeClient::long_lived(options)?, Instant::now() + jittered(LIFE));
         Ok(Kept { client, node, until, expires })
     }
 
@@ -63,7 +65,7 @@ impl Connection {
     }
 
     /// The client for that node file. It has pinned no incarnation.
-    pub(crate) fn client(&self, node: &NodeFile) -> Result<Client, Error> {
+    pub(crate) fn client(&self, node: &NodeFile) -> Result<NodeClient, Error> {
         let (node, mut kept) =
             (NodeFile { incarnation: String::new(), ..node.clone() }, self.lock());
         let next =

@@ -6,23 +6,23 @@
 //! is taken, the other process does the work.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_client::{CallError, Effect};
 use quorate_proto::v1;
+use quorate_shim::clock::{Instant, sleep, timeout};
 use quorate_shim::clusters::{self, Cluster};
 use quorate_shim::deliver::{self, Bounds, Delivered, Stopped};
 use quorate_shim::failure;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Reached, Session, reached};
 use quorate_shim::spool;
-use rand::RngExt as _;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 use crate::agent::Agent;
 use crate::health::Part;
+use crate::host;
 use crate::incarnation;
 
 /// Time limit of a round. Entries that are left are delivered in the next one.
@@ -58,6 +58,7 @@ pub async fn run(agent: Arc<Agent>, mut stop: watch::Receiver<bool>) {
             let round = round(&agent, &mut busy);
             tokio::pin!(round);
             tokio::select! {
+                biased;
                 end = &mut round => end,
                 _ = stop.changed() => {
                     // An interrupted entry stays in the spool. Delivering it twice does no harm.
@@ -78,6 +79,7 @@ pub async fn run(agent: Arc<Agent>, mut stop: watch::Receiver<bool>) {
         // cluster does.
         let wake = if end == RoundEnd::Failed { &agent.reached } else { &agent.spooled };
         tokio::select! {
+            biased;
             () = async { sleep(MIN_PAUSE).await; wake.notified().await } => {}
             () = sleep(pause) => {}
             _ = stop.changed() => return,
@@ -93,12 +95,12 @@ pub(crate) fn back_off(failures: u32) -> Duration {
 
 /// Shortens a pause by up to half, so that nodes do not all retry at the same moment.
 pub(crate) fn jittered(pause: Duration) -> Duration {
-    pause.mul_f64(rand::rng().random_range(0.5..=1.0))
+    pause.mul_f64(host::random(0.5..=1.0))
 }
 
 /// Shortens a pause a little, so that nodes which started together do not keep calling together.
 pub(crate) fn nearly(pause: Duration) -> Duration {
-    pause.mul_f64(rand::rng().random_range(0.9..=1.0))
+    pause.mul_f64(host::random(0.9..=1.0))
 }
 
 async fn round(agent: &Agent, busy: &mut Option<OtherDelivery>) -> RoundEnd {

@@ -9,15 +9,16 @@ use std::sync::Once;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use quorate_client::{CallError, Client, Options, OptionsError, Reason};
+use quorate_client::{CallError, Options, OptionsError, Reason};
 use quorate_proto::limits::{MAX_NAME_BYTES, MAX_TOKEN_BYTES};
 use quorate_proto::v1;
+use quorate_shim::client::NodeClient;
+use quorate_shim::clock::sleep;
 use quorate_shim::node::NodeFile;
 use quorate_text::{bounded, encoding};
 use quorate_tls::{IdentityError, Pem};
 use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256};
 use tokio::sync::watch;
-use tokio::time::sleep;
 use tonic::Code;
 
 use crate::agent::Agent;
@@ -96,6 +97,7 @@ pub async fn run(agent: &Agent, identity: &Identity, mut stop: watch::Receiver<b
     let mut failures = 0;
     loop {
         let result = tokio::select! {
+            biased;
             result = Box::pin(enrolment.round()) => result,
             _ = stop.changed() => return,
         };
@@ -109,6 +111,7 @@ pub async fn run(agent: &Agent, identity: &Identity, mut stop: watch::Receiver<b
         };
         enrolment.report(result.err());
         tokio::select! {
+            biased;
             () = async { sleep(MIN_PAUSE).await; agent.check_certificate.notified().await } => {}
             () = sleep(pause.max(MIN_PAUSE)) => {}
             _ = stop.changed() => return,
@@ -236,7 +239,7 @@ impl Enrolment<'_> {
     }
 
     /// The agent's usual client, if the node file has this certificate.
-    fn client_with(&self, signed: &SignedKey) -> Result<Client, Error> {
+    fn client_with(&self, signed: &SignedKey) -> Result<NodeClient, Error> {
         let has_it = |node: &NodeFile| {
             node.tls.as_ref().is_some_and(|tls| tls.certificate == signed.certificate)
         };
@@ -247,12 +250,12 @@ impl Enrolment<'_> {
         }
     }
 
-    fn client(&self, tls: quorate_tls::Client) -> Result<Client, Error> {
+    fn client(&self, tls: quorate_tls::Client) -> Result<NodeClient, Error> {
         let endpoints = nodefile::endpoints(self.identity)?;
         // Enrolment tries each replica once: quick retries of thousands of nodes would only meet
         // the rate limit.
         let max_attempts = u32::try_from(endpoints.len()).ok().filter(|_| !tls.is_enrolled());
-        Ok(Client::new(Options {
+        Ok(NodeClient::new(Options {
             tls: Some(tls),
             max_attempts,
             connect_timeout: CONNECT,

@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use quorate_shim::clock::Instant;
 use serde::{Deserialize, Serialize};
 
 /// The parts that have a status.

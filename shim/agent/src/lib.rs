@@ -12,9 +12,10 @@
 //!   pins the cluster's incarnation.
 //! - [`reconcile_loop`]: runs [`report`] (compares the ledger with the cluster) and [`reconcile`]
 //!   (releases the addresses of containers that no longer exist). `retirement`: remembers that this machine was retired.
-//! - `dra`: gives addresses to the devices of DRANET; `socket_file`: the file of a socket.
+//! - [`dra`]: gives addresses to the devices of DRANET; `socket_file`: the file of a socket.
 //! - [`notices`]: notifications from the plugin; [`metrics`], [`health`], [`http`]: the agent's own
 //!   status; [`publish`]: sends it to the leader.
+//! - [`host`]: how the simulation runs the agent.
 //! - [`command`]: the other subcommands.
 //!
 //! The agent does not use the Kubernetes API. It reads and writes the node file, the spool and the
@@ -25,12 +26,13 @@ pub mod certificate;
 pub mod command;
 pub mod connection;
 pub mod delivery;
-mod dra;
+pub mod dra;
 pub mod endpoints;
 pub mod enrolment;
 pub mod error;
 pub mod folders;
 pub mod health;
+pub mod host;
 pub mod http;
 pub mod incarnation;
 pub mod install;

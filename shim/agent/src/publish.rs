@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use quorate_client::Effect;
 use quorate_proto::v1;
+use quorate_shim::clock::sleep;
 use quorate_shim::node::{Name, NodeFile};
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::agent::Agent;
 use crate::delivery::nearly;
@@ -32,12 +32,14 @@ pub async fn run(agent: &Agent, every: Duration, mut stop: watch::Receiver<bool>
                 }
             };
             tokio::select! {
+                biased;
                 () = sleep(nearly(pause)) => {}
                 () = agent.news.notified() => {}
             }
         }
     };
     tokio::select! {
+        biased;
         () = sending => {}
         _ = stop.changed() => {}
     }

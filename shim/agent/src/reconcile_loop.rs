@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_client::Effect;
+use quorate_shim::clock::sleep;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::Session;
-use rand::RngExt as _;
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::agent::Agent;
 use crate::error::Error;
 use crate::health::Part;
+use crate::host;
 use crate::reconcile::{self, Deletions, Keep, Outcome, Reconciler, Sockets};
 use crate::report::{self, Difference, LedgerReport};
 use crate::settings::Runtime;
@@ -49,6 +49,7 @@ pub async fn run(
 ) {
     let deletions = reconciler.deletions();
     tokio::select! {
+        biased;
         () = Box::pin(passes(&agent, reconciler, releases, every)) => {}
         () = release_deleted(&agent, deletions), if releases => {}
         // A pass can be interrupted anywhere: the next one finds what is left.
@@ -61,8 +62,9 @@ async fn passes(agent: &Agent, reconciler: &mut Reconciler, releases: bool, ever
     loop {
         once(agent, reconciler, releases, &mut logged).await;
         // Vary the pause, so that nodes which started together do not keep asking at the same time.
-        let pause = every.mul_f64(rand::rng().random_range(0.9..=1.1));
+        let pause = every.mul_f64(host::random(0.9..=1.1));
         tokio::select! {
+            biased;
             () = sleep(pause) => {}
             () = agent.compare.notified() => {}
         }
@@ -101,6 +103,7 @@ async fn once(
     match compare(reconciler, &mut session).await {
         Ok(report) => {
             report.log(logged);
+            host::simulated().inspect(|host| host.on_report(&report));
             incarnation::on_report(agent, &session.node, &report);
             // This sends a status, which must have the new number of differences.
             agent.set_unrecorded(report.unrecorded());
@@ -127,6 +130,9 @@ async fn once(
     } else {
         reconciler.watch(&mut session).await
     };
+    if let (Some(host), Ok(outcome)) = (host::simulated(), &pass) {
+        host.on_pass(outcome);
+    }
     let checked = pass.as_ref().ok().and_then(|outcome| outcome.handovers_checked);
     agent.set_handovers_checked(checked, &session.node.incarnation);
     match pass {

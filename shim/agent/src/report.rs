@@ -13,10 +13,12 @@ use quorate_client::CallError;
 use quorate_proto::limits::{MAX_CLAIMS, MAX_LIST};
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
+use quorate_shim::clock::sleep;
 use quorate_shim::kernel::{self, NetnsState};
 use quorate_shim::ledger::{Kept, Record};
 use quorate_shim::session::Session;
 
+use crate::host;
 use crate::reconcile::findings::MAX_FINDINGS;
 use crate::reconcile::rules::{self, Candidate};
 use crate::reconcile::{Reconciler, Visibility, records};
@@ -126,7 +128,7 @@ pub async fn report_twice(
         (report, _) = once(session, reconciler, visibility).await?;
     }
     if report.differences.iter().any(|difference| difference.alive) {
-        tokio::time::sleep(apart).await;
+        sleep(apart).await;
         let before = std::mem::replace(&mut report, once(session, reconciler, visibility).await?.0);
         let all = report.differences.len();
         report.differences.retain(|now| {
@@ -185,7 +187,7 @@ async fn once(
     };
     let mut changed = false;
     // Report an empty ledger too: a recovery waits for the last part.
-    let parts = records.len().max(found.len()).div_ceil(MAX_CLAIMS).max(1);
+    let parts = records.len().max(found.len()).div_ceil(records_per_part()).max(1);
     // Some addresses cannot be reported. During a recovery the cluster then waits for an operator
     // before it assigns new addresses.
     let unclear = !report.damaged.is_empty() || report.foreign > 0 || !has_all || was_retired;
@@ -250,8 +252,12 @@ fn is_newer(new: &Record, old: &Record) -> bool {
         && new.stamp.boot_ns > old.stamp.boot_ns
 }
 
+fn records_per_part() -> usize {
+    host::simulated().map_or(MAX_CLAIMS, |host| host.records_per_part())
+}
+
 fn page<T>(all: &[T], part: usize) -> &[T] {
-    all.chunks(MAX_CLAIMS).nth(part).unwrap_or_default()
+    all.chunks(records_per_part()).nth(part).unwrap_or_default()
 }
 
 /// Sends a part of a report, unless the cluster has agreed with its claims, and still has the same

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_shim::clock::{sleep, timeout};
 use quorate_shim::statedir::StateDir;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
 
 use crate::agent::{Agent, StopReason};
 use crate::dra::Provider;
@@ -228,17 +228,7 @@ async fn receive_from(agent: &Agent, listener: &Listener) {
         match timeout(SOCKET_LOOK, listener.next()).await {
             Err(_quiet) if listener.is_in_place() => {}
             Err(_quiet) => return,
-            Ok(Ok(Some(notice))) => {
-                agent.metrics.count_call(&notice);
-                if notice.spooled || notice.code != 0 {
-                    agent.connection.replace();
-                }
-                if notice.spooled {
-                    agent.spooled.notify_one();
-                } else if notice.code == 0 && notice.attempts > 0 {
-                    agent.reached.notify_one();
-                }
-            }
+            Ok(Ok(Some(notice))) => agent.on_notice(&notice),
             Ok(Ok(None)) => agent.metrics.count_ignored(),
             Ok(Err(error)) => {
                 tracing::warn!(%error, "cannot receive notifications from the plugin");

@@ -7,11 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_shim::clock::{Instant, sleep};
 use quorate_shim::clusters;
 use quorate_shim::spool;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
 
 use crate::agent::{Agent, StopReason};
 use crate::command;

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_shim::clock::sleep;
 use quorate_shim::durable;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
 
 use crate::agent::{Agent, StopReason};
 use crate::certificate;
@@ -58,6 +58,11 @@ async fn sleep_or_stop(time: Duration, stop: &mut watch::Receiver<bool>) {
 /// Checks and repairs everything once.
 pub fn check(agent: &Agent, plugin: &mut Plugin) {
     check_plugin(agent, plugin);
+    check_files(agent);
+}
+
+/// Checks and repairs the node file and the state folder.
+pub fn check_files(agent: &Agent) {
     check_node_file(agent);
     agent.health.note(Part::Spool, check_state_dir(agent));
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_bugs::planted;
 use quorate_proto::v1;
 
 use super::{Keep, Release, Verdict};
@@ -33,7 +34,7 @@ pub struct PodSandbox {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Holder {
     /// There is none, or DRANET has not named it.
-    Nobody,
+    None,
     /// Its uid.
     Pod(String),
     /// The ledger has no record, and the cluster does not answer. So it can be any pod.
@@ -45,7 +46,7 @@ impl Holder {
     /// kubelet does that early for a pod that was deleted by force.
     pub fn may_run(&self, sandboxes: &[PodSandbox]) -> bool {
         match self {
-            Holder::Nobody => false,
+            Holder::None => false,
             Holder::Pod(uid) => is_running(uid, sandboxes),
             Holder::Unknown => sandboxes.iter().any(|sandbox| sandbox.is_running),
         }
@@ -100,6 +101,7 @@ impl Pods {
         if self.has_successor(pod, latest_ns, min_age_ns) {
             return Verdict::Release(Release::PodGone);
         }
+        planted!(JudgesClaimsBySandbox => return Verdict::Release(Release::PodGone));
         match (self.is_listed(pod), self.is_kubelet_complete()) {
             (true, _) => Verdict::Keep(Keep::PodListed),
             (false, false) => Verdict::Keep(Keep::PodsUnknown),
@@ -119,6 +121,7 @@ impl Pods {
     /// Whether both answers of the kubelet have every pod that runs in both listings, and there is such a pod. A kubelet
     /// that has restarted without its API server lists only static pods.
     pub fn is_kubelet_complete(&self) -> bool {
+        planted!(TrustsRestartedKubelet => return true);
         let [first, second] = self.listings.each_ref().map(|listing| {
             let running = listing.sandboxes.iter().filter(|sandbox| sandbox.is_running);
             running.map(|sandbox| name_of(&sandbox.pod)).collect::<BTreeSet<_>>()

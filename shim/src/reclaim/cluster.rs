@@ -1,10 +1,9 @@
 //! Lists the attachments of a node in the cluster, and releases those of containers that are gone.
 
-use std::time::Instant;
-
 use quorate_client::CallError;
 use quorate_proto::v1;
 
+use crate::clock::Instant;
 use crate::session::{EpochPolicy, Session, StampedError};
 
 /// Most pages that are read for one node, with 1,000 attachments each. More cannot belong to one node.

@@ -3,8 +3,9 @@
 use std::fs::File;
 use std::io;
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use quorate_bugs::planted;
 use quorate_client::{CallError, Effect, Reason};
 use quorate_netconf::cni::args::Args;
 use quorate_netconf::cni::{Code, Failure, Version};
@@ -19,13 +20,14 @@ use super::add_result::result_of;
 use super::call_summary::CallSummary;
 use super::{Invocation, repeated, tables};
 use crate::attachment::Attachment;
+use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
 use crate::ledger::{self, End, Record};
 use crate::machine::{self, Changed};
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{breaker, clusters, epoch, failure, imported, kernel, log, owner, rewind};
+use crate::{breaker, clusters, epoch, failure, host, imported, kernel, log, owner, rewind};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
@@ -100,8 +102,22 @@ pub(super) async fn run(
     outcome
 }
 
-/// The thread that creates the ledger record's file. If there is none, the record is written in one step.
-type Beginning = Option<JoinHandle<io::Result<Option<Begun>>>>;
+/// The creation of the ledger record's file.
+enum Beginning {
+    InThread(JoinHandle<io::Result<Option<Begun>>>),
+    /// Without a file, the record is written in one step.
+    Done(io::Result<Option<Begun>>),
+}
+
+impl Beginning {
+    fn join(self) -> io::Result<Option<Begun>> {
+        let panicked = |_panic| Err(io::Error::other("the thread that created it panicked"));
+        match self {
+            Beginning::InThread(thread) => thread.join().unwrap_or_else(panicked),
+            Beginning::Done(begun) => begun,
+        }
+    }
+}
 
 /// What one ADD needs to call the cluster.
 struct Call {
@@ -152,10 +168,7 @@ impl Call {
         }
         let mut answer = self.allocate(session, &request).await;
         // If the ADD failed, dropping the begun file removes it.
-        let begun = beginning.map_or(Ok(None), |thread| {
-            let panicked = |_panic| Err(io::Error::other("the thread that created it panicked"));
-            thread.join().unwrap_or_else(panicked)
-        });
+        let begun = beginning.join();
         for _epoch in 0..MAX_EPOCHS {
             let Err(StampedError::Call(refusal)) = &answer else { break };
             // Whether the ADD took effect follows from its own refusal, not from the calls below.
@@ -199,6 +212,7 @@ impl Call {
             ledger::read(&session.dir.ledger().join(self.attachment.file_name()))
         };
         let is_first = self.is_claim() && fresh && matches!(earlier, Ok(None));
+        planted!(AbortsRepeatedAdd => let is_first = self.is_claim() && matches!(earlier, Ok(None)));
         let earlier = earlier.ok().flatten().filter(|_| !fresh);
         if let Some(earlier) = &earlier {
             self.check_with_ledger(earlier, &session.boot_id, &allocation)?;
@@ -308,7 +322,7 @@ impl Call {
             Ok(response) => Ok(response),
             Err(StampedError::Epoch(error)) => Err(self.epoch_failure(&error)),
             Err(StampedError::Call(error)) => {
-                planted!(return crate::planted::address_on_timeout(&error, &self.attachment));
+                planted!(AddressOnTimeout if error.effect != Effect::Refused => return Ok(crate::planted::guess(&self.attachment)));
                 if error.effect == Effect::Unknown {
                     self.spool_abort(session);
                 }
@@ -436,7 +450,11 @@ impl Call {
     /// durable takes as long as writing the content.
     fn begin(&self, session: &Session) -> Beginning {
         let (dir, attachment) = (session.dir.clone(), self.attachment.clone());
-        thread::Builder::new().spawn(move || ledger::begin(&dir, &attachment)).ok()
+        let begin = move || ledger::begin(&dir, &attachment);
+        if host::simulated().is_some() {
+            return Beginning::Done(begin());
+        }
+        thread::Builder::new().spawn(begin).map_or(Beginning::Done(Ok(None)), Beginning::InThread)
     }
 
     /// Writes the ledger record. Without it the addresses must not be printed. Returns false if another run removed

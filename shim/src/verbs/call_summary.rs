@@ -1,10 +1,9 @@
 //! The outcome of one call, collected while it runs: a line in the log and a datagram to the node's agent.
 
-use std::time::Instant;
-
 use quorate_netconf::cni::{Env, Failure};
 
 use super::Invocation;
+use crate::clock::Instant;
 use crate::notice::{self, Notice};
 use crate::session::Session;
 use crate::statedir::{self, StateDir};

@@ -3,7 +3,7 @@
 //! For a runtime it always succeeds. After an error some runtimes keep the sandbox and others forget it, and neither kind
 //! is sure to retry in time. What cannot be delivered goes to the spool. Only the agent gets an error if that fails too.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::prev_result;
@@ -13,6 +13,7 @@ use quorate_proto::v1;
 use super::Invocation;
 use super::call_summary::CallSummary;
 use crate::attachment::{Attachment, Stamp};
+use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{self, End};
 use crate::machine::{self, Changed};

@@ -4,7 +4,7 @@
 //! [`reclaim`] decides, as it does for the node's agent (`docs/develop/agent.md`).
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_netconf::cni::{Code, Failure};
 use quorate_netconf::config::Error;
@@ -15,6 +15,7 @@ use quorate_proto::v1;
 use super::call_summary::CallSummary;
 use super::{GC_BUDGET, Invocation, gc_decisions};
 use crate::attachment::{Attachment, Stamp};
+use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::ledger::{End, Record};
 use crate::reclaim::cluster::{self, Listed};

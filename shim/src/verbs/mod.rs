@@ -13,15 +13,18 @@ mod tables;
 mod version;
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use quorate_bugs::planted;
 use quorate_netconf::cni::{Code, Env, Failure, Verb};
 use quorate_netconf::config::Network;
 use quorate_netconf::config::settings::{ADD_BUDGET, DEL_BUDGET, NODE_FILE};
 use serde_json::Value;
+use tracing::Instrument as _;
 
 use self::call_summary::CallSummary;
 use crate::attachment::Attachment;
+use crate::clock::Instant;
 use crate::machine::{self, Changed};
 use crate::node::{self, NodeFile};
 use crate::session::{CallContext, Session};
@@ -49,20 +52,34 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// Runs the verb on this thread. `Ok(None)` prints nothing.
+    /// Runs the verb. `Ok(None)` prints nothing.
     ///
     /// # Errors
     /// The CNI error to print.
-    pub fn run(mut self) -> Result<Option<Value>, Failure> {
-        // Many runs share a log file, so each line names its attachment.
+    pub async fn run(mut self) -> Result<Option<Value>, Failure> {
+        let (span, mut summary) = (self.span(), CallSummary::default());
+        let outcome = self.carry_out(&mut summary).instrument(span.clone()).await;
+        span.in_scope(|| summary.report(&self, outcome.as_ref().err()));
+        outcome
+    }
+
+    async fn carry_out(&mut self, summary: &mut CallSummary) -> Result<Option<Value>, Failure> {
+        log::warnings(&mut self.network);
+        match self.env.verb {
+            Verb::Add => Box::pin(add::run(self, summary)).await.map(Some),
+            Verb::Del => del::run(self, summary).await.map(|()| None),
+            Verb::Check => check::run(self, summary).await.map(|()| None),
+            Verb::Gc => gc::run(self, summary).await.map(|()| None),
+            Verb::Status => status::run(self, summary).await.map(|()| None),
+            Verb::Version => Ok(None),
+        }
+    }
+
+    /// Many runs share a log file, so each line names its attachment.
+    fn span(&self) -> tracing::Span {
         let Env { verb, container_id: container, ifname, .. } = &self.env;
         let (verb, network) = (verb.as_str(), &self.network.name);
-        let _run = tracing::error_span!("run", verb, network, container, ifname).entered();
-        log::warnings(&mut self.network);
-        let mut summary = CallSummary::default();
-        let outcome = carry_out(&mut self, &mut summary);
-        summary.report(&self, outcome.as_ref().err());
-        outcome
+        tracing::error_span!("run", verb, network, container, ifname)
     }
 
     /// The attachment that the environment names. Its node is not filled in.
@@ -134,7 +151,7 @@ impl Invocation {
 /// # Errors
 /// The CNI error to print.
 pub fn run(env: Env, started: Instant) -> Result<Option<Value>, Failure> {
-    let boot_ns = kernel::boot_ns().min(env.boot_ns.unwrap_or(u64::MAX));
+    let boot_ns = stamp_time(&env);
     let verb = env.verb;
     if verb == Verb::Version {
         // VERSION is answered even if stdin cannot be read.
@@ -161,30 +178,28 @@ pub fn run(env: Env, started: Instant) -> Result<Option<Value>, Failure> {
         }
     };
     log::open(&network);
-    Invocation { started, boot_ns, env, network }.run()
+    run_on_this_thread(Invocation { started, boot_ns, env, network })
 }
 
-fn carry_out(
-    invocation: &mut Invocation,
-    summary: &mut CallSummary,
-) -> Result<Option<Value>, Failure> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| {
-            Failure::new(
-                Code::TryAgain,
-                format!("TRY_AGAIN: cannot start the async runtime: {error}"),
-            )
-        })?;
-    let outcome = runtime.block_on(async {
-        match invocation.env.verb {
-            Verb::Add => add::run(invocation, summary).await.map(Some),
-            Verb::Del => del::run(invocation, summary).await.map(|()| None),
-            Verb::Check => check::run(invocation, summary).await.map(|()| None),
-            Verb::Gc => gc::run(invocation, summary).await.map(|()| None),
-            Verb::Status => status::run(invocation, summary).await.map(|()| None),
-            Verb::Version => Ok(None),
-        }
-    });
+/// The time in the stamp of a run that starts now. The agent passes an earlier one.
+pub fn stamp_time(env: &Env) -> u64 {
+    planted!(StampsLateRelease if env.verb == Verb::Del => return kernel::boot_ns());
+    kernel::boot_ns().min(env.boot_ns.unwrap_or(u64::MAX))
+}
+
+/// Runs a verb with an async runtime of its own.
+///
+/// # Errors
+/// The CNI error to print.
+pub fn run_on_this_thread(invocation: Invocation) -> Result<Option<Value>, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| {
+        let message = format!("TRY_AGAIN: cannot start the async runtime: {error}");
+        let failure = Failure::new(Code::TryAgain, message);
+        invocation.span().in_scope(|| CallSummary::default().report(&invocation, Some(&failure)));
+        failure
+    })?;
+    let outcome = runtime.block_on(invocation.run());
     // Do not wait for tasks that are still running.
     runtime.shutdown_background();
     outcome

@@ -3,7 +3,7 @@
 //! A runtime may take the node out of service if STATUS fails. So it fails (code 50) only for a problem on this node,
 //! or if the cluster has been unreachable for a minute.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_client::Reason;
 use quorate_netconf::cni::args::Args;
@@ -15,6 +15,7 @@ use quorate_proto::v1;
 use super::call_summary::CallSummary;
 use super::{Invocation, STATUS_BUDGET};
 use crate::breaker::STATUS_AFTER;
+use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::machine::{self, Changed};
 use crate::session::{EpochPolicy, Reached, Session, reached};

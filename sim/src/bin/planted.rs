@@ -6,7 +6,7 @@
 use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
-use quorate_state::Bug;
+use quorate_bugs::Bug;
 
 /// Names the bug of this process.
 const VARIABLE: &str = "QUORATE_PLANTED_BUG";

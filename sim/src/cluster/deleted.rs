@@ -14,11 +14,11 @@ use tonic::Code;
 
 use super::Cluster;
 use super::operator::{NAME, revision, timed};
-use crate::client::{node_to_wire, pause};
 use crate::event::{Action, Answer, RunEvent};
 use crate::network::Wire;
 use crate::plan::Disaster;
-use crate::runtime::world;
+use crate::runtime::world::{self, pause};
+use crate::wire::node_to_wire;
 
 /// The replicas' `--min-silence-s`.
 pub(crate) const SILENCE: Duration = Duration::from_millis(900);
@@ -92,9 +92,10 @@ impl Cluster {
             if self.is_recovering() {
                 survived = self.plan().disaster;
             }
-            let names = self.dead_nodes().into_iter().chain(deleted.lock().clone());
+            let renamed = self.nodes().into_iter().flat_map(|node| node.earlier_names());
+            let names = self.dead_nodes().into_iter().chain(renamed).chain(deleted.lock().clone());
             let nodes = names.map(|name| v1::DeletedNode { name, ..Default::default() }).collect();
-            let cluster = crate::client::CLUSTER.to_owned();
+            let cluster = crate::wire::CLUSTER.to_owned();
             let request =
                 v1::PublishDeletedNodesRequest { cluster, nodes, rule: Some(RULE), status: None };
             let mut client = ControllerClient::new(self.any_replica());

@@ -26,12 +26,12 @@ use rand::Rng;
 use super::enrolment::{NORTH, OMISSION_REFUSED};
 use super::operator::{GaveUp, timed};
 use super::{Cluster, Crash};
-use crate::client::controller::LAUNCHER;
-use crate::client::node_to_wire;
 use crate::disk::DiskSnapshot;
 use crate::event::{Moment, ReplicaChange, RunEvent};
 use crate::plan::Disaster;
+use crate::pods::controller::LAUNCHER;
 use crate::runtime::{SimRuntime, world};
+use crate::wire::node_to_wire;
 
 /// Deadline of a call.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -131,6 +131,7 @@ impl Cluster {
         // No request to the lost cluster, nor a late copy of one, may reach the new one.
         self.net().drain().await;
         self.record(RunEvent::AllDisksLost);
+        self.0.has_lost_disks.store(true, Relaxed);
         self.set_recovering(true);
         match saved {
             Some(Saved::Volumes(copies)) => self.start_from(copies).await?,

@@ -16,8 +16,8 @@ use quorate_state::{Done, Outcome};
 use rand::Rng;
 
 use super::Cluster;
-use crate::client::{chance, pause};
 use crate::event::RunEvent;
+use crate::runtime::world::{chance, pause};
 use crate::runtime::{SimRuntime, world};
 
 /// The cluster whose nodes enrol.
@@ -92,14 +92,7 @@ impl Cluster {
 
     pub(super) async fn enrol(&self, name: &str) -> Option<storage::CertificateId> {
         for cluster in [WEST, NORTH] {
-            let [name, uid, issuer, account, keys] = [cluster; 5].map(str::to_owned);
-            let cluster = Some(v1::KubernetesCluster { name, uid, issuer, account, keys });
-            self.decide(Command::RegisterCluster(storage::RegisterCluster {
-                cluster,
-                may_rename: false,
-            }))
-            .await?
-            .ok()?;
+            self.decide(registration(cluster)).await?.ok()?;
         }
         let proof = if chance(50) {
             let invite =
@@ -158,7 +151,7 @@ impl Cluster {
     }
 
     /// Proposes a command in the process of the leader. `None` if its outcome is unknown.
-    async fn propose(&self, command: Command) -> Option<Outcome> {
+    pub(super) async fn propose(&self, command: Command) -> Option<Outcome> {
         let seat = self.leader()?;
         let edge = Edge::new(self.replica(seat)?, Access::Open);
         let (answer, answered) = oneshot::channel();
@@ -172,6 +165,13 @@ impl Cluster {
 
 pub(super) fn node(cluster: &str, name: &str) -> v1::Node {
     v1::Node { cluster: cluster.to_owned(), name: name.to_owned() }
+}
+
+/// The command that registers a Kubernetes cluster.
+pub(super) fn registration(cluster: &str) -> Command {
+    let [name, uid, issuer, account, keys] = [cluster; 5].map(str::to_owned);
+    let cluster = Some(v1::KubernetesCluster { name, uid, issuer, account, keys });
+    Command::RegisterCluster(storage::RegisterCluster { cluster, may_rename: false })
 }
 
 /// The command that records a new key of a node, and that key.

@@ -6,6 +6,7 @@
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts; `racks`: that of a run with racks.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
+//! - `authority`: signs the certificates of the agents that enrol.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
 //! - `skipped`: a node that runs on while a recovery skips it.
 //! - `holdings`: the state of the replicas, for the judge.
@@ -20,15 +21,16 @@ use parking_lot::{Mutex, MutexGuard};
 use quorate_server::raft::replica::{Leading, Replica};
 use quorate_server::types::Durable;
 
-use crate::client::node::Node;
 use crate::disk::SimDisk;
 use crate::event::{ReplicaChange, RunEvent};
 use crate::event_log::EventLog;
 use crate::network::{Net, Quality};
+use crate::node::Node;
 use crate::plan::Plan;
 use crate::runtime::{ProcessId, SimRuntime, world};
 use crate::whereabouts::Objects;
 
+pub(crate) mod authority;
 pub(crate) mod deleted;
 mod dial;
 pub mod disaster;
@@ -67,6 +69,8 @@ struct Shared {
     nodes: Mutex<Vec<Node>>,
     /// The cluster is recovering, and waits for the nodes' reports.
     recovering: AtomicBool,
+    has_lost_disks: AtomicBool,
+    keys: Mutex<authority::Keys>,
     /// No ADD reaches the cluster: see `disaster`.
     holds_adds: AtomicBool,
     /// What whereabouts reads and writes.
@@ -127,6 +131,8 @@ impl Cluster {
             seats: seats.collect(),
             nodes: Mutex::default(),
             recovering: AtomicBool::default(),
+            has_lost_disks: AtomicBool::default(),
+            keys: Mutex::default(),
             holds_adds: AtomicBool::default(),
             objects: Mutex::new(Objects::new(plan.whereabouts.map_or(0, |one| one.addresses))),
             is_moving: AtomicBool::default(),
@@ -196,9 +202,14 @@ impl Cluster {
         self.0.next_process.fetch_add(1, Relaxed)
     }
 
-    /// Is the cluster recovering? Agents then report what their nodes hold in every round, not only now and then.
+    /// Is the operator busy with a recovery?
     pub fn is_recovering(&self) -> bool {
         self.0.recovering.load(Relaxed)
+    }
+
+    /// Has the disaster of the plan happened?
+    pub fn has_lost_disks(&self) -> bool {
+        self.0.has_lost_disks.load(Relaxed)
     }
 
     fn set_recovering(&self, recovering: bool) {

@@ -10,10 +10,11 @@ use quorate_proto::v1::{self, ListAddressesRequest};
 use tonic::{Code, Request, Status};
 
 use super::Cluster;
-use crate::client::{self, controller::LAUNCHER};
 use crate::event::{Action, Answer, Attachment, Moment, Pool, Revision, RunEvent};
 use crate::network::Wire;
+use crate::pods::controller::LAUNCHER;
 use crate::runtime::world;
+use crate::wire;
 
 /// Names of the IPv4 and the IPv6 pool.
 const POOLS: [&str; 2] = ["pods", "pods-v6"];
@@ -115,10 +116,15 @@ impl Cluster {
     /// # Errors
     /// No attempt succeeded.
     pub async fn retire(&self, node: &str) -> Result<(), GaveUp> {
+        self.retire_machine(node, "").await
+    }
+
+    /// Retires one machine of a node, or all if the id is empty.
+    pub(crate) async fn retire_machine(&self, node: &str, machine_id: &str) -> Result<(), GaveUp> {
         let action = Action::RetireNode { node: node.to_owned() };
         self.retry("retire a node", action, async |mut admin| {
-            let node = Some(client::node_to_wire(node));
-            let message = v1::RetireNodeRequest { node, ..v1::RetireNodeRequest::default() };
+            let node = Some(wire::node_to_wire(node));
+            let message = v1::RetireNodeRequest { node, machine_id: machine_id.to_owned() };
             match admin.retire_node(timed(message, PATIENCE)).await {
                 Ok(answer) => Ok(answer.into_inner().header),
                 // The cluster does not know the node, so it has no addresses to release.
@@ -132,7 +138,7 @@ impl Cluster {
     /// Lets a recovery go on without the report of a node.
     pub(super) async fn skip(&self, node: &str) -> Result<(), GaveUp> {
         self.retry("skip a node", Action::SkipNode { node: node.to_owned() }, async |mut admin| {
-            let node = Some(client::node_to_wire(node));
+            let node = Some(wire::node_to_wire(node));
             let request = timed(v1::ExcuseNodeRequest { node }, PATIENCE);
             Ok(admin.excuse_node(request).await?.into_inner().header)
         })
@@ -200,14 +206,14 @@ impl Cluster {
     }
 }
 
-pub(super) fn timed<T>(message: T, time: Duration) -> Request<T> {
+pub(crate) fn timed<T>(message: T, time: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(time);
     request
 }
 
-pub(super) fn revision(header: Option<v1::Header>) -> Revision {
-    client::revision(header.and_then(|header| header.revision))
+pub(crate) fn revision(header: Option<v1::Header>) -> Revision {
+    wire::revision(header.and_then(|header| header.revision))
 }
 
 fn listed(began: Moment, all: &[v1::AddressInfo]) -> RunEvent {
@@ -227,5 +233,5 @@ fn listed(began: Moment, all: &[v1::AddressInfo]) -> RunEvent {
 /// `None` for an address that is imported, or only kept for a guest.
 fn row(info: &v1::AddressInfo) -> Option<(IpAddr, Attachment)> {
     let address: IpAddr = info.address.parse().ok()?;
-    client::given_rows(info.allocation.as_ref()?).find(|(given, _)| *given == address)
+    wire::given_rows(info.allocation.as_ref()?).find(|(given, _)| *given == address)
 }

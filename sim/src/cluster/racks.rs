@@ -12,10 +12,10 @@ use tonic::{Code, Status};
 
 use super::Cluster;
 use super::operator::{NAME, PATIENCE, revision, timed};
-use crate::client::{chance, node_to_wire, pause};
 use crate::event::{Action, Answer, Limit, LimitedPool, Pool, RunEvent};
 use crate::plan::Racks;
-use crate::runtime::world;
+use crate::runtime::world::{self, chance, pause};
+use crate::wire::node_to_wire;
 
 /// The group of all limited pools but the parent.
 pub(crate) const GROUP: &str = "racks";

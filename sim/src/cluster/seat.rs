@@ -88,7 +88,7 @@ impl Cluster {
         give("snapshot-after-entries", plan.snapshot_after.to_string());
         give("keep-entries", plan.keep_entries.to_string());
         // A run with an upgrade begins at the cluster version of an earlier release.
-        let upgrades = plan.faults.iter().any(|fault| fault.kind == FaultKind::Upgrade);
+        let upgrades = plan.has(FaultKind::Upgrade);
         let is_older = upgrades && !self.0.seats[seat].state.lock().newer;
         let behind =
             i64::from(quorate_state::VERSION) - if plan.upgrades_from_third { 3 } else { 2 };

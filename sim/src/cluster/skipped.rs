@@ -4,29 +4,32 @@
 //! If the backup is from before an upgrade, so is the first skip. The two nodes have an address space of their own, since the
 //! other judges count on an agent.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
-use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::batch::VERSION;
+use serde_json::json;
 use tonic::{Code, Status};
 
 use super::operator::{GaveUp, PATIENCE, PAUSE, timed};
 use super::{Cluster, Crash};
-use crate::client::call::classify;
-use crate::client::controller::LAUNCHER;
-use crate::client::{chance, node_to_wire};
-use crate::event::RunEvent;
+use crate::event::{Attachment, RunEvent};
+use crate::node::plugin::CniCall;
+use crate::node::{Node, Role};
 use crate::plan::Disaster;
-use crate::runtime::world;
+use crate::pods::controller::LAUNCHER;
+use crate::runtime::world::{self, chance};
+use crate::wire::node_to_wire;
 
 /// The node without an agent, and the name of the address space, the pool and the network.
 const SILENT: &str = "silent";
 /// The node that reports.
 const RIVAL: &str = "rival";
+/// A node that does not exist. The recovery cannot end before the operator has skipped it too.
+const LAST: &str = "last";
 /// How long the disaster waits at most for the pods of that node.
 const REUSE_WITHIN: Duration = Duration::from_millis(500);
 
@@ -50,12 +53,12 @@ enum Return {
 
 /// A pod, or the launcher pods of one virtual machine.
 struct Pod {
-    node: &'static str,
+    node: Node,
     name: String,
     returns: Return,
     is_back: bool,
     /// Set while it runs.
-    allocation: Option<v1::Allocation>,
+    address: Option<IpAddr>,
 }
 
 /// The pods of both nodes.
@@ -63,13 +66,14 @@ pub(crate) struct SkippedNode {
     cluster: Cluster,
     pods: Vec<Pod>,
     rivals: Vec<Pod>,
+    rival: Node,
 }
 
 impl Cluster {
-    /// Both nodes, if the plan has them.
+    /// These nodes, if the plan has them.
     pub(super) fn silent_and_rival(&self) -> Vec<v1::Node> {
         let is_restored = matches!(self.plan().disaster, Some(Disaster::Restored { .. }));
-        let names = [SILENT, RIVAL].into_iter();
+        let names = [SILENT, RIVAL, LAST].into_iter();
         names.filter(|_| is_restored && self.plan().skips_running_node).map(node_to_wire).collect()
     }
 }
@@ -86,10 +90,20 @@ impl SkippedNode {
         let create =
             async |wire| AdminClient::new(wire).create_pool(timed(request.clone(), PATIENCE)).await;
         cluster.repeat("create a pool", create).await?;
+        let [silent, rival] = [SILENT, RIVAL].map(|name| {
+            let node = Node::new(cluster, Role::Scripted, node_to_wire(name), name);
+            node.boot();
+            node.install();
+            node
+        });
         let ways = [Return::Repeated, Return::NextSandbox, Return::NextLauncher].repeat(2);
-        let pods = ways.into_iter().enumerate().map(|(at, way)| Pod::new(SILENT, at, way));
-        let mut node =
-            SkippedNode { cluster: cluster.clone(), pods: pods.collect(), rivals: Vec::new() };
+        let pods = ways.into_iter().enumerate().map(|(at, way)| Pod::new(&silent, at, way));
+        let mut node = SkippedNode {
+            cluster: cluster.clone(),
+            pods: pods.collect(),
+            rivals: Vec::new(),
+            rival,
+        };
         node.add_all().await?;
         Ok(Some(node))
     }
@@ -98,8 +112,8 @@ impl SkippedNode {
     pub(crate) async fn reuse_addresses(&mut self) {
         let cluster = &self.cluster;
         let reuse = async |at: usize, pod: &mut Pod| {
-            let (address, mut rival) = (pod.address(), Pod::new(RIVAL, at, Return::Repeated));
-            pod.end(cluster).await.ok()?;
+            let (address, mut rival) = (pod.address, Pod::new(&self.rival, at, Return::Repeated));
+            pod.end().await;
             rival.add(cluster, address).await.ok().map(|()| rival)
         };
         let half = self.pods.iter_mut().enumerate().step_by(2);
@@ -114,17 +128,18 @@ impl SkippedNode {
         world::until(PAUSE, || cluster.is_recovering() && cluster.is_settled()).await;
         if !has_backup {
             cluster.skip(SILENT).await?;
+            cluster.skip(LAST).await?;
             return cluster.skip(RIVAL).await;
         }
         if chance(30) {
-            self.report(true).await?;
+            self.report().await;
         }
         cluster.skip(SILENT).await?;
         if cluster.leader_version().is_some_and(|version| version < VERSION) {
             cluster.record_step(SKIPPED_EARLY);
         }
         if chance(50) {
-            self.report(true).await?;
+            self.report().await;
         }
         if chance(30) && cluster.end(cluster.leader().as_slice(), Crash::Power, PAUSE * 5) > 0 {
             cluster.record_step(LEADER_DIED);
@@ -135,7 +150,8 @@ impl SkippedNode {
         // After an upgrade, the recovery waits for every node again.
         cluster.skip(SILENT).await?;
         self.add_all().await?;
-        self.report(false).await?;
+        self.report().await;
+        cluster.skip(LAST).await?;
         while cluster.is_recovering() {
             self.add_all().await?;
             world::sleep(PAUSE).await;
@@ -148,24 +164,19 @@ impl SkippedNode {
         try_join_all(self.pods.iter_mut().map(|pod| pod.add(&self.cluster, None))).await.map(drop)
     }
 
-    /// Reports the pods of the second node. With `more`, the recovery cannot end yet.
-    async fn report(&self, more: bool) -> Result<(), GaveUp> {
-        let claim = |v1::Allocation { attachment, addresses, latest, pod, .. }| {
-            let (addresses, spaces) = addresses.into_iter().map(|it| (it.cidr, it.space)).unzip();
-            v1::Claim { attachment, addresses, spaces, pod, stamp: latest, ..Default::default() }
-        };
-        let claims = self.rivals.iter().filter_map(|it| it.allocation.clone()).map(claim).collect();
-        let node = Some(node_to_wire(RIVAL));
-        let part = v1::ReportRequest { node, claims, more, ..Default::default() };
-        let send = async |wire| IpamClient::new(wire).report(timed(part.clone(), PATIENCE)).await;
-        self.cluster.repeat("report a node", send).await.map(drop)
+    /// Starts the agent of the second node, and waits for its next report.
+    async fn report(&self) {
+        let since = world::now();
+        self.rival.start_agent();
+        world::until(PAUSE, || self.rival.has_reported(since)).await;
     }
 
     /// Follows `docs/operate/skipped-nodes.md`. Every pod of the silent node must run then.
     async fn end_conflicts(&mut self) -> Result<(), GaveUp> {
         for rival in &mut self.rivals {
-            let Some(first) = rival.address() else { continue };
-            rival.end(&self.cluster).await?;
+            let Some(first) = rival.address.map(|it| it.to_string()) else { continue };
+            rival.end().await;
+            world::until(PAUSE, || self.rival.files().spool().is_empty()).await;
             let request =
                 v1::DeleteReservationRequest { space: SILENT.into(), first, last: String::new() };
             let delete = async |wire| {
@@ -181,7 +192,8 @@ impl SkippedNode {
             self.cluster.repeat("delete a reservation", delete).await?;
         }
         self.add_all().await?;
-        self.pods.iter().find(|pod| pod.allocation.is_none()).map_or(Ok(()), |pod| {
+        self.rival.kill_agent();
+        self.pods.iter().find(|pod| pod.address.is_none()).map_or(Ok(()), |pod| {
             let last = format!("{} still gets no address", pod.name);
             Err(GaveUp { doing: "end the conflicts", tries: 1, last })
         })
@@ -189,75 +201,64 @@ impl SkippedNode {
 }
 
 impl Pod {
-    fn new(node: &'static str, number: usize, returns: Return) -> Pod {
-        Pod { node, name: format!("{node}{number}"), returns, is_back: false, allocation: None }
+    fn new(node: &Node, number: usize, returns: Return) -> Pod {
+        let name = format!("{}{number}", node.name());
+        Pod { node: node.clone(), name, returns, is_back: false, address: None }
     }
 
-    fn address(&self) -> Option<String> {
-        let cidr = &self.allocation.as_ref()?.addresses.first()?.cidr;
-        cidr.split_once('/').map(|(address, _)| address.to_owned())
-    }
-
-    fn request(&self, requested: Option<String>) -> v1::AllocateRequest {
+    /// Its present sandbox.
+    fn sandbox(&self) -> (Attachment, v1::Pod) {
         let changing = format!("{}-{:x>5}", self.name, if self.is_back { 4 } else { 2 });
-        let (container_id, name) = match self.returns {
+        let (container, name) = match self.returns {
             Return::Repeated => (self.name.clone(), self.name.clone()),
             Return::NextSandbox => (changing, self.name.clone()),
             Return::NextLauncher => (changing.clone(), format!("{LAUNCHER}{changing}")),
         };
-        let (node, network, ifname) = (Some(node_to_wire(self.node)), SILENT.into(), "eth0".into());
-        let choice = Some(v1::pool_choice::Choice::Pool(SILENT.into()));
-        let slot = v1::Slot { choices: vec![v1::PoolChoice { choice }], space: SILENT.into() };
-        v1::AllocateRequest {
-            attachment: Some(v1::Attachment { node, network, container_id, ifname }),
-            stamp: Some(stamp()),
-            pod: Some(v1::Pod {
-                namespace: SILENT.into(),
-                uid: name.clone(),
-                name,
-                identity: None,
-            }),
-            slots: vec![slot],
-            requested: Vec::from_iter(requested),
-            live_migration: true,
-            ..Default::default()
-        }
+        let attachment = Attachment {
+            node: self.node.name(),
+            network: SILENT.into(),
+            container,
+            ifname: "eth0".into(),
+        };
+        (attachment, v1::Pod { namespace: SILENT.into(), uid: name.clone(), name, identity: None })
     }
 
     /// Repeats an ADD until it succeeds, or is refused for a recovery or a conflict.
-    async fn add(&mut self, cluster: &Cluster, requested: Option<String>) -> Result<(), GaveUp> {
-        let request = self.request(requested);
-        let refused = |status: Status| {
-            match classify(&status).reason {
-                Some(Reason::Recovering) => cluster.record_step(WAITS),
+    async fn add(&mut self, cluster: &Cluster, requested: Option<IpAddr>) -> Result<(), GaveUp> {
+        let (attachment, pod) = self.sandbox();
+        self.node.start_sandbox(&attachment.container, &pod);
+        let config = json!({"ipam": {"space": SILENT, "pools": [SILENT], "liveMigration": true}});
+        let call = CniCall { config, pod, requested, ..CniCall::default() };
+        let attempt = async |_wire| {
+            match self.node.add(&attachment, call.clone()).await {
+                Ok(mut addresses) => return Ok(addresses.pop_first()),
+                Err("RECOVERING") => cluster.record_step(WAITS),
                 // No other pod has the address of one that has run all the time.
-                Some(Reason::AddressTaken) if self.is_back && self.allocation.is_none() => {
-                    cluster.record_step(DISPUTED);
+                Err("ADDRESS_TAKEN") if self.is_back && self.address.is_none() => {
+                    cluster.record_step(DISPUTED)
                 }
-                _ => return Err(status),
+                Err(reason) => return Err(Status::unknown(reason)),
             }
             Ok(None)
         };
-        let send = async |wire| {
-            let answer = IpamClient::new(wire).allocate(timed(request.clone(), PATIENCE)).await;
-            answer.map(|answer| answer.into_inner().allocation).or_else(refused)
-        };
-        if let Some(allocation) = cluster.repeat("start a pod", send).await? {
-            self.allocation = Some(allocation);
-            cluster.record(RunEvent::PodUses { pod: self.name.clone(), address: self.address() });
+        if let Some(address) = cluster.repeat("start a pod", attempt).await? {
+            self.uses(Some(address));
         }
         Ok(())
     }
 
-    async fn end(&mut self, cluster: &Cluster) -> Result<(), GaveUp> {
-        let attachment = self.allocation.take().and_then(|it| it.attachment);
-        cluster.record(RunEvent::PodUses { pod: self.name.clone(), address: None });
-        let del = v1::ReleaseRequest { attachment, stamp: Some(stamp()), ..Default::default() };
-        let send = async |wire| IpamClient::new(wire).release(timed(del.clone(), PATIENCE)).await;
-        cluster.repeat("end a pod", send).await.map(drop)
+    async fn end(&mut self) {
+        let (attachment, _) = self.sandbox();
+        self.uses(None);
+        self.node.stop_sandbox(&attachment.container);
+        self.node.del(&attachment, false).await;
     }
-}
 
-fn stamp() -> v1::Stamp {
-    v1::Stamp { epoch: 1, boot_ns: world::now() }
+    fn uses(&mut self, address: Option<IpAddr>) {
+        self.address = address;
+        self.node.record(RunEvent::PodUses {
+            pod: self.name.clone(),
+            address: address.map(|it| it.to_string()),
+        });
+    }
 }

@@ -3,30 +3,25 @@
 
 use std::time::Duration;
 
-use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::{RetireNode, command::Command};
 use quorate_proto::v1;
-use quorate_proto::v1::ipam_client::IpamClient;
-use rand::Rng;
 
 use super::Cluster;
 use super::enrolment::{WEST, node};
-use super::operator::{NAME, timed};
-use crate::client::call::{CallError, classify};
-use crate::client::pause;
 use crate::event::RunEvent;
+use crate::node::{Node, Role};
 use crate::plan::Disaster;
-use crate::runtime::world;
+use crate::runtime::world::{self, pause};
 
-/// Deadline of a call.
-const PATIENCE: Duration = Duration::from_millis(500);
+/// How often the machines are looked at.
+const POLL: Duration = Duration::from_millis(100);
 /// The name of the node, and the id of its first machine.
 const OLD: &str = "reused";
 /// The id of the second one.
 const NEW: &str = "new";
 
-/// The step of a machine that knows more than the cluster.
-pub(crate) const REMEMBERED: &str = "recovery: a machine remembers its lost retirement";
+/// The step of a machine that will know more than a restored cluster.
+pub(crate) const HEARD: &str = "successor: the old machine learns of its retirement";
 
 impl Cluster {
     /// The node of both machines, if the plan has them.
@@ -49,56 +44,35 @@ impl Cluster {
         let machine_id = OLD.to_owned();
         let retire = RetireNode { node: self.reused_node(), machine_id, silent_at: None };
         let is_retired = matches!(self.decide(Command::RetireNode(retire)).await, Some(Ok(_)));
-        // Old volumes have the incarnation that knew of the retirement, so the mark does not help.
-        let mut is_news =
-            is_retired && !matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }));
-        let mut mark = None;
-        loop {
-            if self.report_of(OLD, &mut mark).await.is_some() && std::mem::take(&mut is_news) {
-                self.record(RunEvent::RetirementHeard);
-            }
-            pause(100, 400).await;
+        let (machine, since) = (self.boot_machine(OLD), world::now());
+        machine.start_agent();
+        // Old volumes have the incarnation that knew of the retirement, so the agent's mark does not help.
+        if is_retired && !matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. })) {
+            world::until(POLL, || machine.has_reported(since)).await;
+            self.record(RunEvent::RetirementHeard);
+            self.record_step(HEARD);
         }
+        world::until(POLL, || self.is_winding_down()).await;
+        machine.kill_agent();
     }
 
     async fn run_successor(&self) {
         let is_recovering = || self.leader_state().is_some_and(|state| state.is_recovering);
+        let machine = self.boot_machine(NEW);
         loop {
-            world::until(PATIENCE, is_recovering).await;
+            world::until(POLL, is_recovering).await;
             pause(0, 2_000).await;
             self.record(RunEvent::SuccessorReports);
-            self.report_of(NEW, &mut None).await;
+            machine.start_agent();
+            world::until(POLL, || self.leader_state().is_some_and(|state| !state.is_recovering))
+                .await;
+            machine.kill_agent();
         }
     }
 
-    /// Reports an empty ledger, and keeps the mark as `shim/agent/src/retirement.rs` does. `None` if a call fails.
-    async fn report_of(&self, machine: &str, mark: &mut Option<String>) -> Option<()> {
-        let (node, machine_id) = (self.reused_node(), machine.to_owned());
-        let opening = v1::ReportRequest { node, machine_id, more: true, ..Default::default() };
-        let answer = match self.send_report(opening.clone()).await {
-            Err(mut error) if error.reason == Some(Reason::NodeRetired) => {
-                *mark = Some(error.metadata.remove("incarnation")?);
-                return None;
-            }
-            answer => answer.ok()?,
-        };
-        let incarnation = answer.header?.incarnation;
-        if let Some(is_retired) = answer.retired {
-            *mark = is_retired.then(|| incarnation.clone());
-        }
-        let remembers = mark.as_ref().is_some_and(|by| *by != incarnation);
-        if remembers {
-            self.record_step(REMEMBERED);
-        }
-        let unclear = remembers || answer.retired == Some(true);
-        let last = v1::ReportRequest { more: false, incarnation, unclear, ..opening };
-        self.send_report(last).await.ok().map(drop)
-    }
-
-    async fn send_report(&self, part: v1::ReportRequest) -> Result<v1::ReportResponse, CallError> {
-        let seat = world::rng(|rng| rng.random_range(0..self.size()));
-        let mut client = IpamClient::new(self.net().channel(0, NAME, &self.address(seat)));
-        let answer = client.report(timed(part, PATIENCE)).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| classify(&status))
+    fn boot_machine(&self, machine_id: &str) -> Node {
+        let machine = Node::new(self, Role::Scripted, node(WEST, OLD), machine_id);
+        machine.boot();
+        machine
     }
 }

@@ -13,20 +13,21 @@ use tonic::{Request, Response, Status};
 
 use super::Cluster;
 use super::operator::{revision, timed};
-use crate::client::node::Node;
-use crate::client::{self, CLUSTER, chance, pause};
 use crate::event::{Action, Answer, HandoverStep, RunEvent};
 use crate::network::Wire;
+use crate::node::Node;
 use crate::plan::Whereabouts;
-use crate::runtime::world;
+use crate::pods::blue::LONGEST_ADD_MS;
+use crate::runtime::world::{self, chance, pause};
 use crate::whereabouts::{CIDR, Definition, Entry, with_prefix};
+use crate::wire::{self, CLUSTER};
 
 /// Deadline of a call.
 const PATIENCE: Duration = Duration::from_millis(500);
 /// Time between two attempts, and between two questions about the agents.
 const POLL: Duration = Duration::from_millis(40);
 /// The wait for ADDs that have read the old definition.
-const WAIT: Duration = Duration::from_millis(client::LONGEST_ADD_MS + 10);
+const WAIT: Duration = Duration::from_millis(LONGEST_ADD_MS + 10);
 
 const TAKEN_OVER: &str = "takeover: complete";
 const GIVEN_BACK: &str = "takeover: range given back";
@@ -189,7 +190,7 @@ impl Move<'_> {
         entries.retain(|_, entry| !entry.is_exported && pods.contains(&entry.pod.uid));
         let with_pods = entries.values().map(|entry| entry.attachment.node.clone()).collect();
         if !entries.is_empty() {
-            let attachments = entries.into_iter().map(claim).collect();
+            let attachments = entries.into_iter().map(imported).collect();
             let request = v1::ImportRequest { attachments, dry_run: false };
             // A restore may have lost the handover, so only the next change shows whether to try again.
             while cluster.ask(request.clone(), AdminClient::import).await.is_err() {
@@ -207,8 +208,11 @@ impl Move<'_> {
         loop {
             let (mut missing, listed) = (with_pods.clone(), cluster.agents().await?);
             for agent in listed.agents {
-                let name = agent.node.unwrap_or_default().name;
-                if client::revision(agent.handovers_checked) >= client::revision(since) {
+                let v1::Node { cluster, name } = agent.node.unwrap_or_default();
+                if cluster != CLUSTER {
+                    continue;
+                }
+                if wire::revision(agent.handovers_checked) >= wire::revision(since) {
                     missing.remove(&name);
                 } else {
                     missing.insert(name);
@@ -242,7 +246,7 @@ impl Move<'_> {
             let given =
                 allocation.filter(|one| one.origin() == v1::Origin::Unspecified && !is_open);
             let (Some(given), Ok(address)) = (given, address.parse()) else { continue };
-            let attachment = client::from_wire(&given.attachment.unwrap_or_default());
+            let attachment = wire::from_wire(&given.attachment.unwrap_or_default());
             let entry = Entry { attachment, pod: given.pod.unwrap_or_default(), is_exported: true };
             cluster.objects().entries.insert(address, entry);
         }
@@ -251,12 +255,12 @@ impl Move<'_> {
 }
 
 /// An entry as an import names it. The interface is sometimes a wrong guess.
-fn claim((address, mut entry): (IpAddr, Entry)) -> v1::ForeignAttachment {
+fn imported((address, mut entry): (IpAddr, Entry)) -> v1::ForeignAttachment {
     if chance(30) {
         "net9".clone_into(&mut entry.attachment.ifname);
     }
     v1::ForeignAttachment {
-        attachment: Some(client::to_wire(&entry.attachment)),
+        attachment: Some(wire::to_wire(&entry.attachment)),
         pod: Some(entry.pod),
         addresses: vec![with_prefix(address)],
         spaces: vec![String::new()],
@@ -316,7 +320,7 @@ impl Cluster {
     }
 
     /// The addresses in use inside a network, or all if it is empty.
-    pub(super) async fn addresses(&self, cidr: &str) -> Option<Vec<v1::AddressInfo>> {
+    pub(crate) async fn addresses(&self, cidr: &str) -> Option<Vec<v1::AddressInfo>> {
         let request = v1::ListAddressesRequest {
             cidr: cidr.to_owned(),
             page_size: 1_000,

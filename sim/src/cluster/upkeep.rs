@@ -11,12 +11,12 @@ use rand::seq::IndexedRandom;
 
 use super::operator::{NAME, revision};
 use super::{Cluster, takeover};
-use crate::client::node::Node;
-use crate::client::{self, chance, pause};
 use crate::event::{Action, Answer, HandoverStep, Pool, RunEvent};
+use crate::node::Node;
 use crate::plan::{Disaster, Whereabouts};
-use crate::runtime::world;
+use crate::runtime::world::{self, chance, pause};
 use crate::whereabouts::{CIDR, Definition};
+use crate::wire;
 
 const APPLIED: &str = "operator: pool applied";
 const RELEASED: &str = "operator: address released";
@@ -104,7 +104,7 @@ impl Cluster {
         let (mut all, nodes) = (self.addresses("").await?, self.nodes());
         all.retain(|one| {
             let key = one.allocation.as_ref().and_then(|owner| owner.attachment.as_ref());
-            key.map(client::from_wire).is_some_and(|owner| {
+            key.map(wire::from_wire).is_some_and(|owner| {
                 nodes
                     .iter()
                     .any(|node| node.name() == owner.node && is_gone(node, &owner.container))
@@ -117,9 +117,8 @@ impl Cluster {
         let owner = gone.allocation.unwrap_or_default();
         let step =
             if owner.origin() == v1::Origin::Unspecified { RELEASED } else { RELEASED_IMPORT };
-        let victim = client::from_wire(&owner.attachment.clone().unwrap_or_default());
-        let (node, victims) =
-            (victim.node.clone(), vec![(victim, client::revision(owner.revision))]);
+        let victim = wire::from_wire(&owner.attachment.clone().unwrap_or_default());
+        let (node, victims) = (victim.node.clone(), vec![(victim, wire::revision(owner.revision))]);
         let call = self.begin(Action::Collect { node, victims });
         let request = v1::ReleaseAddressRequest {
             space: gone.space,

@@ -44,7 +44,7 @@ async fn wipe_while_another_is_down(injection: &Injection) {
     ));
     let Some(_lock) = cluster.lock_membership() else { return };
     let Some(process) = cluster.process(behind) else { return };
-    world::pause(process, true);
+    world::freeze(process, true);
     world::sleep(PAUSED).await;
     // Another fault may have ended one of them meanwhile.
     let unchanged = cluster.process(behind) == Some(process) && cluster.process(lost).is_some();
@@ -53,7 +53,7 @@ async fn wipe_while_another_is_down(injection: &Injection) {
         let (lost, down) = (cluster.name(lost), cluster.name(down));
         injection.took_effect(format!("{lost} lost its disk while {down} was down"));
     }
-    world::pause(process, false);
+    world::freeze(process, false);
 }
 
 /// Removes a replica, and adds it again later. If that fails here, it is done when all faults are over.

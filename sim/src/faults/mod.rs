@@ -112,9 +112,28 @@ pub enum FaultKind {
     NodeClone,
     /// The agent of a node does nothing for a while. Only runs with whereabouts have this.
     AgentHangs,
+    /// A node gets another name while its pods run.
+    NodeRenamed,
+    /// A node is installed again, and gets a new machine id.
+    NodeReinstalled,
+    /// An exact copy of a node's disk runs on other hardware, with its agent.
+    NodeCopied,
+    /// Other hardware takes the name of a node. The retired machine is switched on again in a recovery.
+    NodeReplaced,
+    /// A node loses its whole state folder while its pods run.
+    NodeStateLost,
 }
 
 impl FaultKind {
+    /// Faults that can break a guarantee, as the plans in `sim/known-faults/` show. Only `--machines` draws them.
+    pub const OF_MACHINES: [FaultKind; 5] = [
+        FaultKind::NodeRenamed,
+        FaultKind::NodeReinstalled,
+        FaultKind::NodeCopied,
+        FaultKind::NodeReplaced,
+        FaultKind::NodeStateLost,
+    ];
+
     /// Kinds that a run has at most once. They are drawn after all others, so that a new one does not change what
     /// seeds drew before.
     pub const SINGLE: [FaultKind; 5] = [
@@ -127,7 +146,7 @@ impl FaultKind {
 
     /// Kinds that any run may have several times: all but the single ones and [`FaultKind::AgentHangs`].
     pub fn repeated() -> &'static [FaultKind] {
-        &FaultKind::VARIANTS[..FaultKind::VARIANTS.len() - FaultKind::SINGLE.len() - 1]
+        &FaultKind::VARIANTS[..FaultKind::SINGLE[0] as usize]
     }
 
     /// The name in output and in JSON plans.
@@ -222,6 +241,11 @@ pub async fn inject(cluster: Cluster, fault: Fault) {
         | FaultKind::NodeDies
         | FaultKind::NodeInThePast
         | FaultKind::NodeClone
+        | FaultKind::NodeRenamed
+        | FaultKind::NodeReinstalled
+        | FaultKind::NodeCopied
+        | FaultKind::NodeReplaced
+        | FaultKind::NodeStateLost
         | FaultKind::AgentHangs => nodes::inject(&injection).await,
         FaultKind::Upgrade => upgrade::inject(&injection).await,
         FaultKind::OldVolume | FaultKind::ReplicaInThePast => rollback::inject(&injection).await,

@@ -1,4 +1,4 @@
-//! Nodes that reboot, die, lose files, go back to a snapshot, or are copied; and agents that hang.
+//! Nodes that reboot, die, lose files, go back to a snapshot, or are copied, renamed or replaced; and agents that hang.
 
 use super::{FaultKind, Injection};
 
@@ -10,7 +10,12 @@ pub(super) async fn inject(injection: &Injection) {
         FaultKind::NodeReboot => node.reboot(injection.lasts()).await,
         FaultKind::NodeFiles => node.lose_files(injection.fault.pick),
         FaultKind::NodeInThePast => node.return_to_snapshot(injection.lasts()).await,
-        FaultKind::NodeClone => node.clone_disk().await > 0,
+        FaultKind::NodeClone => node.clone_disk().await,
+        FaultKind::NodeRenamed => node.rename().await,
+        FaultKind::NodeReinstalled => node.reinstall(injection.lasts()).await,
+        FaultKind::NodeCopied => node.run_copy(injection.lasts()).await,
+        FaultKind::NodeReplaced => node.replace(injection.lasts()).await,
+        FaultKind::NodeStateLost => node.lose_state_folder().await,
         FaultKind::AgentHangs => node.hang_agent(injection.lasts()).await,
         // The last node must live, since nothing would call the cluster otherwise.
         _ if nodes.iter().filter(|node| node.lives()).count() < 2 => false,

@@ -59,13 +59,13 @@ async fn pause(injection: &Injection, leader: bool) {
     let name = injection.cluster.name(seat);
     injection.begins(&name);
     let Some(process) = injection.cluster.process(seat) else { return };
-    world::pause(process, true);
+    world::freeze(process, true);
     world::sleep(injection.lasts()).await;
     // It may have been killed during the pause.
     if injection.cluster.process(seat) == Some(process) && known {
         injection.took_effect(name);
     }
-    world::pause(process, false);
+    world::freeze(process, false);
 }
 
 async fn drift(injection: &Injection) {

@@ -42,21 +42,21 @@ async fn old_volume(injection: &Injection) {
     let others = (1..size).map(|at| (old + at) % size).filter(|seat| *seat != leader);
     let others = others.take((size - 1) / 2).filter_map(|seat| cluster.process(seat));
     let behind: Vec<_> = others.collect();
-    behind.iter().for_each(|process| world::pause(*process, true));
+    behind.iter().for_each(|process| world::freeze(*process, true));
     world::sleep(OTHERS_PAUSED).await;
     let leads_on = || cluster.leader() == Some(leader) && cluster.process(leader) == Some(leading);
     let rolled_back = leads_on() && cluster.roll_back(old, copy);
     if rolled_back {
-        world::pause(leading, true);
+        world::freeze(leading, true);
         world::sleep(LEADER_PAUSED).await;
-        world::pause(leading, false);
+        world::freeze(leading, false);
         injection.took_effect(format!("{name} started from an old disk while {leads} was paused"));
         if injection.pick(2 * size) < size {
             world::sleep(injection.lasts()).await;
         }
         cluster.end(&[leader], Crash::Process, LEADER_DOWN + injection.lasts());
     }
-    behind.iter().for_each(|process| world::pause(*process, false));
+    behind.iter().for_each(|process| world::freeze(*process, false));
     if rolled_back {
         world::sleep(LEADER_DOWN + injection.lasts()).await;
         cluster.wait_until_recovered(old, PATIENCE).await;

@@ -4,7 +4,6 @@ use std::net::IpAddr;
 
 use super::history::{Call, RunHistory};
 use super::ownership::{OwnerChange, Ownership};
-use crate::client::dranet::is_claim;
 use crate::event::{Action, Answer, Attachment, Moment};
 
 /// Did any request, sent before the change showed, possibly end the previous ownership?
@@ -35,7 +34,7 @@ pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &Own
     // The backup has the interface as it was before its DEL.
     let is_replugged = history.replugged.contains(&owned.owner);
     // Or it has a claim as it was before the abort of an ADD.
-    let is_outdated = (is_replugged || is_claim(&owned.owner))
+    let is_outdated = (is_replugged || owned.owner.is_claim())
         && has_now.is_some_and(|has| !has.contains(&change.address));
     // If that interface has ended since, no report corrects the backup.
     let is_unreported = has_now.is_none() || is_replugged && !history.up.contains_key(&owned.owner);

@@ -5,11 +5,12 @@ use std::fmt;
 
 use strum::VariantArray;
 
-use crate::client::racks::BRIDGED;
-use crate::client::{agent, blue, claims, controller, dranet, provider, watch};
 use crate::cluster::{deleted, disaster, enrolment, racks, skipped, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
+use crate::node::{agent, calls, plugin};
+use crate::pods::racks::BRIDGED;
+use crate::pods::{blue, claims, controller, dranet};
 
 /// Answers and events that a campaign must have seen: if one of them never happened, its handling was not tested.
 const REQUIRED: [&str; 23] = [
@@ -75,25 +76,33 @@ impl Coverage {
         }
     }
 
+    /// Whether a fault took effect, or an answer was given.
+    pub fn has(&self, name: &str) -> bool {
+        self.faults.contains_key(name) || self.answers.contains_key(name)
+    }
+
     /// Required faults and answers that never happened.
     pub fn missing(&self) -> Vec<String> {
-        let faults = FaultKind::VARIANTS.iter().map(|kind| kind.name());
+        let faults = FaultKind::VARIANTS
+            .iter()
+            .filter(|kind| !FaultKind::OF_MACHINES.contains(kind))
+            .map(|kind| kind.name());
         let faults = faults.filter(|name| !self.faults.contains_key(name));
         let answers = REQUIRED
             .into_iter()
             .chain(agent::STEPS)
             .chain(controller::STEPS)
             .chain(dranet::STEPS)
-            .chain(provider::STEPS)
+            .chain(plugin::STEPS)
             .chain(claims::STEPS)
-            .chain(watch::STEPS)
+            .chain(calls::STEPS)
             .chain(takeover::STEPS)
             .chain(upkeep::STEPS)
             .chain(enrolment::STEPS)
             .chain(deleted::STEPS)
             .chain(skipped::STEPS)
             .chain([BRIDGED])
-            .chain([successor::REMEMBERED])
+            .chain([successor::HEARD])
             .chain([blue::DELETED_BY_FORCE, disaster::NOTICED, disaster::LEADER_DIED])
             .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()

@@ -15,6 +15,11 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let finding =
         |calls: Vec<CallId>, message| Finding { guarantee: "G1", at: event.at, calls, message };
     match &event.kind {
+        RunEvent::InterfaceUp { attachment, .. }
+            if attachment.is_claim() && history.up.contains_key(attachment) =>
+        {
+            vec![finding(Vec::new(), format!("two pods use {} at the same time", name(attachment)))]
+        }
         RunEvent::InterfaceUp { attachment, addresses } => {
             let users = |address: &IpAddr| {
                 let others = history.users.get(address).into_iter().flatten();

@@ -5,8 +5,8 @@
 use super::Finding;
 use super::history::{RunHistory, Shows, name};
 use super::ownership::OwnerChange;
-use crate::client::node::is_undone_before;
 use crate::event::{Action, Answer, Attachment, CallId, Moment, Revision, Stamp};
+use crate::node::is_undone_before;
 
 /// Finds owners that get an address after a committed DEL or abort, without a newer ADD.
 pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -> Vec<Finding> {

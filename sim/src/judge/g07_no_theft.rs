@@ -6,7 +6,6 @@ use super::Finding;
 use super::causes::is_explained;
 use super::history::{Call, RunHistory, name};
 use super::ownership::OwnerChange;
-use crate::client::dranet::is_claim;
 use crate::event::{Action, Answer, Attachment, Event, Moment, RunEvent};
 
 /// Finds agents that report an interface as gone or release a claim while it is up, and running containers that a recovery
@@ -24,7 +23,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
         action: Action::Del { attachment, stamp, spooled: false },
         ..
     } = &event.kind
-        && is_claim(attachment)
+        && attachment.is_claim()
         && history.up.contains_key(attachment)
         && history
             .adds_of(attachment)
@@ -74,7 +73,7 @@ fn not_recovered(
     running.find_map(|(owner, addresses)| {
         // A claim that has passed to the next pod may have other addresses.
         let is_used = |address: &&IpAddr| {
-            !is_claim(owner) || history.up.get(owner).is_some_and(|(_, now)| now.contains(address))
+            !owner.is_claim() || history.up.get(owner).is_some_and(|(_, now)| now.contains(address))
         };
         let mut undisputed = addresses.difference(&history.of_skipped).filter(is_used);
         let lost = undisputed.find(|address| !rows.contains(&(**address, owner.clone())))?;

@@ -56,7 +56,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
                 .into_iter()
                 .collect()
         }
-        RunEvent::ClaimIgnored { attachment, began } if is_known(history, attachment, *began) => {
+        RunEvent::ImportIgnored { attachment, began } if is_known(history, attachment, *began) => {
             let text = format!(
                 "the node of {} reported an imported address that the cluster has lost, but no recovery began",
                 name(attachment)
@@ -70,7 +70,7 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
 /// Had the window of a sandbox closed before that time?
 fn is_known(history: &RunHistory, sandbox: &Attachment, before: Moment) -> bool {
     let known = history.range.running.get(sandbox).and_then(|one| one.known);
-    history.keeps_promises && known.is_some_and(|at| at <= before)
+    history.has_version_3 && known.is_some_and(|at| at <= before)
 }
 
 fn unknown(history: &RunHistory, began: Moment, listed: &BTreeSet<IpAddr>) -> Option<String> {

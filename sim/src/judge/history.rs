@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use super::foreign::SharedRange;
 use super::guests::Guests;
 use super::outage::Outage;
-use crate::client::dranet::is_claim;
 use crate::event::{
     Action, Answer, Attachment, CallId, Event, FaultStage, HandoverStep, Identity, LeaderState,
     Moment, Pool, RangeService, ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
@@ -118,7 +117,7 @@ pub(super) struct RunHistory {
     pub guests: Guests,
     outage: Option<Outage>,
     /// The leader was last seen with a cluster version that has G13 and G14.
-    pub keeps_promises: bool,
+    pub has_version_3: bool,
     /// It was once seen with a lower one.
     pub was_older: bool,
     /// It was last seen in a recovery.
@@ -134,9 +133,6 @@ impl RunHistory {
     pub(super) fn add(&mut self, event: &Event) {
         self.now = event.at;
         match &event.kind {
-            // A DEL from another machine than the owner's must not release anything.
-            RunEvent::CallBegan { by, action: Action::Del { attachment, .. }, .. }
-                if attachment.node != *by => {}
             RunEvent::CallBegan { call, action, within, .. } => {
                 self.begin(*call, action, event.at, *within);
             }
@@ -186,7 +182,7 @@ impl RunHistory {
             | RunEvent::Replica { .. }
             | RunEvent::Fault { .. }
             | RunEvent::Controller { .. }
-            | RunEvent::ClaimIgnored { .. }
+            | RunEvent::ImportIgnored { .. }
             | RunEvent::RenewalAnswered { .. }
             | RunEvent::CertificateEnded { .. }
             | RunEvent::ClusterOmitted
@@ -342,7 +338,7 @@ impl RunHistory {
             Some(Answer::Allocated { addresses, .. }) => addresses.clone(),
             _ => Vec::new(),
         };
-        let claims = self.adds.keys().filter(|owner| is_claim(owner));
+        let claims = self.adds.keys().filter(|owner| owner.is_claim());
         claims.map(|claim| (claim.clone(), self.adds_of(claim).flat_map(given).collect())).collect()
     }
 
@@ -426,15 +422,15 @@ impl RunHistory {
         if std::mem::replace(&mut self.is_recovering, state.is_recovering) {
             self.recovered = (!state.is_recovering).then_some((state.applied, at));
         }
-        self.keeps_promises = state.keeps_promises();
-        if !self.keeps_promises {
+        self.has_version_3 = state.has_version_3();
+        if !self.has_version_3 {
             self.was_older = true;
             self.guests.forget(|_| true);
         }
         if state.is_recovering {
             self.last_recovering = at;
         }
-        self.outage.take_if(|_| !state.keeps_promises() || state.range == RangeService::Returned);
+        self.outage.take_if(|_| !state.has_version_3() || state.range == RangeService::Returned);
         self.range.leader_holds(state, self.cluster_began, at);
     }
 

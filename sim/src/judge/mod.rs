@@ -86,7 +86,7 @@ pub fn promise(guarantee: &str) -> &'static str {
         "liveness" => {
             "once all faults are over, every replica serves and every new container gets an address"
         }
-        "panicked" => "a replica never panics, and none of its assertions fails",
+        "panicked" => "no program panics, and no assertion fails",
         _ => "unknown guarantee",
     }
 }

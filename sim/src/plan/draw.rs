@@ -33,6 +33,8 @@ impl Plan {
         };
         let drifts = [0, 0, 0, 100, -100, 20_000, -20_000];
         let mut plan = Plan {
+            reaches: Vec::new(),
+            fails_with: None,
             seed,
             load_ms,
             replicas,
@@ -48,6 +50,8 @@ impl Plan {
             skips_running_node: false,
             upgrades_from_third: false,
             enrols: false,
+            enrols_workers: false,
+            splits_reports: false,
             deletes_nodes: false,
             addresses,
             addresses_v6,
@@ -68,8 +72,21 @@ impl Plan {
         };
         plan.add_parts(rng);
         plan.add_rules_of_version_4(rng);
+        // Enrolment needs cluster version 3.
+        plan.enrols_workers =
+            rng.random_bool(0.2) && (plan.upgrades_from_third || !plan.has(FaultKind::Upgrade));
+        plan.splits_reports = rng.random_bool(0.3);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
+        plan
+    }
+
+    /// The plan of a seed with one of [`FaultKind::OF_MACHINES`].
+    pub fn draw_with_machine_fault(seed: u64) -> Plan {
+        let (mut plan, rng) = (Plan::draw(seed), &mut SmallRng::seed_from_u64(!seed));
+        let kind = FaultKind::OF_MACHINES[rng.random_range(0..FaultKind::OF_MACHINES.len())];
+        plan.faults.push(fault(rng, kind, plan.load_ms));
+        plan.faults.sort_by_key(|fault| fault.at_ms);
         plan
     }
 
@@ -106,10 +123,8 @@ impl Plan {
         }
         let may_skip = self.nodes > 1 && self.racks.is_none() && !self.deletes_nodes;
         if let Some(claims) = &mut self.claims {
-            claims.repeats_calls = rng.random_bool(0.7);
-            claims.interrupts_calls = claims.repeats_calls;
-            claims.loses_records = claims.repeats_calls;
-            if claims.interrupts_calls && may_skip && rng.random_bool(0.4) {
+            claims.kills_agents = rng.random_bool(0.5);
+            if may_skip && rng.random_bool(0.3) {
                 self.addresses_v6 = self.addresses;
                 let backup_ms = self.restore_late_backup(rng);
                 self.skip_dead_node(rng, backup_ms);
@@ -154,14 +169,7 @@ impl Plan {
     /// Adds pods with claims, addresses for them, and more often a reboot and a disaster.
     fn add_claims(&mut self, rng: &mut SmallRng) {
         let pods = rng.random_range(1..=2);
-        self.claims = Some(Claims {
-            pods,
-            names_pods: rng.random_bool(0.8),
-            repeats_calls: false,
-            interrupts_calls: false,
-            loses_records: false,
-            releases_early: false,
-        });
+        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.7), kills_agents: false });
         let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
         self.addresses += more;
         if self.addresses_v6 > 0 {
@@ -226,9 +234,6 @@ impl Plan {
         let has = |kind| self.faults.iter().any(|fault| fault.kind == kind);
         if let Some(racks) = &mut self.racks {
             racks.has_bridges = !has(FaultKind::Upgrade) && rng.random_bool(0.5);
-        }
-        if let Some(claims) = &mut self.claims {
-            claims.releases_early = claims.names_pods;
         }
     }
 

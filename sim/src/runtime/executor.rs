@@ -124,7 +124,7 @@ pub(super) struct World {
     /// Tasks that wait for a number of polls.
     pub(super) counting: Vec<(u64, Waker)>,
     /// The run has ended: no task can be started any more.
-    over: bool,
+    pub(super) over: bool,
 }
 
 thread_local!(static WORLD: RefCell<Option<World>> = const { RefCell::new(None) });

@@ -147,11 +147,11 @@ fn the_clock_of_a_paused_process_goes_on() {
             }
         });
         world::sleep(ms(55)).await;
-        world::pause(1, true);
+        world::freeze(1, true);
         let before = (*count.lock(), world::local_ns(1));
         world::sleep(ms(100)).await;
         let during = (*count.lock(), world::local_ns(1));
-        world::pause(1, false);
+        world::freeze(1, false);
         world::sleep(ms(15)).await;
         let after = *count.lock();
         (before.0, during.0, during.1 - before.1, after)

@@ -5,6 +5,7 @@ use std::hash::Hash;
 use std::task::Poll;
 use std::time::Duration;
 
+use rand::Rng;
 use rand::rngs::SmallRng;
 
 use super::ProcessId;
@@ -40,6 +41,11 @@ pub fn current() -> ProcessId {
     with_if_any(|world| world.current).unwrap_or(0)
 }
 
+/// False in the destructors that run after the end of a simulation, or after a panic.
+pub fn is_running() -> bool {
+    !std::thread::panicking() && with_if_any(|world| !world.over).unwrap_or(false)
+}
+
 /// Starts a task of a process. Does nothing if the process was killed.
 pub fn spawn(process: ProcessId, work: impl Future<Output = ()> + 'static) {
     executor::spawn(process, Box::pin(work));
@@ -56,13 +62,24 @@ pub fn kill_all(processes: &[ProcessId]) {
 }
 
 /// Pauses all tasks of a process, or continues them. Its clock goes on in any case.
-pub fn pause(process: ProcessId, paused: bool) {
+pub fn freeze(process: ProcessId, paused: bool) {
     with(|world| world.pause(process, paused));
 }
 
 /// Sleeps by the simulation's clock.
 pub fn sleep(time: Duration) -> Sleep {
     Sleep::by_world(time)
+}
+
+/// Sleeps for a random time.
+pub async fn pause(least_ms: u64, most_ms: u64) {
+    let ms = rng(|rng| rng.random_range(least_ms..=most_ms));
+    sleep(Duration::from_millis(ms)).await;
+}
+
+/// True in this percentage of the calls.
+pub fn chance(percentage: u32) -> bool {
+    rng(|rng| rng.random_range(0..100) < percentage)
 }
 
 /// Waits until a condition holds. Checks it at once, and then after each `interval`.

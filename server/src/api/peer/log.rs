@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use futures::stream::{BoxStream, StreamExt as _};
 use openraft::raft::AppendEntriesRequest;
+use quorate_bugs::planted;
 use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::snapshot_request::Part;
-use quorate_state::planted;
 use tonic::{Status, Streaming};
 
 use super::check::{accept, stopped, untrusted};

@@ -11,8 +11,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
+use quorate_bugs::planted;
 use quorate_proto::raft::v1::{IdentifyRequest, IdentifyResponse, JoinRequest, JoinResponse};
-use quorate_state::planted;
 
 use super::sole_voter;
 use super::startup_check;

@@ -17,10 +17,10 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
+use quorate_bugs::planted;
 use quorate_proto::raft::v1 as pb;
 use quorate_proto::raft::v1::append_response;
 use quorate_proto::raft::v1::raft_client::RaftClient;
-use quorate_state::planted;
 
 use super::commit_delay::delay_commits;
 use super::heartbeats::Heartbeats;

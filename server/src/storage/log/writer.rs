@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use prost::Message;
-use quorate_state::planted;
+use quorate_bugs::planted;
 
 use super::super::ack_file::{AckFile, Promised};
 use super::super::keys;

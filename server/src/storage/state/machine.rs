@@ -7,8 +7,9 @@ use futures::{Stream, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use quorate_bugs::planted;
+use quorate_state::At;
 use quorate_state::types::Revision;
-use quorate_state::{At, planted};
 
 use super::super::stop_reason::{StopReason, to_io};
 use super::checkpointer::Request;

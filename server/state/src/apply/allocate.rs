@@ -16,13 +16,13 @@ use crate::number::{Family, number};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::packed::Packed;
 use crate::placement::Misfit;
-use crate::planted;
 use crate::record::{Allocation, Assigned, Origin};
 use crate::recovery::ReportStatus;
 use crate::state::{AddressStatus, State};
 use crate::types::{ClusterTime, Dns, Order, Route};
 use crate::version::Rule;
 use crate::write::Write;
+use quorate_bugs::planted;
 
 impl Apply<'_> {
     pub(super) fn allocate(&mut self, request: &Allocate) -> Outcome {

@@ -11,7 +11,6 @@ use crate::command::{Allocate, Claimed, InlineRange, PoolChoice};
 use crate::intervals::Intervals;
 use crate::number::{Family, Span, number};
 use crate::outcome::Refusal;
-use crate::planted;
 use crate::pools::PoolEntry;
 use crate::range::{Bounds, check_exclusions, usable_span};
 use crate::record::Pool;
@@ -19,6 +18,7 @@ use crate::space::{Side, kept_out};
 use crate::state::State;
 use crate::types::{Order, PoolKey};
 use crate::write::exclusions;
+use quorate_bugs::planted;
 
 /// A pool or range that an address may come from.
 #[derive(Clone, Debug)]

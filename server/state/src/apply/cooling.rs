@@ -9,11 +9,11 @@ use crate::command::PoolSpec;
 use crate::identity::{is_of_vm, rank_by_name};
 use crate::number::{Family, Span, number};
 use crate::outcome::EventKind;
-use crate::planted;
 use crate::record::{Allocation, Assigned, Cooling, Rank};
 use crate::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
 use crate::version::Rule;
 use crate::write::Write;
+use quorate_bugs::planted;
 
 /// Shortest cool-down in milliseconds of cluster time. If no other address is free, one that was
 /// released this long ago is assigned before its pool's cool-down is over. Not earlier: the main

@@ -2,11 +2,11 @@
 
 use crate::apply::Apply;
 use crate::outcome::Refusal;
-use crate::planted;
 use crate::record::{Fence, Node};
 use crate::types::{AttachmentKey, NodeKey, Stamp};
 use crate::version::Rule;
 use crate::write::Write;
+use quorate_bugs::planted;
 
 /// Lifetime of a fence in milliseconds of cluster time: longer than any request can be in flight.
 /// After that, the fence is merged into its node's floor.

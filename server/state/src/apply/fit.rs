@@ -10,12 +10,12 @@ use crate::groups::Group;
 use crate::number::Span;
 use crate::outcome::{Refusal, Unfit};
 use crate::placement::{Asker, Misfit};
-use crate::planted;
 use crate::pools::PoolEntry;
 use crate::record::{Allocation, Assigned};
 use crate::state::State;
 use crate::types::{PoolKey, Route};
 use crate::version::Rule;
+use quorate_bugs::planted;
 
 /// A pool for a request, or the pool or group that does not fit it.
 pub(super) type Offer = Result<Choice, (PoolKey, Misfit)>;

@@ -18,12 +18,12 @@ use crate::command::{Allocate, Claim, Claimed};
 use crate::identity::{Vm, is_of_vm, is_same_interface};
 use crate::outcome::EventKind;
 use crate::packed::Packed;
-use crate::planted;
 use crate::record::{Allocation, Assigned, Kept};
 use crate::recovery::is_same_address;
 use crate::state::State;
 use crate::types::{AttachmentKey, Dns, Pod, PoolKey};
 use crate::version::Rule;
+use quorate_bugs::planted;
 
 /// Most allocations of one virtual machine that count: the newest ones.
 const MAX_LAUNCHERS: usize = 64;

@@ -78,7 +78,7 @@ impl Apply<'_> {
     /// Bars the machine that has the node's certificate, if it is among the retired ones, and
     /// returns its id. An open invitation is for a new machine, unless the whole node is retired.
     fn retire_enrolment(&mut self, node: &NodeKey, machine_id: Option<&str>) -> Option<String> {
-        crate::planted!(RenewsRetired => return None);
+        quorate_bugs::planted!(RenewsRetired => return None);
         let enrolled = self.state.enrolment(node)?.machine_id.clone();
         if machine_id.is_some_and(|id| id != enrolled) {
             return None;

@@ -73,7 +73,7 @@ impl Apply<'_> {
             // If an operator has already settled this node's report, unclear claims need no second
             // look.
             let is_settled = self.state.report_status(&report.node) == Some(ReportStatus::Done);
-            crate::planted!(TrustsRetiredMachine => let is_settled = is_settled || report.claims.is_empty());
+            quorate_bugs::planted!(TrustsRetiredMachine => let is_settled = is_settled || report.claims.is_empty());
             let known = self.state.nodes.get(&report.node).cloned().unwrap_or_default();
             let waits = waits || report.waits || report.unclear && !is_settled;
             let (reported, opened) = (self.at.revision, report.opened);
@@ -92,7 +92,7 @@ impl Apply<'_> {
         }
         let revision = self.at.revision;
         let skipped = self.state.follows(Rule::DoubtsSkippedNodes).then_some(revision);
-        crate::planted!(TrustsSkippedNode => let skipped = None);
+        quorate_bugs::planted!(TrustsSkippedNode => let skipped = None);
         let known = self.state.nodes.get(node).cloned().unwrap_or_default();
         let excused = Node { reported: revision, waits: false, opened: None, skipped, ..known };
         self.write(Write::Node(node.clone(), Some(excused)));
@@ -121,7 +121,7 @@ impl Apply<'_> {
     /// Earlier versions leave no mark on a skipped node, but confirm all its allocations. Each node that
     /// looks like that counts as skipped, which its next report undoes for the pods that run.
     pub(super) fn mark_skipped_nodes(&mut self) {
-        crate::planted!(ForgetsEarlySkip => return);
+        quorate_bugs::planted!(ForgetsEarlySkip => return);
         let state = &*self.state;
         let Some(since) = state.cluster.recovering else { return };
         let looks_skipped = |(key, node): &(&NodeKey, &Node)| {
@@ -169,7 +169,7 @@ impl Apply<'_> {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });
         }
         let omitted = self.state.registrations().keys().find(|name| !clusters.contains(name));
-        crate::planted!(OmitsCluster => let omitted = None);
+        quorate_bugs::planted!(OmitsCluster => let omitted = None);
         if let Some(cluster) = omitted {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use crate::apply::Apply;
 use crate::command::{Claimed, Collect, Release};
 use crate::outcome::{Done, EventKind, Outcome, Refusal};
-use crate::planted;
 use crate::record::{Allocation, Assigned, Fence};
 use crate::recovery::is_same_address;
 use crate::types::{AddressKey, AttachmentKey, Revision, Stamp};
 use crate::version::Rule;
 use crate::write::Write;
+use quorate_bugs::planted;
 
 impl Apply<'_> {
     pub(super) fn release(&mut self, release: &Release) -> Outcome {

@@ -13,13 +13,13 @@ use crate::number::{Span, number};
 use crate::outcome::EventKind;
 use crate::packed::Packed;
 use crate::placement::Placement;
-use crate::planted;
 use crate::pools::PoolEntry;
 use crate::record::{Allocation, Assigned, Pool};
 use crate::space::kept_out;
 use crate::state::State;
 use crate::subnets::Division;
 use crate::types::{NodeKey, PoolKey};
+use quorate_bugs::planted;
 
 impl Apply<'_> {
     /// Takes the subnets that were not declared from a retired node.

@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_shim::attachment::{Attachment, Stamp};
+use quorate_shim::clock::timeout;
 use quorate_shim::ledger::{self, End};
 use quorate_shim::spool::{self, Entry, PendingCall};
 use quorate_shim::statedir::StateDir;
 use quorate_shim::{epoch, kernel};
-use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use super::request::Preparation;
 use super::turns::Turn;
 use crate::agent::Agent;
+use crate::host;
 
 /// How long a call waits for the disk here.
 const DISK_TIME: Duration = Duration::from_millis(200);
@@ -32,7 +32,7 @@ pub(super) async fn run(agent: &Arc<Agent>, request: &Preparation, boot_ns: u64,
         ifname: request.device.ifname.clone(),
         ..Attachment::default()
     };
-    let writing = spawn_blocking(move || {
+    let writing = host::blocking(move || {
         match write(&agent.dir, &attachment, boot_ns) {
             Ok(()) => agent.spooled.notify_one(),
             Err(error) => tracing::error!(

@@ -8,6 +8,7 @@
 
 mod abort;
 mod answer;
+mod caller;
 mod plugin;
 mod profiles;
 mod request;
@@ -21,20 +22,21 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use quorate_netconf::config::settings::{CLAIM_ADD_BUDGET, CLAIM_DEL_BUDGET};
+use quorate_shim::clock::Instant;
 use quorate_shim::failure::LOST_DATA;
 use quorate_shim::kernel;
 use quorate_shim::reclaim::claims::Holder;
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use tokio::time::Instant;
 
+pub use self::caller::Caller;
 use self::plugin::InstalledPlugin;
 use self::profiles::Profiles;
 use self::request::{Device, Preparation, Unpreparation};
 use self::running::RunningPods;
-use self::socket::Caller;
 use self::turns::{Turns, Verb};
 use crate::agent::Agent;
+use crate::host;
 use crate::reconcile::{PodRequests, records};
 use crate::settings::Run;
 
@@ -45,9 +47,11 @@ const LEAST_BUDGET: Duration = Duration::from_millis(500);
 
 /// Why a call failed. DRANET puts status and message into an event of the pod.
 #[derive(Debug, PartialEq, Eq)]
-struct CallFailure {
-    status: StatusCode,
-    message: String,
+pub struct CallFailure {
+    /// The HTTP status.
+    pub status: StatusCode,
+    /// The text for the event.
+    pub message: String,
 }
 
 impl CallFailure {
@@ -62,7 +66,7 @@ impl CallFailure {
 
 /// Answers the calls of DRANET.
 #[derive(Debug)]
-pub(crate) struct Provider {
+pub struct Provider {
     agent: Arc<Agent>,
     socket: std::path::PathBuf,
     profiles: Profiles,
@@ -74,7 +78,7 @@ pub(crate) struct Provider {
 
 impl Provider {
     /// `None` without `--dra-profiles`.
-    pub(crate) fn new(
+    pub fn new(
         agent: &Arc<Agent>,
         settings: &Run,
         plugin: &Path,
@@ -99,13 +103,13 @@ impl Provider {
         stop: watch::Receiver<bool>,
     ) -> impl Future<Output = ()> + use<> {
         let socket = socket::open(self);
-        self.profiles.refresh(&self.agent.health);
+        self.read_profiles();
         let provider = Arc::clone(self);
         async move {
             let mut stopped = stop.clone();
             let releases = async {
                 tokio::select! {
-                    () = provider.running.release_when_stopped(&provider.plugin) => {}
+                    () = provider.release_when_stopped() => {}
                     _ = stopped.changed() => {}
                 }
             };
@@ -117,13 +121,27 @@ impl Provider {
         }
     }
 
+    /// Reads the file of `--dra-profiles`.
+    pub fn read_profiles(&self) {
+        self.profiles.refresh(&self.agent.health);
+    }
+
+    /// Runs each release that has waited for its pod, once that has stopped. Never returns.
+    pub async fn release_when_stopped(&self) {
+        self.running.release_when_stopped(&self.plugin).await;
+    }
+
     /// Calls wait for this, since the node may still have no plugin, or that of an older release.
-    pub(crate) fn allow_plugin(&self) {
+    pub fn allow_plugin(&self) {
         self.turns.open();
     }
 
     /// `GetProfileConfig`: an ADD.
-    async fn prepare(&self, request: Preparation, caller: &Caller) -> Result<Value, CallFailure> {
+    ///
+    /// # Errors
+    /// If the request is invalid, or the claim gets no addresses.
+    pub async fn prepare(&self, body: &[u8], caller: &Caller) -> Result<Value, CallFailure> {
+        let request = Preparation::parse(body)?;
         let profile = self.profiles.get(&request.profile)?;
         let deadline = caller.since + CLAIM_ADD_BUDGET;
         let turn =
@@ -165,7 +183,11 @@ impl Provider {
     }
 
     /// `ReleaseProfileConfig`: a DEL. It does not read the profile, which may be gone by now.
-    async fn release(&self, request: Unpreparation, caller: &Caller) -> Result<Value, CallFailure> {
+    ///
+    /// # Errors
+    /// If the request is invalid, or the release has reached neither the cluster nor the spool.
+    pub async fn release(&self, body: &[u8], caller: &Caller) -> Result<Value, CallFailure> {
+        let request = Unpreparation::parse(body)?;
         let deadline = caller.since + LAST_MOMENT;
         let _turn =
             self.turns.take(Verb::Del, &request.device, caller, deadline - LEAST_BUDGET).await?;
@@ -196,7 +218,7 @@ impl Provider {
     /// The networks in which the ledger has addresses for a device.
     async fn networks_of(&self, device: &Device) -> Result<Vec<String>, CallFailure> {
         let dir = self.agent.dir.clone();
-        let ledger = tokio::task::spawn_blocking(move || records::read(&dir)).await;
+        let ledger = host::blocking(move || records::read(&dir)).await;
         let ledger = ledger.unwrap_or_else(|crash| Err(crash.into())).map_err(|error| {
             CallFailure::new(
                 StatusCode::INTERNAL_SERVER_ERROR,

@@ -9,13 +9,14 @@ use hyper::StatusCode;
 use quorate_netconf::cni::Code;
 use quorate_netconf::cni::env::BOOT_NS;
 use quorate_proto::resource_claim;
+use quorate_shim::clock::{Instant, timeout_at};
 use serde_json::{Map, Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{Child, Command};
-use tokio::time::{Instant, timeout_at};
 
 use super::CallFailure;
 use super::request::{Device, Preparation};
+use crate::host;
 use crate::settings::Paths;
 
 /// Most bytes of a result: more than one with the most routes has.
@@ -108,25 +109,30 @@ impl InstalledPlugin {
     }
 }
 
-async fn run(
-    mut command: Command,
-    network: &Value,
-    deadline: Instant,
-) -> Result<Output, CallFailure> {
+async fn run(command: Command, network: &Value, deadline: Instant) -> Result<Output, CallFailure> {
     let broken = |error: io::Error| {
         let message =
             format!("cannot run the plugin: {error}. See `quorate-agent status` on the node");
         CallFailure::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     };
-    // The next call has a later stamp, so it need not wait until a killed plugin has ended.
-    command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().map_err(broken)?;
-    let Ok(stdout) = timeout_at(deadline, exchange(&mut child, network)).await else {
+    let Ok(stdout) = timeout_at(deadline, start(command, network)).await else {
         let message =
             "the plugin did not end in time, and was killed. Check the node for a slow disk";
         return Err(CallFailure::new(StatusCode::GATEWAY_TIMEOUT, message));
     };
     stdout.map_err(broken)
+}
+
+async fn start(mut command: Command, network: &Value) -> io::Result<Output> {
+    if let Some(host) = host::simulated() {
+        return match host.run_plugin(command.as_std(), network.to_string()).await? {
+            Ok(result) => Ok(Ok(result)),
+            Err(error) => failure(&error).map(Err).ok_or(io::ErrorKind::InvalidData.into()),
+        };
+    }
+    // The next call has a later stamp, so it need not wait until a killed plugin has ended.
+    command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    exchange(&mut command.spawn()?, network).await
 }
 
 async fn exchange(child: &mut Child, network: &Value) -> io::Result<Output> {

@@ -10,11 +10,11 @@ use hyper::StatusCode;
 use quorate_netconf::config::error::cut;
 use quorate_netconf::validate::report::NetworkReport;
 use quorate_netconf::validate::source::{self, FoundNetwork};
+use quorate_shim::clock::sleep;
 use quorate_text::words::counted;
 use quorate_text::{bounded, yaml};
 use serde_json::{Map, Value};
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use super::{CallFailure, Provider};
 use crate::health::{Health, Part};
@@ -109,7 +109,7 @@ pub(super) async fn follow(
         }
         let (shared, problem) =
             (Arc::clone(provider), || provider.agent.health.problem(Part::DraProfiles));
-        let (refresh, before) = (move || shared.profiles.refresh(&shared.agent.health), problem());
+        let (refresh, before) = (move || shared.read_profiles(), problem());
         if let Err(error) = tokio::task::spawn_blocking(refresh).await {
             tracing::error!(%error, "reading the profiles crashed");
         }

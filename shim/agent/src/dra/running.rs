@@ -8,20 +8,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_bugs::planted;
 use quorate_netconf::config::settings::CLAIM_DEL_BUDGET;
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
+use quorate_shim::clock::{Instant, sleep, timeout};
 use quorate_shim::node::NodeFile;
 use quorate_shim::reclaim::claims::{Holder, PodSandbox};
 use quorate_shim::{kernel, ledger};
 use tokio::sync::{Mutex, Notify};
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
 
 use super::LAST_MOMENT;
 use super::plugin::InstalledPlugin;
 use super::request::Device;
 use crate::agent::Agent;
+use crate::host;
 use crate::reconcile::Sockets;
 use crate::reconcile::runtimes::Runtimes;
 use crate::reconcile_loop::pass_settings;
@@ -71,7 +72,7 @@ impl RunningPods {
     /// The pod of a device's addresses. If the ledger has no readable record, the cluster gets `limit` to name it.
     async fn holder(&self, device: &Device, network: &str, limit: Duration) -> Holder {
         let file = self.agent.dir.ledger().join(attachment(device, network).file_name());
-        match spawn_blocking(move || ledger::read(&file)).await {
+        match host::blocking(move || ledger::read(&file)).await {
             Ok(Ok(Some(record))) => of_this_boot(record.pod_uid, &record.boot_id),
             _ => self.holder_in_cluster(device, network, limit).await.unwrap_or(Holder::Unknown),
         }
@@ -95,7 +96,7 @@ impl RunningPods {
 
     /// Whether a holder runs, or a runtime does not answer.
     async fn may_run(&self, holder: &Holder) -> bool {
-        if *holder == Holder::Nobody {
+        if *holder == Holder::None {
             return false;
         }
         let listed = timeout(LIST_TIME, self.sandboxes()).await.ok().flatten();
@@ -109,6 +110,7 @@ impl RunningPods {
         network: &str,
         pod_uid: &str,
     ) -> Option<Holder> {
+        planted!(PassesOnClaimInUse => return None);
         let mut holder = self.holder(device, network, ASK_TIME).await;
         if holder == Holder::Unknown {
             // A new claim has no record either. But a claim passes to another pod only after a release.
@@ -126,6 +128,7 @@ impl RunningPods {
 
     /// Lets a release wait if its pod may still run, and returns whether it does. The caller must have the device's turn.
     pub(super) async fn postpone(&self, device: &Device, network: &str) -> bool {
+        planted!(ReleasesUnderRunningPod => return false);
         let holder = self.holder(device, network, ASK_TIME).await;
         if !self.may_run(&holder).await {
             return false;
@@ -185,5 +188,5 @@ fn attachment(device: &Device, network: &str) -> Attachment {
 /// A pod, unless DRANET has not named it, or the node has rebooted since its ADD.
 fn of_this_boot(pod_uid: String, boot_id: &str) -> Holder {
     let has_rebooted = kernel::boot_id().is_ok_and(|present| present != boot_id);
-    if pod_uid.is_empty() || has_rebooted { Holder::Nobody } else { Holder::Pod(pod_uid) }
+    if pod_uid.is_empty() || has_rebooted { Holder::None } else { Holder::Pod(pod_uid) }
 }

@@ -5,7 +5,7 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,15 +16,16 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use quorate_shim::clock::{Instant, sleep, timeout, timeout_at};
 use quorate_shim::kernel;
 use quorate_text::words::escape;
 use serde_json::{Value, json};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
+use tokio::time::{MissedTickBehavior, interval};
 
-use super::request::{Preparation, Unpreparation};
+use super::caller::Caller;
 use super::{CallFailure, LAST_MOMENT, Provider};
 use crate::health::Part;
 use crate::socket_file::SocketFile;
@@ -45,26 +46,6 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 const TRANSFER_TIME: Duration = Duration::from_secs(2);
 /// Pause after a connection could not be accepted, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// The other end of a connection.
-#[derive(Debug)]
-pub(super) struct Caller {
-    /// When the connection was accepted.
-    pub(super) since: Instant,
-    connection: OwnedFd,
-}
-
-impl Caller {
-    /// What is left of a time limit that began with the call.
-    pub(super) fn left_of(&self, limit: Duration) -> Duration {
-        limit.saturating_sub(self.since.elapsed())
-    }
-
-    /// Whether it has closed the connection. This asks the kernel, since a request can be read long after its caller has left.
-    pub(super) fn is_gone(&self) -> bool {
-        kernel::is_closed(&self.connection)
-    }
-}
 
 /// The room for open calls.
 struct OpenCalls {
@@ -129,7 +110,7 @@ pub(super) async fn serve(
 async fn accept(socket: Option<&Socket>) -> Option<io::Result<(UnixStream, Caller)>> {
     Some(socket?.0.accept().await.and_then(|(stream, _)| {
         let connection = stream.as_fd().try_clone_to_owned()?;
-        Ok((stream, Caller { since: Instant::now(), connection }))
+        Ok((stream, Caller::new(move || kernel::is_closed(&connection))))
     }))
 }
 
@@ -174,12 +155,10 @@ async fn respond(
             ("health", Ok(json!({"cloudProvider": false, "profileProvider": true})))
         }
         (&Method::POST, "/GetProfileConfig") => {
-            let request = body.and_then(|body| Preparation::parse(&body));
-            ("get", async { provider.prepare(request?, &caller).await }.await)
+            ("get", async { provider.prepare(&body?, &caller).await }.await)
         }
         (&Method::POST, RELEASE) => {
-            let request = body.and_then(|body| Unpreparation::parse(&body));
-            ("release", async { provider.release(request?, &caller).await }.await)
+            ("release", async { provider.release(&body?, &caller).await }.await)
         }
         (_, path) => ("other", Err(unknown_call(path))),
     };

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use hyper::StatusCode;
+use quorate_bugs::planted;
+use quorate_shim::clock::{Instant, timeout_at};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout_at};
 
 use super::CallFailure;
+use super::caller::Caller;
 use super::request::Device;
-use super::socket::Caller;
 
 /// Most plugins of each verb that run at once. They count towards the agent's memory limit.
 const MAX_PLUGINS: usize = 4;
@@ -74,6 +75,7 @@ impl Turns {
         let turn = timeout_at(deadline, waiting).await.ok().flatten().ok_or_else(|| {
             unavailable("earlier calls took all the time. Check with `quorate-agent status` that the servers answer")
         })?;
+        planted!(RunsAbandonedRelease if matches!(verb, Verb::Del) => return Ok(turn));
         if caller.is_gone() {
             return Err(unavailable("the caller has left, so nothing was done"));
         }

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_shim::clock::sleep;
+
 use super::pods;
 use super::rules::Listings;
 use super::rules::claims::PodListing;
@@ -32,7 +34,7 @@ impl Answers {
         let mut ids: [_; 2] = Default::default();
         for (turn, ids) in ids.iter_mut().enumerate() {
             if turn > 0 {
-                tokio::time::sleep(apart).await;
+                sleep(apart).await;
             }
             let listing = match runtimes.list().await {
                 Ok(Some(listing)) => listing,

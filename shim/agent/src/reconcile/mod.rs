@@ -30,11 +30,12 @@ pub mod visibility;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_client::CallError;
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
+use quorate_shim::clock::Instant;
 use quorate_shim::epoch;
 use quorate_shim::kernel::{self, NetnsLocation, NetnsState};
 use quorate_shim::ledger::Record;

@@ -5,13 +5,14 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use quorate_cri::pod_resources::ListPodResourcesRequest;
+use quorate_cri::pod_resources::{ListPodResourcesRequest, ListPodResourcesResponse};
 use quorate_cri::{ConnectError, connect};
 use quorate_proto::v1;
+use quorate_shim::clock::timeout;
 use quorate_shim::kernel;
-use tokio::time::timeout;
 
 use super::rules::claims::{PodAt, PodName};
+use crate::host;
 
 /// A kubelet that needs longer counts as not answering.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -24,12 +25,7 @@ const MAX_REQUESTS: usize = 1_024;
 /// Why it did not answer, and what to do.
 pub(super) async fn of_kubelet(socket: &Path) -> Result<BTreeSet<PodName>, String> {
     let listing = async {
-        let channel = connect(socket).await.map_err(|error| match error {
-            ConnectError::Socket { source, .. } => source.to_string(),
-            _ => "it does not accept connections".to_owned(),
-        })?;
-        let answer = quorate_cri::kubelet(channel).list(ListPodResourcesRequest {}).await;
-        let pods = answer.map_err(|status| status.to_string())?.into_inner().pod_resources;
+        let pods = list(socket).await?.pod_resources;
         Ok(pods.into_iter().map(|pod| (pod.namespace, pod.name)).collect())
     };
     let late = || Err(format!("no answer within {} s", LIST_TIMEOUT.as_secs()));
@@ -39,6 +35,18 @@ pub(super) async fn of_kubelet(socket: &Path) -> Result<BTreeSet<PodName>, Strin
             socket.display()
         )
     })
+}
+
+async fn list(socket: &Path) -> Result<ListPodResourcesResponse, String> {
+    if let Some(host) = host::simulated() {
+        return Ok(host.pods());
+    }
+    let channel = connect(socket).await.map_err(|error| match error {
+        ConnectError::Socket { source, .. } => source.to_string(),
+        _ => "it does not accept connections".to_owned(),
+    })?;
+    let answer = quorate_cri::kubelet(channel).list(ListPodResourcesRequest {}).await;
+    Ok(answer.map_err(|status| status.to_string())?.into_inner())
 }
 
 /// When pods last asked for the addresses of a claim. Clones share it.

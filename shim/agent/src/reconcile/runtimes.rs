@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use quorate_cri::v1;
 use quorate_cri::v1::runtime_service_client::RuntimeServiceClient;
 use quorate_cri::{ConnectError, connect, runtime};
 use quorate_proto::v1::{Netns, Pod};
+use quorate_shim::clock::{self, Instant, timeout};
 use quorate_shim::kernel::{self, NetnsState};
-use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -18,6 +18,7 @@ use super::nanoseconds;
 use super::rules::claims::PodSandbox;
 use super::sandbox::{self, ReportedNetns};
 use super::visibility::CheckedSandbox;
+use crate::host;
 
 /// Usual sockets of containerd, CRI-O, k3s and RKE2, k0s, MicroK8s and cri-dockerd.
 pub const USUAL: [&str; 6] = [
@@ -99,7 +100,7 @@ impl Listing {
 
     /// All sandboxes, as the rules for claims need them.
     pub(crate) fn sandboxes(&self) -> Vec<PodSandbox> {
-        let (now, now_ns) = (SystemTime::now(), kernel::boot_ns());
+        let (now, now_ns) = (clock::wall(), kernel::boot_ns());
         let created_ns = |id: &String| {
             let created = Duration::from_nanos(u64::try_from(*self.created.get(id)?).ok()?);
             now_ns.checked_sub(nanoseconds(now.duration_since(UNIX_EPOCH + created).ok()?))
@@ -209,6 +210,9 @@ impl Runtimes {
     }
 
     async fn list_one(&mut self, socket: &Path) -> Result<Vec<v1::PodSandbox>, Error> {
+        if let Some(host) = host::simulated() {
+            return within(socket, LIST_TIMEOUT, host.sandboxes()).await;
+        }
         let mut client = self.client(socket).await?;
         let everything = v1::ListPodSandboxRequest { filter: None };
         let listing = within(socket, LIST_TIMEOUT, client.list_pod_sandbox(everything)).await?;
@@ -285,6 +289,9 @@ impl Runtimes {
         socket: &Path,
         verbose: bool,
     ) -> Result<v1::PodSandboxStatusResponse, Error> {
+        if let Some(host) = host::simulated() {
+            return within(socket, STATUS_TIMEOUT, host.sandbox_status(id)).await;
+        }
         let mut client = self.client(socket).await?;
         let request = v1::PodSandboxStatusRequest { pod_sandbox_id: id.to_owned(), verbose };
         let answer = within(socket, STATUS_TIMEOUT, client.pod_sandbox_status(request)).await?;

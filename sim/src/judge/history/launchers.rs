@@ -14,7 +14,7 @@ impl RunHistory {
         at: Moment,
     ) {
         if let Some(Identity::Vm(vm)) = self.identities.get(pod)
-            && self.keeps_promises
+            && self.has_version_3
         {
             let began = self.adds_of(pod).map(|call| call.began).min().unwrap_or_default();
             let kept = (!self.is_whole_since(began))
@@ -46,7 +46,7 @@ impl RunHistory {
         if self.nameless.contains(attachment)
             && let Some(vm) = self.vm_of(attachment)
             && self.up.contains_key(attachment)
-            && self.keeps_promises
+            && self.has_version_3
         {
             let has = addresses - &self.of_skipped;
             self.guests.launcher_starts((&vm, attachment), &has, (at, at), None);
@@ -55,7 +55,7 @@ impl RunHistory {
 
     /// Notes the launcher pods with addresses from whereabouts that a listing had to show.
     pub(super) fn find_launchers(&mut self, began: Moment, of_guests: &BTreeSet<IpAddr>) {
-        if !self.keeps_promises || !self.is_whole_since(began) {
+        if !self.has_version_3 || !self.is_whole_since(began) {
             return;
         }
         for (pod, sandbox) in &self.range.running {

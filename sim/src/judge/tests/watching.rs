@@ -91,7 +91,7 @@ fn a_recovery_has_no_window_for_the_ranges_that_it_knows() {
 #[test]
 fn a_lost_import_must_start_a_recovery() {
     let ignored = |mut run: ScriptedRun| {
-        run.record(RunEvent::ClaimIgnored { attachment: container("w"), began: run.now });
+        run.record(RunEvent::ImportIgnored { attachment: container("w"), began: run.now });
         run
     };
     ignored(disturbed()).is_fine();

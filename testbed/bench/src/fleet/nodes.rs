@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use clap::Parser as _;
@@ -18,6 +18,7 @@ use quorate_agent::settings::{Cli, Command, Run};
 use quorate_agent::{reconcile_loop, run};
 use quorate_netconf::cni::{Env, Verb};
 use quorate_netconf::config::Network;
+use quorate_shim::clock::Instant;
 use quorate_shim::node::NodeFile;
 use quorate_shim::{kernel, verbs};
 use quorate_testbed::cluster::{Cluster, PATIENCE};
@@ -224,7 +225,8 @@ impl Node {
         };
         let env = Env::read(value)?.context("no verb")?;
         let network = Network::parse(Verb::Add, self.network().to_string().as_bytes())?;
-        let result = verbs::Invocation { started, boot_ns, env, network }.run();
+        let result =
+            verbs::run_on_this_thread(verbs::Invocation { started, boot_ns, env, network });
         let result = result
             .map_err(|failure| anyhow!("{}: {}", self.name, failure.msg))?
             .unwrap_or_default();

@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
+use quorate_shim::clock::{Instant, sleep};
 use quorate_shim::imported;
 use quorate_shim::kernel::{self, NetnsState};
 use quorate_shim::ledger::End;
@@ -119,7 +120,7 @@ impl Deletions {
             if self.watched.lock().is_empty() {
                 self.watched.filled.notified().await;
             }
-            tokio::time::sleep(POLL).await;
+            sleep(POLL).await;
             if self.watched.lock().values().any(Entry::looks_deleted) {
                 return;
             }

@@ -13,13 +13,13 @@ mod served;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::time::Instant;
 
 use ipnet::IpNet;
 use quorate_proto::identity::LAUNCHER_PREFIX;
 use quorate_proto::limits::MAX_KEPT;
 use quorate_proto::v1;
 use quorate_shim::attachment::{Attachment, Stamp};
+use quorate_shim::clock::Instant;
 use quorate_shim::ledger::{self, End, Record};
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session};

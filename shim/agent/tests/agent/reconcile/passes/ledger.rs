@@ -1,9 +1,10 @@
 //! The ledger after a pass, and dry runs.
 
 use std::fs::{self, File};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use quorate_proto::v1;
+use quorate_shim::clock::Instant;
 
 use crate::reconcile::support::{Node, ready};
 use crate::support::Server;

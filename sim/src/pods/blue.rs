@@ -1,13 +1,19 @@
 //! Pods of the network that moves between whereabouts and Quorate. Each sandbox calls the plugin that the definition
 //! named when it began, also for its DEL.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_proto::v1;
+use serde_json::json;
 
-use super::kubelet::{self, DEL_DROPPED, Network, Pod, chance, pause};
-use super::node::Node;
+use super::kubelet::{self, DEL_DROPPED};
+use super::networks::{Network, Pod, blue_range};
 use crate::cluster::Cluster;
 use crate::event::{Attachment, RunEvent};
+use crate::node::Node;
+use crate::node::containers::netns_path;
+use crate::runtime::world::{chance, pause};
 use crate::whereabouts::Definition;
+use crate::whereabouts::{ROUTER, with_prefix};
 
 /// Percentage of the pods of whereabouts that are deleted by force, and go on running.
 const FORCED: u32 = 20;
@@ -43,7 +49,6 @@ pub(super) async fn run(node: Node) {
         pod(&node).await;
         pause(1, 200).await;
     }
-    node.pod_ended();
 }
 
 async fn pod(node: &Node) {
@@ -94,7 +99,7 @@ impl Sandbox {
         pause(1, 20).await;
         if !chance(DEL_DROPPED) {
             node.cluster().objects().del(attachment);
-            node.files().results.remove(attachment);
+            node.files().remove(&node.files().cached_result(attachment));
         }
         node.unlist(&attachment.container);
     }
@@ -108,6 +113,25 @@ async fn try_whereabouts(node: &Node, pod: &Pod, read: Definition) -> Option<Att
         node.take_down(&attachment);
         return None;
     };
-    node.up_foreign(&attachment, pod, address);
+    cache_result(node, &attachment, &pod.names, &with_prefix(address));
+    node.start_sandbox(&attachment.container, &pod.names);
+    node.up_foreign(&attachment, pod.identity.clone(), address);
     Some(attachment)
+}
+
+/// Writes the file that libcni keeps from an ADD to its DEL.
+fn cache_result(node: &Node, attachment: &Attachment, pod: &v1::Pod, address: &str) {
+    let config =
+        json!({"cniVersion": "1.0.0", "name": attachment.network, "ipam": blue_range(node)});
+    let file = json!({
+        "kind": "cniCacheV1",
+        "networkName": attachment.network,
+        "containerId": attachment.container,
+        "ifName": attachment.ifname,
+        "netns": netns_path(&attachment.container),
+        "config": BASE64_STANDARD.encode(config.to_string()),
+        "cniArgs": [["K8S_POD_NAMESPACE", pod.namespace], ["K8S_POD_NAME", pod.name], ["K8S_POD_UID", pod.uid]],
+        "result": {"ips": [{"address": address}], "routes": [{"dst": "192.0.2.0/24", "gw": ROUTER}]},
+    });
+    node.files().write(&node.files().cached_result(attachment), &file.to_string());
 }

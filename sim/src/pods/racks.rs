@@ -8,14 +8,15 @@ use quorate_proto::v1;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
-use super::kubelet::{self, Network, Pod, chance, pause};
-use super::node::Node;
+use super::kubelet;
+use super::networks::{Network, Pod, is_bridged};
 use crate::cluster::racks::{
     Drain, GROUP, LIKE_SUBNET, MEMBERS, OVER_RACKS, OVER_RAIL, RAIL, TENANT, WIDER_THAN_SUBNET,
     excluded,
 };
-use crate::event::RunEvent;
-use crate::runtime::world;
+use crate::event::{Attachment, RunEvent};
+use crate::node::Node;
+use crate::runtime::world::{self, chance, pause};
 
 /// Sandboxes that are tried for one pod. Its labels or its namespace may never fit.
 const TRIES: usize = 3;
@@ -27,14 +28,6 @@ const POLL: Duration = Duration::from_millis(20);
 /// A campaign must have seen this.
 pub(crate) const BRIDGED: &str = "racks: a pod on a bridge starts although a pool is missing";
 
-/// Whether a pod's bridge takes the first address of its network. The pools of the racks have no gateway.
-pub(super) fn is_bridged(node: &Node, pod: &Pod) -> bool {
-    let is_of_racks =
-        |name: &str| name == GROUP || MEMBERS.contains(&name) || name == OVER_RACKS.to_string();
-    node.cluster().plan().racks.is_some_and(|plan| plan.has_bridges)
-        && matches!(&pod.slots[..], [only] if is_of_racks(only))
-}
-
 /// Runs pods in one place of a node, one after the other, until the node winds down.
 pub(super) async fn run(node: Node) {
     // Some nodes get their subnet only after the backup.
@@ -45,7 +38,6 @@ pub(super) async fn run(node: Node) {
         }
         pause(1, 400).await;
     }
-    node.pod_ended();
 }
 
 /// Runs a pod in the subnet that the node gets after the drain, and another one after the recovery. Chance alone would seldom
@@ -72,7 +64,6 @@ pub(super) async fn outlast_disaster(node: Node) {
         }
     };
     Box::pin(join(before, after)).await;
-    node.pod_ended();
 }
 
 async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
@@ -83,8 +74,10 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
     for _ in 0..TRIES {
         let began = world::now();
         if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
-            let address =
-                node.files().ledger.get(&attachment).and_then(|it| it.cidrs.first()?.parse().ok());
+            let address = node
+                .files()
+                .record(&attachment)
+                .and_then(|it| it.addresses.first()?.cidr.parse().ok());
             if let Some(address) = address.filter(|_| is_bridged(node, &pod)) {
                 node.record(RunEvent::PodOnBridge {
                     attachment: attachment.clone(),
@@ -95,10 +88,23 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
             }
             let drained = world::until(POLL, || node.cluster().drain() == Drain::Running);
             select(pin!(kubelet::live(node, stays)), pin!(drained)).await;
-            return kubelet::tear_down(node, &attachment).await;
+            return end(node, attachment).await;
         }
         pause(10, 80).await;
     }
+}
+
+/// See [`Racks::swaps_gateways`](crate::plan::Racks::swaps_gateways).
+async fn end(node: &Node, attachment: Attachment) {
+    if !node.cluster().plan().swaps_gateways() || node.cluster().drain() != Drain::Running {
+        return kubelet::tear_down(node, &attachment).await;
+    }
+    kubelet::stop(node, &attachment).await;
+    let own = node.clone();
+    node.add_place(async move {
+        kubelet::live(&own, true).await;
+        own.unlist(&attachment.container);
+    });
 }
 
 fn slots(node: &Node) -> Vec<String> {

@@ -3,11 +3,12 @@
 use quorate_proto::v1;
 use rand::seq::IndexedRandom;
 
-use super::kubelet::{Change, Network, Pod, RunningPod, chance, pause, wait_until};
-use super::node::Node;
+use super::kubelet::{Change, RunningPod, wait_until};
+use super::networks::{Network, Pod};
 use crate::cluster::Cluster;
 use crate::event::{Identity, RunEvent};
-use crate::runtime::world;
+use crate::node::Node;
+use crate::runtime::world::{self, chance, pause};
 
 const RESTARTED: &str = "named pod: restarted";
 const SCALED_TO_ZERO: &str = "named pod: scaled to zero";

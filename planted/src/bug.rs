@@ -1,9 +1,7 @@
-//! Planted bugs, to test whether the tests find them. They exist only with the feature
-//! `planted-bugs`, which a release build refuses (`docs/develop/decisions/0010-planted-bugs.md`).
+//! The list of the bugs, and which of them this process has.
 
 use std::sync::OnceLock;
 
-use quorate_proto::identity::{Identity, Origin};
 use strum::{EnumString, IntoStaticStr, VariantArray};
 
 #[cfg(not(debug_assertions))]
@@ -97,6 +95,8 @@ pub enum Bug {
     AbortsRepeatedAdd,
     /// The agent releases a claim's address although the sandbox of its pod still runs.
     ReleasesUnderRunningPod,
+    /// The next pod of a claim gets its addresses while the last one still runs.
+    PassesOnClaimInUse,
     /// A wider range gives the broadcast address of a running pod.
     GivesNetworkEnds,
     /// A pod gets the address of a bridge that is a gateway.
@@ -127,9 +127,4 @@ impl Bug {
     pub fn is_planted(self) -> bool {
         PLANTED.get() == Some(&self)
     }
-}
-
-/// Whether an identity is that of a StatefulSet's pod.
-pub(crate) fn is_numbered(identity: &Identity<'_>) -> bool {
-    identity.origin == Origin::Numbered
 }

@@ -5,73 +5,36 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use futures::StreamExt;
 use futures::channel::{mpsc, oneshot};
-use futures::future::{Either, join_all, select};
+use futures::future::join_all;
 use quorate_proto::v1;
 use rand::Rng;
 
-use super::node::Node;
-use super::plugin::{self, PluginProcess};
-use super::{IFNAME, NETWORK, RENAMED, blue};
-use crate::event::{Attachment, Identity};
-use crate::runtime::world;
+use super::networks::{Network, Pod};
+use super::{NETWORK, blue};
+use crate::event::Attachment;
+use crate::node::Node;
+use crate::node::plugin::CniCall;
+use crate::runtime::world::{self, chance, pause};
 use crate::whereabouts;
+
+/// The interface of a pod.
+const IFNAME: &str = "net1";
+/// The other name that KubeVirt has for it.
+const RENAMED: &str = "pod7e0055a6880";
 
 /// Percentage of successful ADDs after which the next plugin in the chain fails, so that the pod is not set up.
 const CHAINED_FAILS: u32 = 10;
 /// Percentage of DELs that never reach the plugin.
 pub(super) const DEL_DROPPED: u32 = 15;
-/// Percentage of plugin processes that are killed while they run.
-const KILLED: u32 = 5;
 /// Percentage that decides, drawn twice, whether an ADD is repeated while its pod runs.
 const REPEATED: u32 = 15;
 /// Percentage of pods whose runtime passes no pod uid.
 const NO_UID: u32 = 20;
 /// Percentage of pods that run until the end of the load.
 const STAYS: u32 = 25;
-
-/// A pod.
-#[derive(Clone, Default)]
-pub(super) struct Pod {
-    /// What the plugin tells the cluster.
-    pub names: v1::Pod,
-    /// What the judge expects the cluster to make of that.
-    pub identity: Option<Identity>,
-    pub network: Network,
-    /// In [`Network::Racks`]: the pool, group or range of each slot.
-    pub slots: Vec<String>,
-    /// Its interface has the other name.
-    pub is_renamed: bool,
-    /// It has [`Definition::Stray`](whereabouts::Definition::Stray).
-    pub is_stray: bool,
-    /// Old volumes have addresses for its claim. Its ADD assigns none then, so it is not held back.
-    pub is_in_old_volumes: bool,
-}
-
-/// A CNI network.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Network {
-    /// Its pods name the pools of the plan.
-    #[default]
-    Storage,
-    /// Its pods name the range that whereabouts has at first.
-    Blue,
-    /// Its pods name pools with limits.
-    Racks,
-}
-
-impl Network {
-    /// The next hops of its routes.
-    pub(super) fn routers(self) -> Vec<String> {
-        match self {
-            Network::Storage | Network::Racks => Vec::new(),
-            Network::Blue => vec![whereabouts::ROUTER.to_string()],
-        }
-    }
-}
 
 /// What happens to the interface of a running pod.
 #[derive(Clone, Copy)]
@@ -114,7 +77,6 @@ impl RunningPod {
                 follow(&own, &attachment, &pod, requests).await;
                 tear_down(&own, &attachment).await;
             }
-            own.pod_ended();
             drop(running);
         });
         is_up.await.ok().map(|is_foreign| RunningPod {
@@ -156,7 +118,7 @@ async fn follow(
             Change::Replug => {
                 node.take_down(attachment);
                 node.make_netns(&attachment.container);
-                plugin::del(&PluginProcess::new(node), attachment).await;
+                node.del(attachment, false).await;
                 let Some(addresses) = add(node, attachment, pod).await else { return };
                 node.up(attachment, addresses);
                 true
@@ -177,7 +139,6 @@ pub(super) async fn run(node: Node, place: usize) {
         pod(&node, &format!("{}-{}-{place}-{number}", node.name(), node.boot_id())).await;
         pause(1, 200).await;
     }
-    node.pod_ended();
 }
 
 async fn pod(node: &Node, name: &str) {
@@ -225,6 +186,7 @@ pub(super) async fn try_sandbox(node: &Node, pod: &Pod) -> Option<Attachment> {
     if let Some(addresses) = added
         && !chance(CHAINED_FAILS)
     {
+        node.start_sandbox(&attachment.container, &pod.names);
         node.up(&attachment, addresses);
         return Some(attachment);
     }
@@ -246,77 +208,39 @@ pub(super) fn sandbox(node: &Node, pod: &Pod) -> Attachment {
 }
 
 /// Starts containers at the same time, and ends them when all ADDs have ended. Returns how many got their addresses.
-pub(super) async fn refill(node: &Node, network: Network, containers: u32) -> u64 {
+pub(crate) async fn refill(node: &Node, network: Network, containers: u32) -> u64 {
     let nameless = Pod { network, ..Pod::default() };
     let all: Vec<Attachment> = (0..containers).map(|_| sandbox(node, &nameless)).collect();
-    let process = PluginProcess::new(node);
-    let added = join_all(all.iter().map(|one| plugin::add(&process, one, &nameless))).await;
+    let added = join_all(all.iter().map(|one| node.add(one, nameless.call(node)))).await;
     join_all(all.iter().map(|one| async {
         node.take_down(one);
-        plugin::del(&process, one).await;
+        node.del(one, false).await;
     }))
     .await;
     added.into_iter().flatten().count() as u64
 }
 
-/// The container runtime on a machine whose disk was copied from a node. It ends the sandboxes that it finds on the
-/// disk, which never ran there, and starts a new one.
-pub(super) async fn end_copied(copy: &Node, sandboxes: &[Attachment]) {
-    let process = PluginProcess::new(copy);
-    for found in sandboxes {
-        plugin::del(&process, found).await;
-    }
-    let pod = Pod::default();
-    plugin::add(&process, &sandbox(copy, &pod), &pod).await;
+/// Stops a sandbox, and removes it from the runtime.
+pub(super) async fn tear_down(node: &Node, attachment: &Attachment) {
+    stop(node, attachment).await;
+    node.unlist(&attachment.container);
 }
 
 /// Removes the interface, then sends the DEL: a second time if its process is killed, never if the main plugin does
 /// not pass it on.
-pub(super) async fn tear_down(node: &Node, attachment: &Attachment) {
+pub(super) async fn stop(node: &Node, attachment: &Attachment) {
     node.take_down(attachment);
     if !chance(DEL_DROPPED) {
         for _ in 0..2 {
-            let process = PluginProcess::new(node);
-            if killable(&process, plugin::del(&process, attachment)).await.is_some() {
+            if node.del(attachment, true).await {
                 break;
             }
         }
     }
-    node.unlist(&attachment.container);
 }
 
 async fn add(node: &Node, attachment: &Attachment, pod: &Pod) -> Option<BTreeSet<IpAddr>> {
-    let process = PluginProcess::new(node);
-    killable(&process, plugin::add(&process, attachment, pod)).await.flatten()
-}
-
-/// Runs a process that may be killed. `None` if it was.
-pub(super) async fn killable<T>(
-    process: &PluginProcess,
-    work: impl Future<Output = T>,
-) -> Option<T> {
-    if !chance(KILLED) {
-        return Some(work.await);
-    }
-    let ms = world::rng(|rng| rng.random_range(0..60));
-    let work = Box::pin(work);
-    match select(work, Box::pin(world::sleep(Duration::from_millis(ms)))).await {
-        Either::Left((done, _)) => Some(done),
-        Either::Right(((), work)) => {
-            drop(work);
-            process.killed();
-            None
-        }
-    }
-}
-
-pub(crate) async fn pause(least_ms: u64, most_ms: u64) {
-    let ms = world::rng(|rng| rng.random_range(least_ms..=most_ms));
-    world::sleep(Duration::from_millis(ms)).await;
-}
-
-pub(crate) fn chance(percentage: u32) -> bool {
-    world::rng(|rng| rng.random_range(0..100) < percentage)
+    node.add(attachment, CniCall { may_be_killed: true, ..pod.call(node) }).await.ok()
 }
 
 /// Waits for a condition, or until the node winds down.

@@ -1,0 +1,465 @@
+//! The calls of plugin and agent: sends them through the simulated network, and records them for the judges.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use quorate_client::{CallError, Effect, Options, Reason};
+use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
+use quorate_shim::client::{Replicas, Reply};
+use tonic::Status;
+
+use super::process::Process;
+use super::transport::{self, error_of, of_read};
+use super::{Node, Role};
+use crate::cluster::operator::{revision as revision_of, timed};
+use crate::event::{Action, Answer, Attachment, CallId, RunEvent};
+use crate::event_log::EventLog;
+use crate::runtime::world;
+use crate::wire::{from_wire, given_rows, revision, without_prefix};
+
+const LIST_KEPT: &str = "agent: an unchanged list is not sent";
+const PIN_REFUSED: &str = "plugin: an ADD is refused until the new incarnation is pinned";
+const NEW_EPOCH: &str = "node: begins a new epoch because its clock went back";
+const UNCLEAR: &str = "agent: a report does not count for its node";
+const FOUND: &str = "agent: recorded a container that no import named";
+const CONFIRMED: &str = "agent: confirmed an import";
+const DROPPED: &str = "agent: dropped an address of a returned range";
+const RELEASED: &str = "agent: released an import after its DEL";
+const ENROLLED: &str = "agent: enrols";
+const RENEWED: &str = "agent: renews a certificate that the cluster has lost";
+/// What a campaign must have seen of these calls.
+pub(crate) const STEPS: [&str; 10] = [
+    LIST_KEPT,
+    PIN_REFUSED,
+    NEW_EPOCH,
+    UNCLEAR,
+    FOUND,
+    CONFIRMED,
+    DROPPED,
+    RELEASED,
+    ENROLLED,
+    RENEWED,
+];
+
+/// A call whose beginning is recorded. If it is dropped, its caller has died.
+pub(super) struct OpenCall(Option<(EventLog, CallId)>);
+
+impl OpenCall {
+    pub(super) fn end(mut self, answer: Answer) {
+        self.record_end(answer);
+    }
+
+    fn record_end(&mut self, answer: Answer) {
+        if let Some((log, call)) = self.0.take().filter(|_| world::is_running()) {
+            log.record(RunEvent::CallEnded { call, answer });
+        }
+    }
+}
+
+impl Drop for OpenCall {
+    fn drop(&mut self) {
+        self.record_end(Answer::CallerDied);
+    }
+}
+
+/// A client of one process.
+pub(super) struct Connection {
+    process: Arc<Process>,
+    options: Options,
+    attempts: AtomicU32,
+}
+
+impl fmt::Debug for Connection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Connection({})", self.node().name())
+    }
+}
+
+/// Sends a request of the service `Ipam`. With `pinned`, it has the incarnation of the connection.
+macro_rules! send {
+    ($own:ident.$method:ident(pinned $request:ident, $budget:ident) $($rest:tt)*) => {{
+        let mut request = $request.clone();
+        request.caller = Some($own.caller());
+        send!($own.$method(request, $budget) $($rest)*)
+    }};
+    ($own:ident.$method:ident($request:ident, $budget:ident) $(unless $is_held:expr)?) => {{
+        let attempt = |wire, limit| {
+            $own.attempts.fetch_add(1, Relaxed);
+            let admitted = $own.node().cluster().admit($own.options.tls.as_ref(), &$request);
+            $(let admitted = if $is_held { Err(Status::unavailable("the call is held back")) } else { admitted };)?
+            let request = admitted.map(|()| timed(Clone::clone(&$request), limit));
+            async move { Ok(IpamClient::new(wire).$method(request?).await?.into_inner()) }
+        };
+        transport::call($own.node(), $budget, attempt, |answer| &answer.header).await
+    }};
+}
+
+impl Connection {
+    pub(super) fn open(process: Arc<Process>, options: Options) -> Arc<dyn Replicas> {
+        Arc::new(Connection { process, options, attempts: AtomicU32::new(0) })
+    }
+
+    fn node(&self) -> &Node {
+        &self.process.node
+    }
+
+    fn caller(&self) -> v1::Caller {
+        v1::Caller {
+            incarnation: self.options.incarnation.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+        }
+    }
+
+    fn begin(&self, action: Action) -> OpenCall {
+        if self.node().0.role == Role::Scripted {
+            return OpenCall(None);
+        }
+        // An agent can hang, so only the plugin has a deadline.
+        let started = self.process.plugin.as_ref().and_then(|run| run.started.get());
+        let within =
+            started.map_or(u64::MAX, |(_, deadline)| deadline.saturating_sub(world::now()));
+        let log = self.node().cluster().event_log().clone();
+        let call = log.next_call();
+        log.record(RunEvent::CallBegan { call, by: self.node().name(), action, within });
+        OpenCall(Some((log, call)))
+    }
+
+    /// Whether a stamp is that of an earlier run of the plugin. The request does not always say so.
+    fn is_spooled(&self, stamp: Option<v1::Stamp>) -> bool {
+        let own = self.process.plugin.as_ref().and_then(|run| run.started.get());
+        own.is_none_or(|(boot_ns, _)| *boot_ns != stamp.unwrap_or_default().boot_ns)
+    }
+
+    fn begin_add(&self, attachment: &Attachment, request: &v1::AllocateRequest) -> OpenCall {
+        let Some(run) = &self.process.plugin else { return OpenCall(None) };
+        run.end_too_old(None);
+        let v1::Pod { uid: pod_uid, namespace, .. } = request.pod.clone().unwrap_or_default();
+        self.begin(Action::Add {
+            attachment: attachment.clone(),
+            pod_uid,
+            namespace,
+            identity: run.call.identity.clone(),
+            live_migration: !self.node().cluster().plan().no_live_migration,
+            stamp: self.node().ordered(request.stamp, &request.boot_id, attachment),
+            slots: run.call.pools.iter().map(|pool| vec![pool.clone()]).collect(),
+        })
+    }
+
+    fn end_add(
+        &self,
+        call: OpenCall,
+        attachment: Attachment,
+        answer: &Result<v1::AllocateResponse, CallError>,
+    ) {
+        match (answer, &self.process.plugin) {
+            (Ok(v1::AllocateResponse { allocation, fresh, .. }), _) => {
+                let allocation = allocation.clone().unwrap_or_default();
+                let kept: BTreeSet<_> =
+                    allocation.kept.iter().filter_map(|it| without_prefix(&it.cidr)).collect();
+                if !kept.is_empty() && call.0.is_some() {
+                    self.node().record(RunEvent::LauncherKeeps { attachment, addresses: kept });
+                }
+                let addresses =
+                    allocation.addresses.iter().filter_map(|it| without_prefix(&it.cidr)).collect();
+                call.end(Answer::Allocated {
+                    addresses,
+                    revision: revision(allocation.revision),
+                    fresh: *fresh,
+                });
+            }
+            (
+                Err(CallError {
+                    effect: Effect::Refused,
+                    reason: Some(reason @ (Reason::Fenced | Reason::Superseded)),
+                    ..
+                }),
+                Some(run),
+            ) => {
+                *run.too_old.lock() = Some((call, reason.as_str()));
+            }
+            (Err(error), _) => {
+                if error.reason == Some(Reason::WrongIncarnation) {
+                    self.node().note(PIN_REFUSED);
+                }
+                call.end(failed(error));
+            }
+        }
+    }
+
+    fn listed(
+        &self,
+        request: &v1::ListAttachmentsRequest,
+        answer: &v1::ListAttachmentsResponse,
+    ) -> Answer {
+        let lists = &mut self.process.rounds.lock().listed;
+        let allocations = if answer.unchanged {
+            self.node().note(LIST_KEPT);
+            &lists[&request.known]
+        } else {
+            lists.insert(answer.fingerprint.clone(), answer.allocations.clone());
+            &answer.allocations
+        };
+        Answer::Listed {
+            rows: allocations.iter().flat_map(given_rows).collect(),
+            revision: revision_of(answer.header.clone()),
+        }
+    }
+
+    /// Records the imported addresses that have no owner in the incarnation that had confirmed them.
+    fn note_ignored(&self, part: &v1::ReportRequest, answer: &v1::ReportResponse) {
+        let incarnation = answer.header.as_ref().map(|header| &header.incarnation);
+        let is_ignored = |record: &&v1::Claim| {
+            let mut free = answer.differences.iter().filter(|it| it.holder.is_none());
+            record.imported
+                && Some(&record.incarnation) == incarnation
+                && free.any(|it| it.attachment == record.attachment)
+        };
+        for record in part.claims.iter().filter(is_ignored) {
+            let (attachment, began) =
+                (attachment(&record.attachment), self.process.rounds.lock().report_began);
+            self.node().cluster().record_leader();
+            self.node().record(RunEvent::ImportIgnored { attachment, began });
+        }
+    }
+
+    /// Waits for a majority, as the calls about certificates do. The authority answers those without the network.
+    async fn reach_majority(&self, budget: Duration) -> Result<(), CallError> {
+        self.ping(v1::PingRequest::default(), budget).await.map(drop)
+    }
+
+    async fn certify(
+        &self,
+        signing: Option<v1::SigningRequest>,
+        budget: Duration,
+        step: &'static str,
+    ) -> Result<v1::NodeCertificate, CallError> {
+        self.reach_majority(budget).await?;
+        let signed = self
+            .node()
+            .cluster()
+            .certify(self.options.tls.as_ref(), signing.unwrap_or_default())
+            .await;
+        signed.inspect(|_| self.node().note(step)).map_err(|status| error_of(&status))
+    }
+}
+
+impl Replicas for Connection {
+    fn with_incarnation(&self, incarnation: String) -> Arc<dyn Replicas> {
+        Connection::open(self.process.clone(), Options { incarnation, ..self.options.clone() })
+    }
+
+    fn attempts(&self) -> u32 {
+        self.attempts.load(Relaxed)
+    }
+
+    fn allocate(
+        &self,
+        request: v1::AllocateRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::AllocateResponse> {
+        Box::pin(async move {
+            let (node, attachment) = (self.node(), attachment(&request.attachment));
+            let call = self.begin_add(&attachment, &request);
+            let is_held = || {
+                node.cluster().holds_adds()
+                    && node.claim_pods().in_old_volumes.as_ref() != Some(&attachment)
+            };
+            let answer = send!(self.allocate(pinned request, budget) unless is_held());
+            self.end_add(call, attachment, &answer);
+            answer
+        })
+    }
+
+    fn release(
+        &self,
+        request: v1::ReleaseRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::ReleaseResponse> {
+        Box::pin(async move {
+            let (attachment, spooled) =
+                (attachment(&request.attachment), self.is_spooled(request.stamp));
+            let stamp = self.node().ordered(request.stamp, &request.boot_id, &attachment);
+            let call = self.begin(Action::Del { attachment, stamp, spooled });
+            let answer = send!(self.release(pinned request, budget));
+            call.end(match &answer {
+                Ok(answer) => released(&answer.released, &answer.header),
+                Err(error) if !spooled && error.effect != Effect::Refused => Answer::Spooled,
+                Err(error) => failed(error),
+            });
+            answer
+        })
+    }
+
+    fn abort(&self, request: v1::AbortRequest, budget: Duration) -> Reply<'_, v1::AbortResponse> {
+        Box::pin(async move {
+            let (attachment, spooled) =
+                (attachment(&request.attachment), self.is_spooled(request.stamp));
+            let stamp = self.node().ordered(request.stamp, &request.boot_id, &attachment);
+            let call = self.begin(Action::Abort { attachment, stamp, spooled });
+            let answer = send!(self.abort(pinned request, budget));
+            call.end(answer.as_ref().map_or_else(failed, |it| released(&it.released, &it.header)));
+            answer
+        })
+    }
+
+    fn collect(
+        &self,
+        request: v1::CollectRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::CollectResponse> {
+        Box::pin(async move {
+            if request.victims.is_empty() {
+                self.node().note(NEW_EPOCH);
+                return send!(self.collect(pinned request, budget));
+            }
+            self.process.note_kept_imports();
+            let node = request.node.clone().unwrap_or_default().name;
+            let victim = |v1::Victim { network, container_id: container, ifname, revision: at }| {
+                (Attachment { node: node.clone(), network, container, ifname }, revision(at))
+            };
+            let victims = request.victims.iter().cloned().map(victim).collect();
+            let call = self.begin(Action::Collect { node, victims });
+            let answer = send!(self.collect(pinned request, budget));
+            call.end(answer.as_ref().map_or_else(failed, |it| released(&[], &it.header)));
+            answer
+        })
+    }
+
+    fn list_attachments(
+        &self,
+        request: v1::ListAttachmentsRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::ListAttachmentsResponse> {
+        Box::pin(async move {
+            // A question about foreign addresses lists only one attachment.
+            let node = request.node.as_ref().map(|node| node.name.clone());
+            let call = request.foreign.is_empty().then(|| self.begin(Action::List { node }));
+            let answer = send!(self.list_attachments(pinned request, budget)).map_err(of_read);
+            if let Some(call) = call {
+                call.end(
+                    answer.as_ref().map_or_else(failed, |answer| self.listed(&request, answer)),
+                );
+            }
+            answer
+        })
+    }
+
+    fn get_attachment(
+        &self,
+        request: v1::GetAttachmentRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::GetAttachmentResponse> {
+        Box::pin(async move { send!(self.get_attachment(pinned request, budget)).map_err(of_read) })
+    }
+
+    fn ping(&self, request: v1::PingRequest, budget: Duration) -> Reply<'_, v1::PingResponse> {
+        Box::pin(async move { send!(self.ping(pinned request, budget)).map_err(of_read) })
+    }
+
+    fn report(
+        &self,
+        request: v1::ReportRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::ReportResponse> {
+        Box::pin(async move {
+            let (node, is_opening) = (self.node(), request.incarnation.is_empty());
+            let waits = |one: &Node| !one.is_dead() && one.claim_pods().awaits_old_volumes;
+            let is_held =
+                || node.cluster().holds_adds() && node.cluster().nodes().iter().any(waits);
+            if is_opening {
+                self.process.rounds.lock().report_began = world::now();
+            }
+            self.process.rounds.lock().has_sent_part = !is_opening;
+            let answer =
+                send!(self.report(pinned request, budget) unless is_held()).map_err(of_read)?;
+            self.note_ignored(&request, &answer);
+            if !request.more {
+                node.state().reported = self.process.rounds.lock().report_began;
+            }
+            if request.unclear && node.cluster().is_recovering() {
+                node.note(UNCLEAR);
+            }
+            Ok(answer)
+        })
+    }
+
+    fn publish_status(
+        &self,
+        request: v1::PublishStatusRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::PublishStatusResponse> {
+        Box::pin(async move { send!(self.publish_status(request, budget)) })
+    }
+
+    fn confirm_imports(
+        &self,
+        request: v1::ConfirmImportsRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::ConfirmImportsResponse> {
+        Box::pin(async move {
+            let answer = send!(self.confirm_imports(pinned request, budget))?;
+            for confirmation in &request.confirmations {
+                self.node().note(match &confirmation.attachment {
+                    _ if confirmation.replaces.is_empty() => FOUND,
+                    Some(foreign) if !foreign.addresses.is_empty() => CONFIRMED,
+                    Some(foreign) if foreign.pod.is_some() => DROPPED,
+                    _ => RELEASED,
+                });
+            }
+            Ok(answer)
+        })
+    }
+
+    fn enrol(&self, request: v1::EnrolRequest, budget: Duration) -> Reply<'_, v1::NodeCertificate> {
+        Box::pin(self.certify(request.signing, budget, ENROLLED))
+    }
+
+    fn check_certificate(
+        &self,
+        _request: v1::CheckCertificateRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::CheckCertificateResponse> {
+        Box::pin(async move {
+            self.reach_majority(budget).await?;
+            self.node()
+                .cluster()
+                .check_certificate(self.options.tls.as_ref())
+                .map_err(|status| error_of(&status))
+        })
+    }
+
+    fn renew_certificate(
+        &self,
+        request: v1::RenewCertificateRequest,
+        budget: Duration,
+    ) -> Reply<'_, v1::NodeCertificate> {
+        Box::pin(self.certify(request.signing, budget, RENEWED))
+    }
+}
+
+fn attachment(of_request: &Option<v1::Attachment>) -> Attachment {
+    from_wire(&of_request.clone().unwrap_or_default())
+}
+
+fn released(addresses: &[String], header: &Option<v1::Header>) -> Answer {
+    let addresses = addresses.iter().filter_map(|text| text.parse().ok()).collect();
+    Answer::Released { addresses, revision: revision_of(header.clone()) }
+}
+
+fn failed(error: &CallError) -> Answer {
+    let why = error.message.clone();
+    match (error.effect, error.reason) {
+        (Effect::Unknown, _) => Answer::Unknown { why },
+        // A replica checks these before the state machine sees the request.
+        (Effect::NotProposed, _)
+        | (_, None | Some(Reason::WrongIncarnation | Reason::PermissionDenied)) => {
+            Answer::NotDone { why }
+        }
+        (Effect::Refused, Some(reason)) => Answer::Refused { reason: reason.as_str().to_owned() },
+    }
+}

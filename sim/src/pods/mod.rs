@@ -1,0 +1,64 @@
+//! What Kubernetes does on the [nodes](crate::node): the callers of plugin and agent.
+//!
+//! - `kubelet`: pods that start, fail, run and end; [`controller`]: StatefulSets and virtual machines.
+//! - `networks`: the configurations that the plugin gets.
+//! - `blue`: pods of the network that begins with whereabouts; `racks`: those of the network with racks.
+//! - `claims`: pods with claims; `dranet`: the calls of the agent for them.
+
+pub(crate) mod blue;
+pub(crate) mod claims;
+pub mod controller;
+pub(crate) mod dranet;
+pub(crate) mod kubelet;
+mod networks;
+pub(crate) mod racks;
+
+pub use self::networks::Network;
+use crate::cluster::Cluster;
+use crate::node::{Node, Role};
+use crate::wire::node_to_wire;
+
+/// How the names of the nodes with pods begin.
+pub(crate) const WORKER: &str = "node-";
+/// The CNI network that only Quorate serves.
+pub(crate) const NETWORK: &str = "storage";
+
+/// Creates the nodes of the plan, and boots them.
+pub fn start(cluster: &Cluster) {
+    let plan = cluster.plan();
+    for at in 0..plan.nodes + usize::from(plan.whereabouts.is_some()) {
+        let role = if at < plan.nodes { Role::Worker } else { Role::Spare };
+        let node = Node::new(
+            cluster,
+            role,
+            node_to_wire(&format!("{WORKER}{at}")),
+            &format!("machine-{at}"),
+        );
+        cluster.add_node(node.clone());
+        node.boot();
+    }
+    controller::start(cluster);
+}
+
+/// Starts the places for pods on a node that has just booted.
+pub(crate) fn start_on(node: &Node) {
+    let plan = node.cluster().plan();
+    if node.is_spare() {
+        return node.add_place(blue::run(node.clone()));
+    }
+    for place in 0..plan.pods {
+        node.add_place(kubelet::run(node.clone(), place));
+    }
+    for _ in 0..plan.racks.map_or(0, |racks| racks.pods) {
+        node.add_place(racks::run(node.clone()));
+    }
+    if plan.racks.is_some() && plan.disaster.is_some() {
+        node.add_place(racks::outlast_disaster(node.clone()));
+    }
+    if let Some(claims) = plan.claims {
+        claims::start(node, claims.pods);
+    }
+    for _ in 0..plan.whereabouts.map_or(0, |network| network.pods) {
+        node.add_place(blue::run(node.clone()));
+    }
+}

@@ -1,0 +1,71 @@
+//! Saved plans: those in `sim/regressions/` once failed, and those in `sim/known-faults/` still do.
+//!
+//! Almost any change of the code changes the timing of a run. So a plan says what it must reach, and is run with one seed after
+//! another until it does.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+
+use crate::judge::coverage::Coverage;
+use crate::plan::Plan;
+use crate::run::{self, RunReport};
+
+/// Seeds that are tried for one plan.
+pub const MOST_SEEDS: u64 = 100;
+
+/// Reads a plan from a file, or from standard input for `-`.
+///
+/// # Errors
+/// If it cannot be read, or is invalid.
+pub fn read(path: &Path) -> Result<Plan> {
+    let (name, text) = match path.to_str() {
+        Some("-") => ("standard input".into(), std::io::read_to_string(std::io::stdin())),
+        _ => (path.display().to_string(), std::fs::read_to_string(path)),
+    };
+    let text = text.with_context(|| format!("cannot read the plan from {name}"))?;
+    let invalid =
+        || format!("{name} has no valid plan (`quorate-sim --seed 1 --print-plan` prints one)");
+    let plan: Plan = serde_json::from_str(&text).with_context(invalid)?;
+    plan.check().with_context(invalid)?;
+    Ok(plan)
+}
+
+/// Runs a plan until it reaches all that it names, and returns that seed.
+///
+/// # Errors
+/// If a run fails that should pass, or none of `most_seeds` reaches it.
+pub fn replay(plan: &Plan, most_seeds: u64) -> Result<u64> {
+    ensure!(!plan.reaches.is_empty(), "it does not say what it must reach: add \"reaches\"");
+    let mut closest: Option<Vec<String>> = None;
+    for seed in (0..most_seeds).map(|more| plan.seed.wrapping_add(more)) {
+        let report = run::run(&Plan { seed, ..plan.clone() });
+        if let (Some((kind, message)), None) = (report.failure(), &plan.fails_with) {
+            bail!("with seed {seed}, {kind}: {message}");
+        }
+        let missing = missing(&report);
+        if missing.is_empty() {
+            return Ok(seed);
+        }
+        closest = closest.into_iter().chain([missing]).min_by_key(Vec::len);
+    }
+    let advice = match plan.fails_with {
+        Some(_) => "If its fault is mended, remove \"failsWith\" and move it to sim/regressions",
+        None => "Change the plan so that it gets there again",
+    };
+    bail!(
+        "none of {most_seeds} seeds reaches {:?} with the rest. {advice}",
+        closest.unwrap_or_default()
+    )
+}
+
+/// What the plan of a run names, and the run lacks.
+fn missing(report: &RunReport) -> Vec<String> {
+    let mut coverage = Coverage::default();
+    coverage.add(&report.events);
+    let findings = report.findings.iter().map(|it| format!("{}: {}", it.guarantee, it.message));
+    let failures = Vec::from_iter(findings.chain(report.aborted.clone()));
+    let failure =
+        report.plan.fails_with.iter().filter(|part| !failures.iter().any(|it| it.contains(*part)));
+    report.plan.reaches.iter().filter(|name| !coverage.has(name)).chain(failure).cloned().collect()
+}
