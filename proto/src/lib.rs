@@ -68,6 +68,11 @@ include!(concat!(env!("OUT_DIR"), "/rpcs.rs"));
 /// address of another one. It is stored in the replicated state and must never change.
 pub const CONFLICT_NOTE: &str = "used without owning it, end that and then delete this:";
 
+/// Whether a reservation with this note keeps back an address that a container uses without owning it.
+pub fn is_conflict_note(note: &str) -> bool {
+    note.contains(CONFLICT_NOTE)
+}
+
 /// Descriptors of the public services, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
 

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use anyhow::Result;
 
+use crate::judge::coverage::Coverage;
 use crate::judge::{Finding, promise};
 use crate::plan::Plan;
 use crate::run::{RunReport, RunVerdict};
@@ -17,7 +18,9 @@ const SHOWN: usize = 5;
 /// # Errors
 /// The plan cannot be written as JSON.
 pub fn of(report: &RunReport) -> Result<String> {
-    let mut out = String::new();
+    let mut coverage = Coverage::default();
+    coverage.add(&report.events);
+    let mut out = coverage.to_string();
     if report.verdict() == RunVerdict::Valid {
         writeln!(out, "PASSED: no guarantee was broken")?;
     }

@@ -271,7 +271,7 @@ impl Handler for v1::PublishStatusRequest {
     }
 }
 
-/// Compares what a node holds with the state. During a recovery, the state also adopts the node's claims.
+/// Compares what a node holds with the state. During a recovery, the state also adopts the node's records.
 ///
 /// The caller's incarnation is not checked: a node reports in order to pin a new one.
 impl Handler for v1::ReportRequest {
@@ -302,7 +302,7 @@ impl Handler for v1::ReportRequest {
         let (header, (differences, fingerprint)) = edge.read(|state| {
             let agreement = state.agreement(&report);
             let differences =
-                state.differences(report.claims.iter().filter(|_| agreement.is_none()));
+                state.differences(report.records.iter().filter(|_| agreement.is_none()));
             let shown = |one| Privacy::of(call.caller).difference(view::difference(state, one));
             (differences.iter().map(shown).collect(), bytes_of(agreement))
         });
@@ -330,7 +330,7 @@ async fn check_for_lost_allocations<RT: Runtime>(
 ) -> Result<(), Status> {
     let incarnations = request.claims.iter().map(|sent| sent.incarnation.as_str());
     let (incarnation, lost) = edge.replica.machine.read(|state| {
-        let lost = state.first_forgotten(incarnations.zip(&report.claims));
+        let lost = state.first_forgotten(incarnations.zip(&report.records));
         (state.cluster().incarnation.clone(), lost)
     });
     let Some(lost) = lost else { return Ok(()) };

@@ -6,8 +6,7 @@ use quorate_proto::v1;
 use quorate_state::record::Allocation;
 use quorate_state::search::{Filter, Hit, SortBy, Wanted};
 use quorate_state::types::{ClusterTime, NodeKey};
-use quorate_state::usage::Withheld;
-use quorate_state::{AddressStatus, State};
+use quorate_state::{Hold, State};
 
 use super::{Malformed, pages, parse, view};
 
@@ -26,33 +25,33 @@ pub(crate) fn describe(
         pools: state.pools_of_address(space, address).into_iter().map(|key| key.name).collect(),
         ..v1::GetAddressResponse::default()
     };
-    let status = match state.address(space, address) {
-        AddressStatus::Free => v1::AddressState::Free,
-        AddressStatus::Allocated(allocation) => {
-            let others = state.owners_of(space, address).skip(1).take(MAX_SHARED_WITH);
-            found.shared_with = others.map(|other| view::allocation(&other.unpack())).collect();
-            found.identity = identity_of(state, &allocation);
-            found.allocation = Some(view::allocation(&allocation));
-            v1::AddressState::Allocated
+    found.set_state(v1::AddressState::Free);
+    for hold in state.holds(space, address) {
+        match hold {
+            Hold::Owned(allocation) => {
+                let others = state.owners_of(space, address).skip(1).take(MAX_SHARED_WITH);
+                found.shared_with = others.map(|other| view::allocation(&other.unpack())).collect();
+                found.identity = identity_of(state, &allocation);
+                found.allocation = Some(view::allocation(&allocation));
+                found.set_state(v1::AddressState::Allocated);
+            }
+            Hold::Cooling(cooling) => {
+                found.identity = state.waits_for(&cooling).unwrap_or_default().to_owned();
+                found.rest = Some(view::rest(&cooling, now));
+                found.set_state(v1::AddressState::Cooling);
+            }
+            Hold::Reserved(_) => found.set_state(v1::AddressState::Reserved),
+            Hold::Router => found.set_state(v1::AddressState::Gateway),
+            Hold::Excluded => found.set_withheld(v1::Withheld::Excluded),
+            Hold::NetworkAddress => found.set_withheld(v1::Withheld::NetworkAddress),
+            Hold::BroadcastAddress => found.set_withheld(v1::Withheld::BroadcastAddress),
+            Hold::OutsideRange => found.set_withheld(v1::Withheld::OutsideRange),
+            Hold::NoPool => found.set_withheld(v1::Withheld::NoPool),
+            Hold::Handover(_) => found.set_withheld(v1::Withheld::Handover),
+            // That depends on the pod that asks.
+            Hold::Limited(_) => {}
         }
-        AddressStatus::Cooling(cooling) => {
-            found.identity = state.waits_for(&cooling).unwrap_or_default().to_owned();
-            found.rest = Some(view::rest(&cooling, now));
-            v1::AddressState::Cooling
-        }
-        AddressStatus::Reserved(_) => v1::AddressState::Reserved,
-        AddressStatus::Gateway => v1::AddressState::Gateway,
-    };
-    found.set_state(status);
-    found.set_withheld(match state.withheld(space, address) {
-        None => v1::Withheld::Unspecified,
-        Some(Withheld::Excluded) => v1::Withheld::Excluded,
-        Some(Withheld::NetworkAddress) => v1::Withheld::NetworkAddress,
-        Some(Withheld::BroadcastAddress) => v1::Withheld::BroadcastAddress,
-        Some(Withheld::OutsideRange) => v1::Withheld::OutsideRange,
-        Some(Withheld::NoPool) => v1::Withheld::NoPool,
-        Some(Withheld::Handover) => v1::Withheld::Handover,
-    });
+    }
     found
 }
 
@@ -96,7 +95,7 @@ fn wanted(request: &v1::ListAddressesRequest) -> Result<Wanted, Malformed> {
     }
     let flags = [
         (free, Wanted::Free),
-        (resting, Wanted::Resting),
+        (resting, Wanted::Cooling),
         (outside, Wanted::Outside),
         (given, Wanted::Given),
     ];
@@ -140,7 +139,7 @@ pub(crate) fn line(
             line.identity = identity_of(state, &allocation);
             line.shared = state.is_shared(space, address);
         }
-        Hit::Resting(cooling) => {
+        Hit::Cooling(cooling) => {
             line.identity = state.waits_for(cooling).unwrap_or_default().to_owned();
             line.rest = Some(view::rest(cooling, now));
         }

@@ -88,10 +88,10 @@ fn drop_fields_of_third(command: &mut storage::command::Command) {
         Command::Allocate(request) => request.routers.clear(),
         Command::Report(request) => {
             (request.foreign, request.opened) = (Vec::new(), None);
-            for claim in &mut request.claims {
+            for record in &mut request.claims {
                 // The state is from before an upgrade, and would give the addresses of guests away.
-                request.unclear |= !claim.gone && !claim.kept.is_empty();
-                (claim.kept, claim.routers, claim.gateways, claim.cluster_version) =
+                request.unclear |= !record.gone && !record.kept.is_empty();
+                (record.kept, record.routers, record.gateways, record.cluster_version) =
                     Default::default();
             }
         }
@@ -116,8 +116,8 @@ fn drop_fields_of_second(command: &mut storage::command::Command) {
             request.pod.iter_mut().for_each(|pod| pod.identity = None);
         }
         Command::Report(request) => {
-            request.claims.iter_mut().for_each(|claim| claim.imported = false);
-            let pods = request.claims.iter_mut().filter_map(|claim| claim.pod.as_mut());
+            request.claims.iter_mut().for_each(|record| record.imported = false);
+            let pods = request.claims.iter_mut().filter_map(|record| record.pod.as_mut());
             pods.for_each(|pod| pod.identity = None);
         }
         _ => {}
@@ -233,18 +233,18 @@ mod tests {
         use quorate_proto::v1;
         use storage::command::Command::{AgentChecked, Allocate, Report, SetHandover};
         let routers = vec!["10.0.0.1".to_owned()];
-        let claim = v1::Claim {
+        let record = v1::Claim {
             kept: vec![Default::default()],
             routers: routers.clone(),
             gateways: routers.clone(),
             ..Default::default()
         };
         let report =
-            |claim: v1::Claim| v1::ReportRequest { claims: vec![claim], ..Default::default() };
+            |record: v1::Claim| v1::ReportRequest { claims: vec![record], ..Default::default() };
         let full = v1::ReportRequest {
-            foreign: vec![claim.clone()],
+            foreign: vec![record.clone()],
             opened: Some(Default::default()),
-            ..report(claim)
+            ..report(record)
         };
         let checked =
             v1::SetHandoverRequest { checked_by: Some(Default::default()), ..Default::default() };

@@ -112,7 +112,7 @@ impl Decision<'_> {
     /// The ADD and its refusal, unless the plugin answers that by itself with another attempt.
     fn refusal(&self) -> Option<(&Allocate, &Refusal)> {
         match (self.command, self.outcome) {
-            (_, Err(Refusal::TakeoverUnconfirmed { .. } | Refusal::StaleEpoch { .. })) => None,
+            (_, Err(Refusal::ReplacementUnnamed { .. } | Refusal::StaleEpoch { .. })) => None,
             (Command::Allocate(request), Err(refusal)) => Some((request, refusal)),
             _ => None,
         }

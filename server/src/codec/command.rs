@@ -8,10 +8,10 @@ use quorate_proto::limits::{MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SLOTS
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::access::AccessCommand;
 use quorate_state::command::{
-    Allocate, Claim, Claimed, Collect, Command, DeclaredPool, InlineRange, NodeReport, PoolChoice,
-    PoolSpec, Release, ReservationSpec, Slot,
+    Allocate, Collect, Command, DeclaredPool, InlineRange, NodeReport, PoolChoice, PoolSpec,
+    Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
 };
-use quorate_state::record::Kept;
+use quorate_state::types::Kept;
 use quorate_state::types::{
     AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
 };
@@ -78,7 +78,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             of: parse::name("of", &begin.of)?,
             incarnation: parse::name("incarnation", &begin.incarnation)?,
         },
-        Message::ExcuseNode(node) => Command::ExcuseNode(parse::node("node", &Some(node.clone()))?),
+        Message::ExcuseNode(node) => Command::SkipNode(parse::node("node", &Some(node.clone()))?),
         Message::FinishRecovery(request) => finish_recovery(request)?,
         Message::RaiseVersion(version) => Command::RaiseVersion(*version),
         Message::Birth(birth) => Command::Initialize {
@@ -366,14 +366,14 @@ pub fn reservation_spec(reservation: &v1::Reservation) -> Result<ReservationSpec
     })
 }
 
-/// A report of the addresses that a node holds. All claims must be for attachments of that node.
+/// A report of the addresses that a node holds. All records must be for attachments of that node.
 pub fn report(request: &v1::ReportRequest) -> Result<NodeReport, Malformed> {
     let node = parse::node("node", &request.node)?;
-    let claims =
-        |field, all| parse::each(field, all, MAX_CLAIMS, |field, one| claim_of(&node, field, one));
+    let records =
+        |field, all| parse::each(field, all, MAX_CLAIMS, |field, one| record_of(&node, field, one));
     Ok(NodeReport {
-        claims: claims("claims", &request.claims)?,
-        foreign: claims("foreign", &request.foreign)?,
+        records: records("claims", &request.claims)?,
+        foreign: records("foreign", &request.foreign)?,
         opened: parse::revision(&request.opened),
         node,
         machine_id: optional_name("machine_id", &request.machine_id)?,
@@ -400,11 +400,11 @@ pub(super) fn own_attachment(
 }
 
 /// Addresses, each with its space.
-pub(super) fn claimed(
+pub(super) fn reported_addresses(
     field: impl Display,
     texts: &[String],
     spaces: &[String],
-) -> Result<Vec<Claimed>, Malformed> {
+) -> Result<Vec<ReportedAddress>, Malformed> {
     bounded(format_args!("{field}.addresses"), texts, MAX_SLOTS)?;
     if spaces.len() != texts.len() {
         let problem = format!("must have one space per address, which are {}", texts.len());
@@ -413,7 +413,7 @@ pub(super) fn claimed(
     }
     let mut addresses = Vec::with_capacity(texts.len());
     for (i, (address, space)) in texts.iter().zip(spaces).enumerate() {
-        addresses.push(Claimed {
+        addresses.push(ReportedAddress {
             space: parse::space(format_args!("{field}.spaces[{i}]"), space)?,
             address: parse::assigned_address(format_args!("{field}.addresses[{i}]"), address)?,
         });
@@ -421,31 +421,35 @@ pub(super) fn claimed(
     Ok(addresses)
 }
 
-fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Claim, Malformed> {
-    let attachment = own_attachment(node, &field, &claim.attachment)?;
-    let addresses = claimed(&field, &claim.addresses, &claim.spaces)?;
-    Ok(Claim {
+fn record_of(
+    node: &NodeKey,
+    field: impl Display,
+    record: &v1::Claim,
+) -> Result<ReportedAttachment, Malformed> {
+    let attachment = own_attachment(node, &field, &record.attachment)?;
+    let addresses = reported_addresses(&field, &record.addresses, &record.spaces)?;
+    Ok(ReportedAttachment {
         attachment,
         // Not `parse::stamp`, because records in a node's ledger can be older than its rules.
-        stamp: claim
+        stamp: record
             .stamp
             .map(|s| Stamp { epoch: s.epoch, boot_ns: s.boot_ns })
             .unwrap_or_default(),
-        boot_id: optional_name(format_args!("{field}.boot_id"), &claim.boot_id)?,
-        pod: pod(claim.pod.as_ref())?,
-        netns: netns(claim.netns.as_ref())?,
-        gone: claim.gone,
-        imported: claim.imported,
-        cluster_version: claim.cluster_version,
+        boot_id: optional_name(format_args!("{field}.boot_id"), &record.boot_id)?,
+        pod: pod(record.pod.as_ref())?,
+        netns: netns(record.netns.as_ref())?,
+        gone: record.gone,
+        imported: record.imported,
+        cluster_version: record.cluster_version,
         addresses,
-        kept: parse::each(format_args!("{field}.kept"), &claim.kept, MAX_KEPT, |field, one| {
+        kept: parse::each(format_args!("{field}.kept"), &record.kept, MAX_KEPT, |field, one| {
             let why = if one.spare { Kept::Spare } else { Kept::Guest };
             Ok((placed(field, &one.space, &one.cidr)?, why))
         })?,
-        routers: routers(format_args!("{field}.routers"), &claim.routers)?,
+        routers: routers(format_args!("{field}.routers"), &record.routers)?,
         gateways: parse::each(
             format_args!("{field}.gateways"),
-            &claim.gateways,
+            &record.gateways,
             MAX_SLOTS,
             |field, text| (!text.is_empty()).then(|| parse::address(field, text)).transpose(),
         )?,
@@ -453,8 +457,8 @@ fn claim_of(node: &NodeKey, field: impl Display, claim: &v1::Claim) -> Result<Cl
 }
 
 /// An address with its prefix length, from a message with the fields `space` and `cidr`.
-pub fn placed(field: &dyn Display, space: &str, cidr: &str) -> Result<Claimed, Malformed> {
-    Ok(Claimed {
+pub fn placed(field: &dyn Display, space: &str, cidr: &str) -> Result<ReportedAddress, Malformed> {
+    Ok(ReportedAddress {
         space: parse::space(format_args!("{field}.space"), space)?,
         address: parse::assigned_address(format_args!("{field}.cidr"), cidr)?,
     })
@@ -464,7 +468,7 @@ pub fn placed(field: &dyn Display, space: &str, cidr: &str) -> Result<Claimed, M
 mod tests {
     use super::*;
 
-    fn claim(node: &str, addresses: &[&str], spaces: &[&str]) -> v1::Claim {
+    fn record(node: &str, addresses: &[&str], spaces: &[&str]) -> v1::Claim {
         let node = Some(v1::Node { cluster: "c".into(), name: node.into() });
         let attachment = v1::Attachment {
             node,
@@ -484,21 +488,21 @@ mod tests {
     fn claims_must_be_for_the_reporting_node_with_a_space_per_address() {
         let node = Some(v1::Node { cluster: "c".into(), name: "n".into() });
         let of = |claims| v1::ReportRequest { node: node.clone(), claims, ..Default::default() };
-        let good = claim("n", &["10.0.0.7/24", "fd00::7"], &["", "blue"]);
+        let good = record("n", &["10.0.0.7/24", "fd00::7"], &["", "blue"]);
         let parsed = report(&of(vec![good])).unwrap();
-        let addresses = parsed.claims[0].addresses.iter();
+        let addresses = parsed.records[0].addresses.iter();
         let places: Vec<_> = addresses.map(|a| format!("{} {}", a.space, a.address)).collect();
         assert_eq!(places, ["default 10.0.0.7/24", "blue fd00::7/128"]);
         for (bad, field) in [
-            (claim("other", &[], &[]), "claims[0].attachment.node"),
-            (claim("n", &["10.0.0.7/24"], &[]), "claims[0].spaces"),
-            (claim("n", &["10.0.0/24"], &[""]), "claims[0].addresses[0]"),
-            (claim("n", &["10.0.0.7/24"], &["a b"]), "claims[0].spaces[0]"),
-            (claim("n", &["10.0.0.7"; 17], &[""; 17]), "claims[0].addresses"),
+            (record("other", &[], &[]), "claims[0].attachment.node"),
+            (record("n", &["10.0.0.7/24"], &[]), "claims[0].spaces"),
+            (record("n", &["10.0.0/24"], &[""]), "claims[0].addresses[0]"),
+            (record("n", &["10.0.0.7/24"], &["a b"]), "claims[0].spaces[0]"),
+            (record("n", &["10.0.0.7"; 17], &[""; 17]), "claims[0].addresses"),
         ] {
             assert_eq!(report(&of(vec![bad])).unwrap_err().field, field);
         }
-        let many = vec![claim("n", &[], &[]); MAX_CLAIMS + 1];
+        let many = vec![record("n", &[], &[]); MAX_CLAIMS + 1];
         assert_eq!(report(&of(many)).unwrap_err().field, "claims");
     }
 

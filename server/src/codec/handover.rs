@@ -7,7 +7,7 @@ use quorate_proto::limits::{MAX_IMPORTS, MAX_NODES, MAX_PARTS, MAX_PROGRESS_BYTE
 use quorate_proto::storage::v1::AgentChecked;
 use quorate_proto::v1::{self, ImportOutcome};
 use quorate_state::command::{
-    CheckedBy, Claimed, Command, Confirm, Confirmation, Foreign, HandoverSpec,
+    CheckedBy, Command, Confirm, Confirmation, Foreign, HandoverSpec, ReportedAddress,
 };
 use quorate_state::record::Handover;
 use quorate_state::types::{ClusterTime, NodeKey};
@@ -46,7 +46,7 @@ pub fn agent_checked(message: &AgentChecked) -> Result<Command, Malformed> {
 }
 
 /// The addresses about which a node asks.
-pub fn foreign_addresses(all: &[v1::ForeignAddress]) -> Result<Vec<Claimed>, Malformed> {
+pub fn foreign_addresses(all: &[v1::ForeignAddress]) -> Result<Vec<ReportedAddress>, Malformed> {
     each("foreign", all, MAX_IMPORTS, |field, one| command::placed(field, &one.space, &one.cidr))
 }
 
@@ -121,7 +121,7 @@ fn confirmation(
 }
 
 fn foreign(field: &dyn Display, message: &v1::ForeignAttachment) -> Result<Foreign, Malformed> {
-    let addresses = command::claimed(field, &message.addresses, &message.spaces)?;
+    let addresses = command::reported_addresses(field, &message.addresses, &message.spaces)?;
     // The network of each address becomes a pool.
     for (i, (text, one)) in message.addresses.iter().zip(&addresses).enumerate() {
         let field = format_args!("{field}.addresses[{i}]");

@@ -5,8 +5,9 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_proto::limits::{MAX_EPOCH, MAX_NAME_BYTES, MAX_SPACE_BYTES, MAX_TEXT_BYTES};
+use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
-use quorate_state::types::{AttachmentKey, DEFAULT_SPACE, NodeKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
 
 /// A malformed field of a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

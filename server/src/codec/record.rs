@@ -69,7 +69,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             released_ns: cooling.released.0,
             until_ns: cooling.until.0,
             attachment: Some(view::attachment(&cooling.attachment)),
-            pod_uid: cooling.pod_uid.clone(),
+            pod_uid: cooling.waiter.clone(),
             rank: cooling.rank as u32,
         }
         .encode_to_vec(),
@@ -218,7 +218,7 @@ fn decode_cooling(bytes: &[u8]) -> Result<Cooling, RecordError> {
         released: ClusterTime(record.released_ns),
         until: ClusterTime(record.until_ns),
         attachment: parse::attachment("attachment", &record.attachment)?,
-        pod_uid: record.pod_uid,
+        waiter: record.pod_uid,
         rank: rank
             .ok_or_else(|| Malformed::new("rank", &record.rank.to_string(), "is not a rank"))?,
     })

@@ -33,7 +33,7 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         Refusal::AddressIsGateway(_) => (Code::InvalidArgument, Reason::AddressIsGateway),
         Refusal::AddressOutsidePools { .. } => (Code::OutOfRange, Reason::AddressOutsidePools),
         Refusal::Fenced { .. } => (Code::FailedPrecondition, Reason::Fenced),
-        Refusal::Superseded { .. } | Refusal::TakeoverUnconfirmed { .. } => {
+        Refusal::Superseded { .. } | Refusal::ReplacementUnnamed { .. } => {
             (Code::FailedPrecondition, Reason::Superseded)
         }
         Refusal::StaleEpoch { .. } => (Code::FailedPrecondition, Reason::StaleEpoch),
@@ -106,7 +106,7 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         }
         Refusal::Fenced { fence } => vec![("fence", fence.to_string())],
         Refusal::Superseded { container_id } => vec![("container_id", container_id.clone())],
-        Refusal::TakeoverUnconfirmed { container_id } => {
+        Refusal::ReplacementUnnamed { container_id } => {
             vec![("container_id", container_id.clone()), ("replaces", container_id.clone())]
         }
         Refusal::StaleEpoch { epoch } => vec![("epoch", epoch.to_string())],

@@ -5,7 +5,7 @@ use quorate_state::{PoolUsage, RangeUsage, SubnetCounts};
 
 /// The usage of a pool, or of a block of its map.
 pub fn usage(usage: Option<PoolUsage>) -> Option<v1::PoolUsage> {
-    let PoolUsage { capacity, used, resting, reserved, free, outside } = usage?;
+    let PoolUsage { capacity, used, cooling: resting, reserved, free, outside } = usage?;
     let [capacity, reserved, free] = [capacity, reserved, free].map(|count| count.to_string());
     Some(v1::PoolUsage { capacity, allocated: used, resting, reserved, free, outside })
 }
@@ -18,6 +18,6 @@ pub fn range(range: RangeUsage) -> v1::RangeStatus {
 
 /// The subnets of a parent.
 pub fn subnets(counts: SubnetCounts) -> v1::SubnetCounts {
-    let SubnetCounts { capacity, assigned, unclaimed, addresses, fullest } = counts;
+    let SubnetCounts { capacity, assigned, unassigned: unclaimed, addresses, fullest } = counts;
     v1::SubnetCounts { capacity, assigned, unclaimed, addresses, fullest }
 }

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::outcome::{Event, EventKind};
-use quorate_state::record::{Allocation, Assigned, Cooling, Kept, Origin, Pool, Reservation};
+use quorate_state::record::{Allocation, Assigned, Cooling, Origin, Pool, Reservation};
+use quorate_state::types::Kept;
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
 };
@@ -78,7 +79,7 @@ fn assigned(assigned: &Assigned) -> v1::Address {
         gateway: text(assigned.gateway),
         space: assigned.pool.space.clone(),
         pool: assigned.pool.name.clone(),
-        routes: assigned.routes.iter().filter(|one| !one.dst.is_empty()).map(route).collect(),
+        routes: assigned.routes.iter().filter(|one| !one.is_only_router()).map(route).collect(),
         dns: dns(&assigned.dns),
     }
 }
@@ -211,7 +212,7 @@ pub fn full_slot(full: Full) -> v1::FullSlot {
     }
 }
 
-/// An address that the state does not assign to the attachment that claims it.
+/// An address that the state does not assign to the attachment that reports it.
 pub fn difference(state: &State, difference: &Difference) -> v1::Difference {
     let AddressKey { space, address } = &difference.place;
     let reservation = state.reservation_of(space, *address);
@@ -259,7 +260,7 @@ pub fn event(event: &Event) -> v1::Event {
         EventKind::Allocated => v1::EventKind::Allocated,
         EventKind::Released => v1::EventKind::Released,
         EventKind::Aborted => v1::EventKind::Aborted,
-        EventKind::TakenOver => v1::EventKind::TakenOver,
+        EventKind::Replaced => v1::EventKind::TakenOver,
         EventKind::Collected => v1::EventKind::Collected,
         EventKind::Retired => v1::EventKind::Retired,
         EventKind::Lost => v1::EventKind::Lost,

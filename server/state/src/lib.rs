@@ -5,75 +5,38 @@
 //! here: the same commands produce the same state on every replica. Replicas compare their states
 //! by [`State::digest`].
 //!
-//! Reading order:
-//! - [`types`], [`command`], [`outcome`], [`record`], [`state`]: the data.
-//! - `apply`, with `apply/allocate` first, and [`range`]: the decisions.
-//! - [`plan`]: what declared pools and reservations would change.
-//! - [`version`]: decisions that depend on the cluster's version.
-//! - [`placement`], `subnets`, `layout`: pools for some nodes or namespaces only.
-//! - `identity`: addresses that wait for a name, or that the pods of a virtual machine share.
-//! - `network_ends`: broadcast addresses that a wider pool keeps back.
-//! - `handover`: ranges that are shared with another plugin for a while.
-//! - [`access`]: the certificates of nodes, and revocations.
-//! - `recovery`: a cluster that has lost allocations which its nodes still know.
-//! - `write`, with the indexes that it maintains: `pools`, `space`, `cidrs`, `groups`, `closed`,
-//!   `intervals`, `owners`, `allocations`, `fences`, `hashed`.
-//! - `read`, `usage`, `duplicates`, `load`, `digest`, `fingerprint`, [`invariants`].
+//! It has four floors, and each uses only those before it:
+//! - `model`: keys, records, commands and outcomes.
+//! - `index`: the [`State`], and what makes its lookups fast.
+//! - `rules`: the decisions, with one module for each subject.
+//! - `query`: lists, search, usage, explanations and duplicates.
 
-pub mod access;
-mod allocations;
-mod apply;
-mod cidrs;
-mod closed;
-pub mod command;
-mod digest;
-mod duplicates;
-mod fences;
-mod fingerprint;
-mod groups;
-mod handover;
-mod hashed;
-mod identity;
-mod intervals;
-pub mod invariants;
-mod layout;
-mod load;
-mod network_ends;
-mod number;
-pub mod outcome;
-mod owners;
-mod packed;
-pub mod placement;
-pub mod plan;
-mod pools;
-pub mod range;
-mod read;
-pub mod record;
-mod recovery;
-pub mod search;
-mod space;
-pub mod state;
-mod subnets;
-pub mod types;
-pub mod usage;
-pub mod version;
-mod write;
+mod index;
+mod model;
+mod query;
+mod rules;
 
-pub use apply::{
-    FENCE_LIFE_MS, FORCED_REUSE_AFTER_MS, Full, ImportConflict, ImportResult, MAX_FENCES_OF_NODE,
-    MAX_RESTING, Shortage, WAIT_MS, explain,
-};
-pub use command::{Command, INLINE_COOL_DOWN_MS};
-pub use duplicates::AddressUser;
-pub use handover::Service;
-pub use invariants::Broken;
-pub use load::Loading;
-pub use outcome::{Changes, Done, Outcome, Refusal};
-pub use packed::Packed;
-pub use read::{Difference, NodeSummary};
-pub use record::{Key, Record};
-pub use recovery::ReportStatus;
-pub use state::{AddressStatus, At, Corrupt, PoolCounters, State};
-pub use subnets::SubnetCounts;
-pub use usage::{PoolUsage, RangeUsage};
-pub use version::{Rule, VERSION};
+pub use index::hold::Hold;
+pub use index::load::{Corrupt, Loading};
+pub use index::lookup::PoolCounters;
+pub use index::packed::Packed;
+pub use index::state::State;
+pub use index::stored::{Changes, Record};
+pub use model::command::{At, Command, INLINE_COOL_DOWN_MS};
+pub use model::outcome::{Done, ImportConflict, ImportResult, Outcome, Refusal};
+pub use model::record::Key;
+pub use model::version::{Rule, VERSION};
+pub use model::{access, command, outcome, placement, plan, range, record, types, version};
+pub use query::availability::Full;
+pub use query::duplicates::AddressUser;
+pub use query::fingerprint::Difference;
+pub use query::invariants::Broken;
+pub use query::lists::NodeSummary;
+pub use query::shortage::Shortage;
+pub use query::subnets::SubnetCounts;
+pub use query::usage::{PoolUsage, RangeUsage};
+pub use query::{explain, invariants, search, usage};
+pub use rules::imports::handover::Service;
+pub use rules::recovery::status::ReportStatus;
+pub use rules::release::cooling::{FORCED_REUSE_AFTER_MS, MAX_COOLING, WAIT_MS};
+pub use rules::release::fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};

@@ -93,7 +93,7 @@ pub fn on_report(agent: &Agent, node: &NodeFile, report: &LedgerReport) {
     }
     let open = report.differences.iter().filter(|difference| difference.is_unprotected()).count();
     let pinned = if node.incarnation.is_empty() { "none" } else { &node.incarnation };
-    let foreign = match report.foreign {
+    let renamed = match report.under_earlier_name {
         0 => String::new(),
         count => {
             format!("; {count} containers on it were started under an earlier name of the node")
@@ -101,7 +101,7 @@ pub fn on_report(agent: &Agent, node: &NodeFile, report: &LedgerReport) {
     };
     let text = format!(
         "{pinned} is pinned, but the cluster is {} now and does not know {open} addresses that are in use on \
-         this node{foreign}. New pods get no addresses here. Drain the node, or bring the old cluster back{}",
+         this node{renamed}. New pods get no addresses here. Drain the node, or bring the old cluster back{}",
         report.incarnation,
         unreadable(&report.damaged)
     );

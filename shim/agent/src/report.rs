@@ -42,14 +42,14 @@ pub struct LedgerReport {
     /// two comparisons differ for running containers.
     pub incarnation: String,
     /// Number of reported ledger records.
-    pub claims: usize,
+    pub records: usize,
     /// Addresses that the cluster does not hold for the attachment in the ledger.
     pub differences: Vec<Difference>,
     /// File names of ledger records that cannot be read.
     pub damaged: Vec<String>,
     /// Number of containers that may be running and were created under an earlier name of this
-    /// node. The cluster accepts no claims for them.
-    pub foreign: usize,
+    /// node. The cluster accepts no report of them.
+    pub under_earlier_name: usize,
 }
 
 /// An address whose holder in the ledger is not its holder in the cluster.
@@ -78,7 +78,7 @@ impl LedgerReport {
     pub fn may_pin(&self) -> bool {
         !self.incarnation.is_empty()
             && self.damaged.is_empty()
-            && self.foreign == 0
+            && self.under_earlier_name == 0
             && !self.differences.iter().any(Difference::is_unprotected)
     }
 
@@ -132,7 +132,7 @@ pub async fn report_twice(
         let before = std::mem::replace(&mut report, once(session, reconciler, visibility).await?.0);
         let all = report.differences.len();
         report.differences.retain(|now| {
-            !now.alive || before.differences.iter().any(|then| then.is_same_claim(now))
+            !now.alive || before.differences.iter().any(|then| then.is_same_use(now))
         });
         // The comparisons differ, so this report is no reason for an alarm, nor for pinning.
         if before.incarnation != report.incarnation || report.differences.len() < all {
@@ -151,30 +151,27 @@ async fn once(
     let (node, boot_id) = (session.node.identity(), session.boot_id.clone());
     // Learn the incarnation before reading the ledger. Otherwise a delayed call could bring a new
     // incarnation a ledger that lacks the last addresses of the old one.
-    let opening = v1::ReportRequest {
-        node: Some(node.clone()),
-        machine_id: session.node.machine_id.clone(),
-        boot_id: boot_id.clone(),
-        more: true,
-        ..v1::ReportRequest::default()
-    };
+    let opening = opening(session);
     let answer = send(session, &opening).await?;
     let was_retired = retirement::on_answer(session, &answer);
     let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
-    let (found, has_all) = if answer.wants_foreign {
-        reconciler.foreign_claims(session).await
+    let (foreign, has_all) = if answer.wants_foreign {
+        reconciler.foreign_records(session).await
     } else {
         (Vec::new(), true)
     };
     let ledger = records::read(&session.dir).map_err(Error::Ledger)?;
-    let (mut records, foreign): (Vec<Record>, Vec<Record>) =
+    let (mut records, under_earlier_name): (Vec<Record>, Vec<Record>) =
         ledger.records.into_iter().partition(|record| record.attachment.is_of(&node));
     // Below cluster version 3, kept addresses make a report unclear, which counts only in its last part.
     records.sort_by_key(|record| !record.kept.is_empty());
     let mut report = LedgerReport {
-        claims: records.len(),
+        records: records.len(),
         damaged: ledger.damaged.into_iter().map(|(name, _why)| name).collect(),
-        foreign: foreign.iter().filter(|record| may_be_alive(record, &boot_id, visibility)).count(),
+        under_earlier_name: under_earlier_name
+            .iter()
+            .filter(|record| may_be_alive(record, &boot_id, visibility))
+            .count(),
         ..LedgerReport::default()
     };
     let by_name: BTreeMap<String, &Record> =
@@ -187,17 +184,18 @@ async fn once(
     };
     let mut changed = false;
     // Report an empty ledger too: a recovery waits for the last part.
-    let parts = records.len().max(found.len()).div_ceil(records_per_part()).max(1);
+    let parts = records.len().max(foreign.len()).div_ceil(records_per_part()).max(1);
     // Some addresses cannot be reported. During a recovery the cluster then waits for an operator
     // before it assigns new addresses.
-    let unclear = !report.damaged.is_empty() || report.foreign > 0 || !has_all || was_retired;
+    let unclear =
+        !report.damaged.is_empty() || report.under_earlier_name > 0 || !has_all || was_retired;
     let mut waits = false;
     for part in 0..parts {
-        let claim = |record| claim(record, !may_be_alive(record, &boot_id, visibility));
+        let to_wire = |record| to_wire(record, !may_be_alive(record, &boot_id, visibility));
         let request = v1::ReportRequest {
-            claims: page(&records, part).iter().map(claim).collect(),
-            foreign: page(&found, part).to_vec(),
-            opened: revision.filter(|_| !found.is_empty()),
+            claims: page(&records, part).iter().map(to_wire).collect(),
+            foreign: page(&foreign, part).to_vec(),
+            opened: revision.filter(|_| !foreign.is_empty()),
             more: part + 1 < parts,
             waits,
             incarnation: begun.clone(),
@@ -220,7 +218,18 @@ async fn once(
     if !changed {
         report.incarnation = begun;
     }
-    Ok((report, waits && !found.is_empty()))
+    Ok((report, waits && !foreign.is_empty()))
+}
+
+/// The first part of a report, which has no records.
+fn opening(session: &Session) -> v1::ReportRequest {
+    v1::ReportRequest {
+        node: Some(session.node.identity()),
+        machine_id: session.node.machine_id.clone(),
+        boot_id: session.boot_id.clone(),
+        more: true,
+        ..v1::ReportRequest::default()
+    }
 }
 
 /// Removes a record whose attachment this node has ended at `ended_ns`, and returns whether it is
@@ -260,7 +269,7 @@ fn page<T>(all: &[T], part: usize) -> &[T] {
     all.chunks(records_per_part()).nth(part).unwrap_or_default()
 }
 
-/// Sends a part of a report, unless the cluster has agreed with its claims, and still has the same
+/// Sends a part of a report, unless the cluster has agreed with its records, and still has the same
 /// fingerprint. It has none during a recovery.
 async fn send_if_new(
     session: &mut Session,
@@ -271,7 +280,7 @@ async fn send_if_new(
     if reconciler
         .agreed
         .as_ref()
-        .is_some_and(|(claims, then)| then == fingerprint && *claims == request.claims)
+        .is_some_and(|(records, then)| then == fingerprint && *records == request.claims)
     {
         return Ok(None);
     }
@@ -293,8 +302,8 @@ async fn send(
     Ok(answer)
 }
 
-/// The claim for a ledger record. `gone` if its container is certainly gone.
-pub fn claim(record: &Record, gone: bool) -> v1::Claim {
+/// A ledger record as a report has it. `gone` if its container is certainly gone.
+pub fn to_wire(record: &Record, gone: bool) -> v1::Claim {
     v1::Claim {
         attachment: Some(record.attachment.to_wire()),
         addresses: record.addresses.iter().map(|held| held.cidr.clone()).collect(),
@@ -349,8 +358,8 @@ impl Difference {
         self.alive && !self.kept_back
     }
 
-    /// True if both are about the same claim, even if the holder in the cluster has changed.
-    fn is_same_claim(&self, other: &Difference) -> bool {
+    /// True if both are about the same use of an address, even if the holder in the cluster has changed.
+    fn is_same_use(&self, other: &Difference) -> bool {
         (&self.attachment, &self.address, &self.space)
             == (&other.attachment, &other.address, &other.space)
     }

@@ -34,7 +34,7 @@ const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) }
 /// Most epochs that one ADD begins. More than one is needed if another run raises the epoch at the same time.
 const MAX_EPOCHS: u32 = 2;
 /// Most older sandboxes that one ADD names. More than one is needed if a late ADD of another one comes in between.
-const MAX_TAKEOVERS: u32 = 3;
+const MAX_REPLACED_SANDBOXES: u32 = 3;
 
 pub(super) async fn run(
     invocation: &mut Invocation,
@@ -285,7 +285,7 @@ impl Call {
         if self.is_claim() {
             return answer;
         }
-        for _takeover in 0..MAX_TAKEOVERS {
+        for _replaced in 0..MAX_REPLACED_SANDBOXES {
             let Err(StampedError::Call(refusal)) = &answer else { break };
             let Some(older) = refusal.metadata.get("replaces").cloned() else { break };
             let is_unknown = refusal.effect == Effect::Unknown;

@@ -20,7 +20,8 @@ use quorate_server::codec::record;
 use quorate_server::restore;
 use quorate_server::runtime::Runtime;
 use quorate_server::storage::{Disk, parse_record};
-use quorate_state::record::{Allocation, Record};
+use quorate_state::Record;
+use quorate_state::record::Allocation;
 use rand::Rng;
 
 use super::enrolment::{NORTH, OMISSION_REFUSED};

@@ -1,10 +1,10 @@
 //! `quoratectl audit-whereabouts` and `audit-host-local`.
 //!
-//! For whereabouts, `claims` sorts records and pods by address, `owners` judges each address, `ranges`
+//! For whereabouts, `mentions` sorts records and pods by address, `owners` judges each address, `ranges`
 //! judges the definitions, and `show` writes the commands that show a finding again.
 
-mod claims;
 mod hostlocal;
+mod mentions;
 mod owners;
 mod problem;
 mod ranges;
@@ -23,7 +23,7 @@ use quorate_text::words::counted;
 
 use crate::foreign::hostlocal::DATA_DIR;
 use crate::foreign::{Inventory, Kind, Kubectl};
-use claims::Claims;
+use mentions::ByAddress;
 use report::{AuditFinding, AuditReport, RangeUsage};
 use show::Show;
 
@@ -128,11 +128,11 @@ fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
             return Err(AuditError::Missing(kind.resource()).into());
         }
     }
-    let (claims, show) = (Claims::new(&inventory), Show::new(kubectl));
-    let mut findings = owners::check(&inventory, &claims, &show);
-    findings.extend(ranges::overlaps(&inventory, &claims, &show));
-    findings.extend(ranges::unchecked(&inventory, &claims, &show));
-    let ranges = ranges::usage(&inventory, &claims, &show, &mut findings);
+    let (by_address, show) = (ByAddress::new(&inventory), Show::new(kubectl));
+    let mut findings = owners::check(&inventory, &by_address, &show);
+    findings.extend(ranges::overlaps(&inventory, &by_address, &show));
+    findings.extend(ranges::unchecked(&inventory, &by_address, &show));
+    let ranges = ranges::usage(&inventory, &by_address, &show, &mut findings);
     let mut summary = format!(
         "Read {}, {} with {}, {} and {}.",
         counted(definitions.len(), "definition"),
@@ -141,7 +141,7 @@ fn read_whereabouts(kubectl: &Kubectl, files: &[PathBuf]) -> Result<Reading> {
         counted(reservations.len(), "reservation"),
         counted(pods.len(), "pod"),
     );
-    if let believed @ 1.. = claims.believed() {
+    if let believed @ 1.. = by_address.believed() {
         summary += &format!(
             " For {}, the pod shows no address, so the pool was believed.",
             counted(believed, "allocation")

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use quorate_netconf::addresses::AddressSet;
 
-use super::claims::{Claim, Claims, Scope, User};
+use super::mentions::{ByAddress, Mentions, Scope, User};
 use super::problem::Problem;
 use super::report::AuditFinding;
 use super::sets;
@@ -18,7 +18,7 @@ struct Case<'a> {
     inventory: &'a Inventory,
     show: &'a Show,
     address: IpAddr,
-    claim: &'a Claim<'a>,
+    mentions: &'a Mentions<'a>,
 }
 
 /// What the definitions of one scope give.
@@ -30,11 +30,14 @@ struct Supply {
     gateways: BTreeSet<IpAddr>,
 }
 
-fn supplies<'a>(inventory: &'a Inventory, claims: &Claims<'a>) -> BTreeMap<Scope<'a>, Supply> {
+fn supplies<'a>(
+    inventory: &'a Inventory,
+    by_address: &ByAddress<'a>,
+) -> BTreeMap<Scope<'a>, Supply> {
     let mut ranges: BTreeMap<Scope<'_>, Vec<_>> = BTreeMap::new();
     for definition in inventory.definitions.iter().filter(|one| one.is_whereabouts()) {
         for range in &definition.ranges {
-            let scope = claims.scope(&definition.network_name, range.net);
+            let scope = by_address.scope(&definition.network_name, range.net);
             ranges.entry(scope).or_default().push((definition, range));
         }
     }
@@ -54,23 +57,24 @@ fn supplies<'a>(inventory: &'a Inventory, claims: &Claims<'a>) -> BTreeMap<Scope
 
 pub(super) fn check<'a>(
     inventory: &'a Inventory,
-    claims: &Claims<'a>,
+    by_address: &ByAddress<'a>,
     show: &Show,
 ) -> Vec<AuditFinding> {
     let unread =
         inventory.definitions.iter().filter(|it| it.is_whereabouts() && it.problem.is_some());
     let without_ranges: BTreeSet<_> = unread.map(|one| one.network_name.as_str()).collect();
-    let (supplies, nothing) = (supplies(inventory, claims), Supply::default());
+    let (supplies, nothing) = (supplies(inventory, by_address), Supply::default());
     let mut findings = Vec::new();
-    for (&(scope, address), claim) in &claims.by_address {
-        let case = Case { inventory, show, address, claim };
+    for (&(scope, address), mentions) in &by_address.by_address {
+        let case = Case { inventory, show, address, mentions };
         // The record of an address in use is never called leaked: it keeps new pods away from it.
-        if claim.pods.is_empty() {
+        if mentions.pods.is_empty() {
             findings.extend(case.leaked());
             continue;
         }
         let supply = supplies.get(&scope).unwrap_or(&nothing);
-        let is_reserved = claim.reservation.is_some_and(|it| claim.pods.contains_key(&*it.pod));
+        let is_reserved =
+            mentions.reservation.is_some_and(|it| mentions.pods.contains_key(&*it.pod));
         let can_be_given = match is_reserved {
             true => supply.unreserved.contains(address),
             false => without_ranges.contains(scope.0) || supply.given.contains(address),
@@ -78,9 +82,9 @@ pub(super) fn check<'a>(
         findings.extend(case.duplicate().or_else(|| case.unrecorded(can_be_given)));
         // A definition of one address is the usual way to run a router in a pod.
         let is_accident = |user: &User<'_>| user.is_certain && !user.is_fixed;
-        if claim.needs_entry
+        if mentions.needs_entry
             && supply.gateways.contains(&address)
-            && claim.pods.values().any(is_accident)
+            && mentions.pods.values().any(is_accident)
         {
             findings.push(case.in_use(Problem::Gateway));
         }
@@ -91,25 +95,26 @@ pub(super) fn check<'a>(
 /// The duplicates in `net` between two scopes that should have been one.
 pub(super) fn across<'a>(
     inventory: &Inventory,
-    claims: &Claims<'a>,
+    by_address: &ByAddress<'a>,
     show: &Show,
     [a, b]: [Scope<'a>; 2],
     net: IpNet,
 ) -> Vec<AuditFinding> {
-    let of_a = claims.by_address.range((a, net.network())..=(a, net.broadcast()));
+    let of_a = by_address.by_address.range((a, net.network())..=(a, net.broadcast()));
     let found = of_a.filter(|(_, one)| !one.pods.is_empty()).filter_map(|(&(_, address), one)| {
-        let other = claims.by_address.get(&(b, address)).filter(|other| !other.pods.is_empty())?;
+        let other =
+            by_address.by_address.get(&(b, address)).filter(|other| !other.pods.is_empty())?;
         let mut both = one.clone();
         both.entries.extend(&other.entries);
         both.pods.extend(&other.pods);
-        Case { inventory, show, address, claim: &both }.duplicate()
+        Case { inventory, show, address, mentions: &both }.duplicate()
     });
     found.collect()
 }
 
 impl Case<'_> {
     fn duplicate(&self) -> Option<AuditFinding> {
-        let users = || self.claim.pods.values();
+        let users = || self.mentions.pods.values();
         if owners(users()) < 2 {
             return None;
         }
@@ -119,7 +124,7 @@ impl Case<'_> {
     }
 
     fn unrecorded(&self, can_be_given: bool) -> Option<AuditFinding> {
-        let Claim { entries, pods, needs_entry, .. } = self.claim;
+        let Mentions { entries, pods, needs_entry, .. } = self.mentions;
         let fits = |pod: &str| pod.is_empty() || pods.contains_key(pod);
         if !needs_entry || entries.iter().any(|(_, entry)| fits(&entry.pod)) {
             return None;
@@ -131,7 +136,7 @@ impl Case<'_> {
 
     /// Says who uses the address, and for whom it is recorded.
     fn in_use(&self, kind: Problem) -> AuditFinding {
-        let Claim { entries, pods, reservation, .. } = self.claim;
+        let Mentions { entries, pods, reservation, .. } = self.mentions;
         let users: Vec<String> = pods.values().map(|user| describe(user, self.address)).collect();
         let mut records = Vec::new();
         let mut commands: Vec<String> = pods.keys().map(|pod| self.show.pod(pod)).collect();
@@ -157,7 +162,7 @@ impl Case<'_> {
     }
 
     fn leaked(&self) -> Vec<AuditFinding> {
-        let Claim { entries, reservation, .. } = self.claim;
+        let Mentions { entries, reservation, .. } = self.mentions;
         let shows_reservation = reservation.map(|one| self.show.reservation(one));
         let mut findings = Vec::new();
         for (pool, entry) in entries {

@@ -6,7 +6,7 @@ use std::iter::repeat;
 use ipnet::IpNet;
 use quorate_text::words::some_of;
 
-use super::claims::Claims;
+use super::mentions::ByAddress;
 use super::owners;
 use super::problem::Problem;
 use super::report::{AuditFinding, RangeUsage};
@@ -20,13 +20,13 @@ type Side<'a> = (&'a Definition, IpNet);
 /// Counts for each definition, because those that share a pool can have different bounds.
 pub(super) fn usage(
     inventory: &Inventory,
-    claims: &Claims<'_>,
+    by_address: &ByAddress<'_>,
     show: &Show,
     findings: &mut Vec<AuditFinding>,
 ) -> Vec<RangeUsage> {
     let mut taken: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for ((scope, address), claim) in &claims.by_address {
-        if !claim.entries.is_empty() || claim.reservation.is_some() {
+    for ((scope, address), mentions) in &by_address.by_address {
+        if !mentions.entries.is_empty() || mentions.reservation.is_some() {
             taken.entry(*scope).or_default().push(*address);
         }
     }
@@ -37,7 +37,7 @@ pub(super) fn usage(
             groups.entry(key).or_default().push(one);
         }
     }
-    let taken = |name, net| taken.get(&claims.scope(name, net)).map_or(&[][..], Vec::as_slice);
+    let taken = |name, net| taken.get(&by_address.scope(name, net)).map_or(&[][..], Vec::as_slice);
     let (mut rows, mut pools) = (Vec::new(), BTreeMap::new());
     for pool in &inventory.pools {
         pools.insert((pool.network_name.as_str(), pool.range.trunc()), pool);
@@ -67,7 +67,7 @@ pub(super) fn usage(
 /// duplicates that this has caused.
 pub(super) fn overlaps(
     inventory: &Inventory,
-    claims: &Claims<'_>,
+    by_address: &ByAddress<'_>,
     show: &Show,
 ) -> Vec<AuditFinding> {
     let mut by_name: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -92,14 +92,15 @@ pub(super) fn overlaps(
         let detail = format!("{} ({of_a}) and {} ({of_b}): {why}", a.meta, b.meta);
         let commands = [show.definition(&a.meta), show.definition(&b.meta)];
         findings.push(AuditFinding::new(kind, detail).about([&a.meta, &b.meta]).shown_by(commands));
-        let scopes = [claims.scope(&a.network_name, of_a), claims.scope(&b.network_name, of_b)];
+        let scopes =
+            [by_address.scope(&a.network_name, of_a), by_address.scope(&b.network_name, of_b)];
         if kind == Problem::Overlap && a.network_name == b.network_name && scopes[0] != scopes[1] {
             // Of two networks that overlap, the inner one sorts last.
             compared.insert((scopes, of_a.max(of_b)));
         }
     }
     for (scopes, net) in compared {
-        findings.extend(owners::across(inventory, claims, show, scopes, net));
+        findings.extend(owners::across(inventory, by_address, show, scopes, net));
     }
     findings
 }
@@ -125,14 +126,14 @@ fn verdict(a: &Definition, b: &Definition) -> (Problem, &'static str) {
 /// Names the objects that the audit cannot judge.
 pub(super) fn unchecked(
     inventory: &Inventory,
-    claims: &Claims<'_>,
+    by_address: &ByAddress<'_>,
     show: &Show,
 ) -> Vec<AuditFinding> {
     let mut findings = Vec::new();
     let undefined =
         "it is missing, so its pods were compared with every range that has their addresses";
     let unknown = "pods show no address on it and have no record, so they may have any";
-    let both = [(&claims.undefined, undefined), (&claims.unknown, unknown)];
+    let both = [(&by_address.undefined, undefined), (&by_address.unknown, unknown)];
     for ((network, pods), why) in both.iter().flat_map(|(all, why)| all.iter().zip(repeat(why))) {
         let detail = format!("definition {network}: {why} ({})", some_of(pods));
         let finding = AuditFinding::new(Problem::Unchecked, detail).about([network]);

@@ -5,12 +5,12 @@
 //! - `part`: where Quorate gives addresses while both plugins run.
 //! - `owners`: who has an address, according to Kubernetes and to Quorate.
 //! - `edit`: changes of definitions.
-//! - `claims`: what an import writes; `export`: what whereabouts needs on the way back.
+//! - `imports`: what an import writes; `export`: what whereabouts needs on the way back.
 
-pub(crate) mod claims;
 pub(crate) mod edit;
 mod error;
 pub(crate) mod export;
+pub(crate) mod imports;
 pub(crate) mod owners;
 pub(crate) mod part;
 pub(crate) mod scope;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use quorate_proto::identity::{Identity, Origin};
 use quorate_proto::v1;
 
-use super::claims::PodAddress;
+use super::imports::PodAddress;
 use super::scope::{Scope, SharedRange};
 use crate::foreign::{Phase, Pod, Workload};
 
@@ -157,14 +157,14 @@ impl<'a> Owners<'a> {
     pub(crate) fn new(
         scope: &'a Scope<'a>,
         range: &SharedRange,
-        claims: &[PodAddress<'a>],
+        imports: &[PodAddress<'a>],
         holdings: &'a [Holding],
     ) -> Owners<'a> {
         let mut by_address = BTreeMap::<_, (Vec<_>, Vec<_>)>::new();
-        for claim in claims.iter().filter(|one| range.has(one.space, one.address)) {
+        for import in imports.iter().filter(|one| range.has(one.space, one.address)) {
             // The entry of a starting pod may be that of an earlier pod of its name.
-            if claim.pod.has(claim.address) || claim.pod.phase == Phase::Running {
-                by_address.entry(claim.address).or_default().0.push(claim.pod);
+            if import.pod.has(import.address) || import.pod.phase == Phase::Running {
+                by_address.entry(import.address).or_default().0.push(import.pod);
             }
         }
         for holding in holdings {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::calls;
 use crate::handover::HandoverError;
-use crate::handover::claims::Claims;
+use crate::handover::imports::Imports;
 use crate::handover::owners::order;
 
 /// Agents check their containers, and send their status, once a minute each.
@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// The cluster refuses only if a node has appeared since the wait, so more refusals than this are a fault.
 const MAX_REFUSALS: usize = 20;
 
-/// The nodes that must check their containers: those with claims, and all that Quorate knows in the cluster.
+/// The nodes that must check their containers: those with addresses to import, and all that Quorate knows in the cluster.
 pub(crate) struct Agents<'a> {
     cluster: String,
     skipped: &'a [String],
@@ -62,8 +62,8 @@ impl<'a> Agents<'a> {
     }
 
     /// Also waits for the nodes of these pods, which may have no agent yet.
-    pub(crate) fn expect(&mut self, claims: &Claims<'_>) {
-        self.with_pods = claims.owned.iter().map(|claim| claim.pod.node.clone()).collect();
+    pub(crate) fn expect(&mut self, imports: &Imports<'_>) {
+        self.with_pods = imports.owned.iter().map(|import| import.pod.node.clone()).collect();
     }
 
     /// The nodes that have not checked yet.

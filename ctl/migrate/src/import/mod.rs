@@ -18,7 +18,7 @@ use crate::arguments::{ClusterName, Consent, network};
 use crate::calls;
 use crate::foreign::{Inventory, Kind, Kubectl};
 use crate::handover::HandoverError;
-use crate::handover::claims::{Claims, PodAddress};
+use crate::handover::imports::{Imports, PodAddress};
 use crate::handover::scope::Scope;
 use agents::{Agents, Wait};
 use summary::{ImportRemark, ImportSummary};
@@ -64,11 +64,11 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
     }
     scope.check_readable()?;
     let cluster = calls::cluster(session, &arguments.cluster).await?;
-    let claims = Claims::of(&scope);
+    let imports = Imports::of(&scope);
     let mut agents = Agents::new(session, &cluster, &arguments.skip_node).await?;
-    agents.expect(&claims);
+    agents.expect(&imports);
     Agents::warn_if_old(session).await?;
-    let plan = plan(session, &cluster, &scope, &claims).await?;
+    let plan = plan(session, &cluster, &scope, &imports).await?;
     let possible =
         async { calls::check_room(session, &calls::of(session, &scope.ranges).await?).await };
     if arguments.consent.dry_run {
@@ -88,7 +88,7 @@ pub async fn run(session: &Session, kubectl: &Kubectl, arguments: ImportArgs) ->
         handover.importing = true;
         calls::save(session, handover).await?;
     }
-    let summary = send(session, &cluster, &scope, &claims, false).await.inspect_err(|_| {
+    let summary = send(session, &cluster, &scope, &imports, false).await.inspect_err(|_| {
         print_note("The import is incomplete, so its ranges assign no address. Run it again.");
     })?;
     let mut left = Vec::new();
@@ -145,16 +145,16 @@ pub(crate) async fn plan(
     session: &Session,
     cluster: &str,
     scope: &Scope<'_>,
-    claims: &Claims<'_>,
+    imports: &Imports<'_>,
 ) -> Result<ImportSummary> {
     scope.doubts().for_each(|doubt| print_note(&doubt));
-    if !claims.other_networks.is_empty() {
+    if !imports.other_networks.is_empty() {
         print_note(&format!(
             "warning: pods also have addresses of these ranges through {}. Make sure that no new pod gets one that way",
-            some_of(&claims.other_networks)
+            some_of(&imports.other_networks)
         ));
     }
-    send(session, cluster, scope, claims, true).await
+    send(session, cluster, scope, imports, true).await
 }
 
 /// Sends the addresses in parts.
@@ -162,10 +162,10 @@ pub(crate) async fn send(
     session: &Session,
     cluster: &str,
     scope: &Scope<'_>,
-    claims: &Claims<'_>,
+    imports: &Imports<'_>,
     dry_run: bool,
 ) -> Result<ImportSummary> {
-    let left_out = claims.stale.iter().map(|stale| ImportRemark {
+    let left_out = imports.stale.iter().map(|stale| ImportRemark {
         address: stale.entry.address,
         space: stale.space.to_owned(),
         pod: stale.entry.pod.clone(),
@@ -178,8 +178,8 @@ pub(crate) async fn send(
         ..Default::default()
     };
     let mut answers = Vec::new();
-    for part in claims.parts(MAX_IMPORTS) {
-        let attachments = part.iter().map(|claim| claim.to_wire(cluster)).collect();
+    for part in imports.parts(MAX_IMPORTS) {
+        let attachments = part.iter().map(|import| import.to_wire(cluster)).collect();
         let answer = session
             .client
             .import(v1::ImportRequest { attachments, dry_run }, session.budget())
@@ -191,26 +191,26 @@ pub(crate) async fn send(
         }
         answers.extend(part.into_iter().zip(results));
     }
-    let is_reused = |claim, result: &v1::ImportResult| {
+    let is_reused = |import, result: &v1::ImportResult| {
         result.outcome() == ImportOutcome::Conflict
-            && claims.is_alone(claim)
+            && imports.is_alone(import)
             && is_of_deleted_pod(result, cluster, scope)
     };
-    let has_conflict = |claim, result: &v1::ImportResult| {
+    let has_conflict = |import, result: &v1::ImportResult| {
         !matches!(result.outcome(), ImportOutcome::Imported | ImportOutcome::Known)
-            && !is_reused(claim, result)
+            && !is_reused(import, result)
     };
     // The first of two pods with one address has no rival yet when it is imported. It is a conflict all the same.
     let shared = answers
         .iter()
-        .filter(|(claim, result)| has_conflict(claim, result) && !claims.is_alone(claim));
+        .filter(|(import, result)| has_conflict(import, result) && !imports.is_alone(import));
     let shared: BTreeMap<_, _> =
-        shared.map(|(claim, _)| ((claim.space, claim.address), *claim)).collect();
+        shared.map(|(import, _)| ((import.space, import.address), *import)).collect();
     summary.found = answers.len();
-    for (claim, result) in answers {
-        let rival = shared.get(&(claim.space, claim.address));
+    for (import, result) in answers {
+        let rival = shared.get(&(import.space, import.address));
         let reason = match rival {
-            _ if has_conflict(claim, &result) => reason(result),
+            _ if has_conflict(import, &result) => reason(result),
             Some(PodAddress { pod, .. }) => format!("{} on {} has it too", pod.meta, pod.node),
             None if result.outcome() == ImportOutcome::Known => {
                 summary.known += 1;
@@ -218,12 +218,12 @@ pub(crate) async fn send(
             }
             None => {
                 summary.imported += 1;
-                summary.reused += usize::from(is_reused(claim, &result));
+                summary.reused += usize::from(is_reused(import, &result));
                 continue;
             }
         };
-        let (space, pod) = (claim.space.to_owned(), claim.pod.meta.to_string());
-        summary.conflicts.push(ImportRemark { address: claim.address, space, pod, reason });
+        let (space, pod) = (import.space.to_owned(), import.pod.meta.to_string());
+        summary.conflicts.push(ImportRemark { address: import.address, space, pod, reason });
     }
     Ok(summary)
 }

@@ -8,8 +8,8 @@ use quorate_netconf::addresses::AddressSet;
 use super::Takeover;
 use super::progress::{MovingRange, Returned, Stage};
 use super::verify::Copied;
-use crate::handover::claims::Claims;
 use crate::handover::edit::{self, Division, Form};
+use crate::handover::imports::Imports;
 use crate::handover::scope::{Scope, overlap};
 use crate::handover::{HandoverError, part};
 use crate::{calls, export, import};
@@ -145,7 +145,8 @@ impl Takeover<'_> {
             }
         }
         if !self.arguments.back {
-            let plan = import::plan(self.session, &self.cluster, scope, &Claims::of(scope)).await?;
+            let plan =
+                import::plan(self.session, &self.cluster, scope, &Imports::of(scope)).await?;
             calls::show(self.session, &plan);
             return Ok(());
         }

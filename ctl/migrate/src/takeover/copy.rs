@@ -8,8 +8,8 @@ use quorate_proto::v1;
 use super::Takeover;
 use super::progress::Stage;
 use crate::foreign::Kind;
-use crate::handover::claims::Claims;
 use crate::handover::export::Export;
+use crate::handover::imports::Imports;
 use crate::import::agents::Wait;
 use crate::{calls, export, import};
 
@@ -33,20 +33,20 @@ impl Takeover<'_> {
     async fn import(&mut self) -> Result<bool> {
         let inventory = self.read(&import::KINDS)?;
         let scope = self.scope(&inventory)?;
-        let mut claims = Claims::of(&scope);
-        self.agents.expect(&claims);
+        let mut imports = Imports::of(&scope);
+        self.agents.expect(&imports);
         if self.stage() == Stage::CopyAgain {
             // Quorate gave these itself, and may have given them again since the pods were listed.
             for moving in &self.ranges {
                 let own = moving.open().without(&scope.recorded(&moving.range));
-                claims.owned.retain(|one| {
+                imports.owned.retain(|one| {
                     !(moving.range.has(one.space, one.address) && own.contains(one.address))
                 });
             }
         }
         calls::show(
             self.session,
-            &import::send(self.session, &self.cluster, &scope, &claims, false).await?,
+            &import::send(self.session, &self.cluster, &scope, &imports, false).await?,
         );
         self.ranges.iter_mut().for_each(|moving| moving.handover.importing = false);
         // Gives the handovers a revision after the import, for the agents to reach.

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Takeover;
 use crate::handover::HandoverError;
-use crate::handover::claims::Claims;
+use crate::handover::imports::Imports;
 use crate::handover::owners::{Holding, Owners, Sightings};
 use crate::handover::scope::{Scope, SharedRange};
 use crate::{calls, import};
@@ -82,11 +82,11 @@ impl Takeover<'_> {
     async fn faults(&self, copied: Copied, waited: Duration) -> Result<Faults> {
         let inventory = self.read(&import::KINDS)?;
         let scope = Scope::of(&inventory, self.network)?;
-        let (claims, seen) = (Claims::of(&scope), self.sightings(waited).await?);
+        let (imports, seen) = (Imports::of(&scope), self.sightings(waited).await?);
         let mut faults = Faults::default();
         for range in &scope.ranges {
             let holdings = calls::holdings(self.session, range, &self.cluster).await?;
-            let owners = Owners::new(&scope, range, &claims.owned, &holdings);
+            let owners = Owners::new(&scope, range, &imports.owned, &holdings);
             let duplicates = owners.duplicates(&seen);
             faults
                 .awaited

@@ -11,7 +11,7 @@ use quorate_ctl_core::query::{self, spaces};
 use quorate_ctl_kube::connect;
 use quorate_ctl_kube::controller::{API_VERSION, Declarations, MAX_OBJECT_NAME};
 use quorate_proto::space::DEFAULT_SPACE;
-use quorate_proto::{CONFLICT_NOTE, v1};
+use quorate_proto::{is_conflict_note, v1};
 use quorate_text::duration::duration_ms;
 use quorate_text::view::{self, Style, View};
 use quorate_text::words::counted;
@@ -56,7 +56,7 @@ impl Verb for Objects {
             return Err(Error::NoSuchSpace(space));
         }
         // An object would bring such a reservation back after its cause has ended.
-        reservations.retain(|one| !one.note.contains(CONFLICT_NOTE));
+        reservations.retain(|one| !is_conflict_note(&one.note));
         // With --endpoints, the kubeconfig may be that of another cluster.
         let [old_reservations, old_pools] = match self.all || !options.endpoints.is_empty() {
             true => Default::default(),

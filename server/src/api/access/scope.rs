@@ -45,8 +45,8 @@ scoped! { CollectRequest ListAttachmentsRequest PublishStatusRequest: |it| once(
 // Its attachments are refused as malformed unless they are of this node.
 scoped! { ConfirmImportsRequest: |it| once(Scope::Node(it.node.as_ref())) }
 scoped! { ReportRequest: |it| {
-    let claimed = it.claims.iter().chain(&it.foreign).map(|claim| of_attachment(&claim.attachment));
-    once(Scope::Node(it.node.as_ref())).chain(claimed)
+    let reported = it.claims.iter().chain(&it.foreign).map(|record| of_attachment(&record.attachment));
+    once(Scope::Node(it.node.as_ref())).chain(reported)
 } }
 scoped! { PingRequest: |it| it.node.iter().map(|node| Scope::Node(Some(node))) }
 scoped! { ListNodesRequest PublishDeletedNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }

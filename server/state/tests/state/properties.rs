@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
-use quorate_state::command::{Allocate, Claim, Claimed, Command, NodeReport};
-use quorate_state::record::{Assigned, Key, Record};
+use quorate_state::Record;
+use quorate_state::command::{Allocate, Command, NodeReport, ReportedAddress, ReportedAttachment};
+use quorate_state::record::{Assigned, Key};
 use quorate_state::{At, Changes, Done, State};
 use strum::VariantNames;
 
@@ -102,17 +103,19 @@ fn fingerprints_hide_nothing(steps: &[Step]) {
     for step in steps {
         let Some((command, at)) = world.next(step, &state) else { continue };
         if let (Ok(Done::Allocated { allocation, .. }), _) = state.apply(&command, at) {
-            let claimed =
-                |held: &Assigned| Claimed { space: held.pool.space.clone(), address: held.address };
-            let claim = Claim {
+            let reported = |held: &Assigned| ReportedAddress {
+                space: held.pool.space.clone(),
+                address: held.address,
+            };
+            let record = ReportedAttachment {
                 attachment: allocation.attachment.clone(),
-                addresses: allocation.own().map(claimed).collect(),
+                addresses: allocation.own().map(reported).collect(),
                 cluster_version: state.cluster().version,
-                ..Claim::default()
+                ..ReportedAttachment::default()
             };
             let report = NodeReport {
-                node: claim.attachment.node.clone(),
-                claims: vec![claim],
+                node: record.attachment.node.clone(),
+                records: vec![record],
                 ..NodeReport::default()
             };
             assert_eq!(state.agreement(&report).is_some(), state.cluster().recovering.is_none());
@@ -135,8 +138,8 @@ fn fingerprints_hide_nothing(steps: &[Step]) {
         let agreed = BTreeSet::from_iter(states.iter().filter_map(|state| state.agreement(report)));
         for state in states.iter().filter(|state| agreed.contains(&state.fingerprint(&report.node)))
         {
-            assert!(state.differences(&report.claims).is_empty(), "{report:?}");
-            assert!(!report.claims.iter().any(|claim| state.has_forgotten(claim)), "{report:?}");
+            assert!(state.differences(&report.records).is_empty(), "{report:?}");
+            assert!(!report.records.iter().any(|record| state.has_forgotten(record)), "{report:?}");
         }
     }
 }

@@ -132,7 +132,7 @@ pub struct Reconciler {
     logged: BTreeSet<String>,
     /// The cluster's last list for this node.
     listed: Listed,
-    /// The last claims that the cluster has agreed with, and its fingerprint then.
+    /// The last records that the cluster has agreed with, and its fingerprint then.
     pub(crate) agreed: Option<(Vec<v1::Claim>, Vec<u8>)>,
 }
 

@@ -6,7 +6,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_agent::reconcile::records;
 use quorate_agent::reconcile_loop::BUDGET;
-use quorate_agent::report::claim;
+use quorate_agent::report::to_wire;
 use quorate_client::{Client, Options};
 use quorate_proto::v1;
 use quorate_shim::kernel;
@@ -46,7 +46,7 @@ impl Prepared {
             more: true,
             ..v1::ReportRequest::default()
         };
-        let claims = ledger.iter().map(|record| claim(record, false)).collect();
+        let claims = ledger.iter().map(|record| to_wire(record, false)).collect();
         Ok(Prepared { client, opening, claims })
     }
 

@@ -8,8 +8,8 @@ use quorate_netconf::config::range::Rules;
 use quorate_netconf::config::usable::{between, count};
 use quorate_state::command::{Command, PoolSpec};
 use quorate_state::range::{Bounds, usable};
-use quorate_state::state::{At, State};
 use quorate_state::types::{ClusterTime, Order, PoolKey, Revision};
+use quorate_state::{At, State};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

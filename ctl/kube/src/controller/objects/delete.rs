@@ -5,7 +5,7 @@ use quorate_client::{CallError, Reason};
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::query::pages::PAGE_SIZE;
 use quorate_ctl_core::view::parts::Pod;
-use quorate_proto::{CONFLICT_NOTE, v1};
+use quorate_proto::{is_conflict_note, v1};
 use quorate_text::words::some_of;
 
 use super::api::is_being_removed;
@@ -88,7 +88,7 @@ async fn delete_reservation(round: &Round<'_>, key: &Key) -> Result<Option<Strin
     let Some(v1::Reservation { space, first, last, note, .. }) = stored.cloned() else {
         return Ok(None);
     };
-    if note.contains(CONFLICT_NOTE) {
+    if is_conflict_note(&note) {
         let advice = "a recovery has found its address in use twice: follow its note in `quoratectl reservation list`";
         return Ok(Some(advice.to_owned()));
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command, PoolChoice, Slot};
 use quorate_state::record::{Allocation, Assigned};
-use quorate_state::{AddressStatus, State};
+use quorate_state::{Hold, State};
 
 use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each, may_belong_to_network};
 use crate::properties::config;
@@ -131,9 +131,9 @@ fn alternative(
     hosts
         .filter(|address| {
             // The state before the command, without the cool-downs that have ended by its clock.
-            let woken = match scene.before.address(space, *address) {
-                AddressStatus::Free => true,
-                AddressStatus::Cooling(cooling) => cooling.until <= scene.after.clock(),
+            let woken = match scene.before.hold(space, *address) {
+                None => true,
+                Some(Hold::Cooling(cooling)) => cooling.until <= scene.after.clock(),
                 _ => false,
             };
             woken

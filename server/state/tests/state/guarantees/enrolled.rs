@@ -300,7 +300,7 @@ fn a_name_belongs_to_one_cluster_and_only_an_admin_renames_it() {
 fn a_recovery_needs_nodes_of_every_registered_cluster() {
     let mut bench = Bench::new();
     bench.state.start_recovery("c", "another");
-    bench.apply(Command::ExcuseNode(node("west"))).unwrap();
+    bench.apply(Command::SkipNode(node("west"))).unwrap();
     let finish = Command::FinishRecovery { nodes: vec![node("west")] };
     assert_eq!(bench.apply(finish.clone()), Err(AccessRefusal::Unlisted("east".into()).into()));
     bench.apply(AccessCommand::Forget("east".into())).unwrap();

@@ -6,11 +6,12 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use proptest::prelude::*;
 use quorate_state::command::{
-    Allocate, Claim, Claimed, Command, Confirm, Confirmation, Foreign, HandoverSpec, InlineRange,
-    NodeReport, PoolChoice, Release, Slot,
+    Allocate, Command, Confirm, Confirmation, Foreign, HandoverSpec, InlineRange, NodeReport,
+    PoolChoice, Release, ReportedAddress, ReportedAttachment, Slot,
 };
 use quorate_state::outcome::EventKind;
-use quorate_state::record::{Allocation, Kept};
+use quorate_state::record::Allocation;
+use quorate_state::types::Kept;
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, State, VERSION};
 
@@ -40,7 +41,7 @@ fn foreign([who, pod, one, other]: [u8; 4]) -> Foreign {
         },
         pod: Pod { namespace: "shop".into(), name, uid: (pod % 4).to_string(), identity: None },
         addresses: addresses
-            .map(|dice| Claimed { space: SPACE.into(), address: address(dice, 29) })
+            .map(|dice| ReportedAddress { space: SPACE.into(), address: address(dice, 29) })
             .collect(),
         ..Foreign::default()
     }
@@ -69,9 +70,15 @@ fn command(state: &State, stamp: Stamp, (kind, dice, more): (u8, [u8; 4], [u8; 4
         45 => Command::BeginRecovery { of: String::new(), incarnation: "new".into() },
         46..56 => {
             let imported = kind > 50;
-            let claims =
-                vec![Claim { attachment, pod, addresses, stamp, imported, ..Default::default() }];
-            Command::Report(NodeReport { node, claims, last: true, ..Default::default() })
+            let records = vec![ReportedAttachment {
+                attachment,
+                pod,
+                addresses,
+                stamp,
+                imported,
+                ..Default::default()
+            }];
+            Command::Report(NodeReport { node, records, last: true, ..Default::default() })
         }
         _ => Command::Allocate(Box::new(Allocate {
             attachment,

@@ -28,7 +28,7 @@ fn belongs(command: &Command, kind: EventKind) -> bool {
                     Command::Allocate(_) | Command::RetireNode { .. } | Command::RaiseVersion(_)
                 )
         }
-        EventKind::TakenOver => matches!(command, Command::Allocate(_)),
+        EventKind::Replaced => matches!(command, Command::Allocate(_)),
         EventKind::Released => {
             matches!(command, Command::Release(_) | Command::ReleaseAddress { .. })
         }
@@ -56,7 +56,7 @@ proptest! {
                         EventKind::Lost => !by_history.contains(&entry),
                         EventKind::Released
                         | EventKind::Aborted
-                        | EventKind::TakenOver
+                        | EventKind::Replaced
                         | EventKind::Collected
                         | EventKind::Retired => by_history.remove(&entry),
                     };

@@ -15,7 +15,7 @@ use quorate_state::record::Assigned;
 use quorate_state::types::{AttachmentKey, NodeKey, PoolKey, Revision, Stamp};
 use quorate_state::{At, Done, Outcome, State, VERSION};
 
-use super::{CASES, Scene, allocations, claim, has_same_interface, judge_each, watch};
+use super::{CASES, Scene, allocations, has_same_interface, judge_each, record, watch};
 use crate::properties::config;
 use crate::recordings::OnTape as _;
 use crate::scenario::state_of;
@@ -121,8 +121,9 @@ fn recovered(mut state: State, reality: &State, loss: Loss) -> Option<State> {
     let nodes = Vec::from_iter((0..3).map(names::node));
     // Twice, since one may have to wait for another.
     for node in nodes.iter().chain(&nodes) {
-        let claims = reality.allocations_of_node(node, None).map(|held| claim(&held)).collect();
-        let report = NodeReport { node: node.clone(), claims, last: true, ..NodeReport::default() };
+        let records = reality.allocations_of_node(node, None).map(|held| record(&held)).collect();
+        let report =
+            NodeReport { node: node.clone(), records, last: true, ..NodeReport::default() };
         say(&mut state, &Command::Report(report)).expect("no machine is named");
     }
     if loss == Loss::FileAfterReports {

@@ -31,12 +31,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use proptest::test_runner::TestCaseResult;
+use quorate_state::Record;
 use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Slot};
-use quorate_state::record::{Allocation, Assigned, Key, Record};
+use quorate_state::record::{Allocation, Assigned, Key};
 use quorate_state::types::{AttachmentKey, Stamp};
 use quorate_state::{At, Changes, Done, Outcome, State};
 
-pub(crate) use recovering::claim;
+pub(crate) use recovering::record;
 
 use crate::recordings::OnTape as _;
 use crate::sequence::names::{self, NETWORKS};

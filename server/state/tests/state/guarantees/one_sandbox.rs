@@ -108,12 +108,12 @@ proptest! {
     #![proptest_config(config(CASES))]
 
     #[test]
-    fn takeover_a_pod_interface_has_one_live_sandbox(steps in sequences(20..60_usize)) {
+    fn replacement_a_pod_interface_has_one_live_sandbox(steps in sequences(20..60_usize)) {
         judge_each(&steps, judge)?;
     }
 
     #[test]
-    fn takeover_the_newer_sandbox_has_the_same_addresses(steps in sequences(20..60_usize)) {
+    fn replacement_the_newer_sandbox_has_the_same_addresses(steps in sequences(20..60_usize)) {
         let mut asked = BTreeMap::new();
         judge_each(&steps, |scene| keeps_the_addresses(&mut asked, scene))?;
     }

@@ -8,11 +8,12 @@ use std::net::IpAddr;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quorate_state::command::{
-    Allocate, Claim, Claimed, Command, InlineRange, NodeReport, PoolChoice, Slot,
+    Allocate, Command, InlineRange, NodeReport, PoolChoice, ReportedAddress, ReportedAttachment,
+    Slot,
 };
 use quorate_state::record::{Allocation, Assigned};
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
-use quorate_state::{AddressStatus, At, Done, Outcome, Refusal, State};
+use quorate_state::{At, Done, Hold, Outcome, Refusal, State};
 
 use super::{CASES, allocations, judge_each, watch};
 use crate::properties::config;
@@ -66,9 +67,10 @@ impl Restored {
 }
 
 /// The ledger record of an allocation.
-pub(crate) fn claim(held: &Allocation) -> Claim {
-    let claimed = |one: &Assigned| Claimed { space: one.pool.space.clone(), address: one.address };
-    Claim {
+pub(crate) fn record(held: &Allocation) -> ReportedAttachment {
+    let reported =
+        |one: &Assigned| ReportedAddress { space: one.pool.space.clone(), address: one.address };
+    ReportedAttachment {
         imported: held.is_foreign(),
         attachment: held.attachment.clone(),
         stamp: held.latest,
@@ -76,17 +78,23 @@ pub(crate) fn claim(held: &Allocation) -> Claim {
         pod: held.pod.clone(),
         netns: held.netns.clone(),
         gone: false,
-        addresses: held.own().map(claimed).collect(),
+        addresses: held.own().map(reported).collect(),
         gateways: held.own().map(|one| one.gateway).collect(),
-        kept: held.addresses.iter().filter_map(|one| Some((claimed(one), one.kept?))).collect(),
+        kept: held.addresses.iter().filter_map(|one| Some((reported(one), one.kept?))).collect(),
         ..Default::default()
     }
 }
 
-/// Reports a node's ledger as its agent does, one claim in each part. Tries to end the recovery
+/// Reports a node's ledger as its agent does, one record in each part. Tries to end the recovery
 /// after every command; returns whether it is over.
-fn report(restored: &mut Restored, node: &NodeKey, nodes: &[NodeKey], living: &[Claim]) -> bool {
-    let own: Vec<&Claim> = living.iter().filter(|claim| claim.attachment.node == *node).collect();
+fn report(
+    restored: &mut Restored,
+    node: &NodeKey,
+    nodes: &[NodeKey],
+    living: &[ReportedAttachment],
+) -> bool {
+    let own: Vec<&ReportedAttachment> =
+        living.iter().filter(|record| record.attachment.node == *node).collect();
     let parts = own.len().max(1);
     let mut waited = false;
     (0..parts).any(|part| {
@@ -94,7 +102,7 @@ fn report(restored: &mut Restored, node: &NodeKey, nodes: &[NodeKey], living: &[
         let outcome = restored.say(&Command::Report(NodeReport {
             node: node.clone(),
             machine_id: String::new(),
-            claims: own.get(part).map(|claim| (*claim).clone()).into_iter().collect(),
+            records: own.get(part).map(|record| (*record).clone()).into_iter().collect(),
             last: part + 1 == parts,
             waits: waited,
             unclear: false,
@@ -117,47 +125,48 @@ fn judge(steps: &[Step], stored_after: usize, order: &[u8]) {
             stored = scene.after.clone();
         }
     });
-    let mut living: Vec<Claim> =
-        allocations(&reality).iter().map(|(_, held)| claim(held)).collect();
+    let mut living: Vec<ReportedAttachment> =
+        allocations(&reality).iter().map(|(_, held)| record(held)).collect();
     if stored.cluster().version < 3 {
         // The server leaves them out.
-        living.iter_mut().for_each(|claim| claim.kept.clear());
+        living.iter_mut().for_each(|record| record.kept.clear());
     }
     let places: BTreeSet<(String, IpAddr)> = living
         .iter()
-        .flat_map(|claim| claim.addresses.iter().chain(claim.kept.iter().map(|(one, _)| one)))
-        .map(|claimed| (claimed.space.clone(), claimed.address.addr()))
+        .flat_map(|record| record.addresses.iter().chain(record.kept.iter().map(|(one, _)| one)))
+        .map(|reported| (reported.space.clone(), reported.address.addr()))
         .collect();
 
     let mut restored = Restored::of(&stored);
     let nodes: Vec<NodeKey> = (0..3).map(names::node).collect();
     // The requesting node has nothing to report.
     let new = NodeKey { cluster: "c".into(), name: "new".into() };
-    assert_eq!(restored.say(&Command::ExcuseNode(new)), Ok(Done::Excused));
+    assert_eq!(restored.say(&Command::SkipNode(new)), Ok(Done::Skipped));
     // The nodes report in random order. Then all report, twice: one may have had to wait for
     // another.
     let drawn = order.iter().map(|index| &nodes[usize::from(index % 3)]);
     let mut turns = drawn.chain(&nodes).chain(&nodes);
     assert!(turns.any(|node| report(&mut restored, node, &nodes, &living)), "it does not end");
 
-    for claim in &living {
-        for Claimed { space, address } in &claim.addresses {
+    for record in &living {
+        for ReportedAddress { space, address } in &record.addresses {
             let mut owners = restored.state.owners_of(space, address.addr());
-            if owners.any(|owner| owner.unpack().attachment == claim.attachment) {
+            if owners.any(|owner| owner.unpack().attachment == record.attachment) {
                 continue;
             }
             // The address was a gateway in the backup, or the backup is of a version in which these
             // launcher pods do not share. Then the address is reserved.
-            let status = restored.state.address(space, address.addr());
+            let status = restored.state.hold(space, address.addr());
             let mut sharers = reality.owners_of(space, address.addr()).map(|owner| owner.unpack());
             let cannot_share = sharers.any(|one| {
-                let (ours, theirs) = ((&claim.attachment, &claim.pod), (&one.attachment, &one.pod));
+                let (ours, theirs) =
+                    ((&record.attachment, &record.pod), (&one.attachment, &one.pod));
                 ours.0 != theirs.0 && !names::are_one_vm(ours, theirs, stored.cluster().version)
             });
             assert!(
-                (cannot_share || !matches!(status, AddressStatus::Allocated(_)))
+                (cannot_share || !matches!(status, Some(Hold::Owned(_))))
                     && restored.state.reservation_of(space, address.addr()).is_some(),
-                "{address} of {space} is {status:?}, and {claim:?} was reported"
+                "{address} of {space} is {status:?}, and {record:?} was reported"
             );
         }
     }
@@ -187,10 +196,10 @@ proptest! {
     /// A node's ledger may be older than the cluster's state.
     #[test]
     fn what_ended_was_not_forgotten(steps in sequences(20..120_usize)) {
-        let mut records: BTreeMap<AttachmentKey, Claim> = BTreeMap::new();
+        let mut records: BTreeMap<AttachmentKey, ReportedAttachment> = BTreeMap::new();
         judge_each(&steps, |scene| {
             for (_, held) in allocations(scene.after) {
-                records.insert(held.attachment.clone(), claim(&held));
+                records.insert(held.attachment.clone(), record(&held));
             }
             for record in records.values() {
                 assert!(!scene.after.has_forgotten(record), "{record:?}");

@@ -16,7 +16,7 @@ use quorate_state::record::Allocation;
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, Outcome, Refusal, ReportStatus, State, VERSION};
 
-use super::{CASES, claim};
+use super::{CASES, record};
 use crate::properties::config;
 use crate::recordings::OnTape as _;
 use crate::scenario::state_of;
@@ -129,9 +129,7 @@ impl World {
                 Action::Upgrade => {}
                 Action::Start(user, index) => self.start(user, index),
                 Action::Stop(user, all) => while self.stop(user) && all {},
-                Action::Settle(index @ SILENT..) => {
-                    drop(self.say(&Command::ExcuseNode(node(index))))
-                }
+                Action::Settle(index @ SILENT..) => drop(self.say(&Command::SkipNode(node(index)))),
                 Action::Settle(index) | Action::Report(index) => self.report(index),
                 Action::Accept(index) => {
                     let machine_id = self.serial.to_string();
@@ -249,8 +247,8 @@ impl World {
     fn report(&mut self, index: u8) {
         let node = node(index);
         let own = self.running.iter().filter(|(_, answer)| answer.attachment.node == node);
-        let claims = own.map(|(_, answer)| claim(answer)).collect();
-        let report = NodeReport { node, claims, last: true, ..NodeReport::default() };
+        let records = own.map(|(_, answer)| record(answer)).collect();
+        let report = NodeReport { node, records, last: true, ..NodeReport::default() };
         self.say(&Command::Report(report)).expect("a report is accepted");
     }
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use proptest::prelude::*;
 use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Release, Slot};
 use quorate_state::types::{Pod, Stamp};
-use quorate_state::{AddressStatus, At, Done, MAX_RESTING, State, VERSION, WAIT_MS};
+use quorate_state::{At, Done, Hold, MAX_COOLING, State, VERSION, WAIT_MS};
 
 use super::{CASES, Scene, has_placed_pools, is_router_in_use, judge_each, may_belong_to_network};
 use crate::properties::config;
@@ -58,8 +58,8 @@ fn judge(scene: &Scene<'_>) {
         assert_eq!(after(1, &mut state, &add(&next)), had, "the target of a migration");
         after(1, &mut state, &del(ask));
         for one in allocation.own() {
-            let status = state.address(&one.pool.space, one.address.addr());
-            assert!(matches!(status, AddressStatus::Allocated(_)), "{status:?}");
+            let status = state.hold(&one.pool.space, one.address.addr());
+            assert!(matches!(status, Some(Hold::Owned(_))), "{status:?}");
         }
         return;
     }
@@ -106,13 +106,13 @@ fn beyond_the_limit_the_oldest_address_becomes_free_after_its_cool_down() {
         after(1, state, &del(&ask));
         addresses[0]
     };
-    let resting = |state: &State| state.resting_from("default", [0; 4].into()).count();
+    let resting = |state: &State| state.cooling_from("default", [0; 4].into()).count();
     let mut state = State::new();
     after(0, &mut state, &Command::RaiseVersion(VERSION));
-    let firsts: Vec<IpAddr> = (0..=MAX_RESTING / 16).map(|_| run_job(&mut state, 0)).collect();
-    assert_eq!(resting(&state), MAX_RESTING + 16, "no cool-down is over yet");
+    let firsts: Vec<IpAddr> = (0..=MAX_COOLING / 16).map(|_| run_job(&mut state, 0)).collect();
+    assert_eq!(resting(&state), MAX_COOLING + 16, "no cool-down is over yet");
     run_job(&mut state, 30_000);
-    assert_eq!(resting(&state), MAX_RESTING);
-    assert_eq!(state.address("default", firsts[1]), AddressStatus::Free);
-    assert!(matches!(state.address("default", firsts[2]), AddressStatus::Cooling(_)));
+    assert_eq!(resting(&state), MAX_COOLING);
+    assert_eq!(state.hold("default", firsts[1]), None);
+    assert!(matches!(state.hold("default", firsts[2]), Some(Hold::Cooling(_))));
 }

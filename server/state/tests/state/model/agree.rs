@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_state::command::{Claim, Claimed};
-use quorate_state::record::{Key, Record};
+use quorate_state::Record;
+use quorate_state::command::{ReportedAddress, ReportedAttachment};
+use quorate_state::record::Key;
 use quorate_state::types::{AddressKey, AttachmentKey, ClusterTime, NodeKey};
-use quorate_state::{AddressStatus, Difference, State};
+use quorate_state::{Difference, Hold, State};
 
 use super::{Given, Model, NodeFacts, addresses_of, word};
 
@@ -139,15 +140,16 @@ fn listed(state: &State, model: &Model) {
     }
 }
 
-/// Compares the response to a node that claims every address for one attachment.
+/// Compares the response to a node that records every address for one attachment.
 fn differences(state: &State, model: &Model, who: &AttachmentKey, places: &[AddressKey]) {
-    let claimed = |place: &AddressKey| Claimed {
+    let reported = |place: &AddressKey| ReportedAddress {
         space: place.space.clone(),
         address: IpNet::from(place.address),
     };
-    let addresses = places.iter().map(claimed).collect();
-    let claim = Claim { attachment: who.clone(), addresses, ..Claim::default() };
-    let reported = state.differences([&claim]);
+    let addresses = places.iter().map(reported).collect();
+    let record =
+        ReportedAttachment { attachment: who.clone(), addresses, ..ReportedAttachment::default() };
+    let reported = state.differences([&record]);
     let wanted = places.iter().filter_map(|place| {
         let holder = model.owner(&place.space, place.address);
         (!model.owners(&place.space, place.address).contains(&who)).then(|| Difference {
@@ -177,7 +179,7 @@ fn resting(state: &State, model: &Model) {
         assert_eq!(cooling.released.0, resting.released, "{address}");
         assert_eq!(cooling.until.0, model.rests_until(space, *address), "{address}");
         assert_eq!(cooling.attachment, resting.attachment, "{address}");
-        assert_eq!(cooling.pod_uid, resting.waits_for.unwrap_or(&resting.pod_uid), "{address}");
+        assert_eq!(cooling.waiter, resting.waits_for.unwrap_or(&resting.pod_uid), "{address}");
         assert_eq!(cooling.rank, resting.rank, "{address}");
         assert_eq!(state.waits_for(cooling), resting.waits_for, "{address}");
     }
@@ -224,9 +226,9 @@ fn pools(state: &State, model: &Model) {
 }
 
 fn one_address(state: &State, model: &Model, space: &str, address: IpAddr) {
-    let status = state.address(space, address);
+    let status = state.hold(space, address);
     assert_eq!(word(&status), model.status(space, address), "{address} of {space}");
-    if let AddressStatus::Allocated(allocation) = &status {
+    if let Some(Hold::Owned(allocation)) = &status {
         assert_eq!(Some(&allocation.attachment), model.owner(space, address));
     }
     let reservation = state.reservation_of(space, address).map(|r| &r.spec);

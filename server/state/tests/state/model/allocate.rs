@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use quorate_state::command::{Allocate, Slot};
-use quorate_state::record::{Kept, Rank};
+use quorate_state::record::Rank;
+use quorate_state::types::Kept;
 use quorate_state::types::{AttachmentKey, Order, Pod, PoolKey, Revision, Stamp};
 
 use super::fit::usable;
@@ -42,7 +43,7 @@ impl Model {
         if let (Some((key, _)), Some(named)) = (&other, &ask.replaces)
             && key.container_id != *named
         {
-            return Err(Kind::TakeoverUnconfirmed(key.container_id.clone()));
+            return Err(Kind::ReplacementUnnamed(key.container_id.clone()));
         }
         if let Some(own) = self.holdings.get(&ask.attachment) {
             if let Some(address) =

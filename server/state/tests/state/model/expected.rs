@@ -42,7 +42,7 @@ pub(crate) enum Kind {
     AddressOutsidePools(IpAddr),
     Fenced(Stamp),
     Superseded(String),
-    TakeoverUnconfirmed(String),
+    ReplacementUnnamed(String),
     StaleEpoch(u64),
     Retired(String),
     UnknownNode,
@@ -88,7 +88,7 @@ impl From<&Done> for Expected {
             Done::Version(version) => Expected::Version(*version),
             Done::Reported { .. }
             | Done::Recovering
-            | Done::Excused
+            | Done::Skipped
             | Done::Recovered
             | Done::Declared(_)
             | Done::Handover(_)
@@ -127,8 +127,8 @@ impl From<&Refusal> for Kind {
             Refusal::AddressOutsidePools { address, .. } => Kind::AddressOutsidePools(*address),
             Refusal::Fenced { fence } => Kind::Fenced(*fence),
             Refusal::Superseded { container_id } => Kind::Superseded(container_id.clone()),
-            Refusal::TakeoverUnconfirmed { container_id } => {
-                Kind::TakeoverUnconfirmed(container_id.clone())
+            Refusal::ReplacementUnnamed { container_id } => {
+                Kind::ReplacementUnnamed(container_id.clone())
             }
             Refusal::StaleEpoch { epoch } => Kind::StaleEpoch(*epoch),
             Refusal::Retired { machine_id, .. } => Kind::Retired(machine_id.clone()),

@@ -5,7 +5,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use quorate_state::command::Allocate;
-use quorate_state::record::{Kept, Rank};
+use quorate_state::record::Rank;
+use quorate_state::types::Kept;
 use quorate_state::types::{AttachmentKey, Pod};
 
 use super::allocate::space_of;

@@ -26,9 +26,10 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use quorate_state::command::{Command, PoolSpec, ReservationSpec};
 use quorate_state::placement::Labels;
-use quorate_state::record::{Kept, Rank};
+use quorate_state::record::Rank;
+use quorate_state::types::Kept;
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
-use quorate_state::{AddressStatus, At};
+use quorate_state::{At, Hold};
 
 pub(crate) use agree::assert_agrees;
 pub(crate) use expected::{Expected, Kind};
@@ -182,7 +183,7 @@ impl Model {
         match draft.carry_out(command, at) {
             Ok(expected) => {
                 *self = draft;
-                self.drop_unclaimed();
+                self.drop_unassigned();
                 self.let_time_pass();
                 expected
             }
@@ -257,7 +258,7 @@ impl Model {
             | Command::Import(_)
             | Command::ConfirmImports(_)
             | Command::BeginRecovery { .. }
-            | Command::ExcuseNode(_)
+            | Command::SkipNode(_)
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),
         }
     }
@@ -363,7 +364,7 @@ impl Model {
             .find(|r| r.space == space && r.first <= address && address <= r.last)
     }
 
-    /// Name of an address's status, as in [`AddressStatus`].
+    /// Name of an address's status, as in [`Hold`].
     pub(crate) fn status(&self, space: &str, address: IpAddr) -> &'static str {
         if self.owner(space, address).is_some() {
             "allocated"
@@ -398,12 +399,13 @@ fn is_next_hop(spec: &PoolSpec, address: IpAddr) -> bool {
 }
 
 /// Name of a status, to compare with [`Model::status`].
-pub(crate) fn word(status: &AddressStatus) -> &'static str {
+pub(crate) fn word(status: &Option<Hold>) -> &'static str {
     match status {
-        AddressStatus::Free => "free",
-        AddressStatus::Allocated(_) => "allocated",
-        AddressStatus::Cooling(_) => "cooling",
-        AddressStatus::Reserved(_) => "reserved",
-        AddressStatus::Gateway => "gateway",
+        None => "free",
+        Some(Hold::Owned(_)) => "allocated",
+        Some(Hold::Cooling(_)) => "cooling",
+        Some(Hold::Reserved(_)) => "reserved",
+        Some(Hold::Router) => "gateway",
+        Some(_) => "withheld",
     }
 }

@@ -188,7 +188,7 @@ impl Model {
                 (owner, _) if !is_inside => usage.outside += u64::from(owner.is_some()),
                 (Some(_), _) => usage.used += 1,
                 (None, Some(_)) => usage.reserved += 1,
-                _ if self.status(space, address) == "cooling" => usage.resting += 1,
+                _ if self.status(space, address) == "cooling" => usage.cooling += 1,
                 _ => usage.free += 1,
             }
         }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use quorate_state::command::PoolSpec;
 use quorate_state::search::{Filter, Hit, Search, SortBy, Wanted};
-use quorate_state::{AddressStatus, State};
+use quorate_state::{Hold, State};
 
 use super::{Model, addresses_of};
 
@@ -38,19 +38,19 @@ pub(super) fn check(state: &State, model: &Model) {
             && model.closer(space, address).is_none_or(|closer| closer == outer)
     };
     let all = addresses_of(spec.cidr);
-    for wanted in [Wanted::InUse, Wanted::Given, Wanted::Outside, Wanted::Resting, Wanted::Free] {
+    for wanted in [Wanted::InUse, Wanted::Given, Wanted::Outside, Wanted::Cooling, Wanted::Free] {
         let given = model.holdings.values().flat_map(|holding| &holding.given);
         let is_given =
             |address| given.clone().any(|one| one.pool == *key && one.address == address);
         let is_inside = |address| offered.contains(&address) && !model.is_gateway(space, address);
-        let fits = |&address: &IpAddr| match (wanted, state.address(space, address)) {
-            (Wanted::InUse, AddressStatus::Allocated(_)) => {
+        let fits = |&address: &IpAddr| match (wanted, state.hold(space, address)) {
+            (Wanted::InUse, Some(Hold::Owned(_))) => {
                 offered.contains(&address) || is_given(address)
             }
-            (Wanted::Resting, AddressStatus::Cooling(_)) => offered.contains(&address),
+            (Wanted::Cooling, Some(Hold::Cooling(_))) => offered.contains(&address),
             (Wanted::Given, _) => is_given(address),
             (Wanted::Outside, _) => is_given(address) && !is_inside(address),
-            (Wanted::Free, AddressStatus::Free) => {
+            (Wanted::Free, None) => {
                 model.members(key).into_iter().chain([spec]).any(|it| is_free_in(it, address))
             }
             _ => false,

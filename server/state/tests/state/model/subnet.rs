@@ -125,7 +125,7 @@ impl Model {
     }
 
     /// Deletes the subnets without a node that have no address in use.
-    pub(super) fn drop_unclaimed(&mut self) {
+    pub(super) fn drop_unassigned(&mut self) {
         let before = self.clone();
         self.pools.retain(|key, Pool { spec, .. }| {
             before.parent(spec).is_none()

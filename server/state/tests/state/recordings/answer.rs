@@ -46,7 +46,7 @@ pub(super) fn of(outcome: &Outcome) -> (&'static str, String) {
         Ok(Done::Recovering) => plain("recovering"),
         Ok(Done::Reported { waits: false }) => plain("reported"),
         Ok(Done::Reported { waits: true }) => plain("waits"),
-        Ok(Done::Excused) => plain("skipped"),
+        Ok(Done::Skipped) => plain("skipped"),
         Ok(Done::Recovered) => plain("recovered"),
         Ok(_) => plain("done"),
     }

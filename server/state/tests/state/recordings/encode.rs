@@ -5,10 +5,11 @@ use quorate_proto::v1;
 use quorate_server::codec::{placement, view};
 use quorate_state::access::{AccessCommand, CertificateId, Proof, TokenIssuer};
 use quorate_state::command::{
-    Allocate, CheckedBy, Claim, Claimed, Collect, Command, Confirm, Declaration, DeclaredPool,
-    Foreign, HandoverSpec, LabelChange, NodeReport, PoolChoice, Release,
+    Allocate, CheckedBy, Collect, Command, Confirm, Declaration, DeclaredPool, Foreign,
+    HandoverSpec, LabelChange, NodeReport, PoolChoice, Release, ReportedAddress,
+    ReportedAttachment,
 };
-use quorate_state::record::Kept;
+use quorate_state::types::Kept;
 use quorate_state::types::{NodeKey, Revision};
 
 /// A message with these fields, and defaults for the others.
@@ -75,7 +76,7 @@ pub(super) fn command(command: &Command) -> storage::Command {
                 incarnation: incarnation
             }))
         }
-        Command::ExcuseNode(node) => Message::ExcuseNode(view::node(node)),
+        Command::SkipNode(node) => Message::ExcuseNode(view::node(node)),
         Command::FinishRecovery { nodes } => {
             Message::FinishRecovery(message!(v1::FinishRecoveryRequest {
                 nodes: each(nodes, view::node)
@@ -240,7 +241,7 @@ fn handover(
     }))
 }
 
-fn addresses_and_spaces(all: &[Claimed]) -> (Vec<String>, Vec<String>) {
+fn addresses_and_spaces(all: &[ReportedAddress]) -> (Vec<String>, Vec<String>) {
     all.iter().map(|one| (one.address.to_string(), one.space.clone())).unzip()
 }
 
@@ -279,17 +280,17 @@ fn report(part: &NodeReport) -> v1::ReportRequest {
     message!(v1::ReportRequest {
         node: view::node(&part.node),
         machine_id: &part.machine_id,
-        claims: each(&part.claims, claim),
+        claims: each(&part.records, record),
         more: !part.last,
         waits: part.waits,
         unclear: part.unclear,
         incarnation: &part.begun,
-        foreign: each(&part.foreign, claim),
+        foreign: each(&part.foreign, record),
         opened: part.opened.map(view::revision)
     })
 }
 
-fn claim(one: &Claim) -> v1::Claim {
+fn record(one: &ReportedAttachment) -> v1::Claim {
     let (addresses, spaces) = addresses_and_spaces(&one.addresses);
     let kept = each(&one.kept, |(kept, why)| v1::KeptAddress {
         cidr: kept.address.to_string(),

@@ -19,7 +19,7 @@
 //! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
 //!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `excuse NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
-//!   nodes. The claims of a report can be `imported`, or `foreign` (not in the ledger; the report
+//!   nodes. The records of a report can be `imported`, or `foreign` (not in the ledger; the report
 //!   then began just now, or at `opened=REVISION`). They can have `kept=`, `spare=` and `routers=`.
 //! - `reserve A[-B] [for=NAMESPACE/NAME]`, `unreserve A[-B]`.
 //! - `declare [prune] ; pool NAME cidr= … ; reserve A[-B] …`: declared objects.
@@ -33,8 +33,8 @@
 //! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. Only the node
 //!   `dead` is known to be silent.
 //! - `full SLOTS [later=31s]`: the slots without a free address.
-//! - `claim container=C A …`: the response to a node that claims these addresses.
-//! - `forgotten …`: whether such a claim proves that the cluster has lost an allocation.
+//! - `record container=C A …`: the response to a node that records these addresses.
+//! - `forgotten …`: whether such a record proves that the cluster has lost an allocation.
 //!
 //! All commands accept `node=n1 if=net1 network=net space=default machine=m1` (the defaults),
 //! `stamp=EPOCH:NANOSECONDS` (by default epoch 1, and newer with each command) and `boot=` (by
@@ -45,10 +45,10 @@ use std::net::IpAddr;
 use crate::recordings::OnTape as _;
 use ipnet::IpNet;
 use quorate_state::command::{
-    Allocate, Claim, Claimed, Collect, Command, Declaration, DeclaredPool, InlineRange, NodeReport,
-    PoolChoice, PoolSpec, Release, ReservationSpec, Slot,
+    Allocate, Collect, Command, Declaration, DeclaredPool, InlineRange, NodeReport, PoolChoice,
+    PoolSpec, Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
 };
-use quorate_state::record::Kept;
+use quorate_state::types::Kept;
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route,
     Stamp,
@@ -95,7 +95,7 @@ impl Runner {
             }),
             "forgotten" => self.forgotten(&words),
             "report" => self.apply(Command::Report(self.report(&words)?)),
-            "excuse" => self.apply(Command::ExcuseNode(node(words.plain(0)?))),
+            "excuse" => self.apply(Command::SkipNode(node(words.plain(0)?))),
             "finish" => self.finish(&words),
             "version" => self.apply(Command::RaiseVersion(parse(words.plain(0)?)?)),
             "new" => {
@@ -126,7 +126,7 @@ impl Runner {
             "shortage" => self.shortage(words),
             "explain" => self.explain(words),
             "subnets" => Ok(placement::subnets(&self.state)),
-            "claim" => self.claim(words),
+            "claim" => self.record(words),
             "service" => self.service(words),
             "duplicates" => self.duplicates(words),
             "revision" => Ok(self.state.cluster().revision.index.to_string()),
@@ -213,19 +213,19 @@ impl Runner {
         Ok(format!("{shortage} [{}]", shortage.remedy()))
     }
 
-    fn claim(&self, words: &Words<'_>) -> Result<String, String> {
+    fn record(&self, words: &Words<'_>) -> Result<String, String> {
         let place = |address| {
             let address = IpNet::from(parse::<IpAddr>(address)?);
-            Ok(Claimed { space: words.text_or("space", "default"), address })
+            Ok(ReportedAddress { space: words.text_or("space", "default"), address })
         };
         let addresses: Result<_, String> = words.all_plain().map(place).collect();
-        let claim = Claim {
+        let record = ReportedAttachment {
             attachment: attachment(words),
             pod: pod(words),
             addresses: addresses?,
-            ..Claim::default()
+            ..ReportedAttachment::default()
         };
-        Ok(show::differences(&self.state.differences([&claim])))
+        Ok(show::differences(&self.state.differences([&record])))
     }
 
     fn finish(&mut self, words: &Words<'_>) -> Result<String, String> {
@@ -236,7 +236,7 @@ impl Runner {
         self.apply(Command::FinishRecovery { nodes })
     }
 
-    /// `CONTAINER=ADDRESS/LENGTH,...` for each claim.
+    /// `CONTAINER=ADDRESS/LENGTH,...` for each record.
     fn report(&self, words: &Words<'_>) -> Result<NodeReport, String> {
         let stamp = self.stamp(words)?;
         let others = [
@@ -248,19 +248,19 @@ impl Runner {
         ]
         .concat();
         let space = words.text_or("space", "default");
-        let claimed = |name: &str| -> Result<Vec<Claimed>, String> {
+        let reported = |name: &str| -> Result<Vec<ReportedAddress>, String> {
             let all = words.list(name)?.into_iter();
-            Ok(all.map(|address| Claimed { space: space.clone(), address }).collect())
+            Ok(all.map(|address| ReportedAddress { space: space.clone(), address }).collect())
         };
         let mut kept = Vec::new();
         for (name, why) in [("kept", Kept::Guest), ("spare", Kept::Spare)] {
-            kept.extend(claimed(name)?.into_iter().map(|one| (one, why)));
+            kept.extend(reported(name)?.into_iter().map(|one| (one, why)));
         }
-        let claims = words.pairs.iter().filter(|(name, _)| !others.contains(name));
-        let claims: Result<Vec<_>, String> = claims
+        let records = words.pairs.iter().filter(|(name, _)| !others.contains(name));
+        let records: Result<Vec<_>, String> = records
             .map(|(container, _)| {
                 let key = AttachmentKey { container_id: (*container).into(), ..attachment(words) };
-                Ok(Claim {
+                Ok(ReportedAttachment {
                     attachment: key,
                     stamp,
                     boot_id: boot(words, stamp),
@@ -269,22 +269,22 @@ impl Runner {
                     gone: words.has("gone"),
                     imported: words.has("imported"),
                     cluster_version: parse(&words.text_or("version", "0"))?,
-                    addresses: claimed(container)?,
+                    addresses: reported(container)?,
                     kept: kept.clone(),
                     routers: words.list("routers")?,
                     gateways: words.list("gateway")?.into_iter().map(Some).collect(),
                 })
             })
             .collect();
-        let (mut claims, mut foreign, mut opened) = (claims?, Vec::new(), None);
+        let (mut records, mut foreign, mut opened) = (records?, Vec::new(), None);
         if words.has("foreign") {
-            foreign = std::mem::take(&mut claims);
+            foreign = std::mem::take(&mut records);
             opened = Some(revision(words, "opened")?.unwrap_or(self.state.cluster().revision));
         }
         Ok(NodeReport {
             node: attachment(words).node,
             machine_id: words.text_or("machine", "m1"),
-            claims,
+            records,
             last: !words.has("more"),
             waits: words.has("waits"),
             unclear: words.has("unclear"),
@@ -294,10 +294,10 @@ impl Runner {
         })
     }
 
-    /// Whether a claim proves that the cluster has lost an allocation.
+    /// Whether a record proves that the cluster has lost an allocation.
     fn forgotten(&self, words: &Words<'_>) -> Result<String, String> {
         let report = self.report(words)?;
-        let forgotten = report.claims.iter().any(|claim| self.state.has_forgotten(claim));
+        let forgotten = report.records.iter().any(|record| self.state.has_forgotten(record));
         Ok(if forgotten { "forgotten" } else { "nothing is forgotten" }.to_owned())
     }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use quorate_state::AddressUser;
 use quorate_state::command::{
-    CheckedBy, Claimed, Command, Confirm, Confirmation, Foreign, HandoverSpec,
+    CheckedBy, Command, Confirm, Confirmation, Foreign, HandoverSpec, ReportedAddress,
 };
 use quorate_state::record::Origin;
 use quorate_state::types::{AddressKey, AttachmentKey};
@@ -96,9 +96,10 @@ impl Runner {
 }
 
 fn foreign(words: &Words<'_>) -> Result<Foreign, String> {
-    let claimed =
-        |text| Ok(Claimed { space: words.text_or("space", "default"), address: parse(text)? });
-    let addresses = words.all_plain().map(claimed).collect::<Result<_, String>>()?;
+    let reported = |text| {
+        Ok(ReportedAddress { space: words.text_or("space", "default"), address: parse(text)? })
+    };
+    let addresses = words.all_plain().map(reported).collect::<Result<_, String>>()?;
     let (attachment, routers) = (attachment(words), words.list("routers")?);
     Ok(Foreign { attachment, pod: pod(words), addresses, routers, ..Foreign::default() })
 }

@@ -2,13 +2,14 @@
 
 use std::net::IpAddr;
 
+use quorate_state::Record;
 use quorate_state::outcome::EventKind;
 use quorate_state::range::Usable;
-use quorate_state::record::{Allocation, Assigned, Kept, Key, Record};
+use quorate_state::record::{Allocation, Assigned, Key};
+use quorate_state::types::Kept;
 use quorate_state::types::{AddressKey, NodeKey};
 use quorate_state::{
-    AddressStatus, AddressUser, Changes, Difference, Done, Full, NodeSummary, Outcome, Refusal,
-    State,
+    AddressUser, Changes, Difference, Done, Full, Hold, NodeSummary, Outcome, Refusal, State,
 };
 
 pub(super) fn outcome(outcome: &Outcome, changes: &Changes) -> String {
@@ -24,7 +25,7 @@ fn done(done: &Done, changes: &Changes) -> String {
             let from: Vec<&str> = changes
                 .events
                 .iter()
-                .filter(|event| event.kind == EventKind::TakenOver)
+                .filter(|event| event.kind == EventKind::Replaced)
                 .map(|event| event.attachment.container_id.as_str())
                 .collect();
             let how = match (fresh, from.first()) {
@@ -72,7 +73,7 @@ fn done(done: &Done, changes: &Changes) -> String {
         Done::Initialized => "initialized".to_owned(),
         Done::Reported { waits: false } => "reported".to_owned(),
         Done::Reported { waits: true } => "reported, waits".to_owned(),
-        Done::Excused => "excused".to_owned(),
+        Done::Skipped => "excused".to_owned(),
         Done::Recovering => "recovering".to_owned(),
         Done::Recovered => "recovered".to_owned(),
         Done::Version(version) => format!("version {version}"),
@@ -217,19 +218,20 @@ pub(super) fn node(state: &State, key: &NodeKey) -> String {
 }
 
 pub(super) fn address(state: &State, space: &str, address: IpAddr) -> String {
-    match state.address(space, address) {
-        AddressStatus::Free => "free".to_owned(),
-        AddressStatus::Allocated(owner) => format!("held by {}", owner.attachment),
-        AddressStatus::Cooling(cooling) => {
+    match state.hold(space, address) {
+        None => "free".to_owned(),
+        Some(Hold::Owned(owner)) => format!("held by {}", owner.attachment),
+        Some(Hold::Cooling(cooling)) => {
             let left = cooling.until.0.saturating_sub(state.clock().0) / 1_000_000_000;
             match state.waits_for(&cooling) {
                 Some(identity) => format!("waits {} h for {identity}", left / 3_600),
                 None => format!("cools down for {left} s after {}", cooling.attachment),
             }
         }
-        AddressStatus::Reserved(r) => {
+        Some(Hold::Reserved(r)) => {
             format!("reserved for {}", r.spec.identity.as_deref().unwrap_or("nobody"))
         }
-        AddressStatus::Gateway => "gateway".to_owned(),
+        Some(Hold::Router) => "gateway".to_owned(),
+        Some(other) => other.to_string(),
     }
 }

@@ -4,14 +4,17 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use quorate_state::command::{Claim, Collect, Command, Confirm, Confirmation, Foreign, NodeReport};
-use quorate_state::record::{Allocation, Assigned, Kept, Origin};
+use quorate_state::command::{
+    Collect, Command, Confirm, Confirmation, Foreign, NodeReport, ReportedAttachment,
+};
+use quorate_state::record::{Allocation, Assigned, Origin};
+use quorate_state::types::Kept;
 use quorate_state::types::Revision;
 use quorate_state::{Done, Refusal, ReportStatus, Service};
 
 use super::recovery::is_launcher;
-use super::{BOOT, Interface, Known, MACHINE, NODES, Plugin, SPACE, Site, claimed, node};
-use crate::guarantees::claim;
+use super::{BOOT, Interface, Known, MACHINE, NODES, Plugin, SPACE, Site, node, reported};
+use crate::guarantees::record;
 
 impl Interface {
     /// Whether an allocation stands for it. An import may have guessed the end of the container id.
@@ -24,7 +27,7 @@ impl Interface {
         Foreign {
             attachment: self.attachment.clone(),
             pod: self.pod.clone(),
-            addresses: vec![claimed(self.address)],
+            addresses: vec![reported(self.address)],
             ..Foreign::default()
         }
     }
@@ -62,7 +65,7 @@ impl Site {
         (0..self.running.len()).filter(|at| self.running[*at].attachment.node == node).collect()
     }
 
-    fn ledger(&self, index: u8) -> Vec<Claim> {
+    fn ledger(&self, index: u8) -> Vec<ReportedAttachment> {
         let all = self.running.iter().filter_map(|one| one.ledger.as_ref()).chain(&self.ended);
         all.filter(|record| record.attachment.node == node(index)).cloned().collect()
     }
@@ -93,7 +96,7 @@ impl Site {
             return;
         }
         let (opened, stamp) = (self.state.cluster().revision, self.stamp());
-        let (claims, is_returned, is_served) =
+        let (records, is_returned, is_served) =
             (self.ledger(index), self.is_returned(), self.is_served());
         let mut foreign = Vec::new();
         for at in self.on_node(index) {
@@ -104,13 +107,13 @@ impl Site {
             if one.ledger.is_none() {
                 let Foreign { attachment, pod, addresses, .. } = one.as_foreign();
                 let boot_id = BOOT.into();
-                foreign.push(Claim {
+                foreign.push(ReportedAttachment {
                     attachment,
                     pod,
                     addresses,
                     stamp,
                     boot_id,
-                    ..Claim::default()
+                    ..ReportedAttachment::default()
                 });
             }
         }
@@ -120,7 +123,7 @@ impl Site {
         let report = NodeReport {
             node: node(index),
             machine_id: MACHINE.into(),
-            claims,
+            records,
             last: true,
             opened: (!foreign.is_empty()).then_some(opened),
             foreign,
@@ -214,7 +217,7 @@ impl Site {
         let all = self.state.allocations_of_node(&one.attachment.node, None);
         let stored = Vec::from_iter(all.filter(|held| one.is_meant_by(held)));
         let is_complete = match stored.as_slice() {
-            [] => self.state.service(&claimed(one.address)) != Service::Served,
+            [] => self.state.service(&reported(one.address)) != Service::Served,
             [only] => only.origin == Origin::Confirmed && !self.is_returned(),
             _ => false,
         };
@@ -224,11 +227,11 @@ impl Site {
             }
             self.confirm(one.as_foreign(), &stored);
         }
-        let mut record = self.state.allocation(&one.attachment).as_deref().map(claim);
+        let mut record = self.state.allocation(&one.attachment).as_deref().map(record);
         if let (Some(new), Some(old)) = (&mut record, one.ledger) {
             // A recovery may not have given them back yet. Otherwise only spare ones are taken away.
             let stays = |why| why == Kept::Guest || self.is_recovering();
-            let lacks = |claimed: &_| !new.kept.iter().any(|(it, _)| it == claimed);
+            let lacks = |reported: &_| !new.kept.iter().any(|(it, _)| it == reported);
             let earlier = old.kept.into_iter().filter(|(it, why)| stays(*why) && lacks(it));
             new.kept.extend(Vec::from_iter(earlier));
         }
@@ -256,7 +259,7 @@ impl Site {
     fn collect(&mut self, index: u8) {
         // Only a confirmed import can be released.
         for held in self.gone(index).into_iter().filter(|held| held.origin == Origin::Imported) {
-            let Claim { attachment, pod, addresses, .. } = claim(&held);
+            let ReportedAttachment { attachment, pod, addresses, .. } = record(&held);
             self.confirm(Foreign { attachment, pod, addresses, ..Foreign::default() }, &[held]);
         }
         let gone = self.gone(index);

@@ -19,7 +19,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
-use quorate_state::command::{Claim, Claimed, Command};
+use quorate_state::command::{Command, ReportedAddress, ReportedAttachment};
 use quorate_state::types::{AttachmentKey, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, Outcome, State, VERSION, WAIT_MS};
 
@@ -66,7 +66,7 @@ pub(crate) struct Interface {
     is_reported: bool,
     /// A pod of Quorate or another machine has had its address too, and not only as spare.
     was_disputed: bool,
-    ledger: Option<Claim>,
+    ledger: Option<ReportedAttachment>,
     /// The guarded addresses of its virtual machine when Quorate gave it its own.
     inherited: BTreeSet<IpAddr>,
 }
@@ -132,7 +132,7 @@ pub(crate) struct Site {
     /// The nodes that have not compared their ledgers since the state went back to an old copy.
     unasked: BTreeSet<u8>,
     /// The ledger records of launcher pods from whereabouts that have ended.
-    ended: Vec<Claim>,
+    ended: Vec<ReportedAttachment>,
     whereabouts: Whereabouts,
     /// The plugin that the definitions name.
     plugin: Plugin,
@@ -148,8 +148,8 @@ fn node(index: u8) -> NodeKey {
     NodeKey { cluster: "c".into(), name: format!("n{index}") }
 }
 
-fn claimed(address: IpAddr) -> Claimed {
-    Claimed { space: SPACE.into(), address: IpNet::new_assert(address, RANGE.prefix_len()) }
+fn reported(address: IpAddr) -> ReportedAddress {
+    ReportedAddress { space: SPACE.into(), address: IpNet::new_assert(address, RANGE.prefix_len()) }
 }
 
 impl Site {

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_state::command::{Allocate, Claim, Command, InlineRange, PoolChoice, Release, Slot};
-use quorate_state::record::Kept;
+use quorate_state::command::{
+    Allocate, Command, InlineRange, PoolChoice, Release, ReportedAttachment, Slot,
+};
+use quorate_state::types::Kept;
 use quorate_state::types::{AttachmentKey, Pod};
 use quorate_state::{Done, Refusal};
 
 use super::steps::Start;
 use super::{BOOT, Guest, Interface, MACHINE, NODES, Plugin, RANGE, SPACE, Site, node};
-use crate::guarantees::claim;
+use crate::guarantees::record;
 
 impl Site {
     pub(super) fn start(&mut self, start: Start) {
@@ -98,7 +100,7 @@ impl Site {
             other => panic!("{other:?}"),
         };
         new.address = allocation.own().next().expect("one slot").address.addr();
-        new.ledger = Some(claim(&allocation));
+        new.ledger = Some(record(&allocation));
         // A recovery without the backup can free an address that only the backup keeps for a guest.
         self.may_have_given_twice |= self.backup.owners_of(SPACE, new.address).any(|owner| {
             let owner = owner.unpack();
@@ -130,7 +132,7 @@ impl Site {
             if ended.plugin == Plugin::Whereabouts {
                 self.whereabouts.records.remove(&ended.address);
                 let record = ended.ledger.filter(|_| ended.vm.is_some());
-                self.ended.extend(record.map(|record| Claim { gone: true, ..record }));
+                self.ended.extend(record.map(|record| ReportedAttachment { gone: true, ..record }));
             } else if !is_lost {
                 let (attachment, stamp) = (ended.attachment, self.stamp());
                 let del = Release { attachment, stamp, boot_id: BOOT.into(), ..Release::default() };

@@ -3,15 +3,17 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_state::AddressStatus;
-use quorate_state::command::{Claim, Command, NodeReport};
-use quorate_state::record::Kept;
+use quorate_state::Hold;
+use quorate_state::command::{Command, NodeReport, ReportedAttachment};
+use quorate_state::types::Kept;
 use quorate_state::types::Pod;
 
 use super::{Plugin, SPACE, Site};
 
 /// The addresses of a ledger record, each with the reason why it is kept.
-pub(super) fn addresses(record: &Claim) -> impl Iterator<Item = (IpAddr, Option<Kept>)> {
+pub(super) fn addresses(
+    record: &ReportedAttachment,
+) -> impl Iterator<Item = (IpAddr, Option<Kept>)> {
     let own = record.addresses.iter().map(|one| (one.address.addr(), None));
     own.chain(record.kept.iter().map(|(one, why)| (one.address.addr(), Some(*why))))
 }
@@ -68,8 +70,8 @@ impl Site {
     fn is_disputed(&self, vm: usize, address: IpAddr) -> bool {
         let other = 1 - vm;
         let mut given = self.running.iter().filter(|one| one.plugin == Plugin::Quorate);
-        let waits = match self.state.address(SPACE, address) {
-            AddressStatus::Cooling(rest) => rest.pod_uid.ends_with(&format!("-vm{other}")),
+        let waits = match self.state.hold(SPACE, address) {
+            Some(Hold::Cooling(rest)) => rest.waiter.ends_with(&format!("-vm{other}")),
             _ => false,
         };
         waits
@@ -99,11 +101,11 @@ impl Site {
 
     /// Checks that a report reserves only addresses which two pods or guests use. A spare one is no conflict.
     pub(super) fn send_report(&mut self, report: NodeReport) {
-        let living = report.claims.iter().filter(|record| !record.gone);
-        let claims = living.flat_map(|record| addresses(record).map(move |one| (record, one)));
+        let living = report.records.iter().filter(|record| !record.gone);
+        let records = living.flat_map(|record| addresses(record).map(move |one| (record, one)));
         let mut harmless = BTreeSet::new();
         let mut conflicts = BTreeSet::new();
-        for (record, (address, why)) in claims {
+        for (record, (address, why)) in records {
             let reported = self.reported_by_others(record, address);
             let is_spare = why == Some(Kept::Spare);
             let (case, is_conflict) = match (is_spare, reported.first()) {
@@ -127,7 +129,11 @@ impl Site {
     }
 
     /// How unrelated pods have an address that the cluster knows by now, or learns from the same report.
-    fn reported_by_others(&self, record: &Claim, address: IpAddr) -> Vec<Option<Kept>> {
+    fn reported_by_others(
+        &self,
+        record: &ReportedAttachment,
+        address: IpAddr,
+    ) -> Vec<Option<Kept>> {
         let own = self.running.iter().find(|one| one.attachment == record.attachment);
         let others = self.running.iter().filter(|one| own.is_some_and(|own| !own.is_related(one)));
         let mut found = Vec::new();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use quorate_state::State;
-use quorate_state::record::Kept;
+use quorate_state::types::Kept;
 
 use super::recovery::{addresses, is_launcher};
 use super::{Interface, NODES, Plugin, Site, node};

@@ -202,7 +202,10 @@ impl Reconciler {
 
     /// The running containers that have addresses from whereabouts, for the report of a recovery.
     /// The flag is false if some may be missing.
-    pub(crate) async fn foreign_claims(&mut self, session: &mut Session) -> (Vec<v1::Claim>, bool) {
+    pub(crate) async fn foreign_records(
+        &mut self,
+        session: &mut Session,
+    ) -> (Vec<v1::Claim>, bool) {
         let listing = self.runtimes.list().await.ok().flatten();
         let is_listed = listing.is_some();
         let listing = listing.unwrap_or_default();
@@ -216,7 +219,7 @@ impl Reconciler {
         let Ok(stamp) = session.stamp(EpochPolicy::Required) else { return (Vec::new(), false) };
         let containers = self.containers(&listing, cache, session).await;
         let running = containers.by_id.values().filter(|container| container.runs);
-        let claims = running.flat_map(|container| {
+        let records = running.flat_map(|container| {
             container.results.iter().map(|result| v1::Claim {
                 attachment: Some(v1::Attachment {
                     node: Some(session.node.identity()),
@@ -236,7 +239,7 @@ impl Reconciler {
                 ..v1::Claim::default()
             })
         });
-        (claims.collect(), is_complete)
+        (records.collect(), is_complete)
     }
 }
 

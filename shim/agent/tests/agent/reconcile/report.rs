@@ -48,7 +48,7 @@ async fn the_whole_ledger_is_reported_in_pages() {
         node.write(&node.record(&format!("c{n}"), &netns));
     }
     let found = report(&node).await;
-    assert_eq!((found.claims, found.differences.len()), (1_001, 0));
+    assert_eq!((found.records, found.differences.len()), (1_001, 0));
     assert!(found.may_pin());
     let reports = node.cluster.state().reports.clone();
     let sizes: Vec<usize> = reports.iter().map(|report| report.claims.len()).collect();
@@ -203,10 +203,10 @@ async fn containers_under_an_earlier_name_are_not_claimed_and_prevent_pinning_wh
     foreign.attachment.node = "its old name".into();
     node.write(&foreign);
     let found = report(&node).await;
-    assert_eq!((found.claims, found.foreign, found.may_pin()), (1, 1, false));
+    assert_eq!((found.records, found.under_earlier_name, found.may_pin()), (1, 1, false));
     node.netns.end("foreign");
     let found = report(&node).await;
-    assert_eq!((found.claims, found.foreign, found.may_pin()), (1, 0, true));
+    assert_eq!((found.records, found.under_earlier_name, found.may_pin()), (1, 0, true));
     for report in node.cluster.state().reports.iter().filter(|part| !part.more) {
         assert_eq!(
             report.claims.len(),
@@ -223,7 +223,7 @@ async fn an_unreadable_record_prevents_pinning() {
     let ledger = node.session().dir.ledger();
     fs::write(ledger.join("torn"), "quorate-ledger 1 9").unwrap();
     let found = report(&node).await;
-    assert_eq!((found.claims, &found.damaged[..]), (1, &["torn".to_owned()][..]));
+    assert_eq!((found.records, &found.damaged[..]), (1, &["torn".to_owned()][..]));
     assert!(!found.may_pin());
 }
 

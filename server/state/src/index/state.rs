@@ -1,0 +1,80 @@
+//! The state, which changes only by [`State::apply`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::index::allocations::Allocations;
+use crate::index::digest;
+use crate::index::fences::Fences;
+use crate::index::pools::Pools;
+use crate::index::space::{FamilyIndex, Space};
+use crate::model::access::{Enrolment, Registration, Revocation};
+use crate::model::number::Family;
+use crate::model::placement::Labels;
+use crate::model::record::{Cluster, Node};
+use crate::model::types::{AddressKey, ClusterTime, NodeKey, PoolKey};
+use crate::model::version::Rule;
+
+/// The replicated state: all decisions of the cluster.
+///
+/// The fields other than `cluster` are indexes over the records. Only `write` changes them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    pub(crate) cluster: Cluster,
+    /// Sum of the fingerprints of all records but the cluster's.
+    pub(crate) sum: u128,
+    pub(crate) pools: Pools,
+    /// The subnets that belong to no node.
+    pub(crate) unassigned: BTreeSet<PoolKey>,
+    pub(crate) cursors: BTreeMap<PoolKey, IpAddr>,
+    pub(crate) allocations: Allocations,
+    pub(crate) fences: Fences,
+    pub(crate) nodes: BTreeMap<NodeKey, Node>,
+    pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
+    pub(crate) access: AccessRecords,
+    pub(crate) spaces: BTreeMap<String, Space>,
+    /// When cooling addresses become free.
+    pub(crate) cooling_ends: BTreeSet<(ClusterTime, AddressKey)>,
+}
+
+impl State {
+    /// The state before the first command.
+    pub fn new() -> State {
+        State::default()
+    }
+
+    /// Fingerprint of all records: equal states have equal digests. Cheap, since it is updated with
+    /// every write.
+    pub fn digest(&self) -> u128 {
+        self.sum.wrapping_add(digest::of_cluster(&self.cluster))
+    }
+
+    /// The cluster record: id, incarnation, clock, last revision and version.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// The cluster clock.
+    pub fn clock(&self) -> ClusterTime {
+        self.cluster.clock
+    }
+
+    /// The addresses of one family in a space, if the space exists.
+    pub(crate) fn side(&self, space: &str, family: Family) -> Option<&FamilyIndex> {
+        self.spaces.get(space).map(|space| space.side(family))
+    }
+
+    /// Whether the cluster's version includes the rule.
+    pub fn follows(&self, rule: Rule) -> bool {
+        self.cluster.version >= rule.since()
+    }
+}
+
+/// The records of this module.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct AccessRecords {
+    pub(crate) enrolments: BTreeMap<NodeKey, Arc<Enrolment>>,
+    pub(crate) revocations: BTreeMap<String, Arc<Revocation>>,
+    pub(crate) registrations: BTreeMap<String, Arc<Registration>>,
+}

@@ -1,0 +1,12 @@
+//! Data without decisions: keys, records, commands and outcomes.
+
+pub mod access;
+pub mod command;
+pub(crate) mod number;
+pub mod outcome;
+pub mod placement;
+pub mod plan;
+pub mod range;
+pub mod record;
+pub mod types;
+pub mod version;

@@ -1,0 +1,132 @@
+//! Which pods a pool is for (docs/develop/semantics.md#groups-and-limits).
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use crate::model::types::NodeKey;
+
+/// Labels of a node, by their keys.
+pub type Labels = BTreeMap<String, String>;
+
+/// The group of a pool, its limits, and its division into subnets. A request must be within all
+/// limits that are not empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Placement {
+    /// A name that stands for this pool and others of its space; empty for none. If it is that of a
+    /// pool with `per_node`, this pool is a subnet of that parent.
+    pub group: String,
+    /// The node must be one of these. An empty cluster stands for every cluster.
+    pub nodes: Vec<NodeKey>,
+    /// The node must have all of these.
+    pub node_labels: Labels,
+    /// The pod must be in one of these, each as `[CLUSTER/]NAMESPACE`.
+    pub namespaces: Vec<String>,
+    /// Set for a parent: a pool that gives each node a subnet, and no address itself.
+    pub per_node: Option<PerNode>,
+}
+
+/// How a parent is divided. An index counts from the first address of a subnet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PerNode {
+    /// Prefix length of the subnets.
+    pub prefix: u8,
+    /// Index of each subnet's gateway.
+    pub gateway_index: Option<u32>,
+    /// First and last index of the addresses that no subnet hands out.
+    pub exclude: Vec<(u32, u32)>,
+    /// A node gets a subnet with its first ADD. Otherwise an operator must declare one.
+    pub assign: bool,
+}
+
+/// Why a pool or group gives no address to a request.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Misfit {
+    /// The pool names other nodes.
+    #[error("it is for other nodes")]
+    Node,
+    /// The pool names other namespaces.
+    #[error("it is for other namespaces")]
+    Namespace,
+    /// The node lacks this label.
+    #[error("it is for nodes with the label {0}={1}")]
+    Label(String, String),
+    /// The labels of the node are not known.
+    #[error("it depends on labels, and the node's labels are not set")]
+    LabelsUnknown,
+    /// No pool of a group fits.
+    #[error("all its pools are for other nodes or namespaces")]
+    Group,
+    /// The parent assigns no subnets by itself.
+    #[error("no subnet is declared for the node")]
+    NoSubnetDeclared,
+    /// The parent has no subnet that it could assign.
+    #[error("it has no subnet left for the node")]
+    NoSubnetLeft,
+    /// An inline range has the network of a pool that it cannot use.
+    #[error("its network is that of a subnet, or of a pool with limits")]
+    Range,
+    /// The target of a migration cannot have this address of its virtual machine.
+    #[error("the virtual machine has {0} in another pod, and cannot take it to this node")]
+    Migration(IpAddr),
+}
+
+impl Misfit {
+    /// What to do, in at most [`MAX_REMEDY_CHARS`](quorate_proto::limits::MAX_REMEDY_CHARS).
+    pub fn remedy(&self) -> &'static str {
+        match self {
+            Misfit::LabelsUnknown => "set the node's labels with `quoratectl node label`",
+            Misfit::Node => "add a pool for this node, or use another node",
+            Misfit::Namespace => "add a pool for this namespace to the network",
+            Misfit::Label(..) | Misfit::Group => {
+                "check the node's labels, or add a pool for such pods"
+            }
+            Misfit::NoSubnetDeclared => "declare a subnet for this node with `quoratectl apply`",
+            Misfit::NoSubnetLeft => "retire nodes that are gone, or widen the pool",
+            Misfit::Range => "use another range, or change the limits of that pool",
+            Misfit::Migration(_) => "migrate to a node of the same pool, or restart the VM",
+        }
+    }
+}
+
+/// The node and the namespace of a request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Asker<'a> {
+    pub(crate) node: &'a NodeKey,
+    pub(crate) namespace: &'a str,
+}
+
+impl Placement {
+    /// Whether only some requests get the pool's addresses. They are then closed to other pools.
+    pub fn is_limited(&self) -> bool {
+        !self.nodes.is_empty()
+            || !self.node_labels.is_empty()
+            || !self.namespaces.is_empty()
+            || self.per_node.is_some()
+    }
+
+    /// Cluster and name of each namespace. An empty cluster stands for every cluster.
+    pub(crate) fn namespaces(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.namespaces.iter().map(|text| text.rsplit_once('/').unwrap_or(("", text)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::limits::MAX_REMEDY_CHARS;
+
+    use super::*;
+
+    #[test]
+    fn a_remedy_is_never_cut_in_the_middle_of_a_command() {
+        for misfit in [
+            Misfit::Group,
+            Misfit::LabelsUnknown,
+            Misfit::NoSubnetDeclared,
+            Misfit::NoSubnetLeft,
+            Misfit::Range,
+            Misfit::Migration([10, 0, 0, 1].into()),
+        ] {
+            assert!(misfit.remedy().chars().count() <= MAX_REMEDY_CHARS, "{misfit:?}");
+        }
+    }
+}

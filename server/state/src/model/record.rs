@@ -1,0 +1,317 @@
+//! The records of the state, which a checkpoint stores and loads.
+//!
+//! Records are immutable and shared: `apply` replaces a record and also returns the new one in its
+//! [`Changes`](crate::Changes). It can be written to disk without a lock on the state.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use crate::model::command::{HandoverSpec, PoolSpec, ReportedAddress, ReservationSpec};
+use crate::model::types::{
+    AddressKey, AttachmentKey, ClusterTime, Dns, Kept, Netns, NodeKey, Pod, PoolKey, Revision,
+    Route, Stamp,
+};
+
+/// The key of a record.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Key {
+    /// The one [`Cluster`] record.
+    Cluster,
+    /// A [`Pool`].
+    Pool(PoolKey),
+    /// The last address that a sequential pool has handed out.
+    Cursor(PoolKey),
+    /// An [`Allocation`].
+    Allocation(AttachmentKey),
+    /// A [`Fence`].
+    Fence(AttachmentKey),
+    /// A [`Node`].
+    Node(NodeKey),
+    /// A [`Cooling`] address.
+    Cooling(AddressKey),
+    /// A [`Reservation`], by its first address.
+    Reservation(AddressKey),
+    /// A [`Handover`], by its first address.
+    Handover(AddressKey),
+    /// The [`Enrolment`] of a node.
+    Enrolment(NodeKey),
+    /// A [`Revocation`], by its subject.
+    Revocation(String),
+    /// The [`Registration`] of a Kubernetes cluster, by its name.
+    Registration(String),
+    /// The [`Labels`] of a node. They are not in its [`Node`] record, for which a recovery would wait.
+    Labels(NodeKey),
+}
+
+/// Facts about the whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cluster {
+    /// Id of the cluster; empty until it is initialized.
+    pub cluster_id: String,
+    /// Id of the last initialization or restore; empty until the cluster is initialized.
+    pub incarnation: String,
+    /// The cluster clock.
+    pub clock: ClusterTime,
+    /// Revision of the last command that was applied.
+    pub revision: Revision,
+    /// The cluster's version, which all members support (docs/develop/replication.md#versions); 0
+    /// until the cluster is initialized.
+    pub version: u32,
+    /// When the recovery began, if the cluster is recovering (docs/develop/semantics.md#recovery).
+    /// Nodes may have addresses that it does not know, so it assigns no new ones.
+    pub recovering: Option<Revision>,
+    /// When a pool or handover was last added or widened during a recovery. A report that began
+    /// earlier may lack foreign addresses in it.
+    pub widened: Option<Revision>,
+}
+
+/// A pool.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pool {
+    /// Its definition.
+    pub spec: PoolSpec,
+    /// Revision that created the pool.
+    pub created: Revision,
+    /// Revision of the last change.
+    pub updated: Revision,
+    /// Created by the cluster: for an inline range, or as a subnet that no operator has declared.
+    pub inline: bool,
+    /// Wall clock of the last change, in milliseconds since 1970; 0 below cluster version 2.
+    pub changed_wall_ms: u64,
+    /// The operator who made that change; empty if unknown.
+    pub changed_by: String,
+    /// Wall clock at which an agent last found that another plugin had given one of its addresses
+    /// outside a handover; 0 if none has since the last handover. For people only.
+    pub foreign_wall_ms: u64,
+    /// The parts of it that ADDs have asked for. For people only.
+    pub ranges: Vec<AskedRange>,
+}
+
+/// The addresses of a pool from which one network takes, by the bounds and exclusions in its
+/// configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AskedRange {
+    /// Name of the CNI network.
+    pub network: String,
+    /// First and last address of each part, in order.
+    pub parts: Vec<(IpAddr, IpAddr)>,
+}
+
+impl Pool {
+    /// A pool that is not stored yet.
+    pub(crate) fn of(spec: PoolSpec) -> Pool {
+        let (created, updated) = Default::default();
+        Pool {
+            spec,
+            created,
+            updated,
+            inline: false,
+            changed_wall_ms: 0,
+            changed_by: String::new(),
+            foreign_wall_ms: 0,
+            ranges: Vec::new(),
+        }
+    }
+}
+
+/// The addresses of an attachment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Allocation {
+    /// The owner.
+    pub attachment: AttachmentKey,
+    /// Its pod.
+    pub pod: Pod,
+    /// Its network namespace.
+    pub netns: Netns,
+    /// Kernel boot id of the node at the time of the ADD.
+    pub boot_id: String,
+    /// Machine id of the node.
+    pub machine_id: String,
+    /// Stamp of the ADD that created the allocation.
+    pub made: Stamp,
+    /// Largest stamp of the ADDs that created or repeated it.
+    pub latest: Stamp,
+    /// Revision of the last change.
+    pub revision: Revision,
+    /// Wall clock at the time of creation, in milliseconds since 1970: for people only.
+    pub made_wall_ms: u64,
+    /// All addresses that it owns: one for each slot, and those that it keeps for a guest.
+    pub addresses: Vec<Assigned>,
+    /// Where they come from.
+    pub origin: Origin,
+    /// Its pod has a numbered name, and got an address back that waited for that name.
+    pub has_returned: bool,
+}
+
+impl Allocation {
+    /// Whether another plugin gave the addresses.
+    pub fn is_foreign(&self) -> bool {
+        self.origin != Origin::Given
+    }
+
+    /// The addresses on its interface, one for each slot.
+    pub fn own(&self) -> impl Iterator<Item = &Assigned> {
+        self.addresses.iter().filter(|held| held.kept.is_none())
+    }
+
+    /// The addresses that it keeps for the guest of its virtual machine.
+    pub fn kept(&self) -> impl Iterator<Item = &Assigned> {
+        self.addresses.iter().filter(|held| held.kept.is_some())
+    }
+}
+
+/// Where the addresses of an allocation come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Origin {
+    /// This cluster gave them.
+    #[default]
+    Given,
+    /// Another plugin gave them. Machine, boot, network namespace and stamps are empty.
+    Imported,
+    /// Another plugin gave them, and the node has completed the allocation.
+    Confirmed,
+}
+
+/// One address of an allocation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Assigned {
+    /// The address, with the prefix length of its pool.
+    pub address: IpNet,
+    /// The gateway of the pool or inline range, if it has one.
+    pub gateway: Option<IpAddr>,
+    /// The pool that gave the address.
+    pub pool: PoolKey,
+    /// Routes of the pool; none for an inline range. One without a destination stands for a router
+    /// that only the plugin's configuration names.
+    pub routes: Vec<Route>,
+    /// Resolver settings of the pool; none for an inline range.
+    pub dns: Dns,
+    /// Set if the address is not on the interface, but an earlier launcher pod had it.
+    pub kept: Option<Kept>,
+}
+
+impl Assigned {
+    /// Whether it is this address.
+    pub fn is(&self, space: &str, address: IpAddr) -> bool {
+        self.pool.space == space && self.address.addr() == address
+    }
+}
+
+/// A fence refuses every ADD of its attachment whose stamp is not newer than `stamp`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fence {
+    /// Highest stamp of the DELs and aborts of the attachment.
+    pub stamp: Stamp,
+    /// Highest stamp that ended the attachment. Lower than `stamp` if an abort only undid an ADD,
+    /// and the attachment kept what it had before.
+    pub ended: Stamp,
+    /// When the fence is merged into the node's floor.
+    pub until: ClusterTime,
+}
+
+impl Fence {
+    /// Whether the attachment has ended. False if an abort only undid an ADD.
+    pub(crate) fn is_end(&self) -> bool {
+        self.ended != Stamp::default()
+    }
+}
+
+/// The record of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Node {
+    /// The highest epoch seen.
+    pub epoch: u64,
+    /// Kernel boot id of the last seen boot; empty if the node never sent one.
+    pub boot_id: String,
+    /// The first epoch of that boot. All stamps of the boot count under it, so that they are
+    /// compared by boot time alone.
+    pub boot_epoch: u64,
+    /// Every ADD of the node with this stamp or a lower one is refused. Replaces expired fences.
+    pub floor: Stamp,
+    /// The highest epoch that ended when an operator retired the node; 0 if it never was retired.
+    /// Stamps of these epochs are out of date, even if they are of the last seen boot.
+    pub retired: u64,
+    /// Retired machines of the node, the latest last. They get no addresses until an operator
+    /// accepts them.
+    pub dead_machines: Vec<String>,
+    /// Revision of the node's last complete report, or of an operator's decision that replaced it.
+    /// It counts only in the recovery in which it was made.
+    pub reported: Revision,
+    /// The node reported an address that may belong to another node, which has not reported yet.
+    pub waits: bool,
+    /// Set if the node has an agent: the revision up to which that has checked its containers for
+    /// the handovers.
+    pub checked: Option<Revision>,
+    /// Set if the last report had foreign addresses: the revision at which it began.
+    pub opened: Option<Revision>,
+    /// When an operator last skipped the node's report, from cluster version 3 on. An allocation that
+    /// has not changed since may have ended in the time that the cluster has lost.
+    pub skipped: Option<Revision>,
+}
+
+/// A released address that is cooling down.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cooling {
+    /// When it was released.
+    pub released: ClusterTime,
+    /// When it is free again. Recomputed if a pool that contains the address changes.
+    pub until: ClusterTime,
+    /// The attachment that had it.
+    pub attachment: AttachmentKey,
+    /// Who gets it back: the uid of the attachment's pod, which may be empty, or the identity for which it
+    /// [waits](crate::State::waits_for).
+    pub waiter: String,
+    /// How much depends on it.
+    pub rank: Rank,
+}
+
+impl Cooling {
+    /// For an address that waits for a virtual machine: whether its launcher pod only kept it. Those that were on an
+    /// interface have a higher rank.
+    pub(crate) fn was_only_kept(&self) -> bool {
+        self.rank == Rank::Unproven
+    }
+}
+
+/// A full pool gives away the cooling addresses of a lower rank first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    /// It waits for no pod, or for a numbered name that has never returned, as that of a batch job.
+    #[default]
+    Unproven = 0,
+    /// It waits for a numbered name that has returned before.
+    Returned = 1,
+    /// It waits for a virtual machine or a configured identity.
+    Named = 2,
+}
+
+impl Rank {
+    /// All ranks, the lowest first.
+    pub const ALL: [Rank; 3] = [Rank::Unproven, Rank::Returned, Rank::Named];
+}
+
+/// A reservation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reservation {
+    /// Its definition.
+    pub spec: ReservationSpec,
+    /// Revision that created it.
+    pub revision: Revision,
+}
+
+/// A handover.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Handover {
+    /// Its definition.
+    pub spec: HandoverSpec,
+    /// Revision of the last change.
+    pub revision: Revision,
+    /// Time of the last change.
+    pub changed: ClusterTime,
+}
+
+/// Whether an assigned address is the reported one.
+pub(crate) fn is_same_address(held: &Assigned, reported: &ReportedAddress) -> bool {
+    held.is(&reported.space, reported.address.addr())
+}

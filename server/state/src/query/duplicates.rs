@@ -1,0 +1,91 @@
+//! Finds addresses that several running pods have. For people only: no decision depends on it.
+//!
+//! The cluster gives no address twice, but another plugin can give one that is in use, and a
+//! recovery can find two containers with one address.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::index::packed::Packed;
+use crate::index::state::State;
+use crate::index::vm::Vm;
+use crate::model::record::{Allocation, Origin};
+use crate::model::types::{AddressKey, AttachmentKey, Kept, Pod};
+
+/// Most users that are returned for one address.
+const MAX_USERS: usize = 8;
+
+/// Most owners of one address that are looked at.
+const LOOKED_AT: usize = 128;
+
+/// A container that has an address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AddressUser {
+    /// Its attachment.
+    pub attachment: AttachmentKey,
+    /// Its pod.
+    pub pod: Pod,
+    /// Where it has the address from.
+    pub origin: Origin,
+}
+
+impl AddressUser {
+    fn of(owner: &Allocation) -> AddressUser {
+        AddressUser {
+            attachment: owner.attachment.clone(),
+            pod: owner.pod.clone(),
+            origin: owner.origin,
+        }
+    }
+
+    /// Whether both stand for one pod or virtual machine. An import may have guessed the container,
+    /// and a static pod has another uid in Kubernetes than on its node.
+    fn is_same(&self, other: &AddressUser) -> bool {
+        let (ours, theirs) = (&self.pod, &other.pod);
+        let is_guess = [self, other]
+            .iter()
+            .any(|one| one.origin == Origin::Imported || one.pod.uid.is_empty());
+        let is_namesake = !ours.name.is_empty()
+            && (&ours.namespace, &ours.name) == (&theirs.namespace, &theirs.name);
+        let is_same_pod = self.attachment.container_id == other.attachment.container_id
+            || (!ours.uid.is_empty() && ours.uid == theirs.uid)
+            || (is_guess && is_namesake);
+        let vm = Vm::of(&self.attachment, ours);
+        (self.attachment.node == other.attachment.node && is_same_pod)
+            || (vm.is_some() && vm == Vm::of(&other.attachment, theirs))
+    }
+}
+
+impl State {
+    /// The addresses that have several users, each with the first of them. `unrecorded` are users
+    /// that only their nodes know. An owner counts unless it `has_stopped`: what is unknown may run.
+    pub fn duplicates(
+        &self,
+        unrecorded: &BTreeMap<AddressKey, Vec<AddressUser>>,
+        has_stopped: impl Fn(&AttachmentKey) -> bool,
+    ) -> impl Iterator<Item = (AddressKey, Vec<AddressUser>)> {
+        let shared = self.sides().flat_map(|(space, family, side)| {
+            let key = move |number: &u128| AddressKey {
+                space: space.to_owned(),
+                address: family.address(*number),
+            };
+            side.shared.keys().map(key)
+        });
+        let places: BTreeSet<AddressKey> = shared.chain(unrecorded.keys().cloned()).collect();
+        places.into_iter().filter_map(move |place| {
+            let (space, address) = (&place.space, place.address);
+            let uses = |owner: &Allocation| {
+                let mut held = owner.addresses.iter().filter(|held| held.kept != Some(Kept::Spare));
+                held.any(|held| held.is(space, address)) && !has_stopped(&owner.attachment)
+            };
+            let owners = self.owners_of(space, address).take(LOOKED_AT).map(Packed::unpack);
+            let owners = owners.filter(|owner| uses(owner)).map(|owner| AddressUser::of(&owner));
+            let mut users: Vec<AddressUser> = Vec::new();
+            for user in owners.chain(unrecorded.get(&place).into_iter().flatten().cloned()) {
+                if users.len() < MAX_USERS && !users.iter().any(|known| known.is_same(&user)) {
+                    users.push(user);
+                }
+            }
+            (users.len() > 1 && !self.is_returned(space, address)).then_some((place, users))
+        })
+    }
+}

@@ -1,0 +1,336 @@
+//! Finds out why an ADD got no address, and what an operator can do about it. Changes nothing.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use quorate_proto::space::DEFAULT_SPACE;
+
+use crate::index::state::State;
+use crate::model::command::{Allocate, ReservationSpec};
+use crate::model::number::number;
+use crate::model::range::{Bounds, usable_span};
+use crate::model::record::Pool;
+use crate::model::types::{NodeKey, PoolKey};
+use crate::rules::allocate::choice::Choice;
+use crate::rules::allocate::fit::resolve;
+use crate::rules::allocate::pick::Search;
+
+/// Most owners, and most reservations, that are examined: a pool may have a million.
+const LOOKED_AT: usize = 1_000;
+
+/// What mainly fills the pools of a slot. Its text says what happened and what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Shortage {
+    /// Released addresses are cooling down: a retry gets one of them.
+    CoolingDown,
+    /// The pool is disabled, and no other one can serve the request.
+    Disabled(PoolKey),
+    /// A handover keeps addresses for another plugin.
+    Handover {
+        /// Its network.
+        cidr: IpNet,
+        /// It keeps all of them until an import is complete.
+        importing: bool,
+    },
+    /// The range with this network was given back to another plugin.
+    Returned(IpNet),
+    /// This pool has limits, and closes its addresses to the range that the pod asks for.
+    Closed(PoolKey),
+    /// The node's subnet of this parent is in use.
+    Subnet(PoolKey),
+    /// Reservations keep free addresses from this pod.
+    Reserved {
+        /// Its address space.
+        space: String,
+        /// First address of the largest such reservation.
+        first: IpAddr,
+        /// Its last address.
+        last: IpAddr,
+        /// Its note.
+        note: String,
+    },
+    /// A node that has been silent for long has addresses.
+    Node {
+        /// The node.
+        node: NodeKey,
+        /// How many of the first thousand.
+        held: usize,
+        /// What fills the pools if the node is alive.
+        otherwise: Box<Shortage>,
+    },
+    /// The pool's network has free addresses outside the pool's bounds, or among its exclusions.
+    Bounds(PoolKey),
+    /// The whole network of a pool is in use.
+    Network(PoolKey, IpNet),
+    /// A range of the plugin's configuration is in use.
+    Range,
+}
+
+impl Shortage {
+    /// What to do, in at most [`MAX_REMEDY_CHARS`](quorate_proto::limits::MAX_REMEDY_CHARS): pod events have room for little more.
+    pub fn remedy(&self) -> &'static str {
+        match self {
+            Shortage::CoolingDown => "wait: released addresses become free within 5 s",
+            Shortage::Disabled(_) => "the pool is disabled: see `quoratectl pool enable`",
+            Shortage::Handover { .. } => "the range is in a handover: see `quoratectl doctor`",
+            Shortage::Returned(_) => "the range went back to whereabouts: `quoratectl takeover`",
+            Shortage::Closed(_) => "a pool with limits has the addresses: name it in \"pools\"",
+            Shortage::Subnet(_) => "the subnet of this node is full: use another node",
+            Shortage::Reserved { .. } => "free ones are reserved: `quoratectl reservation list`",
+            Shortage::Node { .. } => "a silent node has some of them: see `quoratectl node list`",
+            Shortage::Bounds(_) => "widen the pool with `quoratectl pool update`",
+            Shortage::Network(..) => "release addresses, or add a second pool",
+            Shortage::Range => "widen the range, or release addresses",
+        }
+    }
+}
+
+impl fmt::Display for Shortage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Shortage::CoolingDown => f.write_str(
+                "released addresses become free within 5 s, and the next attempt gets one",
+            ),
+            Shortage::Disabled(pool) => write!(
+                f,
+                "pool {pool} is disabled: add another pool to the network's configuration, or run `quoratectl pool \
+                 enable {}{}`",
+                pool.name,
+                option_of_space(&pool.space)
+            ),
+            Shortage::Handover { cidr, importing: true } => write!(
+                f,
+                "the handover of {cidr} assigns no address until its import is complete: if `quoratectl import` or \
+                 `quoratectl takeover` was interrupted, run it again"
+            ),
+            Shortage::Handover { cidr, importing: false } => write!(
+                f,
+                "the handover of {cidr} leaves the other addresses to another plugin: finish it with `quoratectl \
+                 takeover`, and add --back if it is a way back"
+            ),
+            Shortage::Returned(cidr) => write!(
+                f,
+                "{cidr} was given back to whereabouts: use that plugin, or move the network with `quoratectl takeover`. \
+                 If whereabouts has no pods there, run `quoratectl takeover --abandon {cidr}`"
+            ),
+            Shortage::Closed(pool) => write!(
+                f,
+                "pool {pool} has limits, and keeps its addresses from other pools and ranges: name it in the \
+                 network's configuration, or use another range"
+            ),
+            Shortage::Subnet(parent) => write!(
+                f,
+                "this node has one subnet of pool {parent}, and that is full: run the pod on another node, or add \
+                 another pool to the network's configuration"
+            ),
+            Shortage::Reserved { space, first, last, note } => {
+                let range =
+                    if first == last { first.to_string() } else { format!("{first}-{last}") };
+                write!(f, "reservation {range} keeps free addresses for others")?;
+                if !note.is_empty() {
+                    write!(f, " ({note})")?;
+                }
+                let space = option_of_space(space);
+                write!(f, ": `quoratectl reservation delete {range}{space}` makes them available")
+            }
+            Shortage::Node { node, held, otherwise } => {
+                write!(
+                    f,
+                    "node {node} has {held} of them and does not call: if it is dead, `quoratectl node retire {node}` \
+                     releases them; if it is alive, {otherwise}"
+                )
+            }
+            Shortage::Bounds(pool) => write!(
+                f,
+                "pool {pool} uses only a part of its network: `quoratectl pool update {}{} --first '' --last '' \
+                 --exclude ''` makes it use all of it",
+                pool.name,
+                option_of_space(&pool.space)
+            ),
+            Shortage::Network(pool, cidr) => full_network(f, pool, *cidr),
+            Shortage::Range => {
+                f.write_str("widen the range in the network's configuration, or release addresses")
+            }
+        }
+    }
+}
+
+fn full_network(f: &mut fmt::Formatter<'_>, pool: &PoolKey, cidr: IpNet) -> fmt::Result {
+    write!(
+        f,
+        "network {cidr} of pool {pool} is full: release addresses, {}or create a second pool and add it to the \
+         network's configuration: \"pools\": [[\"{}\", \"SECOND\"]]",
+        match cidr.supernet().filter(|_| pool.name != cidr.to_string()) {
+            Some(wider) => format!(
+                "widen it with `quoratectl pool update {}{} --cidr {wider}` if those addresses are yours, ",
+                pool.name,
+                option_of_space(&pool.space)
+            ),
+            None => String::new(),
+        },
+        pool.name
+    )
+}
+
+/// The option that a command needs for a pool outside the default space.
+fn option_of_space(space: &str) -> String {
+    if space == DEFAULT_SPACE { String::new() } else { format!(" --space {space}") }
+}
+
+impl State {
+    /// What fills the pools of a slot from which this request got no address. `is_silent` returns
+    /// whether a node is known not to have called for long.
+    pub fn shortage(
+        &self,
+        request: &Allocate,
+        slot: usize,
+        is_silent: impl Fn(&NodeKey) -> bool,
+    ) -> Option<Shortage> {
+        let slots = resolve(self, request).ok()?;
+        let (disabled, enabled): (Vec<_>, Vec<_>) =
+            slots.get(slot)?.iter().cloned().partition(|choice| choice.disabled);
+        let is_needed = |choice: &Choice| {
+            enabled.is_empty() || request.requested.iter().any(|wanted| choice.can_hold(*wanted))
+        };
+        if let Some(choice) = disabled.into_iter().find(is_needed) {
+            let parent = self.parent_of_choice(&choice).filter(|parent| parent.spec.disabled);
+            return Some(Shortage::Disabled(parent.map_or(choice.pool, |it| it.spec.key.clone())));
+        }
+        let choices = &enabled;
+        let search = Search::new(self, request, &slots, self.clock());
+        if choices.iter().any(|choice| search.has_cooling(choice, LOOKED_AT)) {
+            return Some(Shortage::CoolingDown);
+        }
+        let closing = choices.iter().find_map(|Choice { pool, span, .. }| {
+            self.side(&pool.space, span.family)?.handovers.closing(span.first, span.last)
+        });
+        if let Some(spec) = closing.map(|handover| &handover.spec) {
+            return Some(match spec.returned {
+                true => Shortage::Returned(spec.cidr),
+                false => Shortage::Handover { cidr: spec.cidr, importing: spec.importing },
+            });
+        }
+        let closed = choices.iter().find_map(|choice| {
+            let Choice { pool, span, .. } = choice;
+            Some(pool.beside(
+                choice.closed_in(self.side(&pool.space, span.family)?, span.first, span.last)?.1,
+            ))
+        });
+        let parent = || Some(self.parent_of_choice(choices.last()?)?.spec.key.clone());
+        let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices));
+        if let Some(kept) = kept.or_else(|| parent().map(Shortage::Subnet)) {
+            return Some(kept);
+        }
+        let full = choices.iter().find_map(|choice| self.outside_bounds(&search, choice));
+        let full = full.unwrap_or_else(|| {
+            let named = choices.iter().find(|choice| choice.inline.is_none());
+            named.map_or(Shortage::Range, |named| Shortage::Network(named.pool.clone(), named.cidr))
+        });
+        Some(match self.holder(request, choices, is_silent) {
+            Some((node, held)) => Shortage::Node { node, held, otherwise: Box::new(full) },
+            None => full,
+        })
+    }
+
+    fn parent_of_choice(&self, choice: &Choice) -> Option<&Arc<Pool>> {
+        self.parent_of(&choice.new_subnet.as_ref().or_else(|| self.pool(&choice.pool))?.spec)
+    }
+
+    /// The reservation that keeps most free addresses from this request, if all reservations
+    /// together keep at least as many as are in use.
+    fn reserved(&self, search: &Search<'_, '_>, choices: &[Choice]) -> Option<Shortage> {
+        let (mut all, mut owned, mut most) = (0_u128, 0_u128, None);
+        for choice in choices {
+            let Some(side) = self.side(&choice.pool.space, choice.span.family) else { continue };
+            let (first, last) = (choice.span.first, choice.span.last);
+            owned = owned.saturating_add(side.owned_in(first, last).into());
+            let before = side.reservation_over(first).filter(|one| number(one.spec.first) < first);
+            let inside = side.reservations.range(first..=last).map(|(_, inside)| inside);
+            let others = before.into_iter().chain(inside).take(LOOKED_AT);
+            for one in others.filter(|one| !search.is_ours(one)) {
+                let (from, to) = (number(one.spec.first), number(one.spec.last));
+                let Some(part) = choice.span.intersection(from, to) else { continue };
+                let taken = side.taken.covered(part.first, part.last);
+                let excluded = choice.exclude.covered(part.first, part.last);
+                let free = part.size().saturating_sub(taken).saturating_sub(excluded);
+                all = all.saturating_add(free);
+                if free > 0 && most.as_ref().is_none_or(|(other, _)| free > *other) {
+                    most = Some((free, one.spec.clone()));
+                }
+            }
+        }
+        let (_, spec) = most.filter(|_| all >= owned)?;
+        let ReservationSpec { space, first, last, note, .. } = spec;
+        Some(Shortage::Reserved { space, first, last, note })
+    }
+
+    /// The silent node that has most of the addresses, with their number.
+    fn holder(
+        &self,
+        request: &Allocate,
+        choices: &[Choice],
+        is_silent: impl Fn(&NodeKey) -> bool,
+    ) -> Option<(NodeKey, usize)> {
+        let mut held: BTreeMap<NodeKey, usize> = BTreeMap::new();
+        let mut left = LOOKED_AT;
+        for choice in choices {
+            let Some(side) = self.side(&choice.pool.space, choice.span.family) else { continue };
+            let owners = side.owners.range(choice.span.first..=choice.span.last).take(left);
+            for (_, owner) in owners {
+                *held.entry(owner.attachment().node).or_default() += 1;
+                left -= 1;
+            }
+        }
+        held.remove(&request.attachment.node);
+        held.into_iter().filter(|(node, _)| is_silent(node)).max_by_key(|(_, held)| *held)
+    }
+
+    /// Whether a named pool would have a free address if it used all of its network.
+    fn outside_bounds(&self, search: &Search<'_, '_>, choice: &Choice) -> Option<Shortage> {
+        let pool = self.pool(&choice.pool).filter(|_| choice.inline.is_none())?;
+        let bounds = Bounds { whole_prefix: pool.spec.whole_prefix, ..Bounds::default() };
+        let span = usable_span(choice.cidr, bounds).ok()?;
+        let whole = Choice { span, exclude: Arc::default(), ..choice.clone() };
+        let has_more = search.has_free(&whole);
+        has_more.then(|| Shortage::Bounds(choice.pool.clone()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_proto::limits::MAX_REMEDY_CHARS;
+
+    use super::*;
+
+    #[test]
+    fn a_remedy_is_never_cut_in_the_middle_of_a_command() {
+        let node =
+            Shortage::Node { node: NodeKey::default(), held: 1, otherwise: Shortage::Range.into() };
+        let pool = PoolKey::default();
+        let network = Shortage::Network(pool.clone(), "10.0.0.0/8".parse().unwrap());
+        let reserved = Shortage::Reserved {
+            space: String::new(),
+            first: [10, 0, 0, 1].into(),
+            last: [10, 0, 0, 1].into(),
+            note: String::new(),
+        };
+        for other in [
+            Shortage::CoolingDown,
+            reserved,
+            node,
+            Shortage::Handover { cidr: IpNet::default(), importing: false },
+            Shortage::Returned(IpNet::default()),
+            Shortage::Disabled(pool.clone()),
+            Shortage::Closed(pool.clone()),
+            Shortage::Subnet(pool.clone()),
+            Shortage::Bounds(pool),
+            network,
+            Shortage::Range,
+        ] {
+            assert!(other.remedy().chars().count() <= MAX_REMEDY_CHARS, "{other:?}");
+        }
+    }
+}

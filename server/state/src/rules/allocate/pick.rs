@@ -1,0 +1,529 @@
+//! Picks the addresses for a request. Changes nothing; the caller assigns them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use quorate_proto::limits::MAX_SLOTS;
+
+use crate::index::cidrs::CoolingKey;
+use crate::index::hold::Hold;
+use crate::index::intervals::Intervals;
+use crate::index::lookup::PoolCounters;
+use crate::index::space::FamilyIndex;
+use crate::index::state::State;
+use crate::model::command::Allocate;
+use crate::model::number::{Family, Span, number};
+use crate::model::outcome::Refusal;
+use crate::model::record::Reservation;
+use crate::model::types::{ClusterTime, Kept, Order, PoolKey};
+use crate::rules::allocate::choice::{Choice, Pick, own_gateways};
+use crate::rules::guests::Launchers;
+use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
+
+/// Picks one address for each slot.
+pub(crate) fn pick<'a>(
+    state: &State,
+    request: &Allocate,
+    slots: &'a [Vec<Choice>],
+    now: ClusterTime,
+) -> Result<Vec<Pick<'a>>, Refusal> {
+    let mut picks: Vec<Option<Pick<'a>>> = vec![None; slots.len()];
+    let mut search = Search::new(state, request, slots, now);
+    for address in &request.requested {
+        let served = |slot: usize| picks.get(slot).is_some_and(Option::is_some);
+        let (slot, choice) = search.place_requested(slots, served, *address)?;
+        if let Some(pick) = picks.get_mut(slot) {
+            *pick = Some(search.take(choice, *address));
+        }
+    }
+    for (slot, (choices, pick)) in slots.iter().zip(&mut picks).enumerate() {
+        if pick.is_none() {
+            *pick = search.pick_free(choices);
+        }
+        if pick.is_none() {
+            return Err(search.exhausted(slot, choices));
+        }
+    }
+    Ok(picks.into_iter().flatten().collect())
+}
+
+/// The search for free addresses for one request.
+pub(crate) struct Search<'s, 'a> {
+    state: &'s State,
+    request: &'s Allocate,
+    now: ClusterTime,
+    /// Addresses whose cool-down is over by `now` but has not been ended yet. Empty in a command,
+    /// which ends them first.
+    due: BTreeSet<(&'s str, Family, u128)>,
+    /// Addresses that are reserved for one of these names are available.
+    names: Vec<String>,
+    gateways: BTreeSet<IpAddr>,
+    /// The other routers of the request. A pod may get one if an operator has allowed that.
+    routers: Vec<IpAddr>,
+    /// The other launcher pods of the pod's virtual machine.
+    launchers: Launchers,
+    /// Addresses picked so far, in whatever space: an interface cannot use the same address twice.
+    picked: BTreeSet<IpAddr>,
+    /// Cursors of sequential pools after the picks so far.
+    cursors: BTreeMap<&'a PoolKey, IpAddr>,
+}
+
+/// The next free number, and how many taken intervals the search skipped.
+#[derive(Clone, Copy, Debug)]
+struct NextFree {
+    number: Option<u128>,
+    #[cfg_attr(not(test), expect(dead_code, reason = "tests bound the work by it"))]
+    jumps: usize,
+}
+
+impl<'s, 'a> Search<'s, 'a> {
+    pub(crate) fn new(
+        state: &'s State,
+        request: &'s Allocate,
+        slots: &[Vec<Choice>],
+        now: ClusterTime,
+    ) -> Search<'s, 'a> {
+        Search {
+            state,
+            request,
+            now,
+            due: due(state, now),
+            names: state.reservation_names(&request.attachment, &request.pod),
+            gateways: own_gateways(slots),
+            routers: state.routers_of(request, slots),
+            launchers: state.launchers_around(&request.attachment, &request.pod),
+            picked: BTreeSet::new(),
+            cursors: BTreeMap::new(),
+        }
+    }
+
+    fn side(&self, choice: &Choice) -> Option<&'s FamilyIndex> {
+        self.state.side(&choice.pool.space, choice.span.family)
+    }
+
+    fn take(&mut self, choice: &'a Choice, address: IpAddr) -> Pick<'a> {
+        self.picked.insert(address);
+        if choice.order == Order::Sequential {
+            self.cursors.insert(&choice.pool, address);
+        }
+        Pick { choice, address }
+    }
+
+    /// The slot and choice for a requested address.
+    fn place_requested(
+        &self,
+        slots: &'a [Vec<Choice>],
+        served: impl Fn(usize) -> bool,
+        address: IpAddr,
+    ) -> Result<(usize, &'a Choice), Refusal> {
+        let (slot, choice) = slots
+            .iter()
+            .enumerate()
+            .filter(|(slot, _)| !served(*slot))
+            .find_map(|(slot, choices)| {
+                let holding = choices.iter().filter(|choice| choice.can_hold(address));
+                Some((slot, holding.min_by_key(|choice| choice.disabled)?))
+            })
+            .ok_or_else(|| {
+                let open = slots.iter().enumerate().filter(|(slot, _)| !served(*slot));
+                let open: Vec<&Choice> = open.flat_map(|(_, choices)| choices).collect();
+                Refusal::AddressOutsidePools { address, ranges: describe_ranges(&open, address) }
+            })?;
+        if choice.disabled {
+            return Err(self.exhausted(slot, std::slice::from_ref(choice)));
+        }
+        let side = self.side(choice);
+        if self.is_router(side, address) {
+            return Err(Refusal::AddressIsGateway(address));
+        }
+        if self.picked.contains(&address) {
+            return Err(Refusal::AddressTaken {
+                address,
+                holder: self.request.attachment.to_string(),
+            });
+        }
+        match self.hold(choice, address) {
+            Some(hold) => Err(Refusal::AddressTaken { address, holder: hold.to_string() }),
+            None => Ok((slot, choice)),
+        }
+    }
+
+    /// Whether an address is a gateway or next hop of this request, of a pool or of an allocation.
+    fn is_router(&self, side: Option<&FamilyIndex>, address: IpAddr) -> bool {
+        let may_be_pod = || side.is_some_and(|side| side.may_be_router_pod(number(address)));
+        self.gateways.contains(&address)
+            || side.is_some_and(|side| self.state.keeps_out(side, number(address)))
+            || (self.routers.contains(&address) && !may_be_pod())
+    }
+
+    /// The owner, handover, pool or reservation that keeps an address from this request.
+    fn hold(&self, choice: &Choice, address: IpAddr) -> Option<Hold> {
+        let side = self.side(choice)?;
+        if let Some(owner) = side.owners.get(number(address))
+            && !self.state.is_only_kept(self.request, &choice.pool.space, address)
+        {
+            return Some(Hold::Owned(owner.unpack()));
+        }
+        if self.state.is_inner_end(side, choice.cidr, number(address)) {
+            return Some(Hold::network_end(number(address)));
+        }
+        if let Some(handover) = side.handovers.closing(number(address), number(address)) {
+            return Some(Hold::Handover(Arc::clone(handover)));
+        }
+        if let Some((_, pool)) = choice.closed_in(side, number(address), number(address)) {
+            return Some(Hold::Limited(pool.to_owned()));
+        }
+        let reservation = side.reservation_over(number(address))?;
+        (!self.is_ours(reservation)).then(|| Hold::Reserved(Arc::clone(reservation)))
+    }
+
+    pub(crate) fn is_ours(&self, reservation: &Reservation) -> bool {
+        reservation.spec.identity.as_ref().is_some_and(|identity| self.names.contains(identity))
+    }
+
+    /// Picks the best available address of these choices.
+    pub(crate) fn pick_free(&mut self, choices: &'a [Choice]) -> Option<Pick<'a>> {
+        let waiting = self.waiting(choices);
+        let is_reserved = |(choice, number): &(&Choice, u128)| {
+            self.side(choice).is_some_and(|side| side.reservation_over(*number).is_some())
+        };
+        // Of several reserved addresses, the pod gets the one that it had.
+        let (choice, number) = waiting
+            .filter(is_reserved)
+            .or_else(|| self.reserved(choices))
+            .or_else(|| self.kept(choices, Kept::Spare))
+            .or(waiting)
+            .or_else(|| self.released_by_requester(choices))
+            .or_else(|| self.next_in_order(choices))
+            .or_else(|| self.longest_released(choices))
+            .or_else(|| self.kept(choices, Kept::Guest))?;
+        Some(self.take(choice, choice.span.family.address(number)))
+    }
+
+    /// The lowest free address that is reserved for this pod. It may still be cooling down: a pod
+    /// that comes back under its name gets its address back at once
+    /// (docs/develop/semantics.md#cool-down).
+    fn reserved(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
+        choices.iter().find_map(|choice| {
+            let space = self.state.spaces.get(&choice.pool.space)?;
+            let lowest = |name: &String| {
+                space
+                    .reservations_of(name)
+                    .find_map(|reservation| self.lowest_in(choice, reservation))
+            };
+            Some((choice, self.names.iter().filter_map(lowest).min()?))
+        })
+    }
+
+    /// The lowest address of a reservation that a choice can give.
+    fn lowest_in(&self, choice: &Choice, reservation: &Reservation) -> Option<u128> {
+        let spec = &reservation.spec;
+        if Family::of(spec.first) != choice.span.family {
+            return None;
+        }
+        let part = choice.span.intersection(number(spec.first), number(spec.last))?;
+        let free = self.next_free(choice, part.first, part.last).number;
+        let cooling = self.side(choice)?.cooling.range(part.first..=part.last);
+        let cooling =
+            cooling.map(|(number, _)| *number).find(|number| self.allows(choice, *number));
+        free.into_iter().chain(cooling).min()
+    }
+
+    /// The address that waits for this interface of the pod's identity; of several, the one released
+    /// last.
+    fn waiting(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
+        let Allocate { attachment, pod, live_migration, .. } = self.request;
+        let identity = self.state.returning_identity(attachment, pod)?;
+        // After an earlier migration the guest uses the address that waits. A target pod that got it
+        // could reset the guest's connections, which this network has not agreed to.
+        if !live_migration && self.state.launchers(attachment, pod).next().is_some() {
+            return None;
+        }
+        let newest = choices.iter().filter_map(|choice| {
+            let mut cooling = self.side(choice)?.cooling_for(&identity, &attachment.ifname);
+            Some((choice, cooling.find(|(_, number)| self.allows(choice, *number))?))
+        });
+        newest
+            .min_by_key(|(_, (released, _))| *released)
+            .map(|(choice, (_, number))| (choice, number))
+    }
+
+    /// The lowest address that the pod's virtual machine keeps for this reason, and has on no
+    /// interface. With spare ones, a machine needs three addresses however often it migrates.
+    fn kept(&self, choices: &'a [Choice], why: Kept) -> Option<(&'a Choice, u128)> {
+        choices.iter().find_map(|choice| {
+            let space = &choice.pool.space;
+            let fits = |address: &IpAddr| {
+                choice.span.contains(*address)
+                    && self.allows(choice, number(*address))
+                    && self.state.is_only_kept(self.request, space, *address)
+            };
+            let kept = self.launchers.keeping(why).filter(|held| held.pool.space == *space);
+            Some((choice, number(kept.map(|held| held.address.addr()).filter(fits).min()?)))
+        })
+    }
+
+    /// An address that this attachment or pod interface released itself and that is still cooling
+    /// down.
+    fn released_by_requester(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
+        let Allocate { attachment, pod, .. } = self.request;
+        choices.iter().find_map(|choice| {
+            let released = self.side(choice)?.released_by(attachment, self.state.usable_uid(pod));
+            let number = released.into_iter().find(|number| self.allows(choice, *number))?;
+            Some((choice, number))
+        })
+    }
+
+    /// The next free address, by the pool's order, of the first choice that has one.
+    fn next_in_order(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
+        choices.iter().find_map(|choice| {
+            let Span { first, last, .. } = choice.span;
+            let start = self.after_cursor(choice).unwrap_or(first);
+            let ahead = self.next_free(choice, start, last).number;
+            let number = ahead.or_else(|| {
+                let before = start.checked_sub(1).filter(|before| *before >= first)?;
+                self.next_free(choice, first, before).number
+            })?;
+            Some((choice, number))
+        })
+    }
+
+    /// The position after a sequential pool's cursor, if it is inside the range.
+    fn after_cursor(&self, choice: &Choice) -> Option<u128> {
+        if choice.order != Order::Sequential {
+            return None;
+        }
+        let cursor =
+            self.cursors.get(&choice.pool).or_else(|| self.state.cursors.get(&choice.pool))?;
+        let next = number(*cursor).checked_add(1)?;
+        (choice.span.first <= next && next <= choice.span.last).then_some(next)
+    }
+
+    /// Whether a choice's range has a free address.
+    pub(crate) fn has_free(&self, choice: &Choice) -> bool {
+        self.next_free(choice, choice.span.first, choice.span.last).number.is_some()
+    }
+
+    /// Whether one of the first `looked_at` cooling addresses of a choice will be available to this
+    /// request.
+    pub(crate) fn has_cooling(&self, choice: &Choice, looked_at: usize) -> bool {
+        let cooling = self.side(choice).map(|side| &side.cooling);
+        let cooling =
+            cooling.into_iter().flat_map(|all| all.range(choice.span.first..=choice.span.last));
+        cooling.take(looked_at).any(|(number, _)| self.allows(choice, *number))
+    }
+
+    /// The cooling address of the lowest rank that was released longest ago, if its shortest
+    /// cool-down is over. To wait some seconds for it is better than to take one of a higher rank.
+    fn longest_released(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
+        let ((_, released, number), choice) = choices
+            .iter()
+            .filter_map(|choice| Some((self.longest_released_of(choice)?, choice)))
+            .min_by_key(|((rank, released, number), choice)| {
+                (*rank, *released, choice.span.family, *number)
+            })?;
+        (released.plus_ms(FORCED_REUSE_AFTER_MS) <= self.now).then_some((choice, number))
+    }
+
+    fn longest_released_of(&self, choice: &Choice) -> Option<CoolingKey> {
+        let side = self.side(choice).filter(|_| !choice.disabled)?;
+        let is_allowed = |(_, _, number): &CoolingKey| self.allows(choice, *number);
+        let net = Span::of_net(choice.cidr);
+        if let Some(cidr) = side.cidrs.get(choice.cidr.prefix_len(), net) {
+            return cidr.cooling.iter().copied().find(is_allowed);
+        }
+        // No pool with this network exists yet, so there is no index.
+        let cooling = side.cooling.range(choice.span.first..=choice.span.last);
+        cooling.map(|(number, it)| (it.rank, it.released, *number)).filter(is_allowed).min()
+    }
+
+    /// Whether a choice may hand out a number. Ignores its present owner and its cool-down.
+    fn allows(&self, choice: &Choice, number: u128) -> bool {
+        choice.span.first <= number
+            && number <= choice.span.last
+            && self.blocked_up_to(choice, number).is_none()
+    }
+
+    /// If a number is excluded, a gateway, already picked, closed by a handover or another pool, or
+    /// reserved for others: the last number that is blocked for the same reason. A disabled pool blocks all.
+    fn blocked_up_to(&self, choice: &Choice, number: u128) -> Option<u128> {
+        if choice.disabled {
+            return Some(choice.span.last);
+        }
+        if let Some(last) = choice.exclude.last_of(number) {
+            return Some(last);
+        }
+        let address = choice.span.family.address(number);
+        let side = self.side(choice);
+        if self.picked.contains(&address) || self.is_router(side, address) {
+            return Some(number);
+        }
+        let side = side?;
+        if self.state.is_inner_end(side, choice.cidr, number) {
+            return Some(number);
+        }
+        if let Some(last) = side.handovers.closed_up_to(number) {
+            return Some(last);
+        }
+        if let Some((last, _)) = choice.closed_in(side, number, number) {
+            return Some(last);
+        }
+        let reservation = side.reservation_over(number)?;
+        (!self.is_ours(reservation)).then(|| crate::model::number::number(reservation.spec.last))
+    }
+
+    /// The last number from `number` to `last` that comes before one whose cool-down is over.
+    fn up_to_due(&self, choice: &Choice, number: u128, last: u128) -> Option<u128> {
+        let place = |number| (choice.pool.space.as_str(), choice.span.family, number);
+        match self.due.range(place(number)..=place(last)).next() {
+            None => Some(last),
+            Some((_, _, due)) => due.checked_sub(1).filter(|before| *before >= number),
+        }
+    }
+
+    /// The lowest free number in a part of a choice's range.
+    fn next_free(&self, choice: &Choice, first: u128, last: u128) -> NextFree {
+        let side = self.side(choice);
+        let mut next = Some(first);
+        let mut jumps = 0;
+        while let Some(number) = next.filter(|number| *number <= last) {
+            let taken = side.and_then(|side| side.taken.last_of(number));
+            let taken = taken.and_then(|last| self.up_to_due(choice, number, last));
+            match taken.or_else(|| self.blocked_up_to(choice, number)) {
+                None => return NextFree { number: Some(number), jumps },
+                Some(end) => next = end.checked_add(1),
+            }
+            jumps += 1;
+        }
+        NextFree { number: None, jumps }
+    }
+
+    fn exhausted(&self, slot: usize, choices: &[Choice]) -> Refusal {
+        let (pools, PoolCounters { capacity, allocated, cooling }) = self.holdings(choices);
+        // A group can stand for more pools than the status of a call has room for.
+        let more = (pools.len() > MAX_SLOTS).then(|| "...".to_owned());
+        let pools = pools.into_iter().take(MAX_SLOTS).map(PoolKey::to_string);
+        let pools: Vec<String> = pools.chain(more).collect();
+        Refusal::PoolExhausted { slot, pools: pools.join(","), allocated, capacity, cooling }
+    }
+
+    /// The pools of a slot, and the counters of their ranges added up.
+    pub(crate) fn holdings<'c>(&self, choices: &'c [Choice]) -> (Vec<&'c PoolKey>, PoolCounters) {
+        let mut pools: Vec<&PoolKey> = Vec::new();
+        let mut sum = PoolCounters::default();
+        for choice in choices {
+            let seen = pools.contains(&&choice.pool);
+            if !seen {
+                pools.push(&choice.pool);
+            }
+            if seen && choice.inline.is_none() {
+                continue;
+            }
+            let counters = self.count(choice);
+            sum.allocated = sum.allocated.saturating_add(counters.allocated);
+            sum.capacity = sum.capacity.saturating_add(counters.capacity);
+            sum.cooling = sum.cooling.saturating_add(counters.cooling);
+        }
+        (pools, sum)
+    }
+
+    fn count(&self, choice: &Choice) -> PoolCounters {
+        let exclude = self.exclusions(choice);
+        let (allocated, cooling) = self.state.taken_in(&choice.pool.space, choice.span, &exclude);
+        let capacity = self.state.capacity(choice.span, &exclude, self.side(choice));
+        PoolCounters { capacity, allocated, cooling }
+    }
+
+    /// The exclusions of a choice, with the gateways of the request.
+    pub(crate) fn exclusions(&self, choice: &Choice) -> Intervals {
+        let mut exclude =
+            self.state.with_inner_ends(&choice.pool.space, choice.cidr, &choice.exclude);
+        for gateway in self.gateways.iter().filter(|one| choice.can_hold(**one)) {
+            exclude.insert(number(*gateway), number(*gateway));
+        }
+        exclude
+    }
+}
+
+/// Addresses whose cool-down is over at the time `now`.
+fn due(state: &State, now: ClusterTime) -> BTreeSet<(&str, Family, u128)> {
+    let due = state.cooling_ends.iter().take_while(|(until, _)| *until <= now);
+    due.map(|(_, key)| (key.space.as_str(), Family::of(key.address), number(key.address))).collect()
+}
+
+/// The addresses that these choices offer, as text. If `wanted` is inside a range, it is an
+/// exclusion.
+pub(crate) fn describe_ranges(choices: &[&Choice], wanted: IpAddr) -> String {
+    const NAMED: usize = 4;
+    let one = |choice: &&Choice| {
+        let family: Family = choice.span.family;
+        let (first, last) = (family.address(choice.span.first), family.address(choice.span.last));
+        let is_excluded = choice.span.contains(wanted);
+        format!("{first}-{last}{}", if is_excluded { " minus exclusions" } else { "" })
+    };
+    let mut ranges: Vec<String> = choices.iter().take(NAMED).map(one).collect();
+    if choices.len() > NAMED {
+        ranges.push("...".to_owned());
+    }
+    ranges.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::command::At;
+    use crate::model::command::{Command, InlineRange, PoolChoice, Slot};
+    use crate::model::types::Stamp;
+    use crate::rules::allocate::fit::resolve;
+
+    const TAKEN: u64 = 100_000;
+
+    fn request(container: u64, slots: usize, exclude: &[&str]) -> Allocate {
+        let range = InlineRange {
+            exclude: exclude.iter().map(|net| net.parse().unwrap()).collect(),
+            ..InlineRange::of("fd00::/64".parse().unwrap())
+        };
+        let slot = Slot { choices: vec![PoolChoice::Inline(range)], ..Slot::default() };
+        let mut request = Allocate {
+            stamp: Stamp { epoch: 1, boot_ns: 1 },
+            space: "default".into(),
+            slots: vec![slot; slots],
+            ..Allocate::default()
+        };
+        request.attachment.container_id = container.to_string();
+        request
+    }
+
+    /// The lowest free address for a request, and the number of intervals that the search skipped.
+    fn lowest(state: &State, request: &Allocate) -> (IpAddr, usize) {
+        let slots = resolve(state, request).unwrap();
+        let choice = &slots[0][0];
+        let search = Search::new(state, request, &slots, state.clock());
+        let found = search.next_free(choice, choice.span.first, choice.span.last);
+        (choice.span.family.address(found.number.unwrap()), found.jumps)
+    }
+
+    #[test]
+    fn the_search_skips_taken_intervals_instead_of_testing_each_address() {
+        let mut state = State::new();
+        // Requested by address: a slow search then fails the assertions below instead of hanging
+        // here.
+        for container in 0..TAKEN / 16 {
+            let mut request = request(container, 16, &[]);
+            let first = (0xfd00u128 << 112) + u128::from(container) * 16 + 1;
+            request.requested = (first..first + 16).map(|n| Family::V6.address(n)).collect();
+            let command = Command::Allocate(Box::new(request));
+            state.apply(&command, At::default()).0.unwrap();
+        }
+        let next: IpAddr = "fd00::1:86a1".parse().unwrap();
+        assert_eq!(lowest(&state, &request(0, 1, &[])), (next, 1));
+        // Exclusions inside the taken interval, next to it, and far away.
+        let exclude = ["fd00::10/124", "fd00::1:86a1/128", "fd00::1:86a2/127", "fd00:0:0:0:1::/80"];
+        let next: IpAddr = "fd00::1:86a4".parse().unwrap();
+        assert_eq!(lowest(&state, &request(0, 1, &exclude)), (next, 2));
+        // Half of all addresses: the search skips them in one step.
+        let next: IpAddr = "fd00:0:0:0:8000::".parse().unwrap();
+        assert_eq!(lowest(&state, &request(0, 1, &["fd00::/65"])), (next, 2));
+    }
+}

@@ -1,0 +1,134 @@
+//! The way in: gives each command to the rules of its subject.
+
+use crate::index::state::State;
+use crate::index::stored::{Changes, Record, Write};
+use crate::model::command::{At, Command};
+use crate::model::outcome::{Done, Outcome, Refusal};
+use crate::model::record::Key;
+use crate::model::version::Rule;
+use crate::rules::apply::Apply;
+
+impl Apply<'_> {
+    pub(crate) fn run(
+        state: &mut State,
+        command: &Command,
+        at: At,
+        actor: &str,
+    ) -> (Outcome, Changes) {
+        state.cluster.clock = state.cluster.clock.max(at.clock);
+        state.cluster.revision = at.revision;
+        let mut apply =
+            Apply { state, at, actor, writes: Vec::new(), undo: Vec::new(), events: Vec::new() };
+        apply.fold_due_fences();
+        apply.end_due_cool_downs();
+        quorate_bugs::planted!(FreesBySilence => apply.free_the_silent());
+        let outcome = apply.command(command);
+        apply.remove_unassigned_subnets();
+        (outcome, apply.finish())
+    }
+
+    fn command(&mut self, command: &Command) -> Outcome {
+        match command {
+            Command::Allocate(request) => self.allocate(request),
+            Command::Release(release) => self.release(release),
+            Command::Abort(abort) => self.abort(abort),
+            Command::Collect(collect) => self.collect(collect),
+            Command::RetireNode { node, machine_id, silent_at } => {
+                self.retire_node(node, machine_id.as_deref(), *silent_at)
+            }
+            Command::AcceptNode { node, machine_id } => self.accept_node(node, machine_id),
+            Command::CreatePool(spec) => self.create_pool(spec),
+            Command::UpdatePool { pool, if_revision } => self.update_pool(pool, *if_revision),
+            Command::LabelNode { node, change } => self.label_node(node, change.as_ref()),
+            Command::Declare(declared) => self.declare(declared),
+            Command::ReleaseAddress { place, attachment, if_revision } => {
+                self.release_address(place, attachment, *if_revision)
+            }
+            Command::SetHandover { spec, if_revision, end, checked_by } => {
+                self.set_handover(spec, *if_revision, *end, checked_by.as_ref())
+            }
+            Command::AgentChecked { node, revision } => Ok(self.agent_checked(node, *revision)),
+            Command::Import(all) => self.import(all),
+            Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
+            Command::Access(command) => self.access(command),
+            Command::Note => Ok(Done::Noted),
+            Command::DeletePool(key) => self.delete_pool(key),
+            Command::CreateReservation(spec) => self.create_reservation(spec),
+            Command::DeleteReservation { space, first, last } => {
+                self.delete_reservation(space, *first, *last)
+            }
+            Command::Report(report) => self.report(report),
+            Command::BeginRecovery { of, incarnation } => {
+                if self.state.cluster.incarnation == *of {
+                    let cluster_id = self.state.cluster.cluster_id.clone();
+                    self.state.start_recovery(&cluster_id, incarnation);
+                }
+                Ok(Done::Recovering)
+            }
+            Command::SkipNode(node) => self.skip_node(node),
+            Command::FinishRecovery { nodes } => self.finish_recovery(nodes),
+            Command::RaiseVersion(version) => Ok(self.raise_version(*version)),
+            Command::Initialize { cluster_id, incarnation, version, recovering } => {
+                self.initialize(cluster_id, incarnation, *version, *recovering)
+            }
+        }
+    }
+
+    /// Also brings the records up to the rules that begin with the new version.
+    fn raise_version(&mut self, version: u32) -> Done {
+        let before = self.state.cluster.version;
+        self.state.cluster.version = before.max(version);
+        let begins = |rule: Rule| before < rule.since() && rule.since() <= version;
+        if begins(Rule::WatchesForeign) {
+            // Earlier reports lack the foreign and the kept addresses.
+            self.ask_all_again();
+        }
+        if begins(Rule::DoubtsSkippedNodes) {
+            self.mark_skipped_nodes();
+        }
+        if begins(Rule::KeepsGuestAddresses) {
+            self.keep_cooling_addresses();
+        }
+        if begins(Rule::RanksCooling) {
+            self.rank_cooling_addresses();
+        }
+        Done::Version(self.state.cluster.version)
+    }
+
+    fn initialize(
+        &mut self,
+        cluster_id: &str,
+        incarnation: &str,
+        version: u32,
+        recovering: bool,
+    ) -> Outcome {
+        let cluster = &mut self.state.cluster;
+        if !cluster.cluster_id.is_empty() {
+            return Err(Refusal::AlreadyInitialized);
+        }
+        cluster.cluster_id = cluster_id.to_owned();
+        cluster.incarnation = incarnation.to_owned();
+        cluster.version = version;
+        cluster.recovering = recovering.then_some(self.at.revision);
+        Ok(Done::Initialized)
+    }
+
+    fn finish(self) -> Changes {
+        let cluster = (Key::Cluster, Some(Record::Cluster(self.state.cluster.clone())));
+        let mut records: Vec<_> = self.writes.into_iter().map(Write::into_record).collect();
+        records.push(cluster);
+        Changes { records, events: self.events }
+    }
+}
+
+impl State {
+    /// Applies one command.
+    pub fn apply(&mut self, command: &Command, at: At) -> (Outcome, Changes) {
+        self.apply_as(command, at, "")
+    }
+
+    /// Applies the command of an operator. Pools keep the name of the last one who changed them.
+    pub fn apply_as(&mut self, command: &Command, at: At, actor: &str) -> (Outcome, Changes) {
+        Apply::run(self, command, at, actor)
+    }
+}

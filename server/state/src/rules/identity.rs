@@ -1,0 +1,139 @@
+//! What the identity of a pod means for its addresses (docs/develop/semantics.md#identities).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin, is_cut};
+
+use crate::index::packed::Packed;
+use crate::index::state::State;
+use crate::index::vm::{Vm, is_same_interface, returning};
+use crate::model::record::{Allocation, Cooling, Rank};
+use crate::model::types::{AttachmentKey, Pod};
+use crate::model::version::Rule;
+
+/// The rank of an address that waits for `CLUSTER/NAMESPACE/NAME`, if nothing else is known.
+pub(crate) fn rank_by_name(identity: &str) -> Rank {
+    let name = identity.rsplit('/').next().unwrap_or_default();
+    let is_numbered = Identity::of(name, None).origin == Origin::Numbered;
+    if is_numbered && !name.starts_with(LAUNCHER_PREFIX) { Rank::Unproven } else { Rank::Named }
+}
+
+impl State {
+    /// The identity of a pod, if it is expected to return and the cluster's version knows its kind.
+    fn identity<'a>(&self, pod: &'a Pod) -> Option<Identity<'a>> {
+        let rule = if is_cut(&pod.name) { Rule::NamesLongVms } else { Rule::Identities };
+        returning(pod).filter(|_| self.follows(rule))
+    }
+
+    /// The virtual machine of a launcher pod.
+    pub(crate) fn vm(&self, attachment: &AttachmentKey, pod: &Pod) -> Option<Vm> {
+        self.identity(pod).and_then(|_| Vm::of(attachment, pod))
+    }
+
+    /// Whether the addresses of a pod wait for it only because its name ends in a number.
+    pub(crate) fn is_numbered(&self, pod: &Pod) -> bool {
+        self.identity(pod).is_some_and(|identity| identity.origin == Origin::Numbered)
+    }
+
+    /// The rank of an allocation's own addresses once they are released.
+    pub(crate) fn rank(&self, owner: &Allocation) -> Rank {
+        let identity = self.identity(&owner.pod).filter(|_| self.follows(Rule::RanksCooling));
+        match identity.map(|identity| identity.origin) {
+            Some(Origin::Numbered) if owner.has_returned => Rank::Returned,
+            Some(Origin::Numbered) | None => Rank::Unproven,
+            Some(_) => Rank::Named,
+        }
+    }
+
+    /// `CLUSTER/NAMESPACE/NAME` for which the addresses of this pod wait once they are released.
+    pub fn returning_identity(&self, attachment: &AttachmentKey, pod: &Pod) -> Option<String> {
+        let identity = self.identity(pod)?;
+        Some(format!("{}/{}/{}", attachment.node.cluster, pod.namespace, identity.name))
+    }
+
+    /// `CLUSTER/NAMESPACE/NAME` for which a cooling address waits.
+    pub fn waits_for<'a>(&self, cooling: &'a Cooling) -> Option<&'a str> {
+        Some(cooling.waiter.as_str()).filter(|text| self.reads_as_identity(text))
+    }
+
+    /// The uid under which a pod finds its cooling addresses. Uids and identities share a field, so
+    /// a uid that could be taken for an identity counts as none. Kubernetes makes no such uids.
+    pub(crate) fn usable_uid<'a>(&self, pod: &'a Pod) -> &'a str {
+        if self.reads_as_identity(&pod.uid) { "" } else { &pod.uid }
+    }
+
+    fn reads_as_identity(&self, text: &str) -> bool {
+        self.follows(Rule::Identities) && text.matches('/').nth(1).is_some()
+    }
+
+    /// The identities of the reservations that fit a pod: its name and its identity, each with and
+    /// without its cluster.
+    pub(crate) fn reservation_names(&self, attachment: &AttachmentKey, pod: &Pod) -> Vec<String> {
+        let is_upgraded = self.follows(Rule::Identities);
+        let identity = self.identity(pod).map(|identity| identity.name);
+        let identity = identity.filter(|name| *name != pod.name);
+        let own = (!pod.namespace.is_empty() && !pod.name.is_empty()).then_some(pod.name.as_str());
+        let mut names = Vec::new();
+        for name in own.into_iter().chain(identity) {
+            names.push(format!("{}/{name}", pod.namespace));
+            if is_upgraded {
+                names.push(format!("{}/{}/{name}", attachment.node.cluster, pod.namespace));
+            }
+        }
+        names
+    }
+
+    /// The allocations of the launcher pods of this pod's virtual machine, for the same network and
+    /// interface. The one that changed last comes first.
+    pub(crate) fn launchers(
+        &self,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> impl Iterator<Item = Arc<Allocation>> {
+        let all = self.all_launchers(attachment, pod);
+        all.filter(move |launcher| is_same_interface(&launcher.attachment, attachment))
+    }
+
+    /// The same for all networks and interfaces.
+    pub(crate) fn all_launchers(
+        &self,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> impl Iterator<Item = Arc<Allocation>> + use<'_> {
+        let all = self.vm(attachment, pod).into_iter().flat_map(|vm| self.allocations.of_vm(&vm));
+        // An index knows no cluster version, and may hold pods that are not launcher pods yet.
+        all.map(Packed::unpack).filter(|launcher| self.identity(&launcher.pod).is_some())
+    }
+
+    /// An address of this allocation that must not pass to the pod: other launcher pods have it too,
+    /// and the pod is not one of them.
+    pub(crate) fn kept_by_vm(
+        &self,
+        held: &Allocation,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+    ) -> Option<IpAddr> {
+        let shared = held.addresses.iter().find(|one| {
+            let (space, address) = (&one.pool.space, one.address.addr());
+            let mut given = self.owners_of(space, address).filter(|owner| !owner.is_foreign());
+            self.is_shared(space, address) && given.nth(1).is_some()
+        })?;
+        (!self.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())
+    }
+
+    /// Whether this pod and the owner of an allocation are launcher pods of one virtual machine. Below
+    /// cluster version 3, network and interface must be the same too.
+    pub(crate) fn is_same_vm(
+        &self,
+        attachment: &AttachmentKey,
+        pod: &Pod,
+        other: &Allocation,
+    ) -> bool {
+        let vm = self.vm(attachment, pod);
+        vm.is_some()
+            && vm == self.vm(&other.attachment, &other.pod)
+            && (self.follows(Rule::KeepsGuestAddresses)
+                || is_same_interface(attachment, &other.attachment))
+    }
+}

@@ -1,0 +1,25 @@
+//! The decisions, with one module for each subject. `dispatch` gives them their commands, and `apply` lets them write.
+//!
+//! - `allocate`: ADD. Read this first.
+//! - `release`: DEL, fences, cool-downs and the retirement of nodes; `identity`: addresses that wait for a name.
+//! - `pools`: pools, reservations and labels; `subnets`: a subnet for each node.
+//! - `guests`: the addresses of virtual machines.
+//! - `imports`: addresses from another plugin, and the ranges that are shared with it.
+//! - `access`: the certificates of nodes, and revocations.
+//! - `recovery`: a cluster that has lost allocations which its nodes still know.
+
+mod access;
+pub(crate) mod allocate;
+mod apply;
+mod dispatch;
+mod guests;
+mod identity;
+pub(crate) mod imports;
+#[cfg(feature = "planted-bugs")]
+mod planted;
+mod pools;
+pub(crate) mod recovery;
+pub(crate) mod release;
+mod subnets;
+#[cfg(test)]
+mod tests;

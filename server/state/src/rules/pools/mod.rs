@@ -1,0 +1,257 @@
+//! Creates, changes and deletes pools.
+
+mod declare;
+mod labels;
+mod layout;
+mod plan;
+mod reservation;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ipnet::IpNet;
+
+use crate::index::intervals::exclusions;
+use crate::index::space::{kept_out, next_hops};
+use crate::index::state::State;
+use crate::index::stored::Write;
+use crate::model::command::{DeclaredPool, PoolSpec};
+use crate::model::number::{Family, Span, number};
+use crate::model::outcome::{Done, Outcome, Refusal};
+use crate::model::range::{Bounds, check_exclusions, usable_span};
+use crate::model::record::Pool;
+use crate::model::types::{Order, PoolKey, Revision};
+use crate::model::version::Rule;
+use crate::rules::allocate::choice::Choice;
+use crate::rules::apply::Apply;
+use crate::rules::pools::layout::{Layout, invalid};
+
+impl Apply<'_> {
+    pub(crate) fn create_pool(&mut self, spec: &PoolSpec) -> Outcome {
+        // A script that creates its pools at each run must not fail during a drain.
+        let pool = DeclaredPool { keeps_disabled: !spec.disabled, ..spec.clone().into() };
+        let spec = self.state.completed(&pool);
+        match self.state.pools.get(&spec.key) {
+            Some(there) if there.pool.spec != spec => Err(Refusal::PoolExists {
+                there: there.pool.spec.cidr,
+                asked: spec.cidr,
+                pool: spec.key,
+            }),
+            Some(there) if !there.is_undeclared_subnet() => Ok(Done::Pool(Arc::clone(&there.pool))),
+            _ => self.set_pool(spec, Some(false)),
+        }
+    }
+
+    pub(crate) fn update_pool(
+        &mut self,
+        pool: &DeclaredPool,
+        expected: Option<Revision>,
+    ) -> Outcome {
+        let spec = self.state.completed(pool);
+        let Some(old) = self.state.pool(&spec.key) else {
+            return Err(Refusal::PoolNotFound(spec.key.clone()));
+        };
+        self.state.check_network(&spec)?;
+        let actual = old.updated;
+        if let Some(expected) = expected.filter(|expected| *expected != actual) {
+            let pool = spec.key.clone();
+            return Err(Refusal::RevisionMismatch { pool, expected, actual });
+        }
+        // To choose the node of a subnet is to declare it. To disable it is not.
+        let inline = (old.spec.placement != spec.placement).then_some(false);
+        self.set_pool(spec, inline)
+    }
+
+    /// Checks an operator's definition, and stores it.
+    fn set_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Outcome {
+        self.state.check_settings(&spec)?;
+        Layout::after(self.state, [(&spec.key, Some(&spec))]).check().map_err(|breach| breach.1)?;
+        let pool = self.put_pool(spec, inline);
+        self.settle_subnets(&pool.spec, false);
+        Ok(Done::Pool(pool))
+    }
+
+    pub(crate) fn delete_pool(&mut self, key: &PoolKey) -> Outcome {
+        let Some(old) = self.state.pool(key).cloned() else {
+            return Err(Refusal::PoolNotFound(key.clone()));
+        };
+        let allocated = self.state.in_use(key);
+        if allocated > 0 {
+            return Err(Refusal::PoolInUse { pool: key.clone(), allocated });
+        }
+        let subnets: Vec<_> = self.state.members(key, None).cloned().collect();
+        subnets.iter().for_each(|subnet| self.remove_pool(&subnet.spec.key));
+        self.remove_pool(key);
+        self.update_cool_downs(&old.spec);
+        Ok(Done::PoolDeleted)
+    }
+
+    pub(crate) fn remove_pool(&mut self, key: &PoolKey) {
+        if self.state.cursors.contains_key(key) {
+            self.write(Write::Cursor(key.clone(), None));
+        }
+        self.write(Write::Pool(key.clone(), None));
+    }
+
+    /// The pool of a choice. That of an inline range, and the subnet of a node, are created on first
+    /// use.
+    pub(crate) fn pool_of(&mut self, choice: &Choice) -> Arc<Pool> {
+        if let Some(subnet) = &choice.new_subnet {
+            return self.put_pool(subnet.spec.clone(), Some(true));
+        }
+        if let Some(pool) = self.state.pool(&choice.pool) {
+            return Arc::clone(pool);
+        }
+        let whole_prefix = choice.inline.as_ref().is_some_and(|inline| inline.whole_prefix);
+        let spec = PoolSpec { whole_prefix, ..PoolSpec::of(choice.pool.clone(), choice.cidr) };
+        self.put_pool(spec, Some(true))
+    }
+
+    pub(crate) fn put_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Arc<Pool> {
+        let pool = self.store_pool(spec, inline);
+        self.update_cool_downs(&pool.spec);
+        pool
+    }
+
+    /// Writes a new or changed pool. Without `inline`, it stays what it was.
+    pub(crate) fn store_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Arc<Pool> {
+        let (key, updated) = (spec.key.clone(), self.at.revision);
+        if spec.order != Order::Sequential && self.state.cursors.contains_key(&key) {
+            self.write(Write::Cursor(key.clone(), None));
+        }
+        let old = self.state.pool(&key).cloned();
+        if old.as_ref().is_none_or(|old| old.spec.cidr != spec.cidr) {
+            self.note_widened();
+        }
+        let mut pool = match old {
+            Some(old) => Pool { spec, updated, ..Pool::clone(&old) },
+            None => Pool { created: updated, updated, ..Pool::of(spec) },
+        };
+        pool.inline = inline.unwrap_or(pool.inline);
+        if self.state.follows(Rule::RecordsPoolChanges) {
+            (pool.changed_wall_ms, pool.changed_by) = (self.at.wall_ms, self.actor.to_owned());
+        }
+        let pool = Arc::new(pool);
+        self.write(Write::Pool(key, Some(Arc::clone(&pool))));
+        pool
+    }
+}
+
+impl State {
+    /// Number of addresses in use that keep a pool from being deleted: those that it gave, or those
+    /// that it hands out if these are more. After a recovery, another pool may stand as their giver.
+    /// A parent counts those of its subnets too.
+    pub(crate) fn in_use(&self, key: &PoolKey) -> u64 {
+        let entry = self.pools.get(key).filter(|_| self.follows(Rule::CountsCoveredAddresses));
+        let covered =
+            entry.map_or(0, |entry| self.taken_in(&key.space, entry.span, &entry.exclude).0);
+        let of_subnets = self.members(key, None).map(|it| self.allocations.given(&it.spec.key));
+        covered.max(self.allocations.given(key) + of_subnets.sum::<u64>())
+    }
+
+    /// A definition with the stored settings that it does not set.
+    pub(crate) fn with_kept(&self, pool: &DeclaredPool) -> PoolSpec {
+        let mut spec = pool.spec.clone();
+        if let Some(old) = self.pool(&spec.key) {
+            spec.disabled = if pool.keeps_disabled { old.spec.disabled } else { spec.disabled };
+            if pool.keeps_placement {
+                spec.placement.clone_from(&old.spec.placement);
+            }
+        }
+        spec
+    }
+
+    /// The same, and for a subnet with what it takes from its parent.
+    fn completed(&self, pool: &DeclaredPool) -> PoolSpec {
+        let spec = self.with_kept(pool);
+        match self.division_over(&spec) {
+            Some(parent) => parent.complete(spec),
+            None => spec,
+        }
+    }
+
+    /// Number of addresses in use that a pool hands out `before` a change, and not `after` it.
+    pub fn left_outside(&self, before: &PoolSpec, after: &PoolSpec) -> u64 {
+        let span = |spec: &PoolSpec| usable_span(spec.cidr, Bounds::from(spec)).ok();
+        let Some((old, new)) = span(before).zip(span(after)) else { return 0 };
+        let owned = |span: Span, exclude: &[IpNet]| {
+            self.taken_in(&before.key.space, span, &exclusions(span.family, exclude)).0
+        };
+        let either = [&before.exclude[..], &after.exclude[..]].concat();
+        let inside = old.intersection(new.first, new.last).map_or(0, |both| owned(both, &either));
+        owned(old, &before.exclude).saturating_sub(inside)
+    }
+
+    /// Refuses another network for a stored pool, unless it widens the pool.
+    pub(crate) fn check_network(&self, spec: &PoolSpec) -> Result<(), Refusal> {
+        let PoolSpec { key, cidr, .. } = spec;
+        let old = self.pool(key).map(|old| old.spec.cidr);
+        let Some(old) = old.filter(|old| old != cidr) else { return Ok(()) };
+        let problem = if key.name == old.to_string() {
+            "the pool is named after its network. Create another pool instead".to_owned()
+        } else if !cidr.contains(&old) {
+            format!(
+                "it does not contain {old}. To use fewer addresses, set the first and last one. To move, create another \
+                 pool and run `quoratectl pool drain` on this one"
+            )
+        } else if !self.follows(Rule::WidensPools) {
+            let version = Rule::WidensPools.since();
+            format!("that needs cluster version {version}. Run `quoratectl cluster upgrade` first")
+        } else {
+            return self.check_own_spaces(&key.space, *cidr);
+        };
+        Err(Refusal::PoolImmutable { pool: key.clone(), asked: *cidr, problem })
+    }
+
+    /// Refuses an invalid definition, and one whose gateways are in use.
+    pub(crate) fn check_settings(&self, spec: &PoolSpec) -> Result<(), Refusal> {
+        let PoolSpec { key, cidr, exclude, gateway, .. } = spec;
+        let pool = &Pool::of(spec.clone());
+        let is_tiny = cidr.prefix_len() + 1 >= cidr.max_prefix_len();
+        if is_tiny && !spec.whole_prefix && !spec.placement.nodes.is_empty() {
+            let problem = "is too small for a pool: set its group to a parent if it is a subnet, or else set wholePrefix";
+            return Err(invalid("cidr", cidr, problem));
+        }
+        usable_span(*cidr, Bounds::from(spec))?;
+        check_exclusions(*cidr, exclude)?;
+        if let Some(gateway) = gateway {
+            self.check_gateway(*cidr, *gateway)?;
+        }
+        let is_kept = self.follows(Rule::KeepsNextHops);
+        let hops = if is_kept { next_hops(pool) } else { BTreeSet::new() };
+        // A next hop that the pool already had may be in use since before version 2. Its owner
+        // keeps it, and other settings of the pool can still be changed.
+        let before = self.pool(key).map(|old| next_hops(old)).unwrap_or_default();
+        let new_hops = hops.difference(&before).copied();
+        for address in kept_out(pool).into_iter().chain(new_hops) {
+            let side = self.side(&key.space, Family::of(address));
+            if let Some(owner) = side.and_then(|side| side.owners.get(number(address))) {
+                let holder = owner.unpack().attachment.to_string();
+                return Err(Refusal::GatewayInUse { address, holder });
+            }
+        }
+        Ok(())
+    }
+
+    /// A gateway must be inside its pool's network. That of an IPv6 pool may also be link-local.
+    pub(crate) fn check_gateway(&self, cidr: IpNet, gateway: IpAddr) -> Result<(), Refusal> {
+        let net = Span::of_net(cidr);
+        let is_link_local = matches!(gateway, IpAddr::V6(v6) if v6.is_unicast_link_local());
+        let may_be_link_local = net.family == Family::V6;
+        let problem = match (net.contains(gateway), is_link_local && may_be_link_local) {
+            (true, _) => return Ok(()),
+            (false, true) if self.follows(Rule::LinkLocalGateways) => return Ok(()),
+            (false, true) => format!(
+                "a link-local gateway needs cluster version {}: run `quoratectl cluster upgrade` once all replicas run \
+                 the new build",
+                Rule::LinkLocalGateways.since()
+            ),
+            (false, false) if may_be_link_local => {
+                format!("is outside {cidr}: use a gateway inside it, a link-local one, or none")
+            }
+            (false, false) => format!("is outside {cidr}: use a gateway inside it, or none"),
+        };
+        Err(Refusal::BadRange { field: "gateway", value: gateway.to_string(), problem })
+    }
+}

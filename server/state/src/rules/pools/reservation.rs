@@ -1,0 +1,68 @@
+//! Creates and deletes reservations.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::index::stored::Write;
+use crate::model::command::ReservationSpec;
+use crate::model::number::{Family, number};
+use crate::model::outcome::{Done, Outcome, Refusal};
+use crate::model::record::Reservation;
+use crate::model::types::AddressKey;
+use crate::rules::apply::Apply;
+
+impl Apply<'_> {
+    pub(crate) fn create_reservation(&mut self, spec: &ReservationSpec) -> Outcome {
+        check_reserved_range(spec)?;
+        let (first, last) = (number(spec.first), number(spec.last));
+        let side = self.state.side(&spec.space, Family::of(spec.first));
+        if let Some(there) = side.and_then(|side| side.reservation_in(first, last)) {
+            return if there.spec == *spec {
+                Ok(Done::Reservation(Arc::clone(there)))
+            } else {
+                let (first, last) = (there.spec.first, there.spec.last);
+                Err(Refusal::ReservationExists { first, last })
+            };
+        }
+        Ok(Done::Reservation(self.store_reservation(spec)))
+    }
+
+    pub(crate) fn store_reservation(&mut self, spec: &ReservationSpec) -> Arc<Reservation> {
+        let new = Arc::new(Reservation { spec: spec.clone(), revision: self.at.revision });
+        let key = AddressKey { space: spec.space.clone(), address: spec.first };
+        self.write(Write::Reservation(key, Some(Arc::clone(&new))));
+        new
+    }
+
+    pub(crate) fn delete_reservation(
+        &mut self,
+        space: &str,
+        first: IpAddr,
+        last: IpAddr,
+    ) -> Outcome {
+        let side = self.state.side(space, Family::of(first));
+        let there = side.and_then(|side| side.reservations.get(&number(first)));
+        if there.is_none_or(|there| there.spec.last != last) {
+            return Err(Refusal::ReservationNotFound { first, last });
+        }
+        self.remove_reservation(space, first);
+        Ok(Done::ReservationDeleted)
+    }
+
+    pub(crate) fn remove_reservation(&mut self, space: &str, first: IpAddr) {
+        let key = AddressKey { space: space.to_owned(), address: first };
+        self.write(Write::Reservation(key, None));
+    }
+}
+
+/// Refuses a range that ends before it begins, or in the other family.
+pub(crate) fn check_reserved_range(spec: &ReservationSpec) -> Result<(), Refusal> {
+    if Family::of(spec.first) != Family::of(spec.last) || spec.first > spec.last {
+        return Err(Refusal::BadRange {
+            field: "last",
+            value: spec.last.to_string(),
+            problem: format!("must be {} or a higher address of the same family", spec.first),
+        });
+    }
+    Ok(())
+}

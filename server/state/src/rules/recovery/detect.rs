@@ -1,0 +1,75 @@
+//! Notices by a report that the cluster has lost an allocation, as after old copies of all disks were put back.
+
+use quorate_bugs::planted;
+
+use crate::index::packed::Packed;
+use crate::index::state::State;
+use crate::model::command::{ReportedAddress, ReportedAttachment};
+use crate::model::record::is_same_address;
+use crate::model::types::Stamp;
+use crate::model::version::Rule;
+
+impl State {
+    /// The first record that [proves](State::has_forgotten) a loss. Each comes with the incarnation
+    /// that confirmed it: one of another incarnation proves nothing.
+    pub fn first_forgotten<'a>(
+        &self,
+        records: impl IntoIterator<Item = (&'a str, &'a ReportedAttachment)>,
+    ) -> Option<&'a ReportedAttachment> {
+        let ours = records.into_iter().filter(|(of, _)| *of == self.cluster.incarnation);
+        ours.map(|(_, record)| record).find(|record| self.has_forgotten(record))
+    }
+
+    /// Whether a record proves that the cluster has lost an allocation: the container is alive, its
+    /// addresses are not assigned to it, and there is no sign that the attachment has ended. (Every
+    /// end sets a fence or raises the node's floor.)
+    ///
+    /// Only records of the last seen boot, or of a boot that the cluster does not know, can prove
+    /// it: times of different boots cannot be compared. Always false during a recovery,
+    /// unless the state has lost an upgrade that the record has seen.
+    pub fn has_forgotten(&self, record: &ReportedAttachment) -> bool {
+        // Such an old state cannot tell a lost imported address from one that has ended.
+        if record.cluster_version > self.cluster.version {
+            return true;
+        }
+        let ReportedAttachment { attachment, stamp, boot_id, addresses, gone, .. } = record;
+        let has_not_ended = match self.nodes.get(&attachment.node) {
+            None => true,
+            Some(node) if stamp.epoch > node.epoch => true,
+            Some(node) if boot_id.is_empty() || *boot_id != node.boot_id => false,
+            // The boot started over since, under a higher epoch. Stamps from before cannot be
+            // compared.
+            Some(node) if stamp.epoch < node.boot_epoch => false,
+            Some(node) => {
+                let placed = Stamp { epoch: node.boot_epoch, ..*stamp };
+                let ended = self.fences.get(attachment).map(|fence| fence.ended);
+                placed > ended.unwrap_or_default().max(node.floor)
+            }
+        };
+        let own = self.allocations.get(attachment);
+        let holds = |one| {
+            own.iter().any(|own| own.addresses.iter().any(|it| is_same_address(it, one)))
+                || (record.imported && self.may_lack_imported(record, one))
+        };
+        let is_unknown = !addresses.iter().all(holds);
+        self.cluster.recovering.is_none() && !gone && has_not_ended && is_unknown
+    }
+
+    /// Whether an attachment can be without an imported address of its ledger record, although
+    /// nothing was lost and there is no fence.
+    fn may_lack_imported(&self, record: &ReportedAttachment, reported: &ReportedAddress) -> bool {
+        planted!(LostImportsStartNothing => return true);
+        let (space, address) = (&reported.space, reported.address.addr());
+        // Below version 3, a confirmation gave an allocation another name without a fence.
+        let is_renamed = || {
+            let mut owners = self.owners_of(space, address).map(Packed::unpack);
+            owners
+                .any(|owner| owner.is_foreign() && owner.attachment.node == record.attachment.node)
+        };
+        let own = self.allocations.get(&record.attachment);
+        !self.follows(Rule::WatchesForeign)
+            || self.is_returned(space, address)
+            || own.is_some_and(|own| own.latest > record.stamp)
+            || is_renamed()
+    }
+}

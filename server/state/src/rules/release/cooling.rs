@@ -1,0 +1,198 @@
+//! Released addresses cool down before they are assigned again
+//! (docs/develop/semantics.md#cool-down).
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use quorate_bugs::planted;
+
+use crate::index::stored::Write;
+use crate::index::vm::is_of_vm;
+use crate::model::command::PoolSpec;
+use crate::model::number::{Family, Span, number};
+use crate::model::outcome::EventKind;
+use crate::model::record::{Allocation, Assigned, Cooling, Rank};
+use crate::model::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
+use crate::model::version::Rule;
+use crate::rules::apply::Apply;
+use crate::rules::identity::rank_by_name;
+
+/// Shortest cool-down in milliseconds of cluster time. If no other address is free, one that was
+/// released this long ago is assigned before its pool's cool-down is over. Not earlier: the main
+/// plugin may still have the old interface up.
+pub const FORCED_REUSE_AFTER_MS: u64 = 5_000;
+
+/// How long an address waits for an identity, in milliseconds of cluster time: 30 days.
+pub const WAIT_MS: u64 = 30 * 24 * 3_600_000;
+
+/// Most addresses of one network that cool down for longer than their cool-down. Pods such as `test-1`
+/// may never return for their addresses, and an IPv6 network never runs out of new ones.
+pub const MAX_COOLING: usize = 65_536;
+
+impl Apply<'_> {
+    /// Frees the addresses whose cool-down is over.
+    pub(crate) fn end_due_cool_downs(&mut self) {
+        while let Some((until, key)) = self.state.cooling_ends.first()
+            && *until <= self.now()
+        {
+            let key = key.clone();
+            self.write(Write::Cooling(key, None));
+        }
+    }
+
+    /// Lets an address cool down that was just released. One that was only kept waits for no pod: a
+    /// virtual machine starts again with the address of its last launcher pod. But in a recovery,
+    /// that machine may have a launcher pod which is not known yet.
+    pub(crate) fn cool_down(&mut self, held: &Assigned, owner: &Allocation) {
+        let (space, address) = (held.pool.space.as_str(), held.address.addr());
+        let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
+        let identity =
+            identity.filter(|_| held.kept.is_none() || self.state.cluster.recovering.is_some());
+        let cool_down_ms = self.cool_down_ms(space, address, identity.as_deref());
+        if self.now().plus_ms(cool_down_ms) <= self.now() {
+            return;
+        }
+        let after =
+            |name: &String| self.after_last_release(space, address, name, &owner.attachment);
+        let released = identity.as_ref().and_then(after).unwrap_or_default().max(self.now());
+        let cooling = Cooling {
+            released,
+            until: released.plus_ms(cool_down_ms),
+            attachment: owner.attachment.clone(),
+            rank: match (&identity, held.kept) {
+                (Some(_), None) => self.state.rank(owner),
+                _ => Rank::Unproven,
+            },
+            waiter: identity.unwrap_or_else(|| self.state.usable_uid(&owner.pod).to_owned()),
+        };
+        let key = AddressKey { space: space.to_owned(), address };
+        self.write(Write::Cooling(key, Some(Arc::new(cooling))));
+        while let Some(oldest) = self.beyond_the_limit(space, address) {
+            self.end_cool_down(space, oldest, None);
+        }
+    }
+
+    /// The earliest time at which a release counts as the last one of its identity's interface.
+    /// Cluster time alone cannot tell: it stands still within a log entry, and while the leader
+    /// changes. The addresses of one attachment get the same time.
+    fn after_last_release(
+        &self,
+        space: &str,
+        address: IpAddr,
+        identity: &str,
+        by: &AttachmentKey,
+    ) -> Option<ClusterTime> {
+        let side = self.state.side(space, Family::of(address))?;
+        let (_, newest) = side.cooling_for(identity, &by.ifname).next()?;
+        let last = side.cooling.get(&newest)?;
+        Some(ClusterTime(last.released.0.saturating_add(u64::from(last.attachment != *by))))
+    }
+
+    /// If more than [`MAX_COOLING`] addresses cool down in a network around this one: the oldest of the
+    /// lowest rank whose cool-down is over.
+    fn beyond_the_limit(&self, space: &str, address: IpAddr) -> Option<IpAddr> {
+        let family = Family::of(address);
+        let side =
+            self.state.side(space, family).filter(|_| self.state.follows(Rule::Identities))?;
+        let is_cool = |(released, oldest): &(ClusterTime, IpAddr)| {
+            released.plus_ms(self.cool_down_ms(space, *oldest, None)) <= self.now()
+        };
+        let networks = side.cidrs.over(family, number(address));
+        networks
+            .filter(|cidr| cidr.cooling.len() > MAX_COOLING)
+            .flat_map(|cidr| {
+                Rank::ALL.map(|rank| cidr.cooling.range((rank, ClusterTime(0), 0)..).next())
+            })
+            .flatten()
+            .map(|(_, released, oldest)| (*released, family.address(*oldest)))
+            .find(is_cool)
+            .map(|(_, oldest)| oldest)
+    }
+
+    /// Ranks the addresses that began to wait below cluster version 3.
+    pub(crate) fn rank_cooling_addresses(&mut self) {
+        let mut ranked = Vec::new();
+        for (space, family, side) in self.state.sides() {
+            for (number, old) in &side.cooling {
+                let rank = self.state.waits_for(old).map_or(old.rank, rank_by_name);
+                if rank != old.rank {
+                    let key =
+                        AddressKey { space: space.to_owned(), address: family.address(*number) };
+                    ranked.push(Write::Cooling(
+                        key,
+                        Some(Arc::new(Cooling { rank, ..Cooling::clone(old) })),
+                    ));
+                }
+            }
+        }
+        ranked.into_iter().for_each(|write| self.write(write));
+    }
+
+    /// Recomputes the cool-downs in a network after one of its pools has changed.
+    pub(crate) fn update_cool_downs(&mut self, pool: &PoolSpec) {
+        let (space, earlier) = (&pool.key.space, self.events.len());
+        let Span { family, first, last } = Span::of_net(pool.cidr);
+        let Some(side) = self.state.side(space, family) else { return };
+        let cooling = side.cooling.range(first..=last);
+        let cooling: Vec<_> = cooling.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
+        for (number, old) in cooling {
+            let address = family.address(number);
+            let cool_down_ms = self.cool_down_ms(space, address, self.state.waits_for(&old));
+            let until = old.released.plus_ms(cool_down_ms);
+            let key = AddressKey { space: space.to_owned(), address };
+            if cool_down_ms == 0 || until <= self.now() {
+                self.end_cool_down(space, address, None);
+            } else if until != old.until {
+                let new = Cooling { until, ..Cooling::clone(&old) };
+                self.write(Write::Cooling(key, Some(Arc::new(new))));
+            }
+        }
+        // The pool may have been deleted, so that `end_cool_down` could not find it.
+        for lost in self.events.iter_mut().skip(earlier) {
+            lost.pool.clone_from(&pool.key.name);
+        }
+    }
+
+    /// Ends the cool-down of an address early. If it waited for another identity than that of its new
+    /// owner, the history records the loss.
+    pub(crate) fn end_cool_down(
+        &mut self,
+        space: &str,
+        address: IpAddr,
+        new_owner: Option<(&AttachmentKey, &Pod)>,
+    ) {
+        let side = self.state.side(space, Family::of(address));
+        let Some(cooling) = side.and_then(|side| side.cooling.get(&number(address))).cloned()
+        else {
+            return;
+        };
+        self.write(Write::Cooling(AddressKey { space: space.to_owned(), address }, None));
+        let new = new_owner.and_then(|(key, pod)| self.state.returning_identity(key, pod));
+        if let Some(loser) =
+            self.state.waits_for(&cooling).filter(|old| Some(*old) != new.as_deref())
+        {
+            let mut parts = loser.rsplit('/').map(str::to_owned);
+            let (name, namespace) = parts.next().zip(parts.next()).unwrap_or_default();
+            let pod = Pod { namespace, name, ..Pod::default() };
+            let loser =
+                Allocation { attachment: cooling.attachment.clone(), pod, ..Allocation::default() };
+            let pool = self.state.pools_of_address(space, address).into_iter().next();
+            let pool =
+                pool.unwrap_or_else(|| PoolKey { space: space.to_owned(), name: String::new() });
+            self.event(EventKind::Lost, &pool, address, &loser);
+        }
+    }
+
+    /// How long an address cools down: the longest cool-down of the pools that contain it, or longer if it
+    /// waits for an identity. Without a cool-down nothing waits, except for a virtual machine in a recovery.
+    pub(crate) fn cool_down_ms(&self, space: &str, address: IpAddr, identity: Option<&str>) -> u64 {
+        let family = Family::of(address);
+        let side = self.state.side(space, family);
+        let cool_down_ms = side.map_or(0, |side| side.cidrs.cool_down_ms(family, number(address)));
+        let may_pass =
+            self.state.cluster.recovering.is_some() && self.state.keeps_guest_addresses();
+        let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name));
+        planted!(WaitsBriefly => let waits = false);
+        if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }
+    }
+}
