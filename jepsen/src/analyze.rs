@@ -11,8 +11,8 @@ use crate::history::operation::pair;
 use crate::history::store::Store;
 use crate::plan::Plan;
 use crate::report::results::Results;
-use crate::report::{self, Run};
-use crate::workload;
+use crate::report::run::Run;
+use crate::{report, workload};
 
 /// The file with the plan of a run, beside the history.
 pub const PLAN: &str = "plan.json";

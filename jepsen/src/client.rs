@@ -15,20 +15,18 @@ use anyhow::Result;
 use quorate_client::{Effect, Options};
 use tokio::time::sleep;
 
-pub(crate) use self::end::refused;
+use self::request::Failure;
 use crate::history::call::{Answer, Call, Unknown};
 use crate::history::event::{Process, What};
 use crate::history::operation::Outcome;
 use crate::history::record::Recorder;
-use crate::workload::Setting;
+use crate::workload::definition::Setting;
+
+pub(crate) use self::end::refused;
 
 pub mod drive;
 pub mod end;
 pub mod request;
-
-pub use drive::drive;
-
-use request::Failure;
 
 /// The budget of a call.
 pub const BUDGET: Duration = Duration::from_secs(2);

@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// With this option set to 1, the last release initializes the cluster, which then runs this build at the older cluster version.
-pub const FROM_RELEASE: &str = "from-release";
-
 /// What a run does. Runs of the same plan have the same schedule of calls and faults, but their timing may differ.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -41,11 +38,6 @@ impl Plan {
     /// An option of the workload, or its default.
     pub fn option(&self, name: &str, default: u64) -> u64 {
         self.options.get(name).copied().unwrap_or(default)
-    }
-
-    /// See [`FROM_RELEASE`].
-    pub fn is_from_release(&self) -> bool {
-        self.option(FROM_RELEASE, 0) > 0
     }
 
     /// Whether any fault is injected.

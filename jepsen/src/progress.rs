@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::history::event::{Phase, What};
 use crate::history::record::Recorder;
-use crate::report::seconds;
+use crate::report::run::seconds;
 
 /// Prints lines about recorded calls and current faults.
 #[derive(Debug)]
@@ -98,8 +98,9 @@ fn print(line: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::call::{Answer, Call, Owner, Refused, Revision, Stamp, Unknown};
+    use crate::history::call::{Answer, Call, Refused, Revision, Stamp, Unknown};
     use crate::history::event::{Fault, Nemesis, Process};
+    use crate::history::owner::Owner;
 
     #[test]
     fn calls_are_counted_and_current_faults_are_shown() {

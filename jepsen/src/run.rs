@@ -11,17 +11,18 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use tokio::time::Instant;
 
-use crate::analyze::{self, ENDING, PLAN};
+use crate::analyze::{ENDING, PLAN};
 use crate::ending::{Ending, Incidents, Replica};
 use crate::history::record::Recorder;
 use crate::history::store::Store;
 use crate::lab::world::World;
 use crate::nemesis::schedule::{Schedule, heal};
 use crate::plan::Plan;
-use crate::progress::{self, Progress};
+use crate::progress::Progress;
 use crate::report::results::{Results, nemesis_label};
 use crate::stop::wait_until;
-use crate::workload::{self, Kept, Setting, Workload};
+use crate::workload::definition::{Kept, Setting, Workload};
+use crate::{analyze, progress, workload};
 
 /// Time limit for each step before the first call and after the last fault.
 const STEP_TIMEOUT: Duration = Duration::from_secs(180);

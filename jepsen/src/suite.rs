@@ -1,7 +1,5 @@
 //! The runs of `make jepsen`, and those of `make jepsen-planted`, which show that the checkers find planted bugs.
 
-use crate::plan::FROM_RELEASE;
-
 /// One run of a suite.
 #[derive(Clone, Copy, Debug)]
 pub struct Item {
@@ -24,7 +22,7 @@ impl Item {
 }
 
 /// Every workload and every kind of fault at least once, and takeovers under all of them. It takes about 30 minutes.
-pub const FULL: [Item; 30] = [
+pub const FULL: [Item; 28] = [
     Item::new("allocate", &["partition"], 60),
     Item { replicas: 5, ..Item::new("allocate", &["partition-ring", "partition-bridge"], 40) },
     Item::new("allocate", &["kill", "pause"], 60),
@@ -41,8 +39,6 @@ pub const FULL: [Item; 30] = [
     Item::new("deleted-nodes", &["partition", "kill-leader", "pause"], 50),
     Item::new("deleted-nodes", &["restore-backup"], 25),
     Item::new("deleted-nodes", &["old-volumes"], 25),
-    SKIP,
-    SKIP_BEFORE_UPGRADE,
     Item::new("admin", &["disk"], 60),
     Item::new("admin", &["partition-one-way", "kill-all"], 40),
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader", "partition-leader"], 40) },
@@ -71,9 +67,6 @@ pub const QUICK: [Item; 11] = [
     Item { options: &SMALL, ..Item::new("deployment", &["kill-leader"], 15) },
     Item::new("takeover", &["kill-leader"], 15),
 ];
-
-const SKIP: Item = Item::new("skipped-node", &["restore-backup"], 20);
-const SKIP_BEFORE_UPGRADE: Item = Item { options: &[(FROM_RELEASE, 1)], ..SKIP };
 
 /// A small deployment, for runs with faults.
 const SMALL: [(&str, u64); 2] = [("pods", 60), ("nodes", 12)];
@@ -163,15 +156,10 @@ pub const PLANTED: [Planted; 16] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 14] = [
+pub const PLANTED_SLOW: [Planted; 6] = [
     Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
     Planted {
         bug: "omits-cluster",
-        breaks: &["G1"],
-        item: Item::new("takeover", &["restore-backup"], 15),
-    },
-    Planted {
-        bug: "trusts-retired-machine",
         breaks: &["G1"],
         item: Item::new("takeover", &["restore-backup"], 15),
     },
@@ -202,37 +190,6 @@ pub const PLANTED_SLOW: [Planted; 14] = [
             options: &[("silence", 25), ("delay", 20)],
             ..Item::new("takeover", &["old-volumes"], 20)
         },
-    },
-    Planted {
-        bug: "ignores-gone-launchers",
-        breaks: &["G14"],
-        item: Item::new("takeover", &["restore-backup"], 30),
-    },
-    Planted {
-        bug: "trusts-skipped-node",
-        breaks: &["G1"],
-        item: Item::new("takeover", &["restore-backup"], 30),
-    },
-    Planted {
-        bug: "gives-disputed-address",
-        breaks: &["G1"],
-        item: Item::new("takeover", &["restore-backup"], 30),
-    },
-    Planted { bug: "forgets-early-skip", breaks: &["G1"], item: SKIP_BEFORE_UPGRADE },
-    Planted {
-        bug: "keeps-subnets-of-backup",
-        breaks: &["G16"],
-        item: Item::new("takeover", &["restore-backup"], 30),
-    },
-    Planted {
-        bug: "forgets-own-gateway",
-        breaks: &["G16"],
-        item: Item::new("takeover", &["restore-backup"], 30),
-    },
-    Planted {
-        bug: "keeps-pod-at-gateway",
-        breaks: &["G16"],
-        item: Item::new("takeover", &["restore-backup"], 30),
     },
 ];
 

@@ -1,10 +1,9 @@
 //! What the kernel tells: boot id, boot time, whether a caller is still there, and the state of network namespaces.
 
-use std::fs;
-use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::{fs, io};
 
 use quorate_proto::v1;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

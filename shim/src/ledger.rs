@@ -5,9 +5,8 @@
 //! because it does not know the addresses of secondary interfaces.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use quorate_bugs::planted;
 use quorate_proto::v1;

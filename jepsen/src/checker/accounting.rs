@@ -6,8 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::model::facts::final_listings;
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::operation::{Operation, Outcome as Ended};
+use crate::history::owner::Owner;
 
 /// Maximum number of calls with unknown outcome that the note lists.
 const LISTED_IN_NOTE: usize = 100;

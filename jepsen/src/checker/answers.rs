@@ -7,11 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::model::pools::{self, Assignable};
+use super::model::pools;
+use super::model::pools::Assignable;
 use super::{FENCES_MERGE_AFTER, FINDINGS, Finding, Subject, Verdict, counts};
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome as Ended};
+use crate::history::owner::Owner;
 
 mod free_addresses;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::takeover::{OLD_VOLUMES, RESTORE};
+use super::takeover::facts::{OLD_VOLUMES, RESTORE};
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
 use crate::history::call::{Answer, Call};
 use crate::history::event::Nanos;

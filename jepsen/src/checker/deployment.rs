@@ -9,19 +9,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::model::pools::{self, Assignable};
+use self::lifetimes::{Lifetime, duplicates, lifetimes, listings_after, plugin};
+use super::model::pools;
+use super::model::pools::Assignable;
 use super::{FINDINGS, Finding, Outcome, Subject, Verdict, counts};
-use crate::history::call::{Answer, Call, Owner};
+use crate::history::call::{Answer, Call};
 use crate::history::event::Nanos;
-use crate::history::listing;
-use crate::history::operation::{self, Operation};
-use crate::workload::deployment::POOL;
+use crate::history::operation::Operation;
+use crate::history::owner::Owner;
+use crate::history::{listing, operation};
 use crate::workload::deployment::result::result;
 use crate::workload::deployment::scale::Scale;
 
+/// Name of the pods' pool, and of their network.
+pub const POOL: &str = "pods";
 pub mod lifetimes;
-
-use lifetimes::{Lifetime, duplicates, lifetimes, listings_after, plugin};
 
 /// Start of the message for a call that ended too late or never.
 pub const LATE: &str = "after its deadline";

@@ -8,12 +8,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::model::pools::{self, Assignable};
+use super::model::pools;
+use super::model::pools::Assignable;
 use super::ownership::{Interval, intervals};
 use super::{FINDINGS, Finding, MIN_COOL_DOWN, Subject, Verdict, counts};
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
+use crate::history::owner::Owner;
 
 /// Tolerated difference between two clocks.
 const CLOCK_TOLERANCE: Nanos = 5_000_000;

@@ -1,8 +1,9 @@
 //! Checks each listing on its own, in every workload: an address has one owner.
 
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
-use crate::history::call::{Answer, Owner};
+use crate::history::call::Answer;
 use crate::history::operation::Outcome as Ended;
+use crate::history::owner::Owner;
 
 /// Checks all listings, including stale ones: no state may have two owners of one address.
 pub fn check(subject: Subject<'_>) -> Verdict {

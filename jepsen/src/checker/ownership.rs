@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
-use crate::history::call::{Answer, Call, Owner, Stamp};
+use crate::history::call::{Answer, Call, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
+use crate::history::owner::Owner;
 
 /// A period in which an owner certainly had an address.
 #[derive(Clone, Debug)]

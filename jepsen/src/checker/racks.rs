@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 
 use super::model::pools::{Assignable, Range};
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
-use crate::history::call::{Answer, Call, Limit, Owner, Pool, Revision};
+use crate::history::call::{Answer, Call, Limit, Pool, Revision};
 use crate::history::operation::{Operation, Outcome};
+use crate::history::owner::Owner;
 
 /// A new address.
 #[derive(Clone, Copy)]

@@ -1,4 +1,4 @@
-//! Watchful (G13), guest (G14), unique (G1), no theft (G7) and limited (G16) in the workload `takeover`, from what the sandboxes
+//! Watchful (G13), guest (G14), unique (G1) and no theft (G7) in the workload `takeover`, from what the sandboxes
 //! really had.
 //!
 //! A sandbox certainly runs from the end of its start to the beginning of its stop. `facts` collects these times, and
@@ -7,14 +7,9 @@
 
 pub mod claims;
 pub mod enrolment;
-mod facts;
-mod guests;
-pub mod skipped;
-pub mod subnets;
+pub mod facts;
 #[cfg(test)]
 mod tests;
-
-use std::time::Duration;
 
 use self::facts::{Facts, Sandbox, end_of};
 use super::{FINDINGS, Finding, Subject, Verdict, counts};
@@ -22,21 +17,10 @@ use crate::history::call::Answer;
 use crate::history::operation::Operation;
 use crate::history::site::{Ipam, Job};
 
-/// The fault that restores a backup.
-pub const RESTORE: &str = "restore-backup";
-/// The name of the node that the operator skips in a recovery.
-pub(crate) const SKIPPED: &str = "silent";
-/// The fault that gives all replicas old copies of their disks.
-pub const OLD_VOLUMES: &str = "old-volumes";
-/// Both faults lose at least this time before their beginning.
-pub const LOST_TIME: Duration = Duration::from_secs(5);
-/// For at least this time after the beginning of a restore, there is no cluster.
-pub const OUTAGE: Duration = Duration::from_secs(1);
-
 /// Checks every two sandboxes that had one address, and every survey.
 pub fn check(subject: Subject<'_>) -> Verdict {
     let facts = Facts::of(subject);
-    let (mut findings, on_rail) = subnets::check(&facts);
+    let mut findings = Vec::new();
     let (mut in_windows, mut known) = (0, 0);
     for (first, second) in facts.pairs() {
         findings.extend(taken_from_guest(&facts, first, second));
@@ -46,29 +30,17 @@ pub fn check(subject: Subject<'_>) -> Verdict {
             findings.extend(found);
         }
     }
-    let (mut surveys, mut kept, mut restored) = (Vec::new(), 0, 0);
     for survey in subject.operations {
         let Some(Answer::Survey { recovering: false, addresses, of_guests }) = survey.answer()
         else {
             continue;
         };
-        surveys.push((survey, of_guests.as_slice()));
         findings.extend(given_to_guest(&facts, survey, of_guests));
         for sandbox in facts.sandboxes.iter().filter(|one| facts.must_be_listed(one, survey)) {
             known += 1;
             if !addresses.iter().any(|listed| listed == sandbox.address) {
                 findings.push(unknown(sandbox, survey));
             }
-        }
-    }
-    for sandbox in &facts.sandboxes {
-        match guests::follow(&facts, sandbox, &surveys) {
-            Ok(seen) if sandbox.plugin == Ipam::Whereabouts => {
-                kept += u64::from(seen.is_kept);
-                restored += u64::from(seen.is_restored);
-            }
-            Ok(_) => {}
-            Err(lost) => findings.push(lost),
         }
     }
     findings.truncate(FINDINGS);
@@ -79,9 +51,6 @@ pub fn check(subject: Subject<'_>) -> Verdict {
         ("ways back", done(Job::WayBack)),
         ("migrations", facts.sandboxes.iter().filter(|one| one.is_target()).count() as u64),
         ("foreign addresses in surveys", known),
-        ("foreign addresses kept for guests", kept),
-        ("of these, across a restore", restored),
-        ("pairs of pods in subnets across a restore", on_rail),
         ("duplicates that no guarantee excludes", in_windows),
     ]);
     let mut moves = facts.jobs(Job::Takeover).chain(facts.jobs(Job::WayBack));
@@ -124,7 +93,7 @@ fn taken_from_guest(
     launcher: &Sandbox<'_>,
     other: &Sandbox<'_>,
 ) -> Option<Finding> {
-    // What whereabouts takes part in is left to the surveys.
+    // What whereabouts takes part in is left to the simulation.
     let vm_runs = launcher.life.is_some_and(|life| other.from < life.until && !life.has_foreign);
     if !vm_runs
         || other.plugin != Ipam::Quorate
@@ -164,15 +133,9 @@ fn given_to_guest(
     });
     running.find_map(|pod| {
         let (address, launcher) = of_guests.iter().find(|(address, _)| address == pod.address)?;
-        // A skipped node keeps its addresses, so this is a conflict for the operator.
-        let is_conflict = facts.losses_before(end).next().is_some()
-            && facts
-                .sandboxes
-                .iter()
-                .any(|one| one.owner.node() == SKIPPED && one.address == pod.address);
         let what =
             format!("{} runs with {address}, but the cluster has it for {launcher}", pod.owner);
-        (!is_conflict).then(|| Finding::of("G7", what, &[pod.start, survey]))
+        Some(Finding::of("G7", what, &[pod.start, survey]))
     })
 }
 

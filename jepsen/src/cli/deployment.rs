@@ -7,8 +7,9 @@ use anyhow::Result;
 use clap::Args;
 use quorate_testbed::program::{Output, print, until_interrupted};
 
-use super::RunOptions;
-use super::child::{self, Run};
+use super::child;
+use super::child::Run;
+use super::options::RunOptions;
 use crate::history::operation::pair;
 use crate::history::store::Store;
 use crate::suite::Item;

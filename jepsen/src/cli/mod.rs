@@ -5,21 +5,20 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use quorate_testbed::program::Output;
 
+use self::options::FAILED;
 use crate::lab;
 use crate::lab::enter::{enter, enter_with_interrupts};
 
 mod analyze;
 mod child;
 mod deployment;
+mod options;
 mod planted;
 mod suite;
 mod test;
-
-/// Exit code if the test itself failed.
-const FAILED: u8 = 3;
 
 /// Help text for the exit codes of runs.
 const EXIT_CODES: &str = "Exit codes: 0 valid (all checked guarantees hold), \
@@ -65,23 +64,6 @@ enum Task {
         #[arg(long)]
         hold: bool,
     },
-}
-
-/// The options of every command that makes a series of runs.
-#[derive(Args, Debug)]
-struct RunOptions {
-    /// Seed of the random schedules. Without it, a random one is chosen and printed.
-    #[arg(long)]
-    seed: Option<u64>,
-    /// Folder in which each run creates a folder of its own.
-    #[arg(long, value_name = "FOLDER", default_value = "store")]
-    store: PathBuf,
-}
-
-impl RunOptions {
-    fn seed(&self) -> u64 {
-        self.seed.unwrap_or_else(random_seed)
-    }
 }
 
 impl Arguments {
@@ -144,9 +126,4 @@ async fn run(arguments: Arguments) -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
     }
-}
-
-/// A random seed, short enough to type.
-fn random_seed() -> u64 {
-    u64::from(rand::random::<u32>())
 }

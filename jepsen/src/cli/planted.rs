@@ -7,9 +7,11 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use quorate_testbed::program::until_interrupted;
 
-use super::RunOptions;
-use super::child::{self, Run};
-use crate::suite::{self, PLANTED, PLANTED_SLOW};
+use super::child;
+use super::child::Run;
+use super::options::RunOptions;
+use crate::suite;
+use crate::suite::{PLANTED, PLANTED_SLOW};
 
 /// Maximum number of runs for each bug. A bug shows only if a fault occurs at the right moment. The first run that
 /// finds it is the last, so a high limit costs time only if the checkers are blind.

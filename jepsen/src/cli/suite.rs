@@ -9,9 +9,10 @@ use anyhow::Result;
 use clap::Args;
 use quorate_testbed::program::until_interrupted;
 
-use super::child::{self, Run};
+use super::child;
+use super::child::Run;
+use super::options::{FAILED, RunOptions};
 use super::test::RunResult;
-use super::{FAILED, RunOptions};
 use crate::nemesis;
 use crate::report::results::nemesis_label;
 use crate::suite::{FULL, Item, QUICK};

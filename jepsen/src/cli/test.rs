@@ -7,16 +7,15 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::Args;
-use clap::builder::PossibleValuesParser;
-use clap::builder::TypedValueParser;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use quorate_testbed::program::{Output, interrupted, print};
 use serde::{Deserialize, Serialize};
 
-use super::random_seed;
+use super::options::random_seed;
 use crate::plan::Plan;
 use crate::report::results::Results;
-use crate::run::{self, Interrupt};
-use crate::{nemesis, workload};
+use crate::run::Interrupt;
+use crate::{nemesis, run, workload};
 
 #[derive(Args, Clone, Debug)]
 pub(super) struct Test {

@@ -14,7 +14,7 @@ use super::Client;
 use crate::history::event::Process;
 use crate::history::record::Recorder;
 use crate::stop::wait_until;
-use crate::workload::{Generator, Setting};
+use crate::workload::definition::{Generator, Setting};
 
 /// Runs a client for each generator, at the rate of the plan, until the run stops.
 ///

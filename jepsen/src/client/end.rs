@@ -73,7 +73,8 @@ fn is_decided(error: &CallError) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::call::{Owner, Stamp};
+    use crate::history::call::Stamp;
+    use crate::history::owner::Owner;
 
     fn ended(reason: Option<Reason>, effect: Effect) -> Outcome {
         let call = Call::Release {

@@ -3,11 +3,13 @@
 use std::time::{Duration, Instant};
 
 use quorate_client::{CallError, Client};
-use quorate_proto::v1::{self, pool_choice::Choice};
+use quorate_proto::v1;
+use quorate_proto::v1::pool_choice::Choice;
 use quorate_testbed::plugin::CLUSTER;
 
-use crate::history::call::{Answer, Call, Limit, Owner, Pool, Read, Revision, Stamp};
+use crate::history::call::{Answer, Call, Limit, Pool, Read, Revision, Stamp};
 use crate::history::listing::Listing;
+use crate::history::owner::Owner;
 
 /// The key of the label that names a rack.
 const RACK: &str = "example.com/rack";

@@ -7,7 +7,7 @@ use serde::de::{Deserializer, MapAccess, Visitor};
 use serde::ser::Serializer;
 use serde::{Deserialize, Serialize};
 
-use super::call::Owner;
+use super::owner::Owner;
 
 /// The rows of a list, in order. This is not a map, since that would hide an address that is listed twice, which is
 /// what checkers look for. In a file it is an object all the same, with a key for each row.

@@ -13,6 +13,7 @@ pub mod call;
 pub mod event;
 pub mod listing;
 pub mod operation;
+pub mod owner;
 pub mod record;
 pub mod site;
 pub mod store;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::call::Owner;
+use super::owner::Owner;
 
 /// An operation of a kubelet, an agent or an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -39,11 +39,6 @@ pub enum Act {
     KillAgent {
         /// Its node.
         node: String,
-    },
-    /// Removes the ledger record of a claim, and leaves during the repeated ADD. Fails unless that writes it again.
-    LoseRecord {
-        /// The claim.
-        owner: Owner,
     },
     /// Waits until the agents have released all claims. Fails with the addresses that are left.
     CleanUp,
@@ -104,8 +99,6 @@ pub enum Job {
     FinishRecovery,
     /// The same with a list that lacks a registered Kubernetes cluster.
     OmitCluster,
-    /// What `quoratectl cluster upgrade` does.
-    Upgrade,
     /// `quoratectl certs revoke`, for a node.
     Revoke,
     /// `quoratectl node retire`, for an enrolled node.
@@ -127,7 +120,6 @@ impl Act {
             Act::Unprepare { .. } => "unprepare",
             Act::KillPlugins { .. } => "kill-plugins",
             Act::KillAgent { .. } => "kill-agent",
-            Act::LoseRecord { .. } => "lose-record",
             Act::CleanUp => "clean-up",
             Act::Round { .. } => "round",
             Act::Renew { .. } => "renew",

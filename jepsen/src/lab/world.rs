@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use quorate_client::{Client, Endpoint, Options};
 use quorate_testbed::applicant::Applicant;
-use quorate_testbed::binaries::{Binaries, Release};
+use quorate_testbed::binaries::Binaries;
 use quorate_testbed::certificates::Authority;
 use quorate_testbed::cluster::location::Location;
 use quorate_testbed::cluster::{Cluster, Config};
@@ -131,7 +131,7 @@ impl World {
             parent: Some(folder.clone()),
             ..Config::as_deployed()
         };
-        let cluster = start_cluster(plan, &binaries, config).await?;
+        let cluster = Cluster::start(Config { binaries: Some(binaries.clone()), ..config }).await?;
         if faked_clock {
             // Real certificates begin an hour ago, and a replica rightly refuses to start with a clock before that.
             for Endpoint { name, .. } in cluster.endpoints() {
@@ -195,19 +195,6 @@ impl World {
         self.cluster.restart(replica)?;
         self.cluster.wait_for_answer(replica).await
     }
-}
-
-async fn start_cluster(plan: &Plan, binaries: &Binaries, config: Config) -> Result<Cluster> {
-    if !plan.is_from_release() {
-        return Cluster::start(Config { binaries: Some(binaries.clone()), ..config }).await;
-    }
-    let mut cluster = Cluster::of_release(Release::V0_2, config).await?;
-    cluster.use_binaries(binaries);
-    for replica in 0..cluster.size() {
-        cluster.restart_gracefully(replica).await?;
-        cluster.ready().await?;
-    }
-    Ok(cluster)
 }
 
 fn location(plan: &Plan, host: &Host, disk: &Disk, logs: &Path) -> Location {

@@ -12,8 +12,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
+use super::fault::{Evidence, Fault, Kind};
 use super::replicas::{CRASH, Mark, names, none_free, restore};
-use super::{Evidence, Fault, Kind};
 use crate::lab::tool;
 use crate::lab::world::World;
 

@@ -14,7 +14,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-use super::{Evidence, Fault, Kind};
+use super::fault::{Evidence, Fault, Kind};
 use crate::lab::host::Host;
 use crate::lab::tool;
 use crate::lab::world::World;

@@ -3,8 +3,8 @@
 use anyhow::Result;
 use rand::rngs::StdRng;
 
+use super::fault::{Evidence, Fault, Kind};
 use super::replicas::{Victims, names, none_free, restore};
-use super::{Evidence, Fault, Kind};
 use crate::lab::world::World;
 
 /// From so short that no election begins to so long that there is another leader.

@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use rand::rngs::StdRng;
 
+use super::fault::{Evidence, Fault, Kind};
 use super::replicas::{Mark, Victims, names, none_free, restore};
-use super::{Evidence, Fault, Kind};
 use crate::lab::world::World;
 
 /// The message of a replica that hands over.

@@ -15,17 +15,19 @@ use rand::rngs::StdRng;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::fault::{Evidence, Fault, Kind};
 use super::members::{add_member, complete_members};
 use super::network::Hosts;
 use super::replicas::{Victims, names, none_free, restore};
-use super::{Evidence, Fault, Kind};
-use crate::checker::takeover::{LOST_TIME, OLD_VOLUMES, OUTAGE, RESTORE};
+use crate::checker::takeover::facts::{LOST_TIME, OLD_VOLUMES, RESTORE};
 use crate::lab::world::{Cue, World};
 
+/// For at least this time after the beginning of a restore, there is no cluster.
+const OUTAGE: Duration = Duration::from_secs(1);
 /// The group of these faults.
 pub const GROUP: &str = "loss";
 /// The name of the latest backup, in the folder of the stage.
-pub const BACKUP: &str = "backup";
+const BACKUP: &str = "backup";
 /// The time for the recovery before the next fault.
 const CALM: Duration = Duration::from_secs(8);
 /// How long the kill waits for the operator. Silent nodes delay a recovery, and old volumes may not start one.
@@ -41,7 +43,7 @@ pub fn kinds() -> Vec<Kind> {
     vec![
         kind(
             RESTORE,
-            "All disks are lost, and an older backup is restored. Only for `takeover`, `deleted-nodes` and `skipped-node`.",
+            "All disks are lost, and an older backup is restored. Only for `takeover` and `deleted-nodes`.",
             || Box::new(Loss::of(RESTORE)),
         ),
         kind(

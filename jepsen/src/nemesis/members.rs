@@ -10,9 +10,9 @@ use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
 
+use super::fault::{Evidence, Fault, Kind};
 use super::network::leave_behind;
 use super::replicas::{Victims, names, none_free, restore};
-use super::{Evidence, Fault, Kind};
 use crate::lab::rules::Rules;
 use crate::lab::world::World;
 

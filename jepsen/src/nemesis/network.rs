@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::Evidence;
+use super::fault::Evidence;
 use crate::lab::link::{Link, Port};
 use crate::lab::rules::{Act, Rules};
 use crate::lab::world::World;

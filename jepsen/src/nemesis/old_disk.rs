@@ -8,10 +8,10 @@ use quorate_testbed::process::tail;
 use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
 
+use super::fault::{Evidence, Fault, Kind};
 use super::members::{complete_members, disks_are_sound};
 use super::network::{Hosts, leave_behind};
 use super::replicas::{STOPPED, names, none_free, restore};
-use super::{Evidence, Fault, Kind};
 use crate::lab::rules::Rules;
 use crate::lab::world::World;
 

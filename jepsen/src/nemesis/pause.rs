@@ -6,8 +6,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_testbed::wait::until;
 use rand::rngs::StdRng;
 
+use super::fault::{Evidence, Fault, Kind};
 use super::replicas::{Victims, names, none_free};
-use super::{Evidence, Fault, Kind};
 use crate::lab::world::World;
 
 /// Up to several election timeouts.

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use quorate_testbed::process::tail;
 use rand::rngs::StdRng;
 
-use super::Evidence;
+use super::fault::Evidence;
 use super::network::Hosts;
 use crate::lab::world::World;
 

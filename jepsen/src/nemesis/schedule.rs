@@ -13,9 +13,10 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use tokio::time::Instant;
 
+use super::fault::{Fault, Kind};
 use super::replicas::{check_for_crashes, restore};
-use super::{Fault, Kind};
-use crate::history::event::{self, Nemesis, Phase, Process, What};
+use crate::history::event;
+use crate::history::event::{Nemesis, Phase, Process, What};
 use crate::history::record::Recorder;
 use crate::lab::world::World;
 use crate::plan::Plan;

@@ -2,9 +2,10 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
+use super::over_time;
 use super::results::{Results, nemesis_label, outcome_text};
+use super::run::{Run, seconds};
 use super::timeline::{Timeline, describe};
-use super::{Run, over_time, seconds};
 use crate::checker::{Finding, Verdict};
 
 /// Maximum number of findings shown per checker. All are in `results.json`.

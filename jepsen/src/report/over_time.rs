@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use quorate_testbed::latency::summary;
 
-use super::{End, Run, seconds};
+use super::run::{End, Run, seconds};
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
 

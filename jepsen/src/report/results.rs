@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{End, Run, seconds};
+use super::run::{End, Run, seconds};
 use crate::checker::{Outcome, Verdict};
 use crate::plan::Plan;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::results::Results;
-use super::{End, Run, seconds};
+use super::run::{End, Run, seconds};
 use crate::client::STRIDE;
 use crate::history::event::{Nanos, Process};
 use crate::history::operation::{Operation, Outcome};

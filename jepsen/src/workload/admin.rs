@@ -7,16 +7,18 @@
 //! - `operator`: changes pools and reservations.
 //! - `tenant`: a node that allocates and is not notified of changes.
 
-use super::{Generator, Workload, pools};
+use self::names::{NETWORKS, SPANNING};
+use self::operator::Operator;
+use self::tenant::Tenant;
+use super::definition::{Generator, Workload};
+use super::pools;
 use crate::checker;
-use crate::client::drive;
+use crate::client::drive::drive;
 use crate::history::call::Pool;
 
+mod names;
 mod operator;
 mod tenant;
-
-use operator::Operator;
-use tenant::Tenant;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {
@@ -29,12 +31,6 @@ pub const WORKLOAD: Workload = Workload {
     checkers: &[checker::admin::check, checker::reads::check, checker::ownership::check],
 };
 
-/// Number of networks with one pool at a time.
-const NETWORKS: u32 = 3;
-/// Last address of a pool of maximum size.
-const MAX_HOST: u32 = 40;
-/// Name of the pool that spans all networks.
-const SPANNING: &str = "all";
 /// Default number of clients that allocate.
 const TENANTS: u64 = 8;
 /// Number of operators. Each network has its own, so that only one operator changes a pool.
@@ -51,18 +47,4 @@ pub fn generators(tenants: u64) -> Vec<Box<dyn Generator>> {
         .map(|network| Box::new(Operator::new(network, tenants)) as Box<dyn Generator>);
     let tenants = (0..tenants).map(|number| Box::new(Tenant::new(number)) as Box<dyn Generator>);
     operators.chain(tenants).collect()
-}
-
-/// Name of a pool. `generation` counts the pools of a network from 0.
-fn name(network: u32, generation: u32) -> String {
-    format!("network-{network}-{generation}")
-}
-
-fn address(network: u32, n: u32) -> String {
-    format!("10.61.{network}.{n}")
-}
-
-/// Pod of a node for which the operator may reserve addresses in a network.
-fn pod(tenant: u64, network: u32) -> String {
-    format!("pod-{tenant}-{network}")
 }

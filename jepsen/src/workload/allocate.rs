@@ -9,11 +9,13 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
 use super::attachment::{Attachment, Clock, State};
-use super::{Generator, Workload, pools};
+use super::definition::{Generator, Workload};
+use super::pools;
 use crate::checker;
-use crate::client::drive;
-use crate::history::call::{Call, Owner, Pool, Read, Stamp};
+use crate::client::drive::drive;
+use crate::history::call::{Call, Pool, Read, Stamp};
 use crate::history::operation::Outcome;
+use crate::history::owner::Owner;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {

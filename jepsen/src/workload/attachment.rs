@@ -1,7 +1,8 @@
 //! An attachment as its node knows it: what it asked for, the answers, and what is uncertain.
 
-use crate::history::call::{Answer, Call, Owner, Stamp};
+use crate::history::call::{Answer, Call, Stamp};
 use crate::history::operation::Outcome;
+use crate::history::owner::Owner;
 
 /// Source of a node's stamps.
 #[derive(Clone, Debug, Default)]

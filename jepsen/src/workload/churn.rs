@@ -5,9 +5,11 @@
 //! - [`node`]: what one node does.
 //! - [`pod`]: one pod and its sandboxes.
 
-use super::{Generator, Workload, pools};
+use self::pod::{V4, V6};
+use super::definition::{Generator, Workload};
+use super::pools;
 use crate::checker;
-use crate::client::drive;
+use crate::client::drive::drive;
 use crate::history::call::Pool;
 
 pub mod node;
@@ -31,11 +33,6 @@ pub const WORKLOAD: Workload = Workload {
         checker::answers::check,
     ],
 };
-
-/// Pool from which every pod gets an address.
-pub const V4: &str = "large-v4";
-/// Pool from which dual-stack pods get a second address.
-pub const V6: &str = "large-v6";
 
 /// Default number of nodes.
 const NODES: u64 = 40;

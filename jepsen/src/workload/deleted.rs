@@ -16,9 +16,10 @@ use quorate_testbed::requests;
 use rand::Rng;
 use tokio::time::{Instant, sleep};
 
-use super::recovery::{self, CALL, ROUND};
+use super::definition::{Setting, Workload};
+use super::recovery;
+use super::recovery::{CALL, ROUND};
 use super::task::Task;
-use super::{Setting, Workload};
 use crate::checker;
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};

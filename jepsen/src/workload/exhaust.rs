@@ -10,11 +10,13 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::attachment::{Attachment, Clock, State};
-use super::{Generator, Setting, Workload, pools};
+use super::definition::{Generator, Setting, Workload};
+use super::pools;
 use crate::checker;
-use crate::client::drive;
-use crate::history::call::{Call, Owner, Pool};
+use crate::client::drive::drive;
+use crate::history::call::{Call, Pool};
 use crate::history::operation::Outcome;
+use crate::history::owner::Owner;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {

@@ -7,11 +7,13 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::attachment::Clock;
-use super::{Generator, Workload, pools};
+use super::definition::{Generator, Workload};
+use super::pools;
 use crate::checker;
-use crate::client::drive;
-use crate::history::call::{Call, Owner, Pool, Read};
+use crate::client::drive::drive;
+use crate::history::call::{Call, Pool, Read};
 use crate::history::operation::Outcome;
+use crate::history::owner::Owner;
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {

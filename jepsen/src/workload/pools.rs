@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
-use super::Setting;
+use super::definition::Setting;
 use crate::client::Client;
 use crate::history::call::{Call, Pool, Read};
 use crate::history::event::Process;

@@ -5,11 +5,13 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use super::attachment::Clock;
-use super::{Generator, Workload, pools};
+use super::definition::{Generator, Workload};
+use super::pools;
 use crate::checker;
-use crate::client::drive;
-use crate::history::call::{Call, Limit, Owner, Pool, TENANT};
+use crate::client::drive::drive;
+use crate::history::call::{Call, Limit, Pool};
 use crate::history::operation::Outcome;
+use crate::history::owner::{Owner, TENANT};
 
 /// The workload.
 pub const WORKLOAD: Workload = Workload {

@@ -6,7 +6,7 @@ use anyhow::Result;
 use quorate_client::Client;
 use quorate_proto::v1;
 
-use super::Setting;
+use super::definition::Setting;
 use super::task::Task;
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};

@@ -3,7 +3,7 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::Generator;
+use super::definition::Generator;
 use crate::history::call::{Answer, Call, Refused, Revision};
 use crate::history::operation::Outcome;
 

@@ -15,7 +15,8 @@ use quorate_jepsen::history::event::Process;
 use quorate_jepsen::history::operation::{Operation, Outcome, pair};
 use quorate_jepsen::history::record::Recorder;
 use quorate_jepsen::plan::Plan;
-use quorate_jepsen::workload::{Generator, Workload, allocate, churn, exhaust, pools};
+use quorate_jepsen::workload::definition::{Generator, Workload};
+use quorate_jepsen::workload::{allocate, churn, exhaust, pools};
 use quorate_testbed::cluster::{Cluster, Config};
 
 const TIME: Duration = Duration::from_secs(8);

@@ -7,10 +7,9 @@ use anyhow::Result;
 use quorate_jepsen::analyze::{self, ENDING, PLAN};
 use quorate_jepsen::checker::Outcome;
 use quorate_jepsen::ending::Ending;
-use quorate_jepsen::history::call::{
-    Answer, Call, Owner, Pool, Read, Refused, Revision, Stamp, Unknown,
-};
+use quorate_jepsen::history::call::{Answer, Call, Pool, Read, Refused, Revision, Stamp, Unknown};
 use quorate_jepsen::history::event::{Event, Fault, Nemesis, Phase, Process, What};
+use quorate_jepsen::history::owner::Owner;
 use quorate_jepsen::history::store::Store;
 use quorate_jepsen::plan::Plan;
 use quorate_jepsen::report::results::Results;

@@ -12,8 +12,7 @@ use quorate_state::types::PoolKey;
 use quorate_state::{At, Changes, Command, Done, Key, Outcome, Record, Refusal, State};
 
 use super::describe::changed_settings;
-use super::refusal;
-use super::{batch, handover, view};
+use super::{batch, handover, refusal, view};
 
 /// Most bytes of slots in a refused ADD. With the longest lists of exclusions they would take megabytes.
 const MAX_SLOT_BYTES: usize = 16 << 10;

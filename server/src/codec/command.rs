@@ -11,9 +11,8 @@ use quorate_state::command::{
     Allocate, Collect, Command, DeclaredPool, InlineRange, NodeReport, PoolChoice, PoolSpec,
     Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
 };
-use quorate_state::types::Kept;
 use quorate_state::types::{
-    AddressKey, AttachmentKey, Dns, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
+    AddressKey, AttachmentKey, Dns, Kept, Netns, NodeKey, Order, Pod, PoolKey, Route, Stamp,
 };
 
 use super::parse::{self, Malformed, bounded, optional_name, required};

@@ -6,9 +6,9 @@ use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::outcome::{Event, EventKind};
 use quorate_state::record::{Allocation, Assigned, Cooling, Origin, Pool, Reservation};
-use quorate_state::types::Kept;
 use quorate_state::types::{
-    AddressKey, AttachmentKey, ClusterTime, Dns, Netns, NodeKey, Order, Pod, Revision, Route, Stamp,
+    AddressKey, AttachmentKey, ClusterTime, Dns, Kept, Netns, NodeKey, Order, Pod, Revision, Route,
+    Stamp,
 };
 use quorate_state::{AddressUser, Difference, Full, NodeSummary, ReportStatus, State};
 

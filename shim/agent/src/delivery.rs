@@ -13,17 +13,15 @@ use quorate_proto::v1;
 use quorate_shim::clock::{Instant, sleep, timeout};
 use quorate_shim::clusters::{self, Cluster};
 use quorate_shim::deliver::{self, Bounds, Delivered, Stopped};
-use quorate_shim::failure;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Reached, Session, reached};
-use quorate_shim::spool;
+use quorate_shim::{failure, spool};
 use tokio::sync::watch;
 use tonic::Code;
 
 use crate::agent::Agent;
 use crate::health::Part;
-use crate::host;
-use crate::incarnation;
+use crate::{host, incarnation};
 
 /// Time limit of a round. Entries that are left are delivered in the next one.
 const ROUND: Duration = Duration::from_secs(30);

@@ -12,11 +12,10 @@ use tokio::sync::watch;
 use crate::agent::Agent;
 use crate::error::Error;
 use crate::health::Part;
-use crate::host;
 use crate::reconcile::{self, Deletions, Keep, Outcome, Reconciler, Sockets};
 use crate::report::{self, Difference, LedgerReport};
 use crate::settings::Runtime;
-use crate::{incarnation, retirement};
+use crate::{host, incarnation, retirement};
 
 /// Time limit of a pass: enough for two listings of a slow runtime, and some pages of the cluster's
 /// list.

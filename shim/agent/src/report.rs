@@ -18,11 +18,10 @@ use quorate_shim::kernel::{self, NetnsState};
 use quorate_shim::ledger::{Kept, Record};
 use quorate_shim::session::Session;
 
-use crate::host;
 use crate::reconcile::findings::MAX_FINDINGS;
 use crate::reconcile::rules::{self, Candidate};
 use crate::reconcile::{Reconciler, Visibility, records};
-use crate::retirement;
+use crate::{host, retirement};
 
 /// Why the comparison failed.
 #[derive(Debug, thiserror::Error)]

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_shim::clock::{Instant, sleep};
-use quorate_shim::clusters;
-use quorate_shim::spool;
 use quorate_shim::statedir::StateDir;
+use quorate_shim::{clusters, spool};
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::{Agent, StopReason};

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::checker::Finding;
 use crate::checker::model::pools::Range;
 use crate::checker::model::revisions::Acknowledged;
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;
+use crate::history::owner::Owner;
 
 /// Addresses that an owner certainly has, from just after one log position to just before another.
 #[derive(Debug)]

@@ -9,9 +9,10 @@ use std::net::IpAddr;
 
 use crate::checker::model::pools::Assignable;
 use crate::checker::{Finding, MIN_COOL_DOWN, Subject};
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
+use crate::history::owner::Owner;
 
 /// How far the cluster's clock may lag behind without any fault.
 const MAX_CLOCK_LAG: Nanos = 15_000_000_000;

@@ -1,12 +1,12 @@
 //! Small histories, each with one fault.
 
-use super::{LATE, Outcome, Verdict, check};
+use super::{LATE, Outcome, POOL, Verdict, check};
 use crate::checker::Subject;
-use crate::history::call::{Answer, Call, Owner, Pool, Read, Revision, Unknown};
+use crate::history::call::{Answer, Call, Pool, Read, Revision, Unknown};
 use crate::history::event::{Event, Process, What};
 use crate::history::operation::pair;
+use crate::history::owner::Owner;
 use crate::plan::Plan;
-use crate::workload::deployment::POOL;
 
 /// Builds a history with one event per nanosecond.
 #[derive(Default)]
@@ -30,7 +30,7 @@ impl Builder {
 
     fn printed(self, process: u32, addresses: &[&str]) -> Builder {
         let addresses = addresses.iter().map(|address| (*address).to_owned()).collect();
-        self.event(process, What::Ok(Answer::Plugin { addresses, gateway: None }))
+        self.event(process, What::Ok(Answer::Plugin { addresses }))
     }
 
     fn failed(self, process: u32, message: &str) -> Builder {

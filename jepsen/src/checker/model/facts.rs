@@ -10,10 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use super::pools::{self, Assignable};
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use super::pools;
+use super::pools::Assignable;
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::event::Nanos;
 use crate::history::operation::{Operation, Outcome};
+use crate::history::owner::Owner;
 
 /// Page size of listings. A listing of up to this many owners shows a single moment.
 const PAGE: usize = 1_000;

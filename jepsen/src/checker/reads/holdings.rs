@@ -11,9 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::checker::Finding;
 use crate::checker::model::pools::Range;
 use crate::checker::model::revisions::{Acknowledged, BEGINNING};
-use crate::history::call::{Answer, Call, Owner, Revision, Stamp};
+use crate::history::call::{Answer, Call, Revision, Stamp};
 use crate::history::listing::Listing;
 use crate::history::operation::Operation;
+use crate::history::owner::Owner;
 
 /// Just before or just after a log position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -49,7 +49,6 @@ pub fn check(subject: Subject<'_>) -> Verdict {
     let all = [
         ("killed plugins", done(|act| matches!(act, Act::KillPlugins { .. }))),
         ("killed agents", done(|act| matches!(act, Act::KillAgent { .. }))),
-        ("lost records", done(|act| matches!(act, Act::LoseRecord { .. }))),
         ("prepared addresses", claims.len() as u64),
         ("repeated ones", repeated),
         ("claims in surveys", surveyed),
@@ -82,7 +81,6 @@ fn prepared(subject: Subject<'_>) -> Vec<Sandbox<'_>> {
             owner,
             plugin,
             address,
-            gateway: None,
             start,
             from,
             until,

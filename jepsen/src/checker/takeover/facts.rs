@@ -1,14 +1,21 @@
 //! When sandboxes ran, when the cluster lost its memory, and from when on it had to know an address.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use super::{LOST_TIME, OLD_VOLUMES, RESTORE};
 use crate::checker::Subject;
-use crate::history::call::{Answer, Call, Owner};
+use crate::history::call::{Answer, Call};
 use crate::history::event::Nanos;
 use crate::history::operation::Operation;
+use crate::history::owner::Owner;
 use crate::history::site::{Act, Ipam, Job};
 
+/// The fault that restores a backup.
+pub const RESTORE: &str = "restore-backup";
+/// The fault that gives all replicas old copies of their disks.
+pub const OLD_VOLUMES: &str = "old-volumes";
+/// Both faults lose at least this time before their beginning.
+pub const LOST_TIME: Duration = Duration::from_secs(5);
 const NEVER: Nanos = Nanos::MAX;
 
 /// A sandbox that ran.
@@ -16,7 +23,6 @@ pub(super) struct Sandbox<'a> {
     pub(super) owner: &'a Owner,
     pub(super) plugin: Ipam,
     pub(super) address: &'a str,
-    pub(super) gateway: Option<&'a str>,
     pub(super) start: &'a Operation,
     pub(super) from: Nanos,
     pub(super) until: Nanos,
@@ -73,12 +79,11 @@ impl<'a> Facts<'a> {
         for operation in subject.operations {
             let Call::Site(act) = &operation.call else { continue };
             match (act, operation.answer()) {
-                (Act::Start { owner, plugin }, Some(Answer::Plugin { addresses, gateway })) => {
+                (Act::Start { owner, plugin }, Some(Answer::Plugin { addresses })) => {
                     facts.sandboxes.extend(addresses.iter().map(|address| Sandbox {
                         owner,
                         plugin: *plugin,
                         address,
-                        gateway: gateway.as_deref(),
                         start: operation,
                         from: end_of(operation),
                         until: NEVER,

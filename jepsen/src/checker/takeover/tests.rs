@@ -1,11 +1,13 @@
 //! Histories written by hand. Times are in seconds, and each operation takes half a second unless it says otherwise.
 
-use super::{OLD_VOLUMES, RESTORE, check, claims, enrolment, subnets};
+use super::facts::{OLD_VOLUMES, RESTORE};
+use super::{check, claims, enrolment};
 use crate::checker::Outcome;
 use crate::checker::tests::history::History;
-use crate::history::call::{Answer, Call, Owner};
-use crate::history::site::Ipam::{self, Quorate, Whereabouts};
-use crate::history::site::{Act, Job};
+use crate::history::call::{Answer, Call};
+use crate::history::owner::Owner;
+use crate::history::site::Ipam::{Quorate, Whereabouts};
+use crate::history::site::{Act, Ipam, Job};
 
 const A: &str = "10.0.0.1";
 const B: &str = "10.0.0.2";
@@ -29,7 +31,7 @@ impl Site {
     }
 
     fn start(self, time: u64, pod: &str, plugin: Ipam, address: &str) -> Site {
-        let answer = Answer::Plugin { addresses: vec![address.to_owned()], gateway: None };
+        let answer = Answer::Plugin { addresses: vec![address.to_owned()] };
         self.act(Act::Start { owner: owner(pod), plugin }, (time, time), answer)
     }
 
@@ -146,50 +148,6 @@ fn a_guest_keeps_its_addresses_while_a_launcher_pod_runs() {
 }
 
 #[test]
-fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher_pods() {
-    let source = || site().start(1, "a/vm0.1", Whereabouts, A).round((2, 3), "a");
-    let target = |plugin| source().survey(4, false, &[A]).start(5, "b/vm0.2", plugin, B);
-    let found = || target(Whereabouts).round((6, 7), "b").survey(8, false, &[A, B]);
-    let later = |site: Site, shown| site.stop(9, "a/vm0.1").survey(15, false, shown).broken();
-    assert_eq!(later(found(), &[A, B]), NONE);
-    assert_eq!(later(found(), &[B]), ["G14"]);
-    assert_eq!(later(target(Quorate), &[B]), ["G14"]);
-    assert_eq!(later(target(Whereabouts), &[]), NONE, "no agent has found the target");
-    assert_eq!(later(found().stop(9, "b/vm0.2"), &[]), NONE);
-    assert_eq!(later(found().job((10, 11), Job::WayBack), &[]), NONE);
-    assert_eq!(later(found().lose(10, RESTORE), &[B]), NONE, "no ledger has it");
-    let rival = found().start(10, "c/vm1.1", Whereabouts, A);
-    assert_eq!(later(rival, &[B]), NONE, "it is kept for one of the two");
-    let unseen = source().start(5, "b/vm0.2", Quorate, B);
-    assert_eq!(later(unseen, &[B]), NONE, "Quorate may have given it to another pod too");
-}
-
-#[test]
-fn a_restore_brings_back_what_the_ledgers_of_launcher_pods_have() {
-    let source = |site: Site| {
-        site.start(2, "a/vm0.1", Whereabouts, A).round((3, 4), "a").survey(5, false, &[A])
-    };
-    let later = |site: Site, shown| site.survey(20, false, shown).broken();
-    let migrated = |site, time| {
-        let lost = source(site).lose(10, RESTORE);
-        lost.start(time, "b/vm0.2", Whereabouts, B).stop(12, "a/vm0.1")
-    };
-    assert_eq!(later(migrated(site(), 10), &[A, B]), NONE);
-    assert_eq!(later(migrated(site(), 10), &[B]), ["G14"]);
-    assert_eq!(later(migrated(site(), 11), &[B]), NONE, "the reports may lack the target");
-    let used = site().start(0, "c/old", Whereabouts, A).stop(1, "c/old");
-    assert_eq!(later(migrated(used, 10), &[B]), NONE, "the backup may have that pod");
-
-    let kept = |round| {
-        let both = source(site()).start(6, "b/vm0.2", Whereabouts, B).round((7, 7), "b");
-        let moved = both.survey(8, false, &[A, B]).stop(9, "a/vm0.1");
-        moved.survey(10, false, &["10.0.0.1 vm0.2", B]).round(round, "b").lose(14, RESTORE)
-    };
-    assert_eq!(later(kept((11, 12)), &[B]), ["G14"]);
-    assert_eq!(later(kept((10, 12)), &[B]), NONE, "the agent may not have written it");
-}
-
-#[test]
 fn a_run_without_a_completed_takeover_proves_nothing() {
     let watched = || site().start(1, "a/old", Whereabouts, A).round((2, 3), "a");
     let outcome = |site: Site| site.0.check(check).outcome;
@@ -243,35 +201,9 @@ fn a_recovery_does_not_end_without_a_registered_cluster() {
 }
 
 #[test]
-fn running_pods_share_a_subnet_and_its_gateway_exactly_with_those_of_their_node() {
-    let pod = |node, time: u64| Owner::new(node, subnets::NETWORK, &time.to_string(), "net1");
-    let start = |site: Site, time, node, address: &str, gateway: &str| {
-        let (addresses, gateway) = (vec![address.to_owned()], Some(gateway.to_owned()));
-        let act = Act::Start { owner: pod(node, time), plugin: Quorate };
-        site.act(act, (time, time), Answer::Plugin { addresses, gateway })
-    };
-    let restored = || start(site(), 1, "a", A, "10.0.0.6").lose(3, RESTORE);
-    for (node, address, gateway, is_broken) in [
-        ("a", B, "10.0.0.6", false),
-        ("b", "10.0.0.10", "10.0.0.9", false),
-        ("b", B, "10.0.0.6", true),
-        ("a", "10.0.0.10", "10.0.0.9", true),
-        ("a", B, A, true),
-    ] {
-        let broken = |site| start(site, 8, node, address, gateway).broken();
-        assert_eq!(broken(restored()) == ["G16"], is_broken, "{node} {address} {gateway}");
-        let stopped = restored().act(Act::Stop { owner: pod("a", 1) }, (5, 5), Answer::Done);
-        assert_eq!(broken(stopped), NONE);
-    }
-}
-
-#[test]
 fn a_claim_keeps_its_address_from_its_preparation_to_its_release() {
     let prepare = |site: Site, time, pod: &str, all: &str| {
-        let answer = Answer::Plugin {
-            addresses: all.split(' ').map(str::to_owned).collect(),
-            gateway: None,
-        };
+        let answer = Answer::Plugin { addresses: all.split(' ').map(str::to_owned).collect() };
         site.act(Act::Prepare { owner: owner(pod) }, (time, time), answer)
     };
     let held = || prepare(site(), 1, "a/one", A);

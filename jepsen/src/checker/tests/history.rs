@@ -2,9 +2,10 @@
 //! epoch 1.
 
 use crate::checker::{Checker, Outcome, Subject, Verdict};
-use crate::history::call::{Answer, Call, Owner, Pool, Read, Revision, Stamp};
+use crate::history::call::{Answer, Call, Pool, Read, Revision, Stamp};
 use crate::history::event::{Fault, Nanos, Phase, Process};
 use crate::history::operation::{Operation, Outcome as Ended, Window};
+use crate::history::owner::Owner;
 use crate::plan::Plan;
 use crate::workload::test_answers::{refused, unknown};
 

@@ -11,10 +11,10 @@ use quorate_testbed::wait::until;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::super::pause::wait_until_stopped;
-use super::super::replicas::{Mark, STOPPED, Victims, names, none_free, restore};
-use super::super::{Evidence, Fault};
 use crate::lab::world::World;
+use crate::nemesis::fault::{Evidence, Fault};
+use crate::nemesis::pause::wait_until_stopped;
+use crate::nemesis::replicas::{Mark, STOPPED, Victims, names, none_free, restore};
 
 /// The most bytes that are left free. A run writes as much in some seconds.
 const LEFT: u64 = 64 << 10;

@@ -1,6 +1,6 @@
 //! Disks that are full or slow, or return errors.
 
-use super::Kind;
+use super::fault::Kind;
 
 mod full;
 mod slow;

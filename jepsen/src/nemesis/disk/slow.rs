@@ -10,10 +10,10 @@ use anyhow::{Context, Result};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::super::replicas::{Victims, names, none_free};
-use super::super::{Evidence, Fault};
 use crate::lab::tool;
 use crate::lab::world::World;
+use crate::nemesis::fault::{Evidence, Fault};
+use crate::nemesis::replicas::{Victims, names, none_free};
 
 const ROOT: &str = "/sys/fs/cgroup/blkio";
 /// Joins the group `$1`, and then writes and syncs `$3` blocks, one after the other, to the file `$2`.

@@ -11,9 +11,9 @@ use quorate_testbed::wait::until;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::super::replicas::{CRASH, Mark, STOPPED, Victims, names, none_free, restore};
-use super::super::{Evidence, Fault};
 use crate::lab::world::World;
+use crate::nemesis::fault::{Evidence, Fault};
+use crate::nemesis::replicas::{CRASH, Mark, STOPPED, Victims, names, none_free, restore};
 
 const CALLS: &str = "fsync,fdatasync";
 /// How long strace may take to attach to all threads.

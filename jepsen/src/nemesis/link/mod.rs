@@ -8,8 +8,9 @@ use anyhow::{Context, Result};
 use rand::Rng;
 use rand::rngs::StdRng;
 
+use self::extent::Extent;
+use super::fault::{Evidence, Fault, Kind};
 use super::network::{Hosts, counted, described, links};
-use super::{Evidence, Fault, Kind};
 use crate::lab::held::{Counts, Manner};
 use crate::lab::link::Link;
 use crate::lab::queue::Delay;
@@ -17,8 +18,6 @@ use crate::lab::rules::{Act, Rules};
 use crate::lab::world::World;
 
 mod extent;
-
-use extent::Extent;
 
 /// So long that TCP notices.
 const LASTS_MS: (u64, u64) = (4_000, 10_000);

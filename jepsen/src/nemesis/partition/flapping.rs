@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use super::super::network::{Hosts, described, links, partitioned};
-use super::super::{Evidence, Fault};
-use super::shape::Shape;
+use super::shape::{Shape, replicas};
 use crate::lab::rules::{Act, Rules};
 use crate::lab::world::World;
+use crate::nemesis::fault::{Evidence, Fault};
+use crate::nemesis::network::{Hosts, described, links, partitioned};
 
 /// How long it is present or absent, in milliseconds: about as long as an election.
 const STAYS_MS: std::ops::RangeInclusive<u64> = 100..=600;
@@ -50,7 +50,7 @@ impl Fault for Flapping {
         let Running { go_on, task } = self.running.take().context("it has not begun")?;
         drop(go_on);
         let (rules, times) = task.await??;
-        let mut evidence = partitioned(&rules.end().await?, &super::replicas(world));
+        let mut evidence = partitioned(&rules.end().await?, &replicas(world));
         evidence.text += &format!(", partitioned {times} times");
         Ok(evidence)
     }

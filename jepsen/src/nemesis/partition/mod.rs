@@ -6,16 +6,15 @@
 use anyhow::{Context, Result};
 use rand::rngs::StdRng;
 
+use self::flapping::Flapping;
+use self::shape::{Shape, replicas};
+use super::fault::{Evidence, Fault, Kind};
 use super::network::{Hosts, described, links, partitioned};
-use super::{Evidence, Fault, Kind};
 use crate::lab::rules::{Act, Rules};
 use crate::lab::world::World;
 
 mod flapping;
 mod shape;
-
-use flapping::Flapping;
-use shape::Shape;
 
 /// So long that there are elections and clients give up, and so short that a run has several.
 const LASTS_MS: (u64, u64) = (2_000, 8_000);
@@ -75,11 +74,6 @@ impl Partition {
     fn new(shape: Shape) -> Partition {
         Partition { shape, rules: None, leader_known: false }
     }
-}
-
-/// The names of the hosts for replicas.
-fn replicas(world: &World) -> Vec<String> {
-    world.stage.replicas.iter().map(|host| host.name().to_owned()).collect()
 }
 
 #[tonic::async_trait(?Send)]

@@ -4,7 +4,8 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
-use super::super::network::{Hosts, Pairs, between};
+use crate::lab::world::World;
+use crate::nemesis::network::{Hosts, Pairs, between};
 
 /// The shape of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +109,11 @@ fn ring(order: &[usize]) -> Pairs {
         }
     }
     cut
+}
+
+/// The names of the hosts for replicas.
+pub(super) fn replicas(world: &World) -> Vec<String> {
+    world.stage.replicas.iter().map(|host| host.name().to_owned()).collect()
 }
 
 #[cfg(test)]

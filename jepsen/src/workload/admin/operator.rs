@@ -3,10 +3,10 @@
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::super::Generator;
-use super::{MAX_HOST, address, name, pod};
+use super::names::{MAX_HOST, address, name, pod};
 use crate::history::call::{Call, Pool, Read};
 use crate::history::operation::Outcome;
+use crate::workload::definition::Generator;
 
 /// Maximum number of changes to a pool before it is drained.
 const CHANGES: u32 = 5;

@@ -4,11 +4,12 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
-use super::super::Generator;
-use super::super::attachment::{Attachment, Clock, State};
-use super::{NETWORKS, SPANNING, name, pod};
-use crate::history::call::{Call, Owner, Read};
+use super::names::{NETWORKS, SPANNING, name, pod};
+use crate::history::call::{Call, Read};
 use crate::history::operation::Outcome;
+use crate::history::owner::Owner;
+use crate::workload::attachment::{Attachment, Clock, State};
+use crate::workload::definition::Generator;
 
 /// Maximum number of attachments at a time.
 const MAX_ATTACHMENTS: usize = 10;

@@ -9,8 +9,8 @@ use rand::seq::IndexedRandom;
 use super::pod::Pod;
 use crate::history::call::Call;
 use crate::history::operation::Outcome;
-use crate::workload::Generator;
 use crate::workload::attachment::{Attachment, Clock, State};
+use crate::workload::definition::Generator;
 
 /// Number of deleted sandboxes that a node remembers.
 const REMEMBERED: usize = 8;
@@ -171,7 +171,8 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::history::call::{Owner, Stamp};
+    use crate::history::call::Stamp;
+    use crate::history::owner::Owner;
     use crate::workload::test_answers::{allocated, freed, unknown};
 
     /// A simple model of a cluster. One call in ten gets lost, and the answer to another one in ten.

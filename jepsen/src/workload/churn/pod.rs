@@ -1,8 +1,13 @@
 //! A pod on its node, with one sandbox after another.
 
-use super::{V4, V6};
-use crate::history::call::{Owner, Stamp};
+use crate::history::call::Stamp;
+use crate::history::owner::Owner;
 use crate::workload::attachment::{Attachment, State};
+
+/// Pool from which every pod gets an address.
+pub(super) const V4: &str = "large-v4";
+/// Pool from which dual-stack pods get a second address.
+pub(super) const V6: &str = "large-v6";
 
 /// A pod.
 #[derive(Clone, Debug)]

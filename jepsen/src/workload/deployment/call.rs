@@ -9,11 +9,11 @@ use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::POOL;
-use super::kubelet::Sandbox;
-use crate::checker::deployment::{LATE, NO_OUTPUT};
-use crate::history::call::{Answer, Call, Owner, Refused, Unknown};
+use super::sandbox::Sandbox;
+use crate::checker::deployment::{LATE, NO_OUTPUT, POOL};
+use crate::history::call::{Answer, Call, Refused, Unknown};
 use crate::history::event::{Process, What};
+use crate::history::owner::Owner;
 use crate::history::record::Recorder;
 
 /// The interface of every pod.
@@ -119,7 +119,7 @@ fn interpret(verb: &str, within: Duration, outcome: Outcome) -> (What, Option<Ou
         _ => Ok(Vec::new()),
     };
     match addresses {
-        Ok(addresses) => (What::Ok(Answer::Plugin { addresses, gateway: None }), Some(outcome)),
+        Ok(addresses) => (What::Ok(Answer::Plugin { addresses }), Some(outcome)),
         Err(error) => (info(format!("{NO_OUTPUT}: {error}")), None),
     }
 }

@@ -5,39 +5,24 @@
 //! gets two DELs. A DEL that fails is repeated once.
 
 use std::path::Path;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use futures::future::try_join_all;
 use serde_json::Value;
 
 use super::call::Run;
 use super::netns::Netns;
-use super::node::Node;
+use super::sandbox::{Pod, Sandbox};
 use super::site::Site;
 
 /// Pause before a new sandbox. Kubelet waits longer, which causes less load.
 const BACK_OFF: Duration = Duration::from_secs(1);
 /// Maximum number of attempts of a DEL.
 const DEL_ATTEMPTS: usize = 2;
-
-/// Description of a pod.
-#[derive(Clone, Copy)]
-pub(super) struct Pod<'a> {
-    pub(super) node: &'a Node,
-    /// Name and UID.
-    pub(super) name: &'a str,
-    /// Whether its main plugin ignores DELs, as some plugins do when they do not find a file of their own.
-    pub(super) swallows: bool,
-    /// How long its container runtime waits for an ADD.
-    pub(super) add_timeout: Duration,
-}
-
-/// A sandbox of a pod.
-pub(super) struct Sandbox<'a> {
-    pub(super) pod: Pod<'a>,
-    /// Container id.
-    pub(super) id: String,
-}
+/// Pods that do not run after this time are given up, so that every run ends.
+const CREATE_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// A running pod.
 pub(super) struct Running<'a> {
@@ -143,4 +128,36 @@ async fn del_with_retry<'a>(
         process = site.process();
     }
     Ok(process)
+}
+
+/// Creates and deletes waves of pods: as many as the scale says or, if it does not limit them, until `stop` is set.
+///
+/// # Errors
+/// The test itsite failed. A failure of the plugin is not an error.
+pub(super) async fn waves(site: &Site, stop: &AtomicBool) -> Result<()> {
+    for number in 0..site.scale.waves.unwrap_or(u64::MAX) {
+        // If the number of waves is fixed, all of them are completed.
+        let stopped = || site.scale.waves.is_none() && stop.load(Ordering::Relaxed);
+        if stopped() {
+            break;
+        }
+        wave(site, number, stopped).await?;
+    }
+    Ok(())
+}
+
+async fn wave(site: &Site, wave: u64, stopped: impl Fn() -> bool) -> Result<()> {
+    let names: Vec<String> = (0..site.scale.pods).map(|pod| format!("w{wave}-p{pod:04}")).collect();
+    let start = Instant::now();
+    let given_up = || stopped() || start.elapsed() > CREATE_TIMEOUT;
+    let created = names.iter().enumerate().map(|(number, name)| {
+        let node = &site.nodes[number % site.nodes.len()];
+        let (swallows, add_timeout) = (site.scale.swallows(number), site.scale.add_timeout(number));
+        create(site, Pod { node, name, swallows, add_timeout }, &given_up)
+    });
+    let running = try_join_all(created).await?;
+    site.wait_for_listing().await;
+    let running = running.into_iter().flatten();
+    try_join_all(running.map(|pod| delete(site, pod))).await?;
+    Ok(())
 }

@@ -13,6 +13,7 @@ mod kubelet;
 mod netns;
 mod node;
 pub mod result;
+mod sandbox;
 pub mod scale;
 pub mod site;
 pub mod table;
@@ -25,15 +26,14 @@ use futures::FutureExt;
 
 use self::scale::Scale;
 use self::site::Site;
-use super::{Setting, Workload};
+use super::definition::{Setting, Workload};
 use crate::checker;
-use crate::client::{Client, STRIDE};
+use crate::checker::deployment::POOL;
+use crate::client::Client;
 use crate::history::call::{Answer, Call, Pool, Read};
 use crate::history::event::Process;
 use crate::history::operation::Outcome;
 
-/// Name of the pods' pool, and of their network.
-pub const POOL: &str = "pods";
 /// Process that creates the pool. After an unknown outcome a client continues with its number plus [`STRIDE`]. Of each
 /// [`STRIDE`] numbers, the first three therefore belong to these clients, and the others to plugin calls.
 const CREATOR: u32 = 0;
@@ -41,8 +41,6 @@ const CREATOR: u32 = 0;
 const OBSERVER: u32 = 1;
 /// Process that lists the pool at the end.
 const FINAL_OBSERVER: u32 = 2;
-/// Number of these clients.
-const CLIENTS: u32 = 3;
 /// Pause between two listings.
 const LIST_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for the agents to release leaked addresses, after all pods are deleted and all replicas are up.
@@ -90,7 +88,7 @@ async fn drive(setting: &Setting) -> Result<()> {
     let Some(site) = setting.kept.take::<Site>() else { bail!("the nodes were not created") };
     let finished = AtomicBool::new(false);
     let waves = async {
-        let driven = site.waves(&setting.stop).await;
+        let driven = kubelet::waves(&site, &setting.stop).await;
         finished.store(true, Ordering::Relaxed);
         driven
     };
@@ -122,12 +120,6 @@ async fn finish(setting: &Setting) -> Result<()> {
     Ok(())
 }
 
-/// Process number of the `n`th plugin call.
-fn process(n: u32) -> u32 {
-    let row = STRIDE - CLIENTS;
-    (n / row) * STRIDE + CLIENTS + n % row
-}
-
 /// Lists the pool and returns the number of assigned addresses; `None` if the call was refused or its outcome is
 /// unknown.
 async fn list(client: &mut Client) -> Result<Option<usize>> {
@@ -142,11 +134,12 @@ async fn list(client: &mut Client) -> Result<Option<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::STRIDE;
 
     #[test]
     fn plugin_calls_never_share_a_number_with_a_client() {
-        let numbers: Vec<u32> = (0..3_000).map(process).collect();
-        assert!(numbers.iter().all(|number| number % STRIDE >= CLIENTS));
+        let numbers: Vec<u32> = (0..3_000).map(site::process).collect();
+        assert!(numbers.iter().all(|number| number % STRIDE >= site::CLIENTS));
         assert!(numbers.is_sorted_by(|one, next| one < next));
     }
 }

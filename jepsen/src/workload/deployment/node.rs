@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use quorate_client::Endpoint;
 use quorate_testbed::cri::Runtime;
-use quorate_testbed::plugin::{self, CLUSTER};
+use quorate_testbed::plugin;
+use quorate_testbed::plugin::CLUSTER;
 use quorate_testbed::process::Process;
 use serde_json::{Value, json};
 
-use super::POOL;
 use super::netns::Netns;
 use super::scale::Scale;
+use crate::checker::deployment::POOL;
 
 /// Time limit for an agent's start. Many agents start at the same time.
 const START_TIMEOUT: Duration = Duration::from_secs(120);

@@ -2,24 +2,25 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use futures::future::try_join_all;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::call::{Caller, Run};
-use super::kubelet::{self, Pod, Sandbox};
 use super::netns::Netns;
 use super::node::{Node, Shared};
+use super::sandbox::Sandbox;
 use super::scale::Scale;
+use crate::client::STRIDE;
 use crate::lab::world::Stage;
-use crate::workload::Setting;
+use crate::workload::definition::Setting;
 
-/// Pods that do not run after this time are given up, so that every run ends.
-const CREATE_TIMEOUT: Duration = Duration::from_secs(900);
+/// Number of the clients that create the pool and list the addresses.
+pub(super) const CLIENTS: u32 = 3;
+
 /// How long the running pods of a wave wait for a listing.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause between two checks.
@@ -28,9 +29,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Nodes with running agents. Everything is stopped and removed when dropped.
 pub struct Site {
     // Must be dropped before the folder, which contains mounts of the nodes.
-    nodes: Vec<Node>,
+    pub(super) nodes: Vec<Node>,
     pub(super) caller: Caller,
-    scale: Scale,
+    pub(super) scale: Scale,
     plugin: PathBuf,
     runs: AtomicU32,
     listings: AtomicU64,
@@ -82,42 +83,8 @@ impl Site {
         })
     }
 
-    /// Creates and deletes waves of pods: as many as the scale says or, if it does not limit them, until `stop` is set.
-    ///
-    /// # Errors
-    /// The test itself failed. A failure of the plugin is not an error.
-    pub async fn waves(&self, stop: &AtomicBool) -> Result<()> {
-        for wave in 0..self.scale.waves.unwrap_or(u64::MAX) {
-            // If the number of waves is fixed, all of them are completed.
-            let stopped = || self.scale.waves.is_none() && stop.load(Ordering::Relaxed);
-            if stopped() {
-                break;
-            }
-            self.wave(wave, stopped).await?;
-        }
-        Ok(())
-    }
-
-    async fn wave(&self, wave: u64, stopped: impl Fn() -> bool) -> Result<()> {
-        let names: Vec<String> =
-            (0..self.scale.pods).map(|pod| format!("w{wave}-p{pod:04}")).collect();
-        let start = Instant::now();
-        let given_up = || stopped() || start.elapsed() > CREATE_TIMEOUT;
-        let created = names.iter().enumerate().map(|(number, name)| {
-            let node = &self.nodes[number % self.nodes.len()];
-            let (swallows, add_timeout) =
-                (self.scale.swallows(number), self.scale.add_timeout(number));
-            kubelet::create(self, Pod { node, name, swallows, add_timeout }, &given_up)
-        });
-        let running = try_join_all(created).await?;
-        self.wait_for_listing().await;
-        let running = running.into_iter().flatten();
-        try_join_all(running.map(|pod| kubelet::delete(self, pod))).await?;
-        Ok(())
-    }
-
     /// Waits for a listing that starts after now, up to a time limit.
-    async fn wait_for_listing(&self) {
+    pub(super) async fn wait_for_listing(&self) {
         // The next listing to finish may have started before.
         let target = self.listings.load(Ordering::Relaxed) + 2;
         let start = Instant::now();
@@ -133,7 +100,7 @@ impl Site {
 
     /// Returns an unused process number for the history.
     pub fn process(&self) -> u32 {
-        super::process(self.runs.fetch_add(1, Ordering::Relaxed))
+        process(self.runs.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Creates a network namespace for a sandbox. This is as expensive as a plugin call, and therefore waits for a
@@ -155,4 +122,10 @@ impl Site {
         program.envs(self.stage.binaries.environment());
         Run { program, verb, sandbox, config, netns: "", budget }
     }
+}
+
+/// Process number of the `n`th plugin call.
+pub(super) fn process(n: u32) -> u32 {
+    let row = STRIDE - CLIENTS;
+    (n / row) * STRIDE + CLIENTS + n % row
 }

@@ -7,39 +7,24 @@ use anyhow::{Result, anyhow};
 use quorate_testbed::allocated;
 use quorate_testbed::dranet::{ClaimedDevice, GET, RELEASE};
 use rand::Rng;
-use serde_json::json;
 
+use super::ctl::ctl;
+use super::networks::{NAMESPACE, Network, VIOLET};
 use super::node::Node;
-use super::operator::ctl;
 use super::site::{Site, Task};
-use super::{NAMESPACE, Network, TEAL, VIOLET};
-use crate::history::call::{Answer, Owner};
+use crate::history::call::Answer;
+use crate::history::owner::Owner;
 use crate::history::site::Act;
 
 /// Number of pods at a time. The pool has twice as many addresses.
 pub(super) const PLACES: usize = 3;
 /// Time for the agents to release all claims after the faults.
 const CLEAN_UP: Duration = Duration::from_secs(60);
-/// How long a claim stays without a record. No recovery begins and ends in this time.
-const REPEAT: Duration = Duration::from_secs(1);
-/// The second pool of the profile `teal`.
-const TEAL_V6: Network = Network { name: "teal-v6", range: "fd74::/120" };
 
-/// The agents' file.
-pub(super) fn profiles() -> String {
-    let profiles = json!({
-        VIOLET.name: {"pools": [VIOLET.name], "addTimeoutMs": 2_000},
-        TEAL.name: {"pools": [TEAL.name, TEAL_V6.name], "addTimeoutMs": 2_000},
-    });
-    json!({"dra": {"profiles": profiles}}).to_string()
-}
-
-pub(super) async fn create_pools(site: &Site) -> Result<()> {
-    for Network { name, range } in [VIOLET, TEAL_V6] {
-        let create = ["--timeout=30s", "pool", "create", name, "--cidr", range, "--cool-down=0"];
-        ctl(site, &create).await?.map_err(|why| anyhow!(why))?;
-    }
-    Ok(())
+pub(super) async fn create_pool(site: &Site) -> Result<()> {
+    let create =
+        ["--timeout=30s", "pool", "create", VIOLET.name, "--cidr", VIOLET.range, "--cool-down=0"];
+    ctl(site, &create).await?.map_err(|why| anyhow!(why))
 }
 
 struct ClaimPod<'a> {
@@ -132,45 +117,6 @@ pub(super) async fn kill_agents(site: &Site) -> Result<()> {
     Ok(())
 }
 
-/// Until the end, prepares a claim again and again that has this address of `teal` and a second one.
-pub(super) async fn repeat_with(site: &Site, task: &mut Task, cidr: &str) {
-    let mut pod = ClaimPod::bind(&site.nodes[0], site.names(None), TEAL);
-    pod.device.config["interface"]["addresses"] = json!([cidr]);
-    while site.pause(task, 300..900).await {
-        if prepare(task, &pod).await {
-            // A claim that goes on asking for a lost address would be refused for that alone.
-            pod.device.config["interface"] = json!({});
-        }
-    }
-}
-
-/// A claim loses its record, and DRANET leaves during the repeated ADD that brings it back. The claim stays until the end.
-pub(super) async fn lose_record(site: &Site, cidr: &str) -> Result<()> {
-    let (mut task, node) = (site.task(), &site.nodes[1]);
-    while site.pause(&mut task, 10..100).await {
-        let mut pod = ClaimPod::bind(node, site.names(None), TEAL);
-        // No other pod gets this address, so a survey shows if it is lost.
-        pod.device.config["interface"]["addresses"] = json!([cidr]);
-        if prepare(&mut task, &pod).await {
-            task.begin(Act::LoseRecord { owner: pod.owner() });
-            let is_back = node.lose_record(&pod.device.claim_uid, REPEAT)?;
-            let freezing = node.freeze("ADD", &pod.device.claim_uid);
-            let call = node.dranet.send(GET, &pod.device.request().to_string()).await;
-            let frozen = freezing.await?;
-            let has_left = frozen.is_some();
-            drop((call, frozen));
-            if is_back.await? && has_left {
-                task.succeed(Answer::Done);
-                break;
-            }
-            task.fail("the ADD was too fast, or has failed".to_owned());
-        }
-        end(&mut task, &pod).await;
-        drop(node.dranet.release(&pod.device).await);
-    }
-    Ok(())
-}
-
 /// A new pod. On the same node, it may have the name or the claim of the last one.
 fn next_pod<'a>(site: &'a Site, task: &mut Task, last: Option<ClaimPod<'a>>) -> ClaimPod<'a> {
     let (last, (uid, own)) = (last.filter(|_| task.rng.random_bool(0.6)), site.names(None));
@@ -196,7 +142,7 @@ async fn prepare(task: &mut Task, pod: &ClaimPod<'_>) -> bool {
             let cidrs = config["interface"]["addresses"].as_array().into_iter().flatten();
             let addresses = cidrs.filter_map(|cidr| cidr.as_str()?.split('/').next());
             let addresses = addresses.map(str::to_owned).collect();
-            task.succeed(Answer::Plugin { addresses, gateway: None });
+            task.succeed(Answer::Plugin { addresses });
             true
         }
         Err(error) => {

@@ -13,7 +13,7 @@ use quorate_testbed::kubernetes::tokens::TokenSigner;
 use rand::Rng;
 use tokio::time::timeout;
 
-use super::operator::operate;
+use super::ctl::operate;
 use super::site::{Site, Task};
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};

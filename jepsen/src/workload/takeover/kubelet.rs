@@ -10,25 +10,12 @@ use quorate_testbed::kubernetes::whereabouts;
 use quorate_testbed::kubernetes::whereabouts::{INTERFACE, NETWORK_STATUS};
 use serde_json::{Value, json};
 
-use super::machines::LAUNCHER;
-use super::node::Node;
+use super::networks::{LAUNCHER, Network, WAIT};
+use super::node::{Node, Sandbox};
 use super::site::{Site, Task};
-use super::{NAMESPACE, Network, WAIT};
-use crate::history::call::{Answer, Owner};
+use crate::history::call::Answer;
+use crate::history::owner::Owner;
 use crate::history::site::{Act, Ipam};
-
-/// A pod with one sandbox. The container id is also the pod's uid.
-#[derive(Clone)]
-pub(super) struct Sandbox<'a> {
-    pub(super) node: &'a Node,
-    pub(super) owner: Owner,
-    /// The name of the pod.
-    pub(super) name: String,
-    /// The configuration of the ADD. Multus uses it for the DEL too.
-    pub(super) config: Value,
-    /// The network of the definition, and when that was read. Only such pods have an object.
-    pub(super) defined: Option<(Network, Instant)>,
-}
 
 /// A sandbox that runs.
 pub(super) struct Running<'a> {
@@ -43,22 +30,8 @@ pub(super) enum Del {
     Lost,
 }
 
-/// The address of a sandbox and its gateway, or why it does not start.
-pub(super) type Given = Result<(IpNet, Option<String>), String>;
-
-impl Sandbox<'_> {
-    pub(super) fn id(&self) -> &str {
-        self.owner.container()
-    }
-
-    fn key(&self) -> String {
-        format!("{NAMESPACE}/{}", self.name)
-    }
-
-    fn plugin(&self) -> Ipam {
-        if self.config["ipam"]["type"] == "quorate" { Ipam::Quorate } else { Ipam::Whereabouts }
-    }
-}
+/// The address of a sandbox, or why it does not start.
+pub(super) type Given = Result<IpNet, String>;
 
 impl Site {
     /// The container id and the name of a new pod, which may be a launcher pod of the VM with that number.
@@ -105,20 +78,15 @@ impl Site {
         sandbox.node.create_netns(&sandbox)?;
         tokio::time::sleep(delay).await;
         let given = match sandbox.plugin() {
-            Ipam::Whereabouts => self.run(&sandbox, None)?.map(|address| (address, None)),
+            Ipam::Whereabouts => self.run(&sandbox, None)?,
             Ipam::Quorate => match self.add(&sandbox).await? {
-                Ok((address, gateway)) => {
-                    self.run(&sandbox, Some(address))?.map(|address| (address, gateway))
-                }
+                Ok(address) => self.run(&sandbox, Some(address))?,
                 refused => refused,
             },
         };
         match given {
-            Ok((address, gateway)) => {
-                task.succeed(Answer::Plugin {
-                    addresses: vec![address.addr().to_string()],
-                    gateway,
-                });
+            Ok(address) => {
+                task.succeed(Answer::Plugin { addresses: vec![address.addr().to_string()] });
                 Ok(Some(Running { sandbox, address: address.addr() }))
             }
             Err(why) => {
@@ -136,9 +104,9 @@ impl Site {
         if !outcome.success {
             return Ok(Err(result["msg"].as_str().unwrap_or_default().to_owned()));
         }
-        let [address, gateway] = ["address", "gateway"].map(|key| result["ips"][0][key].as_str());
+        let address = result["ips"][0]["address"].as_str();
         let address = address.with_context(|| format!("no address in {result}"))?.parse()?;
-        Ok(Ok((address, gateway.map(str::to_owned))))
+        Ok(Ok(address))
     }
 
     /// Lets a sandbox run, with this address or one from whereabouts.

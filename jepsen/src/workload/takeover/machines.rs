@@ -3,31 +3,21 @@
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use ipnet::{IpAdd, Ipv4Net, Ipv4Subnets};
-use quorate_proto::v1::ListNodesRequest;
 use quorate_testbed::kubernetes::whereabouts::INTERFACE;
 use rand::Rng;
 use serde_json::json;
 
-use super::kubelet::{Del, Sandbox};
-use super::site::{Site, Task, config};
-use super::{AMBER, BLUE, GREEN, Network, VMS};
-use crate::history::call::Owner;
+use super::kubelet::Del;
+use super::networks::{BLUE, GREEN, Network, VMS};
+use super::node::Sandbox;
+use super::site::{Site, Task};
+use crate::history::owner::Owner;
 
 /// How long the pool stays full before pods end. In this time it gives away every address that only rests.
 const FULL_FOR: Duration = Duration::from_secs(7);
 
-/// How the names of launcher pods begin.
-pub(super) const LAUNCHER: &str = "virt-launcher-";
-
 /// The network of each VM, by its number.
 pub(super) const NETWORKS: [Network; 5] = [VMS, VMS, BLUE, GREEN, GREEN];
-/// The numbers of the further VMs in `amber`.
-pub(super) const IN_AMBER: [u8; 2] = [5, 6];
-/// These stop after so many launcher pods, since one pod keeps only some dozen addresses.
-const MAX_LAUNCHERS: u32 = 20;
-/// A cluster that does not answer in this time may be lost.
-const PROBE: Duration = Duration::from_millis(200);
 /// The VM in the full pool that has `liveMigration`.
 const SHARES: u8 = 1;
 
@@ -70,46 +60,6 @@ pub(super) async fn migrate(site: &Site, vm: u8, network: Network) -> Result<()>
         let left = if fails { Some(target) } else { guest.replace(target) };
         if let Some(left) = left {
             site.stop(&mut task, left, Del::Runs).await?;
-        }
-    }
-    Ok(())
-}
-
-/// A launcher pod in `amber`. It gets an address that no pod has had, since a recovery keeps no other one for a gone pod.
-fn in_amber<'a>(site: &'a Site, task: &mut Task, vm: u8) -> Result<Sandbox<'a>> {
-    let (node, (id, name)) = (site.schedule(task), site.names(Some(vm)));
-    let first = AMBER.range.parse::<Ipv4Net>()?.network();
-    let used = Ipv4Subnets::new(first, first.saturating_add(site.serial()), 0);
-    let mut config = config(AMBER, "whereabouts");
-    config["ipam"]["exclude"] = json!(used.collect::<Vec<_>>());
-    let owner = Owner::new(&node.name, AMBER.name, &id, INTERFACE);
-    Ok(Sandbox { node, owner, name, config, defined: None })
-}
-
-/// Migrates one VM slowly while the cluster is well, and once quickly when it stops answering.
-pub(super) async fn migrate_in_outages(site: &Site, vm: u8) -> Result<()> {
-    let (mut task, client) = (site.task(), site.stage.client()?);
-    let (mut pods, mut started, mut due, mut was_well) = (Vec::new(), 0, Instant::now(), true);
-    while site.pause(&mut task, 80..120).await {
-        let answer = client.list_nodes(ListNodesRequest::default(), PROBE).await;
-        let is_well = answer.is_ok_and(|answer| !answer.recovering);
-        let has_failed = std::mem::replace(&mut was_well, is_well) && !is_well;
-        let is_due = is_well && due <= Instant::now();
-        if is_due || !is_well {
-            due = Instant::now() + Duration::from_millis(task.rng.random_range(1_800..2_800));
-        }
-        let is_migrating = pods.len() > 1;
-        if has_failed || is_due && !is_migrating {
-            let target = in_amber(site, &mut task, vm)?;
-            pods.extend(site.start(&mut task, target, Duration::ZERO).await?);
-            started += 1;
-        }
-        if has_failed || is_due && is_migrating {
-            let staying = usize::from(started < MAX_LAUNCHERS);
-            for source in pods.drain(..pods.len().saturating_sub(staying)) {
-                site.stop(&mut task, source, Del::Runs).await?;
-            }
-            started *= u32::from(staying > 0);
         }
     }
     Ok(())

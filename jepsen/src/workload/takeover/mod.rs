@@ -5,9 +5,6 @@
 //! | `blue` | takeovers and ways back, in turn |
 //! | `green` | somebody changes only `type`, and sometimes imports |
 //! | `vms` | virtual machines migrate in a pool that other pods keep full |
-//! | `amber` | two virtual machines migrate under whereabouts, also whenever the cluster stops answering |
-//! | `teal` | in runs with a restore, three launcher pods and a claim change right after the backup |
-//! | `rail` | in runs with a restore, two nodes swap their subnets right after the backup |
 //! | `violet` | a profile for DRANET: pods with claims come and go |
 //!
 //! One virtual machine migrates in `blue` too, and two in `green`. Under Quorate, `green` has `liveMigration`.
@@ -17,22 +14,21 @@
 //! many seconds.
 //!
 //! - `site`: all that the tasks share; `node`: one node. The other programs are models of the testbed.
-//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `outdated`, `rail`, `claims`: which ones come and go.
+//! - `kubelet`: starts and stops one sandbox; `pods`, `machines`, `claims`: which ones come and go.
 //! - `operator`: runs `quoratectl`; `observer`: records the agents' rounds, and what the cluster knows.
-//! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
+//! - `enrolment`: other Kubernetes clusters, whose nodes enrol.
 
 mod claims;
+mod ctl;
 mod enrolment;
 mod kubelet;
 mod machines;
+mod networks;
 mod node;
 mod observer;
 mod operator;
-mod outdated;
 mod pods;
-mod rail;
 mod site;
-mod successor;
 
 use std::time::Duration;
 
@@ -41,8 +37,9 @@ use futures::FutureExt;
 use futures::future::try_join_all;
 use tokio::time::sleep;
 
+use self::networks::{BLUE, GREEN};
 use self::site::Site;
-use super::{Setting, Workload};
+use super::definition::{Setting, Workload};
 use crate::checker;
 
 /// The workload.
@@ -61,38 +58,11 @@ pub const WORKLOAD: Workload = Workload {
     ],
 };
 
-/// The namespace of all pods and definitions.
-const NAMESPACE: &str = "shop";
-/// The `--wait` of a takeover: the longest time that a start can take.
-const WAIT: Duration = Duration::from_secs(1);
-
-/// A network, and its range. A declared pool has the same name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Network {
-    name: &'static str,
-    range: &'static str,
-}
-
-const BLUE: Network = Network { name: "blue", range: "10.70.0.0/23" };
-const GREEN: Network = Network { name: "green", range: "10.71.0.0/25" };
-const VMS: Network = Network { name: "vms", range: "10.72.0.0/28" };
-const AMBER: Network = Network { name: "amber", range: "10.73.0.0/16" };
-const TEAL: Network = Network { name: "teal", range: "10.74.0.0/24" };
-const VIOLET: Network = Network { name: "violet", range: "10.76.0.0/29" };
-
-impl Network {
-    /// The key of its definition.
-    fn key(self) -> String {
-        format!("{NAMESPACE}/{}", self.name)
-    }
-}
-
 async fn prepare(setting: &Setting) -> Result<()> {
     let site = Site::create(setting).await?;
     operator::declare_pools(&site).await?;
-    claims::create_pools(&site).await?;
+    claims::create_pool(&site).await?;
     enrolment::register(&site).await?;
-    rail::prepare(&site).await?;
     site.last_node().pause()?;
     pods::start_lasting(&site).await?;
     setting.kept.put(site);
@@ -121,16 +91,12 @@ async fn run_tasks(setting: &Setting, site: &Site) -> Result<()> {
             operator::switch_and_import(site).boxed(),
             operator::release_and_apply(site).boxed(),
             machines::fill_pool(site).boxed(),
-            outdated::run(site).boxed(),
-            rail::run(site).boxed(),
-            successor::run(site).boxed(),
             claims::kill_plugins(site).boxed(),
             claims::kill_agents(site).boxed(),
         ];
         tasks.extend((0..claims::PLACES).map(|_| claims::run(site).boxed()));
         let vms = (0..).zip(machines::NETWORKS);
         tasks.extend(vms.map(|(vm, network)| machines::migrate(site, vm, network).boxed()));
-        tasks.extend(machines::IN_AMBER.map(|vm| machines::migrate_in_outages(site, vm).boxed()));
         try_join_all(tasks).await.map(drop)
     };
     let mut tasks = vec![

@@ -14,17 +14,18 @@ use quorate_proto::v1::ListAgentsRequest;
 use quorate_testbed::cluster::PATIENCE;
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::dranet::Dranet;
-use quorate_testbed::http;
 use quorate_testbed::kubelet::Kubelet;
-use quorate_testbed::plugin::{self, CLUSTER, Outcome};
+use quorate_testbed::plugin::{CLUSTER, Outcome};
 use quorate_testbed::process::{Process, Signal, children_of};
 use quorate_testbed::worker::Namespace;
+use quorate_testbed::{http, plugin};
 use rustix::process::{Pid, kill_process};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::kubelet::Sandbox;
-use super::{NAMESPACE, claims};
+use super::networks::{NAMESPACE, Network, profiles};
+use crate::history::owner::Owner;
+use crate::history::site::Ipam;
 use crate::lab::host::Host;
 use crate::lab::world::{Machine, Stage};
 
@@ -50,7 +51,6 @@ pub(super) struct Node {
     pub(super) dranet: Dranet,
     host: Host,
     file: PathBuf,
-    ledger: PathBuf,
     folder: PathBuf,
     /// Each sandbox has a link to this one.
     namespace: Namespace,
@@ -94,7 +94,7 @@ impl Node {
         // That pod has no name.
         let kubelet = Kubelet::serve(&folder.join("kubelet.sock"), &["/"])?;
         let dranet = Dranet(folder.join("dra.sock"));
-        fs::write(folder.join("profiles.yaml"), claims::profiles())?;
+        fs::write(folder.join("profiles.yaml"), profiles())?;
 
         let host = stage.host_of_node(number).clone();
         let (file, http) = (made.node_file(), format!("127.0.0.1:{}", HTTP_PORTS_FROM + number));
@@ -116,20 +116,7 @@ impl Node {
         }
         let agent =
             Mutex::new(Process::start(agent, &stage.logs.join(format!("node-{number}.log")))?);
-        let ledger = made.folder().join("state/ledger");
-        Ok(Node {
-            agent,
-            name,
-            http,
-            runtime,
-            kubelet,
-            dranet,
-            host,
-            file,
-            ledger,
-            folder,
-            namespace,
-        })
+        Ok(Node { agent, name, http, runtime, kubelet, dranet, host, file, folder, namespace })
     }
 
     /// Waits until the agent has pinned the cluster's incarnation and sent a status.
@@ -206,26 +193,6 @@ impl Node {
             }
             None
         })
-    }
-
-    /// Removes a claim's ledger record. The task tells whether an ADD writes it again in time, even if it does not stay.
-    pub(super) fn lose_record(&self, claim: &str, within: Duration) -> Result<JoinHandle<bool>> {
-        let (mut records, start) = (fs::read_dir(&self.ledger)?.flatten(), format!("{claim}:"));
-        let own = records.find(|file| file.file_name().to_string_lossy().starts_with(&start));
-        let path = own.with_context(|| format!("{claim} has no record"))?.path();
-        fs::remove_file(&path)?;
-        let (began, mut begun) = (Instant::now(), None);
-        Ok(tokio::task::spawn_blocking(move || {
-            while began.elapsed() < within {
-                // An ADD creates the file before its call, and fills it afterwards.
-                begun = begun.or_else(|| fs::File::open(&path).ok());
-                if begun.iter().flat_map(fs::File::metadata).any(|file| file.len() > 0) {
-                    return true;
-                }
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            false
-        }))
     }
 
     pub(super) fn restart_agent(&self) -> Result<()> {
@@ -346,4 +313,31 @@ fn cni_args<'a>(sandbox: &'a Sandbox<'_>) -> [[&'a str; 2]; 3] {
         ["K8S_POD_NAME", &sandbox.name],
         ["K8S_POD_UID", sandbox.id()],
     ]
+}
+
+/// A pod with one sandbox. The container id is also the pod's uid.
+#[derive(Clone)]
+pub(super) struct Sandbox<'a> {
+    pub(super) node: &'a Node,
+    pub(super) owner: Owner,
+    /// The name of the pod.
+    pub(super) name: String,
+    /// The configuration of the ADD. Multus uses it for the DEL too.
+    pub(super) config: Value,
+    /// The network of the definition, and when that was read. Only such pods have an object.
+    pub(super) defined: Option<(Network, Instant)>,
+}
+
+impl Sandbox<'_> {
+    pub(super) fn id(&self) -> &str {
+        self.owner.container()
+    }
+
+    pub(crate) fn key(&self) -> String {
+        format!("{NAMESPACE}/{}", self.name)
+    }
+
+    pub(crate) fn plugin(&self) -> Ipam {
+        if self.config["ipam"]["type"] == "quorate" { Ipam::Quorate } else { Ipam::Whereabouts }
+    }
 }

@@ -8,7 +8,7 @@ use quorate_client::Client;
 use quorate_proto::v1::{AddressInfo, ListAddressesRequest, ListNodesRequest, Origin};
 use serde_json::Value;
 
-use super::machines::LAUNCHER;
+use super::networks::LAUNCHER;
 use super::node::Node;
 use super::operator;
 use super::site::Site;

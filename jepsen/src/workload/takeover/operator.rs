@@ -1,8 +1,6 @@
 //! What operators do with `quoratectl` and `kubectl`. The output of the commands is in `logs/quoratectl.log`.
 
-use std::fs::{self, File};
-use std::io::Write;
-use std::process::Stdio;
+use std::fs;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -12,66 +10,19 @@ use quorate_testbed::plugin::CLUSTER;
 use rand::Rng;
 use serde_json::json;
 
+use super::ctl::{Ended, ctl, operate};
 use super::enrolment::{NORTH, WEST, skip_node};
-use super::outdated::SILENT_NODE;
+use super::networks::{BLUE, GREEN, VMS, WAIT};
 use super::site::{Site, Task, config};
-use super::{AMBER, BLUE, GREEN, TEAL, VMS, WAIT, successor};
 use crate::history::call::Answer;
 use crate::history::site::{Act, Job};
 
-/// After this time, the operator interrupts a command.
-const PATIENCE: Duration = Duration::from_secs(30);
 /// How long the last move is repeated after the run's time is over.
 const OVERTIME: Duration = Duration::from_secs(70);
 
-/// Whether a command succeeded, or its error.
-type Ended = Result<(), String>;
-
-pub(super) async fn ctl(site: &Site, arguments: &[&str]) -> Result<Ended> {
-    let mut command = site.stage.ctl();
-    site.kubectl.offer_to(&mut command);
-    command.args(arguments).current_dir(site.folder.path());
-    let output = tempfile::NamedTempFile::new_in(site.folder.path())?;
-    let file = output.as_file();
-    command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?);
-    let mut child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
-    let status = tokio::select! {
-        status = child.wait() => Some(status?),
-        _ = site.wait(PATIENCE) => None,
-    };
-    if status.is_none() {
-        child.kill().await?;
-    }
-    let text = fs::read_to_string(output.path())?;
-    let log = site.stage.logs.join("quoratectl.log");
-    let mut log = File::options().create(true).append(true).open(log)?;
-    writeln!(log, "$ quoratectl {}\n{text}", arguments.join(" "))?;
-    Ok(match status {
-        Some(status) if status.success() => Ok(()),
-        Some(_) => Err(text.rsplit("\nerror: ").next().unwrap_or_default().trim_end().to_owned()),
-        None => Err("interrupted".to_owned()),
-    })
-}
-
-/// Runs a command once, and records it.
-pub(super) async fn operate(
-    site: &Site,
-    task: &mut Task,
-    (job, target): (Job, &str),
-    arguments: &[&str],
-) -> Result<Ended> {
-    task.begin(Act::Operate { job, target: target.to_owned() });
-    let ended = ctl(site, arguments).await?;
-    match &ended {
-        Ok(()) => task.succeed(Answer::Done),
-        Err(message) => task.give_up(message.clone()),
-    }
-    Ok(ended)
-}
-
 /// Writes the file with the pools. The variants differ in exclusions and cool-downs.
 fn write_pools(site: &Site, variant: u8) -> Result<()> {
-    let pools = [BLUE, GREEN, VMS, AMBER].map(|network| {
+    let pools = [BLUE, GREEN, VMS].map(|network| {
         let excluded =
             network.range.split_once(".0/").map(|(net, _)| format!("{net}.{variant}/32"));
         json!({
@@ -86,9 +37,6 @@ fn write_pools(site: &Site, variant: u8) -> Result<()> {
 /// Declares a pool for each network, so that every backup knows the ranges.
 pub(super) async fn declare_pools(site: &Site) -> Result<()> {
     write_pools(site, 14)?;
-    let teal =
-        ["--timeout=30s", "pool", "create", TEAL.name, "--cidr", TEAL.range, "--cool-down=0"];
-    ctl(site, &teal).await?.map_err(|why| anyhow!(why))?;
     ctl(site, &["--timeout", "30s", "apply", "-f", "pools.json"]).await?.map_err(|why| anyhow!(why))
 }
 
@@ -183,11 +131,6 @@ pub(super) async fn release_and_apply(site: &Site) -> Result<()> {
 pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> {
     let mut nodes: Vec<_> =
         site.nodes.iter().map(|node| format!("{CLUSTER}/{}", node.name)).collect();
-    if site.only_restores {
-        let silent = format!("{}/{}", SILENT_NODE.0, SILENT_NODE.1);
-        drop(ctl(site, &["recovery", "skip-node", "--yes", &silent]).await?);
-        nodes.extend([silent, successor::line(site).await?]);
-    }
     let (west, north) =
         (skip_node(site, WEST, "idle").await?, skip_node(site, NORTH, "idle").await?);
     for (job, more) in [(Job::OmitCluster, west), (Job::FinishRecovery, north)] {
@@ -197,7 +140,6 @@ pub(super) async fn finish_recovery(site: &Site, task: &mut Task) -> Result<()> 
         let began = Instant::now();
         let Err(why) = operate(site, task, (job, ""), &arguments).await? else { break };
         let took = began.elapsed();
-        site.succession.on_refusal(&why);
         if !why.contains(NORTH) {
             break;
         }

@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use rand::Rng;
 
 use super::kubelet::{Del, Running};
+use super::networks::{BLUE, GREEN, Network};
 use super::site::Site;
-use super::{BLUE, GREEN, Network};
 
 /// Most pods of a network that come and go.
 const MAX_PODS: usize = 20;

@@ -15,15 +15,13 @@ use rand::Rng;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::networks::{BLUE, GREEN, Network};
 use super::node::Node;
-use super::successor::Succession;
-use super::{BLUE, GREEN, Network};
-use crate::checker::takeover::RESTORE;
 use crate::history::record::Recorder;
 use crate::lab::world::Stage;
-use crate::nemesis::loss::BACKUP;
 use crate::stop::wait_until;
-use crate::workload::Setting;
+use crate::workload::definition::Setting;
+
 pub(super) use crate::workload::task::Task;
 
 const NODES: usize = 3;
@@ -43,10 +41,6 @@ pub(super) struct Site {
     pub(super) done: AtomicBool,
     /// Whether new pods may use the last node. Until then, nothing tells an operator that it has addresses.
     all_nodes: AtomicBool,
-    /// Whether the only fault is a restore. Then [`outdated`](super::outdated) and [`successor`](super::successor) run, with
-    /// their silent nodes, and [`rail`](super::rail).
-    pub(super) only_restores: bool,
-    pub(super) succession: Succession,
     tasks: AtomicU32,
     serial: AtomicU32,
     seed: u64,
@@ -88,8 +82,6 @@ impl Site {
             stop: setting.stop.clone(),
             done: AtomicBool::new(false),
             all_nodes: AtomicBool::new(false),
-            only_restores: setting.plan.nemesis == [RESTORE],
-            succession: Succession::default(),
             tasks: AtomicU32::new(0),
             serial: AtomicU32::new(0),
             seed: setting.plan.seed,
@@ -130,16 +122,6 @@ impl Site {
     /// Waits for a time. False if the tasks have to end.
     pub(super) async fn wait(&self, time: Duration) -> bool {
         wait_until(Instant::now() + time, &self.done).await
-    }
-
-    /// Waits for the first backup. False if the tasks have to end.
-    pub(super) async fn until_backup(&self) -> bool {
-        while !self.stage.folder.join(BACKUP).exists() {
-            if !self.wait(Duration::from_millis(20)).await {
-                return false;
-            }
-        }
-        true
     }
 
     /// Resumes the agent of the last node after `first`, and then pauses it from time to time.

@@ -14,9 +14,8 @@ use parking_lot::Mutex;
 use quorate_bugs::planted;
 use quorate_proto::raft::v1::{IdentifyRequest, IdentifyResponse, JoinRequest, JoinResponse};
 
-use super::sole_voter;
-use super::startup_check;
 use super::trust::Trust;
+use super::{sole_voter, startup_check};
 use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::{Purpose, causes};
 use crate::runtime::Runtime;

@@ -4,9 +4,8 @@ use std::io;
 use std::sync::Arc;
 
 use futures::{Stream, TryStreamExt};
-use openraft::EntryPayload;
-use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend};
 use quorate_bugs::planted;
 use quorate_state::At;
 use quorate_state::types::Revision;

@@ -72,7 +72,7 @@ pub enum Hold {
 }
 
 impl Hold {
-    /// Of the first or the last address of a network.
+    /// The hold on the first or the last address of a network.
     pub(crate) fn network_end(number: u128) -> Hold {
         if number.is_multiple_of(2) { Hold::NetworkAddress } else { Hold::BroadcastAddress }
     }

@@ -1,4 +1,4 @@
-//! A subnet for each node (docs/develop/semantics.md#subnets). Changes nothing.
+//! Finds the subnets of nodes, and their parents (docs/develop/semantics.md#subnets).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -9,7 +9,7 @@ use crate::model::types::{AttachmentKey, Pod};
 /// The identity of a pod, if it is expected to return. A pod without a namespace has none.
 pub(crate) fn returning(pod: &Pod) -> Option<Identity<'_>> {
     let identity = Identity::of(&pod.name, pod.identity.as_deref());
-    planted!(IgnoresNumberedPods if identity.origin == quorate_proto::identity::Origin::Numbered => return None);
+    planted!(IgnoresNumberedPods if identity.origin == Origin::Numbered => return None);
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 

@@ -297,7 +297,7 @@ pub struct NodeReport {
     pub node: NodeKey,
     /// Machine id of the node.
     pub machine_id: String,
-    /// The records in this part.
+    /// The ledger records in this part.
     pub records: Vec<ReportedAttachment>,
     /// This is the last part.
     pub last: bool,

@@ -1,4 +1,4 @@
-//! What `apply` returns: an outcome for the caller, and the changes to store.
+//! What `apply` returns: an outcome for the caller, and events for the log of changes.
 
 use std::fmt::Display;
 use std::net::IpAddr;

@@ -38,7 +38,7 @@ impl State {
             .then(|| self.fingerprint(&report.node))
     }
 
-    /// Reported addresses that are not assigned to their user or its virtual machine, in the order
+    /// Reported addresses that are not assigned to their attachment or its virtual machine, in the order
     /// of the records. Imported ones in a range that was given back are left out.
     pub fn differences<'a>(
         &self,
@@ -77,7 +77,7 @@ impl State {
     }
 }
 
-/// A reported address that the cluster has not assigned to the user.
+/// A reported address that the cluster has not assigned to the attachment that uses it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     /// The attachment that uses it.
@@ -86,6 +86,6 @@ pub struct Difference {
     pub place: AddressKey,
     /// The owner, if there is one.
     pub holder: Option<AttachmentKey>,
-    /// When the user's own node ended it after the reported ADD, in nanoseconds of the same boot.
+    /// When its own node ended it after the reported ADD, in nanoseconds of the same boot.
     pub ended_boot_ns: Option<u64>,
 }

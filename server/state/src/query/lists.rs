@@ -135,7 +135,7 @@ impl State {
         }))
     }
 
-    /// CoolingKey addresses of a space, from the address `from` on. IPv4 comes first.
+    /// Cooling addresses of a space, from the address `from` on. IPv4 comes first.
     pub fn cooling_from<'a>(
         &'a self,
         space: &'a str,

@@ -198,7 +198,7 @@ impl Apply<'_> {
     }
 
     /// Gives an address to the first of these allocations that has room, if possible to one in the
-    /// same network. Its revision stays: that says what its node has confirmed.
+    /// same network. Its revision stays: that says what its node has reported.
     pub(crate) fn keep(&mut self, mut heirs: Vec<Arc<Allocation>>, held: Assigned) -> bool {
         heirs.retain(|heir| has_room(heir, &held));
         let heir = heirs.iter().min_by_key(|heir| !heir.own().any(|own| is_near(own, &held)));

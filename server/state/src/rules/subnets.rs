@@ -115,7 +115,7 @@ impl State {
             .is_some_and(|side| side.owners.range(first..=last).next().is_some())
     }
 
-    /// The nodes whose confirmed pods use the network of a pool, first the one that should have it as a
+    /// The nodes whose reported pods use the network of a pool, first the one that should have it as a
     /// subnet.
     fn users_by_right(&self, parent: Division<'_>, pool: &Pool) -> Vec<NodeKey> {
         let PoolSpec { key, cidr, placement, .. } = &pool.spec;
@@ -148,7 +148,7 @@ impl State {
         kept_out(&new).is_none_or(|it| side.owners.get(number(it)).is_none()).then_some(new.spec)
     }
 
-    /// In a recovery: the gateway that the confirmed pods of a node have in a subnet, unless some have the
+    /// In a recovery: the gateway that the reported pods of a node have in a subnet, unless some have the
     /// `expected` one. A declared subnet can have its own.
     pub(crate) fn reported_gateway(
         &self,
@@ -162,7 +162,7 @@ impl State {
         gateways.first().copied().filter(|_| expected.is_none_or(|it| !gateways.contains(&it)))
     }
 
-    /// The gateways that the confirmed pods of some nodes have in a network.
+    /// The gateways that the reported pods of some nodes have in a network.
     pub(crate) fn gateways_in_use(
         &self,
         space: &str,

@@ -8,10 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
-use quorate_state::Record;
 use quorate_state::command::{Allocate, Command, NodeReport, ReportedAddress, ReportedAttachment};
 use quorate_state::record::{Assigned, Key};
-use quorate_state::{At, Changes, Done, State};
+use quorate_state::{At, Changes, Done, Record, State};
 use strum::VariantNames;
 
 use crate::model::{EVERY_NAME, Expected, Kind, Model, assert_agrees};

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use quorate_cri::v1;
 use quorate_cri::v1::runtime_service_client::RuntimeServiceClient;
-use quorate_cri::{ConnectError, connect, runtime};
+use quorate_cri::{ConnectError, connect, runtime, v1};
 use quorate_proto::v1::{Netns, Pod};
 use quorate_shim::clock::{self, Instant, timeout};
 use quorate_shim::kernel::{self, NetnsState};

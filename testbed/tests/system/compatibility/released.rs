@@ -5,9 +5,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_proto::raft::v1::raft_client::RaftClient;
 use quorate_proto::raft::v1::{IdentifyRequest, JoinRequest};
-use quorate_proto::v1::{AddMemberRequest, InitClusterRequest, InitMember};
+use quorate_proto::reason::Reason;
+use quorate_proto::v1::{
+    AddMemberRequest, Claim, ExcuseNodeRequest, FinishRecoveryRequest, InitClusterRequest,
+    InitMember, ReportRequest,
+};
 use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::requests;
 
 const POOL: &str = "blue";
 
@@ -125,5 +130,53 @@ async fn a_leader_survives_an_old_build_on_an_older_disk() -> Result<()> {
     }
     ensure!(cluster.exit_status(0)?.is_none(), "the leader has exited");
     ensure!(cluster.leader().await? == 0, "the leader has changed");
+    Ok(())
+}
+
+/// Release 0.2.0 leaves no mark on a node that it skips. After the upgrade, that node's pods must still not get an address
+/// that another node reports.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn a_node_that_0_2_0_has_skipped_gets_no_address_of_another_node() -> Result<()> {
+    let mut cluster =
+        Cluster::of_release(Release::V0_2, Config { replicas: 1, ..Config::default() }).await?;
+    cluster.ctl(&["pool", "create", POOL, "--cidr", "10.20.0.0/29"])?;
+    let add = requests::allocate(&requests::attachment("silent", POOL, "ended"), POOL);
+    let given = cluster
+        .client()
+        .allocate(add.clone(), PATIENCE)
+        .await?
+        .allocation
+        .context("no allocation")?;
+    let file = &cluster.backup()?;
+    cluster.wipe(0)?;
+    cluster.run_subcommand(0, &["restore", "--from", file])?;
+    cluster.restart_and_wait(0).await?;
+    cluster.ready().await?;
+    let [silent, rival] = ["silent", "rival"].map(requests::node);
+    cluster
+        .client()
+        .excuse_node(ExcuseNodeRequest { node: Some(silent.clone()) }, PATIENCE)
+        .await?;
+
+    cluster.use_binaries(&Binaries::find()?);
+    cluster.restart_gracefully(0).await?;
+    cluster.ready().await?;
+    cluster.ctl(&["cluster", "upgrade", "--yes"])?;
+    let client = cluster.client();
+    let refusal =
+        async || client.allocate(add.clone(), PATIENCE).await.err().and_then(|error| error.reason);
+    assert_eq!(refusal().await, Some(Reason::Recovering));
+
+    let (addresses, spaces) = given.addresses.into_iter().map(|it| (it.cidr, it.space)).unzip();
+    let (attachment, stamp) =
+        (Some(requests::attachment("rival", POOL, "runs")), Some(requests::stamp()));
+    let claims = vec![Claim { attachment, addresses, spaces, stamp, ..Claim::default() }];
+    client.excuse_node(ExcuseNodeRequest { node: Some(silent.clone()) }, PATIENCE).await?;
+    client
+        .report(ReportRequest { node: Some(rival.clone()), claims, ..Default::default() }, PATIENCE)
+        .await?;
+    client.finish_recovery(FinishRecoveryRequest { nodes: vec![silent, rival] }, PATIENCE).await?;
+    assert_eq!(refusal().await, Some(Reason::AddressTaken));
     Ok(())
 }

@@ -12,12 +12,12 @@ const CODE: &[&str] = &[".rs", ".proto", ".toml", ".sh", ".md", ".yaml", ".txt"]
 /// Folders that a build, a run or a reader makes.
 const MADE: &[&str] = &["target", "store", "quorate-certs", "new-certs"];
 
-fn root() -> PathBuf {
+pub(super) fn root() -> PathBuf {
     Path::new("..").to_owned()
 }
 
 /// Files of the repository that end so, with their text.
-fn files(ends: &[&str]) -> Vec<(PathBuf, String)> {
+pub(super) fn files(ends: &[&str]) -> Vec<(PathBuf, String)> {
     let (mut files, mut folders) = (Vec::new(), vec![root()]);
     while let Some(folder) = folders.pop() {
         for entry in std::fs::read_dir(folder).unwrap() {

@@ -7,10 +7,11 @@ use parking_lot::Mutex;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::checker::tests::history::{self, abort, add, del, list};
+use crate::checker::tests::history;
+use crate::checker::tests::history::{abort, add, del, list};
 use crate::history::call::{Call, Pool};
 use crate::history::operation::Outcome;
-use crate::workload::Generator;
+use crate::workload::definition::Generator;
 
 pub(super) fn pool() -> Pool {
     history::pool("p", "10.0.0.0/29")

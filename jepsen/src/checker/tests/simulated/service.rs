@@ -6,8 +6,9 @@ use ipnet::IpNet;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::history::call::{Answer, Call, Owner, Pool, Revision, Stamp};
+use crate::history::call::{Answer, Call, Pool, Revision, Stamp};
 use crate::history::operation::Outcome;
+use crate::history::owner::Owner;
 use crate::workload::test_answers::refused;
 
 /// A bug of the simulated service.

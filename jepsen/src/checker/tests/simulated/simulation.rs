@@ -9,7 +9,7 @@ use super::service::Service;
 use crate::checker::tests::history::History;
 use crate::history::call::{Call, Read};
 use crate::history::operation::Outcome;
-use crate::workload::Generator;
+use crate::workload::definition::Generator;
 use crate::workload::test_answers::unknown;
 
 /// What happens next. `number` is the position of a call in [`Simulation::calls`].

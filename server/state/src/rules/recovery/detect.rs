@@ -10,8 +10,8 @@ use crate::model::types::Stamp;
 use crate::model::version::Rule;
 
 impl State {
-    /// The first record that [proves](State::has_forgotten) a loss. Each comes with the incarnation
-    /// that confirmed it: one of another incarnation proves nothing.
+    /// The first ledger record that [proves](State::has_forgotten) a loss. Each comes with the incarnation
+    /// that assigned it: one of another incarnation proves nothing.
     pub fn first_forgotten<'a>(
         &self,
         records: impl IntoIterator<Item = (&'a str, &'a ReportedAttachment)>,
@@ -20,7 +20,7 @@ impl State {
         ours.map(|(_, record)| record).find(|record| self.has_forgotten(record))
     }
 
-    /// Whether a record proves that the cluster has lost an allocation: the container is alive, its
+    /// Whether a ledger record proves that the cluster has lost an allocation: the container is alive, its
     /// addresses are not assigned to it, and there is no sign that the attachment has ended. (Every
     /// end sets a fence or raises the node's floor.)
     ///

@@ -45,7 +45,7 @@ impl Apply<'_> {
     }
 
     /// The last step of a recovery: passes on the addresses that wait for virtual machines, and the
-    /// [unsure](State::must_be_spare) ones of launcher pods that no node has reported. Later the state cannot tell
+    /// [doubtful](State::must_be_spare) ones of launcher pods that no node has reported. Later the state cannot tell
     /// such a pod from the source of a migration.
     pub(crate) fn keep_after_recovery(&mut self) {
         if !self.state.keeps_guest_addresses() {
@@ -74,7 +74,7 @@ impl Apply<'_> {
     }
 
     /// Marks a spare address as the guest's, because a ledger says so. It may have passed as
-    /// [unsure](State::must_be_spare) before that report.
+    /// [doubtful](State::must_be_spare) before that report.
     pub(crate) fn mark_for_guest(&mut self, keeper: &AttachmentKey, reported: &ReportedAddress) {
         let Some(own) = self.state.allocations.get(keeper) else { return };
         let mut own = Arc::unwrap_or_clone(own);
@@ -121,7 +121,7 @@ impl Apply<'_> {
 }
 
 impl State {
-    /// The allocations of a virtual machine that a recovery has confirmed, and the others.
+    /// The allocations of a virtual machine that win conflicts, and the others.
     fn reported_launchers(&self, vm: &Vm) -> (Vec<Arc<Allocation>>, Vec<Arc<Allocation>>) {
         let all = self.allocations.of_vm(vm).take(MAX_LAUNCHERS).map(Packed::unpack);
         all.partition(|launcher| self.wins_conflicts(launcher))

@@ -35,7 +35,7 @@ impl Apply<'_> {
     }
 }
 
-/// The confirmed allocation of a record, without addresses.
+/// The confirmed allocation of a ledger record, without addresses.
 fn reported(record: &ReportedAttachment, stamp: Stamp, machine_id: &str) -> Allocation {
     let ReportedAttachment { attachment, pod, netns, .. } = record.clone();
     let foreign = Foreign { attachment, pod, netns, ..Foreign::default() };

@@ -39,7 +39,7 @@ impl Apply<'_> {
         let marked = Node { reported: revision, waits: false, opened: None, skipped, ..known };
         self.write(Write::Node(node.clone(), Some(marked)));
         if skipped.is_none() {
-            // Earlier versions confirm the allocations as a report does.
+            // Earlier versions renew the allocations as a report does.
             let stored: Vec<_> = self.state.allocations_of_node(node, None).collect();
             for allocation in stored {
                 self.store(&Allocation { revision, ..Allocation::clone(&allocation) });
@@ -60,7 +60,7 @@ impl Apply<'_> {
         waiting.into_iter().for_each(|write| self.write(write));
     }
 
-    /// Earlier versions leave no mark on a skipped node, but confirm all its allocations. Each node that
+    /// Earlier versions leave no mark on a skipped node, but renew all its allocations. Each node that
     /// looks like that counts as skipped, which its next report undoes for the pods that run.
     pub(crate) fn mark_skipped_nodes(&mut self) {
         quorate_bugs::planted!(ForgetsEarlySkip => return);

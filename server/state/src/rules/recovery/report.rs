@@ -4,7 +4,7 @@
 //! No new addresses are assigned meanwhile,
 //! so a reported address can conflict only with a stored allocation or with another report. A stored allocation
 //! yields to a report once its own node has finished reporting without it. If two nodes report the
-//! same address, the first keeps it, and the address is reserved so that nobody else gets it until
+//! same address, the first keeps it, and the address is reserved so that no other pod gets it until
 //! an operator deletes the reservation. Launcher pods of one virtual machine do not conflict.
 
 use std::sync::Arc;
@@ -29,7 +29,7 @@ enum Adoption {
     Granted(Box<Assigned>),
     /// The node of the stored owner has not reported yet.
     Waiting,
-    /// Another node reports the address too, or no pool may hand it out. It is reserved for nobody.
+    /// Another node reports the address too, or no pool may hand it out. It is reserved, so that no pod gets it.
     Conflict,
 }
 
@@ -264,7 +264,7 @@ impl Apply<'_> {
     ) -> Adoption {
         let ReportedAttachment { attachment: user, pod, .. } = record;
         let (space, address) = (&reported.space, reported.address.addr());
-        // An imported owner may be alive without a ledger record, so it stays beside the user.
+        // An imported owner may be alive without a ledger record, so it stays beside the reported one.
         let owners = self.state.owners_of(space, address).map(Packed::unpack);
         let owners = owners.filter(|owner| !owner.is_foreign() && owner.attachment != *user);
         // The others are of one virtual machine, so the first one decides for all.

@@ -47,7 +47,7 @@ impl State {
         self.cluster.recovering.is_some() && self.cluster.version >= Rule::WatchesForeign.since()
     }
 
-    /// Whether an allocation keeps its addresses against other records. During a recovery it does only
+    /// Whether an allocation keeps its addresses against reports of other pods. During a recovery it does only
     /// after its node has reported it, which gives it a new revision, or was skipped.
     pub(crate) fn wins_conflicts(&self, allocation: &Allocation) -> bool {
         self.cluster.recovering.is_none_or(|since: Revision| {

@@ -42,7 +42,7 @@ impl Apply<'_> {
     }
 
     /// When all nodes have reported: ends the allocations of the backup at gateways that the pods of
-    /// subnets use. Their nodes have reported without them, so they yield as they would to a record.
+    /// subnets use. Their nodes have reported without them, so they yield as they would to a report.
     pub(crate) fn free_reported_gateways(&mut self) {
         planted!(KeepsPodAtGateway => return);
         let state = &*self.state;

@@ -112,7 +112,7 @@ impl Apply<'_> {
         let others: Vec<Arc<Allocation>> = others.collect();
         let mut accepted = 0;
         for other in others {
-            // A new revision would count as a confirmation, which only the node's report can give.
+            // A new revision would count as a report, which only the node can make.
             let confirmed = self.state.wins_conflicts(&other) && !self.state.is_skipped(&other);
             self.store(&Allocation {
                 machine_id: machine_id.to_owned(),

@@ -4,10 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use quorate_state::Record;
-use quorate_state::State;
 use quorate_state::command::{Command, PoolChoice, Slot};
 use quorate_state::record::Key;
+use quorate_state::{Record, State};
 
 use super::{CASES, Scene, judge_each, pass_time};
 use crate::properties::config;

@@ -11,8 +11,7 @@ use quorate_state::command::{
 };
 use quorate_state::outcome::EventKind;
 use quorate_state::record::Allocation;
-use quorate_state::types::Kept;
-use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Pod, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, ClusterTime, Kept, NodeKey, Pod, Revision, Stamp};
 use quorate_state::{At, Done, State, VERSION};
 
 use super::{CASES, Scene, allocations, has_only_inherited, owned};

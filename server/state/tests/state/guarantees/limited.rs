@@ -6,14 +6,13 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use proptest::prelude::*;
-use quorate_state::Packed;
 use quorate_state::command::{
     Allocate, Command, Declaration, NodeReport, PoolChoice, PoolSpec, Release, Slot,
 };
 use quorate_state::placement::{PerNode, Placement};
 use quorate_state::record::Assigned;
 use quorate_state::types::{AttachmentKey, NodeKey, PoolKey, Revision, Stamp};
-use quorate_state::{At, Done, Outcome, State, VERSION};
+use quorate_state::{At, Done, Outcome, Packed, State, VERSION};
 
 use super::{CASES, Scene, allocations, has_same_interface, judge_each, record, watch};
 use crate::properties::config;

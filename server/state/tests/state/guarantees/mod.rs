@@ -31,11 +31,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use proptest::test_runner::TestCaseResult;
-use quorate_state::Record;
 use quorate_state::command::{Allocate, Command, InlineRange, PoolChoice, Slot};
 use quorate_state::record::{Allocation, Assigned, Key};
 use quorate_state::types::{AttachmentKey, Stamp};
-use quorate_state::{At, Changes, Done, Outcome, State};
+use quorate_state::{At, Changes, Done, Outcome, Record, State};
 
 pub(crate) use recovering::record;
 

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_state::Record;
 use quorate_state::command::{ReportedAddress, ReportedAttachment};
 use quorate_state::record::Key;
 use quorate_state::types::{AddressKey, AttachmentKey, ClusterTime, NodeKey};
-use quorate_state::{Difference, Hold, State};
+use quorate_state::{Difference, Hold, Record, State};
 
 use super::{Given, Model, NodeFacts, addresses_of, word};
 

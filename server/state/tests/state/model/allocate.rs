@@ -5,8 +5,7 @@ use std::net::IpAddr;
 
 use quorate_state::command::{Allocate, Slot};
 use quorate_state::record::Rank;
-use quorate_state::types::Kept;
-use quorate_state::types::{AttachmentKey, Order, Pod, PoolKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, Kept, Order, Pod, PoolKey, Revision, Stamp};
 
 use super::fit::usable;
 use super::guest::is_namesake;

@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use quorate_state::command::Allocate;
 use quorate_state::record::Rank;
-use quorate_state::types::Kept;
-use quorate_state::types::{AttachmentKey, Pod};
+use quorate_state::types::{AttachmentKey, Kept, Pod};
 
 use super::allocate::space_of;
 use super::{Given, Holding, Model};

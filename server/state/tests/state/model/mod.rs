@@ -27,8 +27,7 @@ use ipnet::IpNet;
 use quorate_state::command::{Command, PoolSpec, ReservationSpec};
 use quorate_state::placement::Labels;
 use quorate_state::record::Rank;
-use quorate_state::types::Kept;
-use quorate_state::types::{AttachmentKey, NodeKey, Pod, PoolKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, Kept, NodeKey, Pod, PoolKey, Revision, Stamp};
 use quorate_state::{At, Hold};
 
 pub(crate) use agree::assert_agrees;

@@ -1,8 +1,7 @@
 //! Names of the outcomes and rules that a sequence has reached.
 
 use quorate_state::command::{Allocate, Command, DeclaredPool};
-use quorate_state::types::Kept;
-use quorate_state::types::PoolKey;
+use quorate_state::types::{Kept, PoolKey};
 
 use super::guest::is_namesake;
 use super::{Expected, Given, Kind, Model, Resting};

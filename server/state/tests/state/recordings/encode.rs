@@ -9,8 +9,7 @@ use quorate_state::command::{
     HandoverSpec, LabelChange, NodeReport, PoolChoice, Release, ReportedAddress,
     ReportedAttachment,
 };
-use quorate_state::types::Kept;
-use quorate_state::types::{NodeKey, Revision};
+use quorate_state::types::{Kept, NodeKey, Revision};
 
 /// A message with these fields, and defaults for the others.
 macro_rules! message {

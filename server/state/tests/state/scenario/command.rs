@@ -48,10 +48,9 @@ use quorate_state::command::{
     Allocate, Collect, Command, Declaration, DeclaredPool, InlineRange, NodeReport, PoolChoice,
     PoolSpec, Release, ReportedAddress, ReportedAttachment, ReservationSpec, Slot,
 };
-use quorate_state::types::Kept;
 use quorate_state::types::{
-    AddressKey, AttachmentKey, ClusterTime, Netns, NodeKey, Order, Pod, PoolKey, Revision, Route,
-    Stamp,
+    AddressKey, AttachmentKey, ClusterTime, Kept, Netns, NodeKey, Order, Pod, PoolKey, Revision,
+    Route, Stamp,
 };
 use quorate_state::{State, VERSION};
 

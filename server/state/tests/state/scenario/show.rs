@@ -2,14 +2,13 @@
 
 use std::net::IpAddr;
 
-use quorate_state::Record;
 use quorate_state::outcome::EventKind;
 use quorate_state::range::Usable;
 use quorate_state::record::{Allocation, Assigned, Key};
-use quorate_state::types::Kept;
-use quorate_state::types::{AddressKey, NodeKey};
+use quorate_state::types::{AddressKey, Kept, NodeKey};
 use quorate_state::{
-    AddressUser, Changes, Difference, Done, Full, Hold, NodeSummary, Outcome, Refusal, State,
+    AddressUser, Changes, Difference, Done, Full, Hold, NodeSummary, Outcome, Record, Refusal,
+    State,
 };
 
 pub(super) fn outcome(outcome: &Outcome, changes: &Changes) -> String {

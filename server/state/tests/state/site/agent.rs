@@ -8,8 +8,7 @@ use quorate_state::command::{
     Collect, Command, Confirm, Confirmation, Foreign, NodeReport, ReportedAttachment,
 };
 use quorate_state::record::{Allocation, Assigned, Origin};
-use quorate_state::types::Kept;
-use quorate_state::types::Revision;
+use quorate_state::types::{Kept, Revision};
 use quorate_state::{Done, Refusal, ReportStatus, Service};
 
 use super::recovery::is_launcher;

@@ -6,8 +6,7 @@ use std::net::IpAddr;
 use quorate_state::command::{
     Allocate, Command, InlineRange, PoolChoice, Release, ReportedAttachment, Slot,
 };
-use quorate_state::types::Kept;
-use quorate_state::types::{AttachmentKey, Pod};
+use quorate_state::types::{AttachmentKey, Kept, Pod};
 use quorate_state::{Done, Refusal};
 
 use super::steps::Start;

@@ -5,8 +5,7 @@ use std::net::IpAddr;
 
 use quorate_state::Hold;
 use quorate_state::command::{Command, NodeReport, ReportedAttachment};
-use quorate_state::types::Kept;
-use quorate_state::types::Pod;
+use quorate_state::types::{Kept, Pod};
 
 use super::{Plugin, SPACE, Site};
 
