@@ -130,13 +130,11 @@ e2e-kubernetes: build ## Only the part of `make e2e` with images and chart on th
 # the default NEMESIS is `none`.
 RUN := $(strip $(WORKLOAD)$(NEMESIS)$(TIME)$(RATE))
 SEEDED = $(if $(SEED),--seed $(SEED))
-# The whole suites have a run that begins with release 0.2.0.
-RELEASED = $(if $(RUN)$(filter --quick,$(ARGS)),,QUORATE_RELEASED=$$(scripts/released.sh --build 879ec7f); export QUORATE_RELEASED;)
 
 jepsen: ## Check guarantees under real faults; needs root: the suite, or one run (WORKLOAD= NEMESIS= TIME= SEED= RATE=)
 	@scripts/setup.sh jepsen
 	@$(ENV) $(DEBUG) --bin quorate-jepsen
-	@$(ENV) $(RELEASED) $(BUILT)/debug/quorate-jepsen $(if $(RUN),test $(if $(WORKLOAD),--workload $(WORKLOAD)) \
+	@$(ENV) $(BUILT)/debug/quorate-jepsen $(if $(RUN),test $(if $(WORKLOAD),--workload $(WORKLOAD)) \
 	  $(if $(NEMESIS),--nemesis $(NEMESIS)) $(if $(TIME),--time $(TIME)) $(if $(RATE),--rate $(RATE)),suite) $(SEEDED) $(ARGS)
 
 # The bugs are only in separate binaries, which no other target builds. `--workspace` makes sure that dependencies get the
@@ -146,7 +144,7 @@ jepsen-planted: ## Test the checkers of `make jepsen` with binaries that contain
 	@$(ENV) $(DEBUG) --bin quorate-jepsen
 	@$(ENV) cargo build --locked --workspace --features quorate-server/planted-bugs,quorate-shim/planted-bugs \
 	  --bin quorate-server-planted --bin quorate-planted
-	@$(ENV) $(RELEASED) $(BUILT)/debug/quorate-jepsen planted $(SEEDED) $(ARGS)
+	@$(ENV) $(BUILT)/debug/quorate-jepsen planted $(SEEDED) $(ARGS)
 
 deployment: ## Measure how 500 and 1000 pods are created and deleted, next to published figures; needs root
 	@scripts/setup.sh jepsen
@@ -160,10 +158,9 @@ takeover: setup ## Rehearse the move of 10,000 addresses from whereabouts and ba
 # The profile `sim` is optimised for thousands of runs, but keeps assertions.
 SIMULATION := cargo build --locked --profile sim -p quorate-sim
 
-sim: setup ## Simulate replicas with their network, disks and clocks (SEEDS=1000), or repeat one simulation (SEED=)
+sim: setup ## Simulate replicas and nodes with their network, disks and clocks (SEEDS=1000), or repeat one simulation (SEED=)
 	@$(ENV) $(SIMULATION) --bin quorate-sim
-	@$(if $(SEED)$(ARGS),,for plan in sim/regressions/*; do $(BUILT)/sim/quorate-sim --plan "$$plan" >/dev/null || \
-	  { echo "This plan fails again: make sim ARGS='--plan $$plan'"; exit 1; }; done)
+	@$(if $(SEED)$(ARGS),,$(BUILT)/sim/quorate-sim --saved sim/regressions/* sim/known-faults/*)
 	@$(ENV) $(BUILT)/sim/quorate-sim $(if $(SEED),--seed $(SEED),$(if $(SEEDS),--seeds $(SEEDS))) $(ARGS)
 
 sim-planted: setup ## Test the simulation with deliberate bugs, which it must find within SEEDS=1000

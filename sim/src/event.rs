@@ -54,6 +54,8 @@ pub enum RunEvent {
         /// When its ADD began.
         began: Moment,
     },
+    /// The cluster has assigned this address to a pod on such a bridge. The plugin may still refuse it.
+    AssignedOnBridge(IpNet),
     /// A container's interface is set up. It uses these addresses until `InterfaceDown`.
     InterfaceUp {
         /// Owner of the addresses.

@@ -12,8 +12,7 @@ use tracing_subscriber::EnvFilter;
 use crate::campaign::{self, CampaignReport};
 use crate::plan::Plan;
 use crate::run::{self, RunVerdict};
-use crate::saved;
-use crate::{judge, shrink, summary, timeline};
+use crate::{judge, saved, shrink, summary, timeline};
 
 /// Runs real replicas, plugins and agents on a simulated network, disk and clock, and checks what they answer.
 ///

@@ -143,6 +143,7 @@ fn describe<'a>(
         RunEvent::PodOnBridge { attachment, address, .. } => {
             (&attachment.node, format!("{address} is on a bridge"))
         }
+        RunEvent::AssignedOnBridge(address) => ("leader", format!("assigns {address} on a bridge")),
         RunEvent::PodUses { pod, address } => (pod, format!("uses {address:?}")),
         RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {

@@ -48,9 +48,13 @@ const RETIRED_AFTER: Duration = Duration::from_millis(1_500);
 const UPGRADE_EVERY: usize = 10;
 
 /// The step of a cluster that has noticed by itself what its old disks lack.
-pub(crate) const NOTICED: &str = "old volumes: a report started a recovery";
+const NOTICED: &str = "old volumes: a report started a recovery";
 /// The step of a leader that was killed before it could answer.
-pub(crate) const LEADER_DIED: &str = "recovery: the leader dies while it is finished";
+const LEADER_DIED: &str = "recovery: the leader dies while it is finished";
+const RESTORED: &str = "recovery: from a backup";
+const UPGRADED: &str = "recovery: the cluster is upgraded meanwhile";
+/// What happens here. A campaign must have seen all of it.
+pub(crate) const STEPS: [&str; 4] = [NOTICED, LEADER_DIED, RESTORED, UPGRADED];
 
 /// What is left of a cluster when its disks are lost.
 #[derive(Debug)]
@@ -138,6 +142,7 @@ impl Cluster {
             Some(Saved::Volumes(copies)) => self.start_from(copies).await?,
             Some(Saved::Backup(file)) => {
                 self.restore(file).await?;
+                self.record_step(RESTORED);
                 self.start_all();
             }
             None => {
@@ -307,7 +312,7 @@ impl Cluster {
                 self.settle_dead_nodes().await?;
             }
             if at % UPGRADE_EVERY == UPGRADE_EVERY - 1 && version.is_some_and(|it| it < VERSION) {
-                self.raise_version(at % self.size()).await;
+                self.raise_version(at % self.size()).await.inspect(|_| self.record_step(UPGRADED));
             }
             world::sleep(RETRY_EVERY).await;
         }

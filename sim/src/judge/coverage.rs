@@ -8,7 +8,7 @@ use strum::VariantArray;
 use crate::cluster::{deleted, disaster, enrolment, racks, skipped, successor, takeover, upkeep};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
-use crate::node::{agent, calls, plugin};
+use crate::node::{calls, plugin, rounds};
 use crate::pods::racks::BRIDGED;
 use crate::pods::{blue, claims, controller, dranet};
 
@@ -90,7 +90,7 @@ impl Coverage {
         let faults = faults.filter(|name| !self.faults.contains_key(name));
         let answers = REQUIRED
             .into_iter()
-            .chain(agent::STEPS)
+            .chain(rounds::STEPS)
             .chain(controller::STEPS)
             .chain(dranet::STEPS)
             .chain(plugin::STEPS)
@@ -103,7 +103,8 @@ impl Coverage {
             .chain(skipped::STEPS)
             .chain([BRIDGED])
             .chain([successor::HEARD])
-            .chain([blue::DELETED_BY_FORCE, disaster::NOTICED, disaster::LEADER_DIED])
+            .chain([blue::DELETED_BY_FORCE])
+            .chain(disaster::STEPS)
             .filter(|name| !self.answers.contains_key(name));
         faults.chain(answers).map(str::to_owned).collect()
     }

@@ -16,8 +16,15 @@ impl Neighbours {
         if let RunEvent::InterfaceDown { attachment } = &event.kind {
             self.0.remove(attachment);
         }
-        let RunEvent::PodOnBridge { attachment, address, began } = &event.kind else { return None };
-        self.0.insert(attachment.clone(), (*address, event.at));
+        let (address, began) = match &event.kind {
+            RunEvent::PodOnBridge { attachment, address, began } => {
+                self.0.insert(attachment.clone(), (*address, event.at));
+                (address, began)
+            }
+            // Only its own network counts then.
+            RunEvent::AssignedOnBridge(address) => (address, &0),
+            _ => return None,
+        };
         let earlier = self.0.values().filter(|(_, since)| since < began).map(|(other, _)| other);
         let other = earlier.chain([address]).find(|other| {
             [Some(other.network()), other.hosts().next(), Some(other.broadcast())]

@@ -193,6 +193,7 @@ impl RunHistory {
             | RunEvent::DeletedNodeRetired { .. }
             | RunEvent::PodUses { .. }
             | RunEvent::PodOnBridge { .. }
+            | RunEvent::AssignedOnBridge(_)
             | RunEvent::Refilled { .. } => {}
         }
         // The range was given back.

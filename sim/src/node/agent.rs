@@ -1,8 +1,6 @@
-//! Runs the real agent, without the parts that need sockets or install the plugin, and shows its rounds to the judges.
+//! Runs the real agent, without the parts that need sockets or install the plugin.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Command;
@@ -16,7 +14,7 @@ use quorate_agent::agent::Agent;
 use quorate_agent::dra::Provider;
 use quorate_agent::health::Part;
 use quorate_agent::host::{self, AgentHost, PluginOutput};
-use quorate_agent::reconcile::{Keep, Outcome, Reconciler, Release, Verdict};
+use quorate_agent::reconcile::{Outcome, Reconciler};
 use quorate_agent::reconcile_loop::{BUDGET, pass_settings};
 use quorate_agent::report::LedgerReport;
 use quorate_agent::settings::Run;
@@ -24,7 +22,6 @@ use quorate_agent::{run, upkeep};
 use quorate_cri::pod_resources::ListPodResourcesResponse;
 use quorate_cri::v1::{PodSandbox, PodSandboxStatusResponse};
 use quorate_proto::limits::MAX_CLAIMS;
-use quorate_proto::v1;
 use quorate_shim::clock;
 use quorate_shim::host::Pending;
 use quorate_shim::node::NodeFile;
@@ -34,13 +31,13 @@ use serde_json::json;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
+use super::Node;
 use super::process::Process;
-use super::{Node, Role};
 use crate::cluster::authority;
-use crate::event::{Attachment, Moment, RunEvent};
+use crate::event::Moment;
 use crate::runtime::ProcessId;
 use crate::runtime::world::{self, pause};
-use crate::wire::{CLUSTER, from_wire, without_prefix};
+use crate::wire::CLUSTER;
 
 /// The times that differ from the agent's defaults, by the [fast clock](super::SPEED) of the node. The minimum age is longer
 /// than an ADD.
@@ -53,40 +50,12 @@ const TIMES: [(&str, &str); 6] = [
     ("status-interval", "5s"),
 ];
 
-const PART_LEFT_OUT: &str = "agent: an unchanged ledger is not sent";
-const GUARDED: &str = "agent: delays the release of most of its node's addresses";
-const POD_GONE: &str = "agent: releases a claim whose pod is gone";
-const POD_LISTED: &str = "agent: keeps a claim whose pod has no sandbox";
-const PODS_UNKNOWN: &str = "agent: keeps a claim while the kubelet has forgotten its pods";
-const NO_POD: &str = "agent: keeps a claim without a pod";
-const EARLIER_BOOT: &str = "agent: releases an address of an earlier boot";
-const DIFFERS: &str = "agent: finds a running pod without its address";
-/// What a campaign must have seen of the agent's rounds.
-pub(crate) const STEPS: [&str; 8] =
-    [PART_LEFT_OUT, GUARDED, POD_GONE, POD_LISTED, PODS_UNKNOWN, NO_POD, EARLIER_BOOT, DIFFERS];
-
 /// The agent of a node. Only its main task holds this for long.
 pub(super) struct RunningAgent {
     pub agent: Arc<Agent>,
     id: ProcessId,
     process: Arc<Process>,
     provider: Option<Arc<Provider>>,
-}
-
-/// What the simulation has seen of an agent's rounds.
-#[derive(Default)]
-pub(super) struct Rounds {
-    /// When the last report began.
-    pub report_began: Moment,
-    /// Whether that report has sent any part of the ledger.
-    pub has_sent_part: bool,
-    /// The allocations of each list that the cluster has sent, by its fingerprint.
-    pub listed: BTreeMap<Vec<u8>, Vec<v1::Allocation>>,
-    pass_began: Moment,
-    /// What the judges know of the addresses that imported launcher pods keep.
-    kept: BTreeMap<Attachment, BTreeSet<IpAddr>>,
-    /// The claims that only an operator can release.
-    without_pod: Vec<Attachment>,
 }
 
 impl Node {
@@ -163,8 +132,6 @@ impl Node {
     pub(crate) fn kill_agent(&self) {
         if let Some(running) = self.agent() {
             world::kill(running.id);
-            // Its ADDs may have taken effect, and nothing aborts them.
-            self.claim_pods().unanswered.clear();
         }
     }
 
@@ -249,31 +216,6 @@ impl RunningAgent {
     }
 }
 
-impl Process {
-    /// Shows the judges which addresses the agent has written into the records of imported launcher pods.
-    pub(super) fn note_kept_imports(&self) {
-        if !self.node.cluster().plan().whereabouts.is_some_and(|network| network.has_vm) {
-            return;
-        }
-        for record in
-            self.node.files().ledger().into_iter().filter(|it| it.imported && !it.kept.is_empty())
-        {
-            let attachment = from_wire(&record.attachment.to_wire());
-            let addresses: BTreeSet<_> =
-                record.kept.iter().filter_map(|kept| without_prefix(&kept.cidr)).collect();
-            if self.rounds.lock().kept.insert(attachment.clone(), addresses.clone()).as_ref()
-                != Some(&addresses)
-            {
-                self.node.record(RunEvent::LauncherKeeps { attachment, addresses });
-            }
-        }
-    }
-
-    fn watches_whereabouts(&self) -> bool {
-        self.node.0.role != Role::Scripted && self.node.cluster().plan().whereabouts.is_some()
-    }
-}
-
 impl AgentHost for Process {
     fn random(&self, range: RangeInclusive<f64>) -> f64 {
         world::rng(|rng| rng.random_range(range))
@@ -308,41 +250,10 @@ impl AgentHost for Process {
     }
 
     fn on_report(&self, report: &LedgerReport) {
-        let mut rounds = self.rounds.lock();
-        self.node.state().reported = rounds.report_began;
-        rounds.pass_began = world::now();
-        if !rounds.has_sent_part {
-            self.node.note(PART_LEFT_OUT);
-        }
-        if !report.unrecorded().is_empty() {
-            self.node.note(DIFFERS);
-        }
-        if self.watches_whereabouts() {
-            self.node.cluster().record_leader();
-        }
+        self.has_reported(report);
     }
 
     fn on_pass(&self, outcome: &Outcome) {
-        self.note_kept_imports();
-        let (node, mut rounds) = (&self.node, self.rounds.lock());
-        let began = rounds.pass_began;
-        if self.watches_whereabouts() && outcome.import_problem.is_none() {
-            node.record(RunEvent::RoundEnded { node: node.name(), began });
-        }
-        node.with_boot(|boot| boot.clean = outcome.attachments.is_empty().then_some(began));
-        for line in outcome.attachments.iter().chain(&outcome.records) {
-            match line.verdict {
-                Verdict::Release(Release::PodGone) => node.note(POD_GONE),
-                Verdict::Release(Release::EarlierBoot) => node.note(EARLIER_BOOT),
-                Verdict::Keep(Keep::Guarded) => node.note(GUARDED),
-                Verdict::Keep(Keep::PodListed) => node.note(POD_LISTED),
-                Verdict::Keep(Keep::PodsUnknown) => node.note(PODS_UNKNOWN),
-                Verdict::Keep(Keep::NoSandbox) => {
-                    node.note(NO_POD);
-                    rounds.without_pod.push(from_wire(&line.attachment.to_wire()));
-                }
-                _ => {}
-            }
-        }
+        self.has_passed(outcome);
     }
 }

@@ -25,7 +25,8 @@ use crate::wire::{from_wire, given_rows, revision, without_prefix};
 const LIST_KEPT: &str = "agent: an unchanged list is not sent";
 const PIN_REFUSED: &str = "plugin: an ADD is refused until the new incarnation is pinned";
 const NEW_EPOCH: &str = "node: begins a new epoch because its clock went back";
-const UNCLEAR: &str = "agent: a report does not count for its node";
+const NEWER_ENDED: &str = "plugin: the sandbox that superseded an ADD has ended meanwhile";
+const NEWER_FOUND: &str = "plugin: asks about the sandbox that superseded an ADD";
 const FOUND: &str = "agent: recorded a container that no import named";
 const CONFIRMED: &str = "agent: confirmed an import";
 const DROPPED: &str = "agent: dropped an address of a returned range";
@@ -37,7 +38,7 @@ pub(crate) const STEPS: [&str; 10] = [
     LIST_KEPT,
     PIN_REFUSED,
     NEW_EPOCH,
-    UNCLEAR,
+    NEWER_FOUND,
     FOUND,
     CONFIRMED,
     DROPPED,
@@ -210,23 +211,6 @@ impl Connection {
         }
     }
 
-    /// Records the imported addresses that have no owner in the incarnation that had confirmed them.
-    fn note_ignored(&self, part: &v1::ReportRequest, answer: &v1::ReportResponse) {
-        let incarnation = answer.header.as_ref().map(|header| &header.incarnation);
-        let is_ignored = |record: &&v1::Claim| {
-            let mut free = answer.differences.iter().filter(|it| it.holder.is_none());
-            record.imported
-                && Some(&record.incarnation) == incarnation
-                && free.any(|it| it.attachment == record.attachment)
-        };
-        for record in part.claims.iter().filter(is_ignored) {
-            let (attachment, began) =
-                (attachment(&record.attachment), self.process.rounds.lock().report_began);
-            self.node().cluster().record_leader();
-            self.node().record(RunEvent::ImportIgnored { attachment, began });
-        }
-    }
-
     /// Waits for a majority, as the calls about certificates do. The authority answers those without the network.
     async fn reach_majority(&self, budget: Duration) -> Result<(), CallError> {
         self.ping(v1::PingRequest::default(), budget).await.map(drop)
@@ -270,6 +254,12 @@ impl Replicas for Connection {
                     && node.claim_pods().in_old_volumes.as_ref() != Some(&attachment)
             };
             let answer = send!(self.allocate(pinned request, budget) unless is_held());
+            let given = answer.iter().flat_map(|it| &it.allocation).flat_map(|it| &it.addresses);
+            for address in
+                given.filter(|_| request.bridge_is_gateway).flat_map(|it| it.cidr.parse())
+            {
+                node.record(RunEvent::AssignedOnBridge(address));
+            }
             self.end_add(call, attachment, &answer);
             answer
         })
@@ -354,7 +344,14 @@ impl Replicas for Connection {
         request: v1::GetAttachmentRequest,
         budget: Duration,
     ) -> Reply<'_, v1::GetAttachmentResponse> {
-        Box::pin(async move { send!(self.get_attachment(pinned request, budget)).map_err(of_read) })
+        Box::pin(async move {
+            let answer = send!(self.get_attachment(pinned request, budget)).map_err(of_read);
+            if self.process.plugin.as_ref().is_some_and(|run| run.too_old.lock().is_some()) {
+                let has_ended = answer.as_ref().is_ok_and(|it| it.allocation.is_none());
+                self.node().note(if has_ended { NEWER_ENDED } else { NEWER_FOUND });
+            }
+            answer
+        })
     }
 
     fn ping(&self, request: v1::PingRequest, budget: Duration) -> Reply<'_, v1::PingResponse> {
@@ -367,23 +364,14 @@ impl Replicas for Connection {
         budget: Duration,
     ) -> Reply<'_, v1::ReportResponse> {
         Box::pin(async move {
-            let (node, is_opening) = (self.node(), request.incarnation.is_empty());
+            let node = self.node();
             let waits = |one: &Node| !one.is_dead() && one.claim_pods().awaits_old_volumes;
             let is_held =
                 || node.cluster().holds_adds() && node.cluster().nodes().iter().any(waits);
-            if is_opening {
-                self.process.rounds.lock().report_began = world::now();
-            }
-            self.process.rounds.lock().has_sent_part = !is_opening;
+            self.process.sends_part(&request);
             let answer =
                 send!(self.report(pinned request, budget) unless is_held()).map_err(of_read)?;
-            self.note_ignored(&request, &answer);
-            if !request.more {
-                node.state().reported = self.process.rounds.lock().report_began;
-            }
-            if request.unclear && node.cluster().is_recovering() {
-                node.note(UNCLEAR);
-            }
+            self.process.has_sent_part(&request, &answer);
             Ok(answer)
         })
     }

@@ -180,18 +180,20 @@ impl Node {
         true
     }
 
-    /// New hardware takes the name of the node. The old machine is retired, and switched on again during a recovery.
+    /// New hardware takes the name of the node. The old machine is retired, and switched on again during a recovery, while
+    /// the agent of the new one hangs.
     pub async fn replace(&self, away: Duration) -> bool {
         if !self.lives() {
             return false;
         }
-        let old = self.copy();
+        let (old, new) = (self.copy(), self.clone());
         std::mem::swap(&mut self.state().hardware_id, &mut old.state().hardware_id);
         old.state().boots = self.state().boots;
         world::spawn(0, async move {
             world::until(POLL, || old.cluster().is_recovering()).await;
             old.boot();
             old.start_agent();
+            new.hang_agent(away).await;
             world::until(POLL, || !old.cluster().is_recovering()).await;
             old.stop_programs();
         });

@@ -2,17 +2,18 @@
 //!
 //! - This file: a machine and its boots; `changes`: what faults do to it.
 //! - `files`: its disk; `containers`: its container runtime and kubelet; `process`: its kernel and clocks.
-//! - `plugin`, `agent`: start and kill the two programs.
+//! - `plugin`, `agent`: start and kill the two programs; `rounds`: the agent's reports and passes.
 //! - `calls`: their calls of the cluster, as the judges see them; `transport`: the attempts of one call.
 
-pub(crate) mod agent;
+mod agent;
 pub(crate) mod calls;
 mod changes;
 pub(crate) mod containers;
 mod files;
 pub(crate) mod plugin;
 mod process;
-pub(crate) mod transport;
+pub(crate) mod rounds;
+mod transport;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};

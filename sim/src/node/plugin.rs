@@ -105,7 +105,7 @@ impl PluginRun {
             && env.verb == Verb::Del
             && std::mem::take(&mut node.claim_pods().has_slow_del);
         if is_late {
-            pause(200, 400).await;
+            pause(300, 700).await;
             if node.files().record(&self.attachment).map(|it| it.stamp.boot_ns) > env.boot_ns {
                 node.note(LATE_DEL);
             }

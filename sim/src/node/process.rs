@@ -14,10 +14,10 @@ use quorate_shim::notice::Notice;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Node;
-use super::agent::Rounds;
 use super::calls::Connection;
 use super::containers::NETNS;
 use super::plugin::PluginRun;
+use super::rounds::Rounds;
 use crate::event::{Attachment, Moment, Stamp};
 use crate::runtime::world;
 

@@ -124,7 +124,7 @@ impl Plan {
         let may_skip = self.nodes > 1 && self.racks.is_none() && !self.deletes_nodes;
         if let Some(claims) = &mut self.claims {
             claims.kills_agents = rng.random_bool(0.5);
-            if may_skip && rng.random_bool(0.3) {
+            if may_skip && rng.random_bool(0.5) {
                 self.addresses_v6 = self.addresses;
                 let backup_ms = self.restore_late_backup(rng);
                 self.skip_dead_node(rng, backup_ms);
@@ -169,7 +169,7 @@ impl Plan {
     /// Adds pods with claims, addresses for them, and more often a reboot and a disaster.
     fn add_claims(&mut self, rng: &mut SmallRng) {
         let pods = rng.random_range(1..=2);
-        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.7), kills_agents: false });
+        self.claims = Some(Claims { pods, names_pods: rng.random_bool(0.8), kills_agents: false });
         let more = u32::try_from(self.nodes * pods).unwrap_or(0) * rng.random_range(1..=3);
         self.addresses += more;
         if self.addresses_v6 > 0 {
@@ -201,7 +201,8 @@ impl Plan {
 
     /// Adds the network with racks, and more often a disaster, after which nodes must have their subnets back.
     fn add_racks(&mut self, rng: &mut SmallRng) {
-        let (pods, prefix) = (rng.random_range(1..=2), rng.random_range(29..=31));
+        let (pods, prefix) =
+            (rng.random_range(1..=2), *[29, 29, 30, 31].choose(rng).unwrap_or(&29));
         let drain_ms = rng.random_range(500..self.load_ms / 2);
         self.draw_disaster(rng);
         let mut swaps_gateways = false;

@@ -12,8 +12,7 @@ use crate::event::{Attachment, RunEvent};
 use crate::node::Node;
 use crate::node::containers::netns_path;
 use crate::runtime::world::{chance, pause};
-use crate::whereabouts::Definition;
-use crate::whereabouts::{ROUTER, with_prefix};
+use crate::whereabouts::{Definition, ROUTER, with_prefix};
 
 /// Percentage of the pods of whereabouts that are deleted by force, and go on running.
 const FORCED: u32 = 20;

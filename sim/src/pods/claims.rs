@@ -43,11 +43,33 @@ pub(super) fn start(node: &Node, places: usize) {
     *node.claim_pods() = ClaimPods { bound, ..ClaimPods::default() };
     (0..places).for_each(|place| node.add_place(run(node.clone(), place)));
     let plan = node.cluster().plan();
+    if aborts_are_enough(node) {
+        node.add_place(leave_twice(node.clone()));
+    }
     if plan.splits_claims() {
         node.add_place(meet_skipped_node(node.clone(), places));
     }
     if let Some(disaster) = plan.disaster {
         node.add_place(lose_record(node.clone(), places + 1, disaster));
+    }
+}
+
+/// DRANET leaves two calls for a new claim, and then its pod is deleted. DRANET has recorded nothing that it could release,
+/// and has not named the pod. So only the aborts release the addresses.
+async fn leave_twice(node: Node) {
+    let kills_agents = node.cluster().plan().claims.is_some_and(|claims| claims.kills_agents);
+    while !node.is_winding_down() {
+        let pod = ClaimPod { names: v1::Pod::default(), attachment: new_claim(&node) };
+        let mut has_ended = true;
+        for _ in 0..2 {
+            // Nothing aborts the ADD of a killed agent.
+            has_ended &= dranet::answer(&node, &pod, IMPATIENT).await.is_some() || !kills_agents;
+        }
+        if has_ended {
+            node.claim_pods().unanswered.insert(pod.attachment);
+            node.note(UNANSWERED);
+        }
+        pause(500, 1_500).await;
     }
 }
 
@@ -207,28 +229,16 @@ fn next_pod(node: &Node, last: Option<&ClaimPod>) -> ClaimPod {
 
 fn new_claim(node: &Node) -> Attachment {
     let container = format!("{}{}", Attachment::CLAIM, node.new_container());
-    let claim = Attachment {
+    Attachment {
         node: node.name(),
         network: NETWORK.to_owned(),
         container,
         ifname: DEVICE.to_owned(),
-    };
-    if aborts_are_enough(node) {
-        node.claim_pods().unanswered.insert(claim.clone());
     }
-    claim
 }
 
 /// Tries until the claim has its addresses. False if the pod is deleted first.
 async fn prepare(node: &Node, pod: &ClaimPod) -> bool {
-    if node.claim_pods().unanswered.contains(&pod.attachment) && chance(10) {
-        for _ in 0..2 {
-            dranet::prepare(node, pod, IMPATIENT).await;
-            pause(20, 100).await;
-        }
-        node.note(UNANSWERED);
-        return false;
-    }
     while !try_prepare(node, pod).await {
         if node.is_winding_down() || chance(10) {
             return false;
@@ -242,7 +252,6 @@ async fn try_prepare(node: &Node, pod: &ClaimPod) -> bool {
     let patience = if chance(CALLER_LEAVES) { IMPATIENT } else { PATIENT };
     let answer = dranet::prepare(node, pod, patience).await;
     let Some(addresses) = answer else { return false };
-    node.claim_pods().unanswered.remove(&pod.attachment);
     node.up(&pod.attachment, addresses);
     true
 }
@@ -293,9 +302,7 @@ async fn linger(node: Node, pod: ClaimPod) {
 async fn end(node: &Node, pod: &ClaimPod) {
     node.take_down(&pod.attachment);
     node.stop_sandbox(&pod.names.uid);
-    if node.claim_pods().unanswered.contains(&pod.attachment) {
-        // DRANET has recorded nothing that it could release.
-    } else if !chance(RELEASE_LOST) {
+    if !chance(RELEASE_LOST) {
         dranet::release(node, pod).await;
     } else if chance(50) {
         dranet::abandon_release(node, pod);

@@ -65,7 +65,7 @@ pub(super) async fn answer(
 
 /// `ReleaseProfileConfig`. DRANET does not repeat one that fails.
 pub(super) async fn release(node: &Node, pod: &ClaimPod) {
-    if kills_agent(node, 15) {
+    if kills_agent(node, 25) {
         node.claim_pods().has_slow_del = true;
         restart_agent_soon(node);
     }
@@ -94,7 +94,7 @@ pub(super) fn names_pods(node: &Node) -> bool {
 }
 
 fn body(node: &Node, ClaimPod { names, attachment }: &ClaimPod) -> Vec<u8> {
-    let claim = names_pods(node).then(|| {
+    let claim = (names_pods(node) && !names.uid.is_empty()).then(|| {
         json!({
             "metadata": {"uid": attachment.container, "namespace": names.namespace},
             "status": {"reservedFor": [{"name": names.name, "uid": names.uid}]},

@@ -15,6 +15,7 @@ pub(crate) mod racks;
 
 pub use self::networks::Network;
 use crate::cluster::Cluster;
+use crate::cluster::racks::excluded;
 use crate::node::{Node, Role};
 use crate::wire::node_to_wire;
 
@@ -54,6 +55,10 @@ pub(crate) fn start_on(node: &Node) {
     }
     if plan.racks.is_some() && plan.disaster.is_some() {
         node.add_place(racks::outlast_disaster(node.clone()));
+    }
+    // A cluster that has lost the parent would let any node have that range.
+    if plan.racks.and_then(excluded).is_some() && plan.disaster.is_none() {
+        node.add_place(racks::ask_like_subnet(node.clone()));
     }
     if let Some(claims) = plan.claims {
         claims::start(node, claims.pods);

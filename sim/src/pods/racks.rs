@@ -66,6 +66,15 @@ pub(super) async fn outlast_disaster(node: Node) {
     Box::pin(join(before, after)).await;
 }
 
+/// Runs a pod whose range has the network of the first subnet. Only the node of that subnet may get an address.
+pub(super) async fn ask_like_subnet(node: Node) {
+    kubelet::wait_until(&node, || node.cluster().drain() == Drain::Over).await;
+    while !node.is_winding_down() {
+        pod(&node, vec![LIKE_SUBNET.to_owned()], false).await;
+        pause(200, 600).await;
+    }
+}
+
 async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
     let name = format!("job-{}-x{}", node.name(), node.new_container());
     let namespace = if chance(30) { TENANT } else { "shop" }.to_owned();
@@ -120,7 +129,6 @@ fn slots(node: &Node) -> Vec<String> {
         6 if keeps_parent => vec![OVER_RAIL.to_string()],
         7 => vec![GROUP.to_owned(), RAIL.to_owned()],
         8 if has_excluded => vec![WIDER_THAN_SUBNET.to_owned()],
-        9 if has_excluded && keeps_parent => vec![LIKE_SUBNET.to_owned()],
         _ => vec![RAIL.to_owned()],
     })
 }

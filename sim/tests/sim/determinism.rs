@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use anyhow::Result;
-use quorate_sim::plan::Plan;
+use quorate_sim::plan::{Claims, Plan};
 use quorate_sim::run::{self, RunVerdict};
 
 /// The plan of a seed, shortened.
@@ -23,8 +23,12 @@ fn in_another_process(plan: &Plan) -> Result<String> {
 
 #[test]
 fn a_plan_gives_the_same_run_in_every_process() {
-    for seed in [11, 12] {
-        let plan = short(seed);
+    // Between them, they have all that the agent does. Enrolment makes keys that no seed determines.
+    let claims = Some(Claims { pods: 1, names_pods: true, kills_agents: true });
+    let with_claims =
+        Plan { claims, whereabouts: None, enrols_workers: true, faults: Vec::new(), ..short(11) };
+    let with_imports = (0..).map(short).find(|plan| plan.whereabouts.is_some()).unwrap();
+    for plan in [with_claims, with_imports] {
         let report = run::run(&plan);
         assert_eq!(
             report.verdict(),

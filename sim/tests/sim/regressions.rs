@@ -1,13 +1,30 @@
-//! Plans that once failed are files in `sim/regressions/`, named after what happened in them. `make sim` runs them.
+//! Saved plans. `make sim` runs those in `sim/regressions/` and `sim/known-faults/`.
+
+use std::path::Path;
 
 use quorate_sim::plan::Plan;
+use quorate_sim::saved;
 
 #[test]
-fn plans_that_once_failed_can_still_be_read() {
-    for entry in std::fs::read_dir("regressions").unwrap() {
-        let path = entry.unwrap().path();
-        let plan = serde_json::from_slice::<Plan>(&std::fs::read(&path).unwrap());
-        let checked = plan.map(|plan| plan.check());
-        assert!(matches!(checked, Ok(Ok(()))), "{}: {checked:?}", path.display());
+fn each_saved_plan_says_what_it_must_reach() {
+    for (folder, fails) in [("regressions", false), ("known-faults", true)] {
+        for entry in std::fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            let plan = saved::read(&path).unwrap();
+            assert!(!plan.reaches.is_empty(), "{path:?}");
+            assert_eq!(plan.fails_with.is_some(), fails, "{path:?}");
+        }
     }
+}
+
+#[test]
+fn a_plan_that_is_stale_or_fails_is_reported() {
+    let known = saved::read(Path::new("known-faults/disk-copy-frees-original.json")).unwrap();
+    let known = Plan { seed: saved::replay(&known, 10).unwrap(), ..known };
+    let error = |plan: Plan| saved::replay(&plan, 1).unwrap_err().to_string();
+
+    let fails = error(Plan { fails_with: None, ..known.clone() });
+    assert!(fails.starts_with(&format!("with seed {}, G", known.seed)), "{fails}");
+    let stale = error(Plan { faults: Vec::new(), ..known });
+    assert!(stale.contains(r#"reaches ["node-copied", "at the same time"]"#), "{stale}");
 }
