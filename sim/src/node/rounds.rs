@@ -15,6 +15,7 @@ use crate::runtime::world;
 use crate::wire::{from_wire, without_prefix};
 
 const PART_LEFT_OUT: &str = "agent: an unchanged ledger is not sent";
+/// Too rare for a campaign, so a saved plan aims at it.
 const GUARDED: &str = "agent: delays the release of most of its node's addresses";
 const POD_GONE: &str = "agent: releases a claim whose pod is gone";
 const POD_LISTED: &str = "agent: keeps a claim whose pod has no sandbox";
@@ -34,9 +35,8 @@ const CLAIM_IN_USE: &str = "recovery: a report has a claim";
 const CLAIM_ENDED: &str = "recovery: a report has a claim that no pod uses";
 const TWO_INCARNATIONS: &str = "recovery: a report began before it";
 /// What a campaign must have seen of the agent's rounds.
-pub(crate) const STEPS: [&str; 19] = [
+pub(crate) const STEPS: [&str; 18] = [
     PART_LEFT_OUT,
-    GUARDED,
     POD_GONE,
     POD_LISTED,
     PODS_UNKNOWN,
