@@ -102,7 +102,7 @@ pub async fn recover(
             save(machine.export(now).await.map_err(NewClusterError::Failed)?, &kept)?;
         }
         Err(damage @ (OpenError::Log { .. } | OpenError::Mismatch { .. }))
-            if !is_foreign(&damage) =>
+            if !is_of_another_replica(&damage) =>
         {
             let (members, state) =
                 storage::open_without_log(&disk, &storage_options(settings), now)?;
@@ -124,9 +124,9 @@ pub async fn recover(
     create_cluster_from(settings, &disk, &kept).await
 }
 
-/// Whether the log belongs to another replica. Then the state may be foreign, too.
-fn is_foreign(damage: &OpenError) -> bool {
-    matches!(damage, OpenError::Log { source, .. } if matches!(**source, LogDamage::Foreign { .. }))
+/// Whether the log belongs to another replica. Then the state may be too.
+fn is_of_another_replica(damage: &OpenError) -> bool {
+    matches!(damage, OpenError::Log { source, .. } if matches!(**source, LogDamage::OtherReplica { .. }))
 }
 
 /// Refuses if the cluster can go on without a recovery, or if another replica is a better choice. `is_sound` says whether

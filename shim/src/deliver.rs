@@ -88,7 +88,7 @@ pub async fn for_attachment(
 }
 
 /// Delivers the entries of a claim before its ADD, despite the breaker and the lock. Unlike a sandbox, a claim keeps its id
-/// from one attempt and one pod to the next. An ADD that came first would take over the addresses that these entries release.
+/// from one attempt and one pod to the next. An ADD that came first would get the addresses that these entries release.
 ///
 /// # Errors
 /// If the cluster does not answer one of them. One that it refuses does not keep the pod from starting.

@@ -122,7 +122,7 @@ async fn run_nodes(
             let answer = client.allocate(requests::allocate(&attachment, POOL), CALL).await;
             task.end(answer.as_ref().map(|_| Answer::Done));
             if let Ok(answer) = answer {
-                report.claims = vec![recovery::claim(answer)];
+                report.claims = vec![recovery::record(answer)];
             }
             let longest = if task.rng.random_bool(0.2) { 2_500 } else { 800 };
             let pause = Duration::from_millis(task.rng.random_range(50..longest));

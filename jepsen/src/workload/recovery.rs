@@ -17,7 +17,7 @@ pub(super) const CALL: Duration = Duration::from_millis(500);
 pub(super) const ROUND: Duration = Duration::from_millis(100);
 
 /// What a ledger would have after this answer.
-pub(super) fn claim(answer: v1::AllocateResponse) -> v1::Claim {
+pub(super) fn record(answer: v1::AllocateResponse) -> v1::Claim {
     let v1::Allocation { attachment, addresses, latest, pod, .. } =
         answer.allocation.unwrap_or_default();
     let (addresses, spaces) = addresses.into_iter().map(|one| (one.cidr, one.space)).unzip();

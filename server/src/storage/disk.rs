@@ -65,7 +65,7 @@ pub enum DiskError {
          with which it will rejoin the cluster",
         folder.display()
     )]
-    Foreign {
+    OtherReplica {
         /// The data folder.
         folder: PathBuf,
         /// Name of this replica.
@@ -197,7 +197,7 @@ impl Disk {
             }
         };
         if identity.name != name {
-            return Err(DiskError::Foreign {
+            return Err(DiskError::OtherReplica {
                 folder: folder.to_owned(),
                 expected: name.to_owned(),
                 found: identity.name,

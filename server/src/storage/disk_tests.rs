@@ -23,7 +23,7 @@ fn the_error_for_a_foreign_disk_has_both_names() {
     let folder = tempfile::tempdir().unwrap();
     drop(Disk::open(Arc::new(LocalDisk), folder.path(), "quorate-1", 1).unwrap());
     let error = Disk::open(Arc::new(LocalDisk), folder.path(), "quorate-2", 2).unwrap_err();
-    assert!(matches!(error, DiskError::Foreign { .. }));
+    assert!(matches!(error, DiskError::OtherReplica { .. }));
     let text = error.to_string();
     assert!(text.contains("quorate-1") && text.contains("quorate-2"), "{text}");
     drop(Disk::open(Arc::new(LocalDisk), folder.path(), "quorate-1", 3).unwrap());

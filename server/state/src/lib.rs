@@ -5,7 +5,7 @@
 //! here: the same commands produce the same state on every replica. Replicas compare their states
 //! by [`State::digest`].
 //!
-//! It has four floors, and each uses only those before it:
+//! It has four layers, and each uses only those before it:
 //! - `model`: keys, records, commands and outcomes.
 //! - `index`: the [`State`], and what makes its lookups fast.
 //! - `rules`: the decisions, with one module for each subject.

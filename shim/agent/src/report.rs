@@ -65,7 +65,7 @@ pub struct Difference {
     /// True if the address is reserved, so the cluster will not assign it to another container.
     pub kept_back: bool,
     /// True if the container may be running. False if its network namespace is certainly gone, a
-    /// newer sandbox of the same pod on this node has taken over the address, or its DEL has come.
+    /// newer sandbox of the same pod on this node has inherited the address, or its DEL has come.
     pub alive: bool,
     /// The pod according to the ledger.
     pub pod: v1::Pod,
@@ -248,7 +248,7 @@ fn forget_ended(session: &Session, record: &Record, ended_ns: u64) -> bool {
     has_ended
 }
 
-/// True if `new` is from a newer sandbox of the same pod interface, which takes over the addresses
+/// True if `new` is from a newer sandbox of the same pod interface, which inherits the addresses
 /// of the older one (`docs/develop/semantics.md`).
 fn is_newer(new: &Record, old: &Record) -> bool {
     let (a, b) = (&new.attachment, &old.attachment);

@@ -231,7 +231,7 @@ pub fn may_be_alive(record: &Candidate, boot_id: &str, visibility: &Visibility) 
 
 /// Whether the ledger shows another container of this node that may be using one of the candidate's addresses.
 ///
-/// Example: sandbox S2 takes over the address of S1. Then the machine is restored from a snapshot in which S1 runs.
+/// Example: sandbox S2 inherits the address of S1. Then the machine is restored from a snapshot in which S1 runs.
 /// For the cluster the address belongs to S2, which no longer exists, but S1 uses it.
 ///
 /// A launcher pod that shares the address does not count: its own allocation keeps the address.

@@ -78,7 +78,7 @@ fn the_abort_of_an_unknown_add_frees_what_it_made() {
 }
 
 #[test]
-fn a_newer_sandbox_takes_over() {
+fn a_newer_sandbox_inherits_the_address() {
     let history = History::new()
         .ok((0, 1), add_for_pod("a", "uid", 1), assigned(2, "10.0.0.1"))
         .ok((2, 3), add_for_pod("b", "uid", 2), assigned(3, "10.0.0.1"))

@@ -405,11 +405,11 @@ mod tests {
     fn a_lost_disk_has_nothing_more_to_say_and_another_cluster_has_no_say() {
         let mut wiped = says("q2", 0, at(0, 0));
         wiped.who = Some(IdentifyResponse { name: "q2".to_owned(), ..IdentifyResponse::default() });
-        let mut foreign = says("q2", 3, at(3, 9));
-        foreign.who.get_or_insert_default().cluster_id = "b".to_owned();
+        let mut stranger = says("q2", 3, at(3, 9));
+        stranger.who.get_or_insert_default().cluster_id = "b".to_owned();
         let q1 = says("q1", 1, at(1, 5));
         assert!(known(&["q1", "q2"], &[q1.clone(), wiped], false).is_some());
-        assert_eq!(known(&["q1", "q2"], &[q1, foreign], false), None);
+        assert_eq!(known(&["q1", "q2"], &[q1, stranger], false), None);
     }
 
     #[test]

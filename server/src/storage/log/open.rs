@@ -106,7 +106,7 @@ pub enum LogDamage {
     },
     /// The log belongs to another replica.
     #[error("the log belongs to the replica with id {found}, but this disk to {expected}")]
-    Foreign {
+    OtherReplica {
         /// Id on the disk.
         expected: u64,
         /// Id in the log.
@@ -148,7 +148,7 @@ pub(in crate::storage) fn open_database(
         Some(Ok(found)) if u64::from_be_bytes(found) == owner => {}
         Some(Ok(found)) => {
             let found = u64::from_be_bytes(found);
-            return Err(LogDamage::Foreign { expected: owner, found });
+            return Err(LogDamage::OtherReplica { expected: owner, found });
         }
         None | Some(Err(_)) => return Err(LogDamage::Meta { what: "the owner id" }),
     }

@@ -29,7 +29,7 @@ pub enum Record {
     Pool(Arc<Pool>),
     /// Content of [`Key::Cursor`].
     Cursor(IpAddr),
-    /// Content of [`Key::Allocation`]: an [`Allocation`].
+    /// Content of [`Key::Allocation`]: an [`Allocation`](crate::model::record::Allocation).
     Allocation(Packed),
     /// Content of [`Key::Fence`].
     Fence(Fence),

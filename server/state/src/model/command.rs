@@ -188,7 +188,7 @@ pub struct Allocate {
     pub boot_id: String,
     /// Machine id of the node.
     pub machine_id: String,
-    /// Container id of the only sandbox that this ADD may take over; `None` for any older one.
+    /// Container id of the only sandbox that this ADD may replace; `None` for any older one.
     pub replaces: Option<String>,
     /// A launcher pod gets the addresses of another launcher pod of its virtual machine.
     pub live_migration: bool,

@@ -462,7 +462,7 @@ pub enum EventKind {
     Released,
     /// Released by the abort of its ADD.
     Aborted,
-    /// Taken over by a newer sandbox of the same pod interface.
+    /// Replaced by a newer sandbox of the same pod interface.
     Replaced,
     /// Released because the container no longer existed on its node.
     Collected,

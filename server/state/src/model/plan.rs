@@ -10,7 +10,7 @@ use crate::model::types::PoolKey;
 /// Most objects that the text of a plan names.
 const NAMED: usize = 10;
 
-/// What a [`Declaration`] changes.
+/// What a `Declaration` changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// Changes of pools.

@@ -34,13 +34,14 @@ pub enum Key {
     Reservation(AddressKey),
     /// A [`Handover`], by its first address.
     Handover(AddressKey),
-    /// The [`Enrolment`] of a node.
+    /// The [`Enrolment`](crate::model::access::Enrolment) of a node.
     Enrolment(NodeKey),
-    /// A [`Revocation`], by its subject.
+    /// A [`Revocation`](crate::model::access::Revocation), by its subject.
     Revocation(String),
-    /// The [`Registration`] of a Kubernetes cluster, by its name.
+    /// The [`Registration`](crate::model::access::Registration) of a Kubernetes cluster, by its name.
     Registration(String),
-    /// The [`Labels`] of a node. They are not in its [`Node`] record, for which a recovery would wait.
+    /// The [`Labels`](crate::model::placement::Labels) of a node.
+    /// They are not in its [`Node`] record, for which a recovery would wait.
     Labels(NodeKey),
 }
 

@@ -1,7 +1,7 @@
 //! Rules that depend on the cluster's version (docs/develop/replication.md#versions).
 //!
 //! During a rolling upgrade, two releases apply the same log and must decide alike. A decision that
-//! differs from an earlier release is a [`Rule`], and `apply` follows it only if [`State::follows`]
+//! differs from an earlier release is a [`Rule`], and `apply` follows it only if `State::follows`
 //! returns true.
 
 /// The highest cluster version that this build supports. Raise it in a release that changes a

@@ -283,7 +283,7 @@ fn a_del_finds_its_interface_under_another_network_name() {
 }
 
 #[test]
-fn a_newer_sandbox_takes_over_and_an_older_one_is_refused() {
+fn a_newer_sandbox_gets_the_addresses_and_an_older_one_is_refused() {
     let mut bench = Bench::with_pool("10.0.0.0/24");
     bench.add(of_pod("u", add("a", 5, &["p"]))).unwrap();
     let superseded = Refusal::Superseded { container_id: "a".into() };

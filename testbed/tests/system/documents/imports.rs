@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::architecture::{files, root};
 
-/// The floors of the state, the lowest first.
-const FLOORS: [&str; 4] = ["model", "index", "rules", "query"];
+/// The layers of the state, the lowest first.
+const LAYERS: [&str; 4] = ["model", "index", "rules", "query"];
 
 /// For each module of a crate, as in `rules::allocate`, the other ones that it names.
 type Imports = BTreeMap<String, BTreeSet<String>>;
@@ -82,10 +82,10 @@ fn no_files_import_each_other_in_a_circle() {
 }
 
 #[test]
-fn no_floor_of_the_state_imports_a_higher_one() {
-    let floor = |module: &str| FLOORS.iter().position(|it| module.starts_with(it)).expect(module);
+fn no_layer_of_the_state_imports_a_higher_one() {
+    let layer = |module: &str| LAYERS.iter().position(|it| module.starts_with(it)).expect(module);
     for (module, named) in imports("server/state/src") {
-        assert_eq!(named.iter().find(|it| floor(it) > floor(&module)), None, "{module}");
+        assert_eq!(named.iter().find(|it| layer(it) > layer(&module)), None, "{module}");
     }
 }
 

@@ -29,6 +29,7 @@ use crate::rules::allocate::choice::{Choice, Pick, bridge_address, own_gateways}
 use crate::rules::allocate::fit::{resolve, resolve_held};
 use crate::rules::allocate::pick::pick;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::adds as recovery;
 
 impl Apply<'_> {
     pub(crate) fn allocate(&mut self, request: &Allocate) -> Outcome {
@@ -45,14 +46,14 @@ impl Apply<'_> {
             check_replacement(request, other)?;
         }
         let own = self.state.allocations.get(attachment);
-        self.state.check_is_current(request, own.as_deref(), other.as_deref())?;
+        recovery::check_is_current(self.state, request, own.as_deref(), other.as_deref())?;
         if let Some(own) = own.as_deref().filter(|own| !own.is_foreign()) {
             if let Some(address) = self.state.kept_by_vm(own, attachment, pod) {
                 let holder =
                     self.state.returning_identity(attachment, &own.pod).unwrap_or_default();
                 return Err(Refusal::AddressTaken { address, holder });
             }
-            self.state.check_undisputed(own)?;
+            recovery::check_undisputed(self.state, own)?;
             return Ok(self.repeat(request, own, other.as_deref()));
         }
         let savepoint = self.savepoint();
@@ -241,7 +242,7 @@ pub(crate) fn pick_new<'a>(
     fits: Result<(), Refusal>,
     now: ClusterTime,
 ) -> Result<Vec<Pick<'a>>, Refusal> {
-    state.check_may_assign()?;
+    recovery::check_may_assign(state)?;
     check_migration(state, request, slots)?;
     fits?;
     overlap_mode::check(state, &request.space, slots)?;
@@ -306,12 +307,13 @@ fn find_in_launchers<T>(
         return None;
     }
     let Allocate { attachment, pod, .. } = request;
-    let result =
-        |launcher: &Allocation| (!state.may_be_outdated(launcher)).then(|| result(launcher))?;
+    let result = |launcher: &Allocation| {
+        (!recovery::may_be_outdated(state, launcher)).then(|| result(launcher))?
+    };
     if !state.keeps_guest_addresses() {
         return state.launchers(attachment, pod).find_map(|launcher| result(&launcher));
     }
-    let is_whole = |launcher: &&Allocation| state.has_all_kept(launcher);
+    let is_whole = |launcher: &&Allocation| recovery::has_all_kept(state, launcher);
     let launchers = state.launchers_around(attachment, pod);
     launchers.counterparts(attachment).into_iter().filter(is_whole).find_map(result)
 }
@@ -361,7 +363,7 @@ fn may_pass(state: &State, request: &Allocate, old: &Allocation) -> bool {
         owner.attachment == old.attachment
             || state.is_same_vm(&request.attachment, &request.pod, &owner)
     };
-    state.may_pass_on(old)
+    recovery::may_pass_on(state, old)
         && old.own().all(|held| {
             let (space, address) = (&held.pool.space, held.address.addr());
             !state.is_closed(space, address)

@@ -1,4 +1,4 @@
-//! All that a recovery means for an ADD. In a cluster that has never lost data, each of these checks passes.
+//! The checks that a recovery adds to an ADD. In a cluster that has never lost data, each of them passes.
 
 use std::net::IpAddr;
 
@@ -10,66 +10,64 @@ use crate::model::outcome::Refusal;
 use crate::model::record::{Allocation, Assigned};
 use crate::rules::recovery::status::ReportStatus;
 
-impl State {
-    /// Refuses new addresses until every node has reported those in use.
-    pub(crate) fn check_may_assign(&self) -> Result<(), Refusal> {
-        self.cluster.recovering.map_or(Ok(()), |_| Err(Refusal::Recovering))
-    }
+/// Refuses new addresses until every node has reported those in use.
+pub(crate) fn check_may_assign(state: &State) -> Result<(), Refusal> {
+    state.cluster.recovering.map_or(Ok(()), |_| Err(Refusal::Recovering))
+}
 
-    /// Refuses an ADD while a report may still change what its attachment has, or else the pod's `older` sandbox.
-    pub(crate) fn check_is_current(
-        &self,
-        request: &Allocate,
-        own: Option<&Allocation>,
-        older: Option<&Allocation>,
-    ) -> Result<(), Refusal> {
-        // The attachment reported more addresses; whether it keeps them depends on another node's report.
-        let is_part =
-            |own: &Allocation| !own.is_foreign() && own.own().count() < request.slots.len();
-        if own.or(older).is_some_and(|known| self.may_be_outdated(known))
-            || self.cluster.recovering.is_some() && own.is_some_and(is_part)
-        {
-            return Err(Refusal::Recovering);
-        }
-        Ok(())
+/// Refuses an ADD while a report may still change what its attachment has, or else the pod's `older` sandbox.
+pub(crate) fn check_is_current(
+    state: &State,
+    request: &Allocate,
+    own: Option<&Allocation>,
+    older: Option<&Allocation>,
+) -> Result<(), Refusal> {
+    // The attachment reported more addresses; whether it keeps them depends on another node's report.
+    let is_part = |own: &Allocation| !own.is_foreign() && own.own().count() < request.slots.len();
+    if own.or(older).is_some_and(|known| may_be_outdated(state, known))
+        || state.cluster.recovering.is_some() && own.is_some_and(is_part)
+    {
+        return Err(Refusal::Recovering);
     }
+    Ok(())
+}
 
-    /// Refuses a repeated ADD if another pod has reported one of its addresses.
-    pub(crate) fn check_undisputed(&self, own: &Allocation) -> Result<(), Refusal> {
-        self.disputed_address(own).map_or(Ok(()), |address| Err(Refusal::AddressDisputed(address)))
-    }
+/// Refuses a repeated ADD if another pod has reported one of its addresses.
+pub(crate) fn check_undisputed(state: &State, own: &Allocation) -> Result<(), Refusal> {
+    disputed_address(state, own).map_or(Ok(()), |address| Err(Refusal::AddressDisputed(address)))
+}
 
-    /// Whether the addresses of a sandbox may go to the next one, as far as reports are concerned.
-    pub(crate) fn may_pass_on(&self, old: &Allocation) -> bool {
-        // A recovery accepts imported addresses without waiting for other nodes, which may report them.
-        let is_disputable = old.is_foreign() && self.cluster.recovering.is_some();
-        !is_disputable && self.disputed_address(old).is_none()
-    }
+/// Whether the addresses of a sandbox may go to the next one, as far as reports are concerned.
+pub(crate) fn may_pass_on(state: &State, old: &Allocation) -> bool {
+    // A recovery accepts imported addresses without waiting for other nodes, which may report them.
+    let is_disputable = old.is_foreign() && state.cluster.recovering.is_some();
+    !is_disputable && disputed_address(state, old).is_none()
+}
 
-    /// False while a launcher pod may not have got back yet what it keeps for the guest.
-    pub(crate) fn has_all_kept(&self, launcher: &Allocation) -> bool {
-        self.report_status(&launcher.attachment.node) != Some(ReportStatus::Waiting)
-    }
+/// False while a launcher pod may not have got back yet what it keeps for the guest.
+pub(crate) fn has_all_kept(state: &State, launcher: &Allocation) -> bool {
+    state.report_status(&launcher.attachment.node) != Some(ReportStatus::Waiting)
+}
 
-    /// Whether a report may still show that an allocation has ended, and another pod has its addresses.
-    /// No ADD gets them until then.
-    pub(crate) fn may_be_outdated(&self, allocation: &Allocation) -> bool {
-        self.cluster.recovering.is_some()
-            && (!self.wins_conflicts(allocation) || self.is_skipped(allocation))
-    }
+/// Whether a report may still show that an allocation has ended, and another pod has its addresses.
+/// No ADD gets them until then.
+pub(crate) fn may_be_outdated(state: &State, allocation: &Allocation) -> bool {
+    state.cluster.recovering.is_some()
+        && (!state.wins_conflicts(allocation) || state.is_skipped(allocation))
+}
 
-    /// An address of a [skipped](State::is_skipped) allocation that another pod has reported. Only that
-    /// pod may be left with it, so an ADD that got it could begin a duplicate.
-    fn disputed_address(&self, allocation: &Allocation) -> Option<IpAddr> {
-        planted!(GivesDisputedAddress => return None);
-        if !self.is_skipped(allocation) {
-            return None;
-        }
-        let is_blocked = |held: &&Assigned| {
-            let address = held.address.addr();
-            self.reservation_of(&held.pool.space, address)
-                .is_some_and(|over| over.spec.has_conflict_at(address))
-        };
-        allocation.own().find(is_blocked).map(|held| held.address.addr())
+/// An address of a [skipped](State::is_skipped) allocation that another pod has reported. Only that
+/// pod may be left with it, so an ADD that got it could begin a duplicate.
+fn disputed_address(state: &State, allocation: &Allocation) -> Option<IpAddr> {
+    planted!(GivesDisputedAddress => return None);
+    if !state.is_skipped(allocation) {
+        return None;
     }
+    let is_blocked = |held: &&Assigned| {
+        let address = held.address.addr();
+        state
+            .reservation_of(&held.pool.space, address)
+            .is_some_and(|over| over.spec.has_conflict_at(address))
+    };
+    allocation.own().find(is_blocked).map(|held| held.address.addr())
 }

@@ -5,7 +5,7 @@
 //!
 //! This file begins and ends a recovery. Read `status` and `report` next.
 
-mod adds;
+pub(crate) mod adds;
 mod conflict;
 mod detect;
 mod guests;

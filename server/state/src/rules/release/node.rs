@@ -113,10 +113,10 @@ impl Apply<'_> {
         let mut accepted = 0;
         for other in others {
             // A new revision would count as a report, which only the node can make.
-            let confirmed = self.state.wins_conflicts(&other) && !self.state.is_skipped(&other);
+            let is_reported = self.state.wins_conflicts(&other) && !self.state.is_skipped(&other);
             self.store(&Allocation {
                 machine_id: machine_id.to_owned(),
-                revision: if confirmed { self.at.revision } else { other.revision },
+                revision: if is_reported { self.at.revision } else { other.revision },
                 ..Allocation::clone(&other)
             });
             accepted += 1;

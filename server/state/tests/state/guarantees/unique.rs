@@ -29,7 +29,7 @@ fn assert_one_owner_each(state: &State) {
 }
 
 /// Whether a newer ADD ends this older sandbox of its pod interface.
-fn takes_over(before: &State, ask: &Allocate, owner: &AttachmentKey) -> bool {
+fn replaces(before: &State, ask: &Allocate, owner: &AttachmentKey) -> bool {
     let wanted = &ask.attachment;
     let is_news =
         before.allocation(wanted).is_none_or(|own| in_order(own.latest) < in_order(ask.stamp));
@@ -62,7 +62,7 @@ fn judge(by_responses: &mut Owned, scene: &Scene<'_>) {
     });
     match (scene.command, scene.outcome) {
         (Command::Allocate(ask), Ok(Done::Allocated { allocation, .. })) => {
-            by_responses.retain(|(_, _, owner)| !takes_over(scene.before, ask, owner));
+            by_responses.retain(|(_, _, owner)| !replaces(scene.before, ask, owner));
             for assigned in allocation.own() {
                 let (space, address) = (assigned.pool.space.clone(), assigned.address.addr());
                 by_responses.insert((space, address, ask.attachment.clone()));
