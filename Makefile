@@ -160,7 +160,7 @@ SIMULATION := cargo build --locked --profile sim -p quorate-sim
 
 sim: setup ## Simulate replicas and nodes with their network, disks and clocks (SEEDS=1000), or repeat one simulation (SEED=)
 	@$(ENV) $(SIMULATION) --bin quorate-sim
-	@$(if $(SEED)$(ARGS),,$(BUILT)/sim/quorate-sim --saved sim/regressions/* sim/known-faults/*)
+	@$(if $(SEED)$(ARGS),,$(BUILT)/sim/quorate-sim --saved $(wildcard sim/regressions/* sim/known-faults/*))
 	@$(ENV) $(BUILT)/sim/quorate-sim $(if $(SEED),--seed $(SEED),$(if $(SEEDS),--seeds $(SEEDS))) $(ARGS)
 
 sim-planted: setup ## Test the simulation with deliberate bugs, which it must find within SEEDS=1000

@@ -285,7 +285,7 @@ impl Attachment {
     /// How the uids of claims begin.
     pub const CLAIM: &str = "claim-";
 
-    /// Whether it is that of a claim.
+    /// Whether the attachment belongs to a ResourceClaim.
     pub fn is_claim(&self) -> bool {
         self.container.starts_with(Attachment::CLAIM)
     }

@@ -65,6 +65,9 @@ pub struct Plan {
     /// Each part of a report has at most two records.
     #[serde(default)]
     pub splits_reports: bool,
+    /// Some listings of the container runtimes fail.
+    #[serde(default)]
+    pub runtimes_fail: bool,
     /// Controllers retire the nodes that Kubernetes has deleted.
     #[serde(default)]
     pub deletes_nodes: bool,
@@ -283,11 +286,11 @@ mod tests {
     }
 
     #[test]
-    fn three_hundred_seeds_have_every_kind_of_fault() {
+    fn three_hundred_seeds_have_every_kind_of_fault_but_those_of_machines() {
         let plans: Vec<Plan> = (0..300).map(Plan::draw).collect();
         for &kind in <FaultKind as strum::VariantArray>::VARIANTS {
             let found = plans.iter().any(|plan| plan.faults.iter().any(|fault| fault.kind == kind));
-            assert!(found, "{}", kind.name());
+            assert_eq!(found, !FaultKind::OF_MACHINES.contains(&kind), "{}", kind.name());
         }
     }
 }

@@ -74,9 +74,9 @@ impl Arguments {
 const EXIT_CODES: &str = "\
 Exit codes:
   0  all runs passed
-  1  a guarantee was broken
+  1  a guarantee was broken, or a saved plan did not reach what it names
   2  all runs passed, but some kind of fault never took effect
-  3  a run was aborted, or the command line is wrong";
+  3  a run was aborted, or the command line or a plan is wrong";
 
 /// Exit code of an aborted run or a wrong command line.
 const ABORTED: u8 = 3;
@@ -124,6 +124,8 @@ fn log_filter() -> EnvFilter {
 fn start(arguments: &Arguments) -> Result<ExitCode> {
     match plan(arguments)? {
         Some(plan) if arguments.print_plan => {
+            let shrunk = arguments.shrink.then(|| shrink::shrink(&plan, |_| {})).flatten();
+            let plan = shrunk.map_or(plan, |report| report.plan);
             writeln!(std::io::stdout(), "{}", serde_json::to_string_pretty(&plan)?)?;
             Ok(ExitCode::SUCCESS)
         }

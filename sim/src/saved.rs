@@ -19,15 +19,26 @@ pub const MOST_SEEDS: u64 = 100;
 /// # Errors
 /// If it cannot be read, or is invalid.
 pub fn read(path: &Path) -> Result<Plan> {
-    let (name, text) = match path.to_str() {
-        Some("-") => ("standard input".into(), std::io::read_to_string(std::io::stdin())),
-        _ => (path.display().to_string(), std::fs::read_to_string(path)),
+    let (name, bytes) = match path.to_str() {
+        Some("-") => (
+            "standard input".into(),
+            std::io::read_to_string(std::io::stdin()).map(String::into_bytes),
+        ),
+        _ => (path.display().to_string(), std::fs::read(path)),
     };
-    let text = text.with_context(|| format!("cannot read the plan from {name}"))?;
+    let bytes = bytes.with_context(|| format!("cannot read the plan from {name}"))?;
     let invalid =
         || format!("{name} has no valid plan (`quorate-sim --seed 1 --print-plan` prints one)");
+    let text = quorate_text::encoding::text(&bytes).with_context(invalid)?;
     let plan: Plan = serde_json::from_str(&text).with_context(invalid)?;
     plan.check().with_context(invalid)?;
+    if let Some(unknown) = plan.reaches.iter().find(|it| !Coverage::knows(it)) {
+        bail!("{name}: no run reaches {unknown:?}. Use the words that a run lists at its end");
+    }
+    ensure!(
+        plan.fails_with.as_deref() != Some(""),
+        "{name}: failsWith is empty. Write a part of the finding"
+    );
     Ok(plan)
 }
 
@@ -49,18 +60,16 @@ pub fn replay(plan: &Plan, most_seeds: u64) -> Result<u64> {
         }
         closest = closest.into_iter().chain([missing]).min_by_key(Vec::len);
     }
-    let advice = match plan.fails_with {
-        Some(_) => "If its fault is mended, remove \"failsWith\" and move it to sim/regressions",
-        None => "Change the plan so that it gets there again",
+    let closest = closest.unwrap_or_default();
+    let advice = match closest == plan.fails_with.as_slice() {
+        true => "If the bug is fixed, remove \"failsWith\" and move the plan to sim/regressions",
+        false => "See a run with --plan, and change the plan so that it gets there again",
     };
-    bail!(
-        "none of {most_seeds} seeds reaches {:?} with the rest. {advice}",
-        closest.unwrap_or_default()
-    )
+    bail!("the best of {most_seeds} seeds did not reach {closest:?}. {advice}")
 }
 
 /// What the plan of a run names, and the run lacks.
-fn missing(report: &RunReport) -> Vec<String> {
+pub(crate) fn missing(report: &RunReport) -> Vec<String> {
     let mut coverage = Coverage::default();
     coverage.add(&report.events);
     let findings = report.findings.iter().map(|it| format!("{}: {}", it.guarantee, it.message));

@@ -68,6 +68,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     add(&|plan| plan.enrols = false);
     add(&|plan| plan.enrols_workers = false);
     add(&|plan| plan.splits_reports = false);
+    add(&|plan| plan.runtimes_fail = false);
     add(&|plan| plan.addresses_v6 = 0);
     add(&|plan| plan.services /= 2);
     add(&|plan| plan.vms /= 2);
@@ -93,6 +94,9 @@ mod tests {
                 plan.changes_launchers,
                 plan.skips_dead_nodes,
                 plan.skips_running_node,
+                plan.enrols_workers,
+                plan.splits_reports,
+                plan.runtimes_fail,
                 plan.racks.is_some(),
                 plan.claims.is_some(),
             ]);

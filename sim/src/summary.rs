@@ -24,6 +24,9 @@ pub fn of(report: &RunReport) -> Result<String> {
     if report.verdict() == RunVerdict::Valid {
         writeln!(out, "PASSED: no guarantee was broken")?;
     }
+    for missing in crate::saved::missing(report) {
+        writeln!(out, "NOT REACHED with this seed: {missing}")?;
+    }
     let mut guarantees: Vec<&str> = Vec::new();
     for finding in &report.findings {
         if !guarantees.contains(&finding.guarantee) {

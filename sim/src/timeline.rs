@@ -125,7 +125,7 @@ fn describe<'a>(
         RunEvent::RenewalAnswered { node, is_granted: true } => (node, "renews".to_owned()),
         RunEvent::RenewalAnswered { node, .. } => (node, "may not renew".to_owned()),
         RunEvent::CertificateEnded { node, .. } => (node, "loses its certificate".to_owned()),
-        RunEvent::RecoveryFinished => ("operator", "has finished the recovery".to_owned()),
+        RunEvent::RecoveryFinished => ("operator", "has no recovery left to finish".to_owned()),
         RunEvent::RetirementHeard => ("reused", "the retired machine has reported".to_owned()),
         RunEvent::SuccessorReports => ("reused", "the successor reports".to_owned()),
         RunEvent::DeletedNodeHeard { node, .. } => (node, "is deleted, and calls".to_owned()),

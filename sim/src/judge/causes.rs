@@ -94,11 +94,11 @@ pub(super) fn first_cause(
     let releases =
         history.releases_of(&owned.owner).filter(|call| may_release(history, call, owned, change));
     let retirements = history.retirements_of(&owned.owner.node);
-    let takeovers = history.rivals_of(&owned.owner).filter(|call| match &call.action {
+    let replacements = history.rivals_of(&owned.owner).filter(|call| match &call.action {
         Action::Add { stamp, .. } => owned.adds.is_none_or(|adds| adds.last_ns < stamp.ns),
         _ => false,
     });
-    let all = releases.chain(retirements).chain(takeovers).map(|call| call.began);
+    let all = releases.chain(retirements).chain(replacements).map(|call| call.began);
     all.filter(|began| *began <= change.source.at).min()
 }
 

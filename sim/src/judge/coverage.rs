@@ -61,7 +61,7 @@ impl Coverage {
                     if let Some(name) = name(action, answer) {
                         *self.answers.entry(name).or_default() += 1;
                     }
-                    if took_over(&mut pods, action, answer) {
+                    if has_inherited(&mut pods, action, answer) {
                         let name = "ADD: address inherited from the pod's older sandbox";
                         *self.answers.entry(name).or_default() += 1;
                     }
@@ -74,6 +74,13 @@ impl Coverage {
                 _ => {}
             }
         }
+    }
+
+    /// Whether a run can count something under this name.
+    pub fn knows(name: &str) -> bool {
+        let optional = ["ADD: not carried out", "DEL: caller died", rounds::GUARDED];
+        let mut optional = optional.into_iter().chain(FaultKind::OF_MACHINES.map(FaultKind::name));
+        optional.any(|it| it == name) || Coverage::default().missing().iter().any(|it| it == name)
     }
 
     /// Whether a fault took effect, or an answer was given.
@@ -113,7 +120,7 @@ impl Coverage {
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let groups = [("Faults that took effect", &self.faults), ("Answers", &self.answers)];
-        for (title, counts) in groups {
+        for (title, counts) in groups.into_iter().filter(|(_, counts)| !counts.is_empty()) {
             writeln!(f, "{title}:")?;
             for (name, count) in counts {
                 writeln!(f, "  {count:>8} {name}")?;
@@ -126,7 +133,7 @@ impl fmt::Display for Coverage {
 /// The last owner of each pod interface, and the answer to its ADD.
 type Pods<'a> = BTreeMap<(&'a str, &'a str), (&'a Attachment, &'a Answer)>;
 
-fn took_over<'a>(pods: &mut Pods<'a>, action: &'a Action, answer: &'a Answer) -> bool {
+fn has_inherited<'a>(pods: &mut Pods<'a>, action: &'a Action, answer: &'a Answer) -> bool {
     let (Action::Add { attachment, pod_uid, .. }, Answer::Allocated { addresses, fresh, .. }) =
         (action, answer)
     else {

@@ -36,7 +36,7 @@ use super::process::Process;
 use crate::cluster::authority;
 use crate::event::Moment;
 use crate::runtime::ProcessId;
-use crate::runtime::world::{self, pause};
+use crate::runtime::world::{self, chance, pause};
 use crate::wire::CLUSTER;
 
 /// The times that differ from the agent's defaults, by the [fast clock](super::SPEED) of the node. The minimum age is longer
@@ -222,10 +222,13 @@ impl AgentHost for Process {
     }
 
     fn sandboxes(&self) -> Pending<'_, Result<Vec<PodSandbox>, Status>> {
-        let listed = self.node.list_sandboxes();
+        let listed = match self.node.cluster().plan().runtimes_fail && chance(10) {
+            true => Err(Status::unavailable("the runtime is restarting")),
+            false => Ok(self.node.list_sandboxes()),
+        };
         Box::pin(async {
             pause(0, 2).await;
-            Ok(listed)
+            listed
         })
     }
 

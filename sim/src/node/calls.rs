@@ -25,7 +25,6 @@ use crate::wire::{from_wire, given_rows, revision, without_prefix};
 const LIST_KEPT: &str = "agent: an unchanged list is not sent";
 const PIN_REFUSED: &str = "plugin: an ADD is refused until the new incarnation is pinned";
 const NEW_EPOCH: &str = "node: begins a new epoch because its clock went back";
-const NEWER_ENDED: &str = "plugin: the sandbox that superseded an ADD has ended meanwhile";
 const NEWER_FOUND: &str = "plugin: asks about the sandbox that superseded an ADD";
 const FOUND: &str = "agent: recorded a container that no import named";
 const CONFIRMED: &str = "agent: confirmed an import";
@@ -276,6 +275,9 @@ impl Replicas for Connection {
             let stamp = self.node().ordered(request.stamp, &request.boot_id, &attachment);
             let call = self.begin(Action::Del { attachment, stamp, spooled });
             let answer = send!(self.release(pinned request, budget));
+            if let Some(run) = self.process.plugin.as_ref().filter(|_| !spooled) {
+                run.must_spool.store(answer.is_err(), Relaxed);
+            }
             call.end(match &answer {
                 Ok(answer) => released(&answer.released, &answer.header),
                 Err(error) if !spooled && error.effect != Effect::Refused => Answer::Spooled,
@@ -347,8 +349,7 @@ impl Replicas for Connection {
         Box::pin(async move {
             let answer = send!(self.get_attachment(pinned request, budget)).map_err(of_read);
             if self.process.plugin.as_ref().is_some_and(|run| run.too_old.lock().is_some()) {
-                let has_ended = answer.as_ref().is_ok_and(|it| it.allocation.is_none());
-                self.node().note(if has_ended { NEWER_ENDED } else { NEWER_FOUND });
+                self.node().note(NEWER_FOUND);
             }
             answer
         })

@@ -135,14 +135,16 @@ impl Node {
     }
 
     /// Restarts the agent under another name while the pods run on. Once they have ended, an operator retires the old name.
-    pub async fn rename(&self) -> bool {
+    pub fn rename(&self) -> bool {
         let (node, old) = (self.clone(), self.name());
         if !self.lives() {
             return false;
         }
         self.state().name.name.push_str("-renamed");
         self.state().earlier_names.push(old.clone());
-        self.restart_agent().await;
+        // At once, so that the node file always has the name under which the judges know new pods.
+        self.kill_agent();
+        self.start_agent();
         world::spawn(0, async move {
             world::until(POLL, || node.is_dead() || node.is_winding_down() && node.is_quiet())
                 .await;

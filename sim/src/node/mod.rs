@@ -130,7 +130,12 @@ impl Node {
             state.boots += 1;
             format!("{}-boot-{}", state.hardware_id, state.boots)
         };
-        self.record(RunEvent::NodeBooted { node: self.name() });
+        let node = if self.0.role == Role::Scripted {
+            format!("{} (other)", self.name())
+        } else {
+            self.name()
+        };
+        self.record(RunEvent::NodeBooted { node });
         self.start_programs(id, BootClock::new(), Containers::default());
     }
 

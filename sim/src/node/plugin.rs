@@ -71,14 +71,16 @@ pub(super) struct PluginRun {
     /// An ADD that was refused as too old, with the reason. The judges see that refusal only if the plugin prints it too: it
     /// may go on with the id of an older sandbox, or in a new epoch.
     pub too_old: Mutex<Option<(OpenCall, &'static str)>>,
+    /// Its own release has failed.
+    pub must_spool: AtomicBool,
     parent: Weak<RunningAgent>,
     ends_with_parent: AtomicBool,
 }
 
 impl PluginRun {
     fn new(attachment: Attachment, call: CniCall, env: BTreeMap<String, String>) -> PluginRun {
-        let (started, too_old, parent, ends_with_parent) = Default::default();
-        PluginRun { attachment, call, env, started, too_old, parent, ends_with_parent }
+        let (started, too_old, must_spool, parent, ends_with_parent) = Default::default();
+        PluginRun { attachment, call, env, started, too_old, must_spool, parent, ends_with_parent }
     }
 
     pub(super) fn end_with_parent(&self) -> bool {
@@ -120,6 +122,10 @@ impl PluginRun {
         let printed =
             Box::pin(Invocation { started: Instant::now(), boot_ns, env, network }.run()).await;
         assert!(world::now() <= deadline, "G10: the plugin took longer than {budget:?}");
+        assert!(
+            !self.must_spool.load(Relaxed) || node.files().has_spooled(&self.attachment),
+            "G6: a release that has failed is not in the spool"
+        );
         self.end_too_old(printed.as_ref().err().map(|failure| failure.reason));
         printed
     }

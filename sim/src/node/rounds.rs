@@ -16,12 +16,13 @@ use crate::wire::{from_wire, without_prefix};
 
 const PART_LEFT_OUT: &str = "agent: an unchanged ledger is not sent";
 /// Too rare for a campaign, so a saved plan aims at it.
-const GUARDED: &str = "agent: delays the release of most of its node's addresses";
+pub(crate) const GUARDED: &str = "agent: delays the release of most of its node's addresses";
 const POD_GONE: &str = "agent: releases a claim whose pod is gone";
 const POD_LISTED: &str = "agent: keeps a claim whose pod has no sandbox";
 const PODS_UNKNOWN: &str = "agent: keeps a claim while the kubelet has forgotten its pods";
 const NO_POD: &str = "agent: keeps a claim without a pod";
 const EARLIER_BOOT: &str = "agent: releases an address of an earlier boot";
+const NO_LISTING: &str = "agent: the container runtime does not answer";
 const DIFFERS: &str = "agent: finds a running pod without its address";
 const UNCLEAR: &str = "recovery: a report does not count for its node";
 const WAITS: &str = "recovery: a reported address waits for another node";
@@ -35,7 +36,8 @@ const CLAIM_IN_USE: &str = "recovery: a report has a claim";
 const CLAIM_ENDED: &str = "recovery: a report has a claim that no pod uses";
 const TWO_INCARNATIONS: &str = "recovery: a report began before it";
 /// What a campaign must have seen of the agent's rounds.
-pub(crate) const STEPS: [&str; 18] = [
+pub(crate) const STEPS: [&str; 19] = [
+    NO_LISTING,
     PART_LEFT_OUT,
     POD_GONE,
     POD_LISTED,
@@ -156,7 +158,9 @@ impl Process {
         self.note_kept_imports();
         let (node, mut rounds) = (&self.node, self.rounds.lock());
         let began = rounds.pass_began;
-        if self.watches_whereabouts() && outcome.import_problem.is_none() {
+        if outcome.runtime_problem.is_some() {
+            node.note(NO_LISTING);
+        } else if self.watches_whereabouts() && outcome.import_problem.is_none() {
             node.record(RunEvent::RoundEnded { node: node.name(), began });
         }
         node.with_boot(|boot| boot.clean = outcome.attachments.is_empty().then_some(began));

@@ -52,6 +52,7 @@ impl Plan {
             enrols: false,
             enrols_workers: false,
             splits_reports: false,
+            runtimes_fail: false,
             deletes_nodes: false,
             addresses,
             addresses_v6,
@@ -76,6 +77,8 @@ impl Plan {
         plan.enrols_workers =
             rng.random_bool(0.2) && (plan.upgrades_from_third || !plan.has(FaultKind::Upgrade));
         plan.splits_reports = rng.random_bool(0.3);
+        // In a recovery, an agent would then report ended pods, and their conflicts would wait for an operator.
+        plan.runtimes_fail = plan.disaster.is_none() && rng.random_bool(0.25);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
         plan

@@ -26,5 +26,14 @@ fn a_plan_that_is_stale_or_fails_is_reported() {
     let fails = error(Plan { fails_with: None, ..known.clone() });
     assert!(fails.starts_with(&format!("with seed {}, G", known.seed)), "{fails}");
     let stale = error(Plan { faults: Vec::new(), ..known });
-    assert!(stale.contains(r#"reaches ["node-copied", "at the same time"]"#), "{stale}");
+    assert!(stale.contains(r#"reach ["node-copied", "at the same time"]"#), "{stale}");
+}
+
+#[test]
+fn a_misspelled_step_is_refused_even_after_a_byte_order_mark() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let plan = Plan { reaches: vec!["old-volumes".to_owned()], ..Plan::draw(1) };
+    std::fs::write(&file, format!("\u{feff}{}", serde_json::to_string(&plan).unwrap())).unwrap();
+    let error = saved::read(file.path()).unwrap_err().to_string();
+    assert!(error.contains(r#"no run reaches "old-volumes""#), "{error}");
 }

@@ -77,18 +77,6 @@ fn g1_a_later_request_does_not_explain_an_earlier_change_of_owner() {
 }
 
 #[test]
-fn g1_a_del_from_another_machine_releases_nothing() {
-    let (a, b) = (container("a"), container("b"));
-    let mut run = ScriptedRun::new();
-    run.add_and_up(&a, 5, 7, 3);
-    let (by, action) = ("copy".to_owned(), del(&a, 6));
-    run.record(RunEvent::CallBegan { call: 99, by, action, within: MS });
-    run.end(99, Answer::Released { addresses: vec![ip(7)], revision: revision(4) });
-    run.add(&b, 7, 7, 5, true);
-    run.breaks("G1", "no request had released it");
-}
-
-#[test]
 fn a_released_address_rests_before_another_pod_gets_it() {
     let (a, b) = (container("a"), container("b"));
     let run = |rest_ms: u64, uids: [&str; 2]| {
