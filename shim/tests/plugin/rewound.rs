@@ -202,7 +202,7 @@ fn a_container_with_a_stamp_in_the_future_can_be_deleted() {
     assert!(server.allocations().is_empty() && node.names("ledger").is_empty());
 }
 
-/// Before the restore another sandbox took over the address. It no longer exists, and the first one runs again.
+/// Before the restore another sandbox inherited the address. It no longer exists, and the first one runs again.
 #[test]
 fn gc_keeps_an_address_that_another_live_container_uses() {
     let server = Server::healthy();

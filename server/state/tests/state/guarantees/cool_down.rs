@@ -169,7 +169,7 @@ fn judge(resting: &mut Resting, scene: &Scene<'_>) {
         (Command::Allocate(ask), Some((allocation, true))) => Some((ask, allocation)),
         _ => None,
     };
-    // The addresses that a newer sandbox does not take over were the pod's own: it may get them
+    // The addresses that a newer sandbox does not inherit were the pod's own: it may get them
     // back at once.
     lay_down(resting, scene);
     // At the upgrade to version 3, launcher pods get the addresses that rest for their machine.

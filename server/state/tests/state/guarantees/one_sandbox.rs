@@ -52,7 +52,10 @@ fn judge(scene: &Scene<'_>) {
     let latest = scene.before.allocation(old).expect("it lives").latest;
     match scene.outcome {
         Ok(_) => {
-            assert!(in_order(latest) < in_order(ask.stamp), "an older sandbox took over");
+            assert!(
+                in_order(latest) < in_order(ask.stamp),
+                "an older sandbox replaced a newer one"
+            );
             assert_eq!(after[&interface], ask.attachment);
             assert!(scene.after.allocation(old).is_none());
             // The late DEL of the old sandbox succeeds and releases nothing.

@@ -4,7 +4,7 @@
 //!   `SLOTS` are read from left to right: `range=CIDR` or `pool=NAME` begins a slot, `or-range=` or
 //!   `or-pool=` adds an alternative to it. `first= last= exclude=A,B gateway= whole lenient` apply
 //!   to the range before them, `in=SPACE` to the slot. `C{1..3}` anywhere makes three commands.
-//!   `replaces=C` names the only older sandbox that it may take over. `identity=NAME` and
+//!   `replaces=C` names the only older sandbox that it may replace. `identity=NAME` and
 //!   `live-migration` are the keys of the configuration, and `routers=A,B` its other routers.
 //! - `release`, `abort container=C [spooled] [previous=A,B]`: a DEL, and the abort of an ADD.
 //! - `collect node=N victim=C[@REVISION] …`: garbage collection. The default is the present

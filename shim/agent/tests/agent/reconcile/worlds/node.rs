@@ -38,7 +38,7 @@ enum Step {
     Finish(usize),
     /// A sandbox ends and its DEL is lost. With `bare`, the file under the namespace's mount stays.
     End { which: usize, bare: bool },
-    /// A sandbox is replaced by another one of its pod, which takes over the address.
+    /// A sandbox is replaced by another one of its pod, which inherits the address.
     Replace(usize),
     /// A snapshot with memory is taken.
     Save,
