@@ -51,7 +51,7 @@ pub enum RunEvent {
         attachment: Attachment,
         /// Its address, with the prefix length.
         address: IpNet,
-        /// When its ADD began.
+        /// When the pod's first ADD began. A later sandbox may inherit the address that this ADD got.
         began: Moment,
     },
     /// The cluster has assigned this address to a pod on such a bridge. The plugin may still refuse it.

@@ -80,8 +80,8 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
     let namespace = if chance(30) { TENANT } else { "shop" }.to_owned();
     let names = v1::Pod { namespace, uid: format!("uid-{name}"), name, identity: None };
     let pod = Pod { names, network: Network::Racks, slots, ..Pod::default() };
+    let began = world::now();
     for _ in 0..TRIES {
-        let began = world::now();
         if let Some(attachment) = kubelet::try_sandbox(node, &pod).await {
             let address = node
                 .files()
