@@ -79,7 +79,7 @@ fn assigned(assigned: &Assigned) -> v1::Address {
         gateway: text(assigned.gateway),
         space: assigned.pool.space.clone(),
         pool: assigned.pool.name.clone(),
-        routes: assigned.routes.iter().filter(|one| !one.is_only_router()).map(route).collect(),
+        routes: assigned.routes.iter().map(route).collect(),
         dns: dns(&assigned.dns),
     }
 }

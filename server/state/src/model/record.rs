@@ -183,9 +183,10 @@ pub struct Assigned {
     pub gateway: Option<IpAddr>,
     /// The pool that gave the address.
     pub pool: PoolKey,
-    /// Routes of the pool; none for an inline range. One without a destination stands for a router
-    /// that only the plugin's configuration names.
+    /// Routes of the pool; none for an inline range.
     pub routes: Vec<Route>,
+    /// Routers that only the plugin's configuration names. No other pod may get their addresses.
+    pub routers: Vec<IpAddr>,
     /// Resolver settings of the pool; none for an inline range.
     pub dns: Dns,
     /// Set if the address is not on the interface, but an earlier launcher pod had it.

@@ -123,18 +123,6 @@ pub struct Route {
     pub scope: Option<u32>,
 }
 
-impl Route {
-    /// How an allocation stores a router that only the plugin's configuration names.
-    pub(crate) fn only_router(router: IpAddr) -> Route {
-        Route { gw: router.to_string(), ..Route::default() }
-    }
-
-    /// Whether it only records a router, and is not for the pod.
-    pub fn is_only_router(&self) -> bool {
-        self.dst.is_empty()
-    }
-}
-
 /// Resolver settings of a pool, for the plugin's result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Dns {

@@ -300,6 +300,7 @@ pub(crate) fn kept(address: IpNet, pool: PoolKey, why: Kept) -> Assigned {
         gateway: None,
         pool,
         routes: Vec::new(),
+        routers: Vec::new(),
         dns: Dns::default(),
         kept: Some(why),
     }

@@ -230,16 +230,28 @@ impl Writer {
         })
     }
 
-    pub(super) fn routes(&mut self, routes: &[Route]) -> &mut Writer {
-        self.list(routes, |out, route| {
-            let Route { dst, gw, mtu, advmss, priority, table, scope } = route;
-            out.text(dst).text(gw);
-            for small in [mtu, advmss, priority, table, scope] {
-                out.option(*small, |out, small| {
-                    out.number(u64::from(small));
-                });
-            }
-        })
+    /// The format has one list for both. A router comes last, as a route without a destination.
+    pub(super) fn routes_and_routers(
+        &mut self,
+        routes: &[Route],
+        routers: &[IpAddr],
+    ) -> &mut Writer {
+        self.count(routes.len() + routers.len());
+        routes.iter().for_each(|route| self.route(route));
+        for router in routers {
+            self.route(&Route { gw: router.to_string(), ..Route::default() });
+        }
+        self
+    }
+
+    fn route(&mut self, route: &Route) {
+        let Route { dst, gw, mtu, advmss, priority, table, scope } = route;
+        self.text(dst).text(gw);
+        for small in [mtu, advmss, priority, table, scope] {
+            self.option(*small, |out, small| {
+                out.number(u64::from(small));
+            });
+        }
     }
 
     pub(super) fn dns(&mut self, dns: &Dns) -> &mut Writer {
@@ -388,8 +400,9 @@ impl<'a> Reader<'a> {
         self.list(|bytes| {
             let (address, gateway) = bytes.network()?;
             let pool = bytes.pool()?;
-            let (routes, dns) = (bytes.routes()?, bytes.dns()?);
-            Some(Assigned { address, gateway, pool, routes, dns, kept: None })
+            let (routes, routers) = bytes.routes_and_routers()?;
+            let dns = bytes.dns()?;
+            Some(Assigned { address, gateway, pool, routes, routers, dns, kept: None })
         })
     }
 
@@ -404,7 +417,14 @@ impl<'a> Reader<'a> {
         self.list(Reader::text)
     }
 
-    pub(super) fn routes(&mut self) -> Option<Vec<Route>> {
+    pub(super) fn routes_and_routers(&mut self) -> Option<(Vec<Route>, Vec<IpAddr>)> {
+        let mut routes = self.routes()?;
+        let routers = routes.extract_if(.., |route| route.dst.is_empty());
+        let routers = routers.map(|route| route.gw.parse().ok()).collect::<Option<_>>()?;
+        Some((routes, routers))
+    }
+
+    fn routes(&mut self) -> Option<Vec<Route>> {
         self.list(|bytes| {
             let (dst, gw) = (bytes.text()?, bytes.text()?);
             let mut small = || -> Option<Option<u32>> {

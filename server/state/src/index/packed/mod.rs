@@ -56,13 +56,14 @@ pub(crate) struct PackedAddress<'a> {
     pub(crate) network: IpNet,
     gateway: Option<IpAddr>,
     routes: Vec<Route>,
+    routers: Vec<IpAddr>,
 }
 
 impl PackedAddress<'_> {
     /// Its gateway and the next hops of its family.
     pub(crate) fn routers(&self) -> impl Iterator<Item = IpAddr> {
         let hops = self.routes.iter().filter_map(|route| route.gw.parse().ok());
-        let all = self.gateway.into_iter().chain(hops);
+        let all = self.gateway.into_iter().chain(hops).chain(self.routers.iter().copied());
         all.filter(|router| router.is_ipv4() == self.address.is_ipv4())
     }
 }
@@ -91,12 +92,12 @@ impl Packed {
         // The uid comes first, since pod interfaces are compared by it.
         out.text(&pod.uid);
         out.list(addresses, |out, assigned| {
-            let Assigned { address, gateway, pool, routes, dns, kept: _ } = assigned;
+            let Assigned { address, gateway, pool, routes, routers, dns, kept: _ } = assigned;
             out.address(address.addr()).byte(address.prefix_len());
             out.option(*gateway, |out, gateway| {
                 out.address(gateway);
             });
-            out.text(&pool.space).text(&pool.name).routes(routes).dns(dns);
+            out.text(&pool.space).text(&pool.name).routes_and_routers(routes, routers).dns(dns);
         });
         out.text(&pod.namespace).text(&pod.name);
         out.text(&netns.path).number(netns.device).number(netns.inode);
@@ -197,7 +198,7 @@ impl Packed {
             bytes.skip_text()?;
             bytes.skip_text()?;
             let pool = &before[..before.len() - bytes.0.len()];
-            let routes = bytes.routes()?;
+            let (routes, routers) = bytes.routes_and_routers()?;
             bytes.dns()?;
             each(PackedAddress {
                 pool,
@@ -205,6 +206,7 @@ impl Packed {
                 network: address,
                 gateway,
                 routes,
+                routers,
             });
         }
         Some(bytes)

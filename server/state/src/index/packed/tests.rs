@@ -37,8 +37,15 @@ fn any_attachment() -> impl Strategy<Value = AttachmentKey> {
 
 fn any_route() -> impl Strategy<Value = Route> {
     let small = proptest::array::uniform5(any::<Option<u32>>());
-    (any_text(), any_text(), small).prop_map(|(dst, gw, [mtu, advmss, priority, table, scope])| {
-        Route { dst, gw, mtu, advmss, priority, table, scope }
+    let dst = any_text().prop_map(|text| format!("{text}/0"));
+    (dst, any_text(), small).prop_map(|(dst, gw, [mtu, advmss, priority, table, scope])| Route {
+        dst,
+        gw,
+        mtu,
+        advmss,
+        priority,
+        table,
+        scope,
     })
 }
 
@@ -50,14 +57,16 @@ fn any_assigned() -> impl Strategy<Value = Assigned> {
     let pool = (any_text(), any_text()).prop_map(|(space, name)| PoolKey { space, name });
     let routes = proptest::collection::vec(any_route(), 0..2);
     let gateway = proptest::option::of(any_address());
-    (any_address(), 0..=32u8, gateway, pool, routes, dns).prop_map(
-        |(address, length, gateway, pool, routes, dns)| {
+    let routers = proptest::collection::vec(any_address(), 0..3);
+    (any_address(), 0..=32u8, gateway, pool, routes, routers, dns).prop_map(
+        |(address, length, gateway, pool, routes, routers, dns)| {
             let address = IpNet::new(address, length).unwrap();
             Assigned {
                 address,
                 gateway,
                 pool,
                 routes,
+                routers,
                 dns,
                 kept: [None, Some(Kept::Guest), Some(Kept::Spare)][usize::from(length) % 3],
             }
@@ -161,6 +170,7 @@ fn of_a_real_pod() -> Allocation {
             gateway: Some("10.20.0.1".parse().unwrap()),
             pool: PoolKey { space: "default".into(), name: "storage".into() },
             routes: Vec::new(),
+            routers: Vec::new(),
             dns: Dns::default(),
             kept: None,
         }],

@@ -281,7 +281,7 @@ impl State {
             let holds = |choice: &&Choice| {
                 choice.pool.space == one.pool.space && choice.can_hold(one.address.addr())
             };
-            if one.routes.iter().all(Route::is_only_router)
+            if one.routes.is_empty()
                 && let Some(choice) = choices.iter().find(holds).filter(|it| it.inline.is_none())
                 && let Some(pool) = self.pool(&choice.pool)
             {

@@ -23,7 +23,7 @@ use crate::model::number::{Family, number};
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::placement::Misfit;
 use crate::model::record::{Allocation, Assigned, Origin};
-use crate::model::types::{ClusterTime, Dns, Order, Route};
+use crate::model::types::{ClusterTime, Dns, Order};
 use crate::model::version::Rule;
 use crate::rules::allocate::choice::{Choice, Pick, bridge_address, own_gateways};
 use crate::rules::allocate::fit::{resolve, resolve_held};
@@ -202,6 +202,7 @@ impl Apply<'_> {
             gateway: inline_gateway.or(own.gateway).or(outer.gateway).filter(same_family),
             pool: choice.pool.clone(),
             routes,
+            routers: Vec::new(),
             dns,
             kept: None,
         }
@@ -214,9 +215,10 @@ pub(crate) fn add_routers(addresses: &mut [Assigned], routers: &[IpAddr]) {
         let is_near = |held: &&mut Assigned| held.kept.is_none() && held.address.contains(router);
         let Some(held) = addresses.iter_mut().find(is_near) else { continue };
         let is_known = held.gateway == Some(*router)
+            || held.routers.contains(router)
             || held.routes.iter().any(|route| route.gw.parse() == Ok(*router));
-        if !is_known && held.routes.len() < 2 * MAX_LIST {
-            held.routes.push(Route::only_router(*router));
+        if !is_known && held.routes.len() + held.routers.len() < 2 * MAX_LIST {
+            held.routers.push(*router);
         }
     }
 }

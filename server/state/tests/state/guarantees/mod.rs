@@ -161,7 +161,9 @@ fn is_router_in_use(state: &State, space: &str, address: IpAddr) -> bool {
     allocations(state).iter().flat_map(|(_, held)| held.own()).any(|held| {
         held.pool.space == space
             && held.address.addr().is_ipv4() == address.is_ipv4()
-            && (held.gateway == Some(address) || held.routes.iter().any(|route| route.gw == text))
+            && (held.gateway == Some(address)
+                || held.routers.contains(&address)
+                || held.routes.iter().any(|route| route.gw == text))
     })
 }
 

@@ -66,6 +66,7 @@ fn holdings(state: &State, model: &Model) {
                 prefix_len: assigned.address.prefix_len(),
                 pool: assigned.pool.clone(),
                 routers: (assigned.routes.iter().filter_map(|route| route.gw.parse().ok()))
+                    .chain(assigned.routers.iter().copied())
                     .chain(assigned.gateway)
                     .filter(|router: &IpAddr| router.is_ipv4() == assigned.address.addr().is_ipv4())
                     .collect(),
