@@ -3,7 +3,7 @@
 use std::ops::{Add, Sub};
 use std::time::{Duration, SystemTime};
 
-use crate::host;
+use crate::host::{self, Pending};
 
 /// A time of the monotonic clock. It is a type of its own, so that it cannot be compared with the wrong clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,11 +47,11 @@ pub fn wall() -> SystemTime {
     host::simulated().map_or_else(SystemTime::now, |host| host.wall())
 }
 
-/// Waits for this long.
-pub async fn sleep(time: Duration) {
+/// Waits for this long. The time counts from this call, and not from the first poll.
+pub fn sleep(time: Duration) -> Pending<'static, ()> {
     match host::simulated() {
-        Some(host) => host.sleep_until(host.now() + time).await,
-        None => tokio::time::sleep(time).await,
+        Some(host) => host.sleep_until(host.now() + time),
+        None => Box::pin(tokio::time::sleep(time)),
     }
 }
 
@@ -69,11 +69,13 @@ pub fn timeout<F: Future>(
 ) -> impl Future<Output = Result<F::Output, TimedOut>> {
     // Otherwise the future below would have room for two copies of it.
     let work = Box::pin(work);
+    // Before the first poll of the work, which can block on a slow disk.
+    let limit = sleep(time);
     async move {
         tokio::select! {
             biased;
             done = work => Ok(done),
-            () = sleep(time) => Err(TimedOut),
+            () = limit => Err(TimedOut),
         }
     }
 }
@@ -87,4 +89,24 @@ pub fn timeout_at<F: Future>(
     work: F,
 ) -> impl Future<Output = Result<F::Output, TimedOut>> {
     timeout(deadline.saturating_duration_since(Instant::now()), work)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_time_limit_counts_from_the_call_although_its_first_poll_is_late() {
+        let time = Duration::from_millis(10);
+        let limited = timeout(time, pending::<()>());
+        sleep(time).await;
+        let at_first_poll = tokio::select! {
+            biased;
+            ended = limited => Some(ended),
+            () = ready(()) => None,
+        };
+        assert_eq!(at_first_poll, Some(Err(TimedOut)));
+    }
 }
