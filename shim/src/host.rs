@@ -1,7 +1,7 @@
 //! How the simulation runs this code: a task can have a [`Host`] in place of the real machine.
 //!
 //! Only [`crate::clock`], [`crate::kernel`], [`crate::client`] and a few functions like them ask for it. Other code
-//! must use those, and `biased` in each `select!`, or a seed of the simulation would not replay. Files are always real.
+//! follows the rules in docs/develop/agent.md#code-that-the-simulation-runs. Files are always real.
 
 use std::pin::Pin;
 use std::sync::Arc;

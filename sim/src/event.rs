@@ -178,8 +178,8 @@ pub enum RunEvent {
         /// For people: what it affects.
         detail: String,
     },
-    /// Kubernetes, an agent or an operator does something that no judge needs to know.
-    Controller {
+    /// Something happens that no judge needs to know, but that a campaign or a saved plan must reach.
+    Step {
         /// Who does it, or the lasting name of the pod that it affects.
         name: String,
         /// What happens, for people and for coverage.

@@ -8,10 +8,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use anyhow::Result;
 use clap::{ArgGroup, Parser};
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::FormatTime;
 
 use crate::campaign::{self, CampaignReport};
 use crate::plan::Plan;
 use crate::run::{self, RunVerdict};
+use crate::runtime::world;
 use crate::{judge, saved, shrink, summary, timeline};
 
 /// Runs real replicas, plugins and agents on a simulated network, disk and clock, and checks what they answer.
@@ -22,7 +25,7 @@ use crate::{judge, saved, shrink, summary, timeline};
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate-sim", version, after_help = EXIT_CODES,
-    group = ArgGroup::new("one").args(["seed", "plan"])
+    group = ArgGroup::new("one").args(["seed", "plan"]).multiple(true)
 )]
 struct Arguments {
     /// Number of seeds in a campaign.
@@ -34,8 +37,8 @@ struct Arguments {
     /// Number of seeds that run at the same time [default: one per processor].
     #[arg(long, value_name = "N")]
     threads: Option<usize>,
-    /// Run only this seed, and show what happened.
-    #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "base", "plan"])]
+    /// Run only this seed, and show what happened. With --plan, it replaces the seed of the plan.
+    #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "base"])]
     seed: Option<u64>,
     /// Run only the plan in this JSON file (`-` for standard input), and show what happened.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seeds", "base"])]
@@ -92,12 +95,22 @@ pub fn main() -> ExitCode {
     tracing_subscriber::fmt()
         .with_env_filter(log_filter())
         .with_writer(std::io::stderr)
-        .without_time()
+        .with_ansi(std::io::stderr().is_terminal())
+        .with_timer(SimulatedTime)
         .init();
     start(&arguments).unwrap_or_else(|error| {
         drop(writeln!(std::io::stderr(), "Error: {error:#}"));
         ExitCode::from(ABORTED)
     })
+}
+
+/// Gives the lines of the log the times of the run's events.
+struct SimulatedTime;
+
+impl FormatTime for SimulatedTime {
+    fn format_time(&self, line: &mut Writer<'_>) -> std::fmt::Result {
+        line.write_str(&timeline::clock(if world::is_running() { world::now() } else { 0 }))
+    }
 }
 
 /// Checks the command line without running anything.
@@ -138,13 +151,16 @@ fn start(arguments: &Arguments) -> Result<ExitCode> {
 /// The plan of --seed or --plan.
 fn plan(arguments: &Arguments) -> Result<Option<Plan>> {
     let Some(path) = &arguments.plan else { return Ok(arguments.seed.map(arguments.draw())) };
-    saved::read(path).map(Some)
+    let plan = saved::read(path)?;
+    Ok(Some(Plan { seed: arguments.seed.unwrap_or(plan.seed), ..plan }))
 }
 
 fn run_saved(paths: &[PathBuf]) -> Result<ExitCode> {
     let (mut out, mut code) = (std::io::stdout(), ExitCode::SUCCESS);
-    for path in paths {
-        match saved::replay(&saved::read(path)?, saved::MOST_SEEDS) {
+    // A wrong file is named at once, and not after minutes of other plans.
+    let plans: Vec<Plan> = paths.iter().map(|path| saved::read(path)).collect::<Result<_>>()?;
+    for (path, plan) in paths.iter().zip(&plans) {
+        match saved::replay(plan, saved::MOST_SEEDS) {
             Ok(seed) => writeln!(out, "{}: reached with seed {seed}", path.display())?,
             Err(error) => {
                 writeln!(out, "{}: FAILED, {error}", path.display())?;
@@ -164,7 +180,13 @@ fn run_one(arguments: &Arguments, plan: &Plan) -> Result<ExitCode> {
                 "still fails with {faults} faults and {ms} ms of load"
             ));
         };
-        shrink::shrink(plan, progress).unwrap_or_else(|| run::run(plan))
+        shrink::shrink(plan, progress).unwrap_or_else(|| {
+            drop(writeln!(
+                std::io::stderr(),
+                "This run does not fail, so there is nothing to shrink."
+            ));
+            run::run(plan)
+        })
     } else {
         run::run(plan)
     };

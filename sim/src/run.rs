@@ -139,6 +139,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
         observe(&cluster, AFTER_DISASTER).await;
     }
     recover(&cluster).await;
+    cluster.record_snapshots();
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 //! Almost any change of the code changes the timing of a run. So a plan says what it must reach, and is run with one seed after
 //! another until it does.
 
+use std::io::Read;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -20,10 +21,7 @@ pub const MOST_SEEDS: u64 = 100;
 /// If it cannot be read, or is invalid.
 pub fn read(path: &Path) -> Result<Plan> {
     let (name, bytes) = match path.to_str() {
-        Some("-") => (
-            "standard input".into(),
-            std::io::read_to_string(std::io::stdin()).map(String::into_bytes),
-        ),
+        Some("-") => ("standard input".into(), std::io::stdin().lock().bytes().collect()),
         _ => (path.display().to_string(), std::fs::read(path)),
     };
     let bytes = bytes.with_context(|| format!("cannot read the plan from {name}"))?;
@@ -52,7 +50,7 @@ pub fn replay(plan: &Plan, most_seeds: u64) -> Result<u64> {
     for seed in (0..most_seeds).map(|more| plan.seed.wrapping_add(more)) {
         let report = run::run(&Plan { seed, ..plan.clone() });
         if let (Some((kind, message)), None) = (report.failure(), &plan.fails_with) {
-            bail!("with seed {seed}, {kind}: {message}");
+            bail!("with seed {seed}, {kind}: {message}. See it with --plan FILE --seed {seed}");
         }
         let missing = missing(&report);
         if missing.is_empty() {
@@ -76,5 +74,9 @@ pub(crate) fn missing(report: &RunReport) -> Vec<String> {
     let failures = Vec::from_iter(findings.chain(report.aborted.clone()));
     let failure =
         report.plan.fails_with.iter().filter(|part| !failures.iter().any(|it| it.contains(*part)));
-    report.plan.reaches.iter().filter(|name| !coverage.has(name)).chain(failure).cloned().collect()
+    let reaches = &report.plan.reaches;
+    // What a plan names twice must happen twice.
+    let times = |name: &String| reaches.iter().filter(|other| *other == name).count() as u64;
+    let unreached = reaches.iter().filter(|name| coverage.count(name) < times(name));
+    unreached.chain(failure).cloned().collect()
 }

@@ -136,7 +136,7 @@ fn describe<'a>(
         RunEvent::NodeDied { node, for_good: true } => (node, "dies for good".to_owned()),
         RunEvent::Replica { name, change } => (name, change.to_string()),
         RunEvent::Fault { kind, stage, detail } => ("** FAULT", fault(kind, *stage, detail)),
-        RunEvent::Controller { name, step } => (name, (*step).to_owned()),
+        RunEvent::Step { name, step } => (name, (*step).to_owned()),
         RunEvent::NodesSkipped { addresses } => {
             ("operator", format!("will skip the dead nodes, which keep {addresses:?}"))
         }

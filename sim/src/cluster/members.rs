@@ -14,6 +14,14 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// Time that a replica gets to shut down in order before it is killed.
 const SHUTDOWN: Duration = Duration::from_secs(5);
 
+/// The step of a fault that takes no disk away, because no cluster would survive that.
+pub(crate) const DISK_SPARED: &str = "replica: keeps its disk while the members change";
+const SNAPSHOT_SENT: &str = "replica: a snapshot is sent";
+/// Too rare for a campaign. A saved plan has it.
+pub(crate) const SNAPSHOT_INTERRUPTED: &str = "replica: a snapshot is interrupted";
+/// What happens to members. A campaign must have seen all of it.
+pub(crate) const STEPS: [&str; 2] = [DISK_SPARED, SNAPSHOT_SENT];
+
 /// The right to take away a disk or a member, until it is dropped. See [`Cluster::lock_membership`].
 pub struct MembershipLock(Cluster);
 
@@ -24,6 +32,17 @@ impl Drop for MembershipLock {
 }
 
 impl Cluster {
+    /// At the end of a run, records what became of the snapshots that replicas have sent to each other.
+    pub(crate) fn record_snapshots(&self) {
+        let counters = self.net().counters();
+        if counters.snapshots_answered > 0 {
+            self.record_step(SNAPSHOT_SENT);
+        }
+        if counters.snapshots_begun > counters.snapshots_answered {
+            self.record_step(SNAPSHOT_INTERRUPTED);
+        }
+    }
+
     /// The right to take away a disk or a member. `None` if another fault has it, or if not all replicas are voters.
     ///
     /// No cluster survives both at once: if one of three members is removed, the majority of the other two is two,

@@ -36,7 +36,7 @@ mod dial;
 pub mod disaster;
 pub(crate) mod enrolment;
 mod holdings;
-mod members;
+pub(crate) mod members;
 pub mod operator;
 pub(crate) mod racks;
 mod rollback;

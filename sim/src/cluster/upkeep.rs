@@ -54,8 +54,8 @@ impl Cluster {
         self.nodes().iter().any(Node::is_winding_down)
     }
 
-    pub(super) fn record_step(&self, step: &'static str) {
-        self.record(RunEvent::Controller { name: NAME.to_owned(), step });
+    pub(crate) fn record_step(&self, step: &'static str) {
+        self.record(RunEvent::Step { name: NAME.to_owned(), step });
     }
 
     async fn run_tools(&self, plan: Whereabouts) {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{FaultKind, Injection};
 use crate::cluster::Crash;
+use crate::cluster::members::DISK_SPARED;
 use crate::runtime::world;
 
 /// How long one replica is paused, so that it lacks entries that the others acknowledge.
@@ -42,7 +43,7 @@ async fn wipe_while_another_is_down(injection: &Injection) {
         "{} lacks entries, {} loses its disk, {} is down",
         names[0], names[1], names[2]
     ));
-    let Some(_lock) = cluster.lock_membership() else { return };
+    let Some(_lock) = cluster.lock_membership() else { return cluster.record_step(DISK_SPARED) };
     let Some(process) = cluster.process(behind) else { return };
     world::freeze(process, true);
     world::sleep(PAUSED).await;

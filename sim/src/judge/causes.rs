@@ -21,8 +21,8 @@ pub(super) fn is_explained(history: &RunHistory, change: &OwnerChange) -> bool {
 pub(super) fn is_reclaimed(history: &RunHistory, owned: &Ownership, change: &OwnerChange) -> bool {
     let survived =
         history.survivors.iter().chain(&history.of_claims).any(|(survivor, addresses)| {
-            let mut claimed = history.kept.get(survivor).into_iter().flatten().chain(addresses);
-            let has_it = claimed.any(|address| *address == change.address);
+            let mut reported = history.kept.get(survivor).into_iter().flatten().chain(addresses);
+            let has_it = reported.any(|address| *address == change.address);
             match &change.after {
                 // The target of a migration can get it before a listing has shown the survivor.
                 Some(owner) => survivor == owner || has_it && history.may_share(survivor, owner),

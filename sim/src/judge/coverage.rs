@@ -1,11 +1,13 @@
 //! Whether a campaign has seen enough to prove anything: faults that took effect, and answers of every kind.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use strum::VariantArray;
 
-use crate::cluster::{deleted, disaster, enrolment, racks, skipped, successor, takeover, upkeep};
+use crate::cluster::{
+    deleted, disaster, enrolment, members, racks, skipped, successor, takeover, upkeep,
+};
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
 use crate::node::{calls, plugin, rounds};
@@ -39,6 +41,9 @@ const REQUIRED: [&str; 23] = [
     "ADD: address of a subnet",
 ];
 
+/// The step of a restore whose backup has an address that has become a subnet's gateway since.
+const POD_AT_GATEWAY: &str = "recovery: the backup has a pod at a later gateway";
+
 /// Counts of what happened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
@@ -52,7 +57,7 @@ impl Coverage {
     /// Counts the events of a run.
     pub fn add(&mut self, events: &[Event]) {
         let mut actions: BTreeMap<CallId, &Action> = BTreeMap::new();
-        let mut pods = BTreeMap::new();
+        let (mut pods, mut gateways) = (BTreeMap::new(), BTreeSet::new());
         for event in events {
             match &event.kind {
                 RunEvent::CallBegan { call, action, .. } => drop(actions.insert(*call, action)),
@@ -61,12 +66,20 @@ impl Coverage {
                     if let Some(name) = name(action, answer) {
                         *self.answers.entry(name).or_default() += 1;
                     }
+                    if let (Action::DeclareSubnet { gateway, .. }, Answer::Done { .. }) =
+                        (action, answer)
+                    {
+                        gateways.insert(*gateway);
+                    }
                     if has_inherited(&mut pods, action, answer) {
                         let name = "ADD: address inherited from the pod's older sandbox";
                         *self.answers.entry(name).or_default() += 1;
                     }
                 }
-                RunEvent::Controller { step, .. } => *self.answers.entry(step).or_default() += 1,
+                RunEvent::Step { step, .. } => *self.answers.entry(step).or_default() += 1,
+                RunEvent::OutageBegan { of_others } if !of_others.is_disjoint(&gateways) => {
+                    *self.answers.entry(POD_AT_GATEWAY).or_default() += 1;
+                }
                 RunEvent::AllDisksLost => *self.answers.entry("all disks lost").or_default() += 1,
                 RunEvent::Fault { kind, stage: FaultStage::TookEffect, .. } => {
                     *self.faults.entry(kind).or_default() += 1;
@@ -78,14 +91,19 @@ impl Coverage {
 
     /// Whether a run can count something under this name.
     pub fn knows(name: &str) -> bool {
-        let optional = ["ADD: not carried out", "DEL: caller died", rounds::GUARDED];
+        let optional = [
+            "ADD: not carried out",
+            "DEL: caller died",
+            rounds::GUARDED,
+            members::SNAPSHOT_INTERRUPTED,
+        ];
         let mut optional = optional.into_iter().chain(FaultKind::OF_MACHINES.map(FaultKind::name));
         optional.any(|it| it == name) || Coverage::default().missing().iter().any(|it| it == name)
     }
 
-    /// Whether a fault took effect, or an answer was given.
-    pub fn has(&self, name: &str) -> bool {
-        self.faults.contains_key(name) || self.answers.contains_key(name)
+    /// How often a fault took effect, or an answer was given.
+    pub fn count(&self, name: &str) -> u64 {
+        self.faults.get(name).or(self.answers.get(name)).copied().unwrap_or(0)
     }
 
     /// Required faults and answers that never happened.
@@ -108,7 +126,8 @@ impl Coverage {
             .chain(enrolment::STEPS)
             .chain(deleted::STEPS)
             .chain(skipped::STEPS)
-            .chain([BRIDGED])
+            .chain(members::STEPS)
+            .chain([BRIDGED, POD_AT_GATEWAY])
             .chain([successor::HEARD])
             .chain([blue::DELETED_BY_FORCE])
             .chain(disaster::STEPS)

@@ -55,7 +55,7 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
                 _ => None,
             });
             let Some(first) = asked.next() else { continue };
-            // In a recovery, one claimed address can wait for another report while the other is back already. If
+            // In a recovery, one reported address can wait for another report while the other is back already. If
             // the pod ends meanwhile, its agent does not report the first one again.
             let may_wait = count < first
                 && (history.survivors.contains_key(owner) || history.of_claims.contains_key(owner))

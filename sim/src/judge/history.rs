@@ -181,7 +181,7 @@ impl RunHistory {
             | RunEvent::NodeDied { .. }
             | RunEvent::Replica { .. }
             | RunEvent::Fault { .. }
-            | RunEvent::Controller { .. }
+            | RunEvent::Step { .. }
             | RunEvent::ImportIgnored { .. }
             | RunEvent::RenewalAnswered { .. }
             | RunEvent::CertificateEnded { .. }

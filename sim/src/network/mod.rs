@@ -87,6 +87,10 @@ pub struct NetCounters {
     pub reordered: u64,
     /// Messages that took longer than usual.
     pub delayed: u64,
+    /// Snapshots that a replica began to send to another.
+    pub snapshots_begun: u64,
+    /// Those whose sender got an answer.
+    pub snapshots_answered: u64,
 }
 
 impl Net {

@@ -30,8 +30,10 @@ const LATE: Duration = Duration::from_secs(3);
 const OVERTAKEN: Duration = Duration::from_millis(150);
 /// Largest number of frames in transit on a stream.
 const ON_THE_WAY: usize = 256;
+/// The gRPC method that sends a snapshot.
+const SNAPSHOT: &str = "/Snapshot";
 /// gRPC methods with streams.
-const STREAMS: [&str; 2] = ["/Append", "/Snapshot"];
+const STREAMS: [&str; 2] = ["/Append", SNAPSHOT];
 
 /// A connection to an address.
 #[derive(Clone)]
@@ -182,6 +184,8 @@ impl Connection {
     ) -> Result<http::Response<Body>, ConnectionBroken> {
         self.link.carry().await?;
         let (head, body) = request.into_parts();
+        let snapshots = u64::from(head.uri.path().ends_with(SNAPSHOT));
+        self.link.net.0.lock().counters.snapshots_begun += snapshots;
         let body = pipe(self.link.clone(), self.from, process, body);
         let request = http::Request::from_parts(head, body);
         let (answered, answer) = oneshot::channel();
@@ -194,7 +198,9 @@ impl Connection {
                 drop(answered.send(http::Response::from_parts(head, body)));
             }
         });
-        answer.await.map_err(|_dropped| ConnectionBroken)
+        let response = answer.await.map_err(|_dropped| ConnectionBroken)?;
+        self.link.net.0.lock().counters.snapshots_answered += snapshots;
+        Ok(response)
     }
 }
 

@@ -30,6 +30,7 @@ use rand::Rng;
 use serde_json::json;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;
+use tracing::Instrument;
 
 use super::Node;
 use super::process::Process;
@@ -107,6 +108,8 @@ impl Node {
         if !self.lives() || self.agent().is_some() {
             return;
         }
+        let process = Process::new(self, None);
+        let _in_log = process.span().entered();
         let settings = self.agent_settings();
         let agent = Arc::new(Agent::new(&settings));
         let reconciler = Reconciler::new(pass_settings(&settings.runtime));
@@ -118,10 +121,11 @@ impl Node {
             provider.read_profiles();
             provider.allow_plugin();
         }
-        let (id, process) = (self.cluster().new_process(), Process::new(self, None));
+        let id = self.cluster().new_process();
         let running = Arc::new(RunningAgent { agent, id, process: process.clone(), provider });
         self.with_boot(|boot| boot.agent = Arc::downgrade(&running));
-        world::spawn(id, host::run_on(process, Box::pin(running.run(settings, reconciler))));
+        let run = Box::pin(running.run(settings, reconciler)).instrument(process.span());
+        world::spawn(id, host::run_on(process, run));
         self.pause_hanging_agent();
     }
 
@@ -174,6 +178,7 @@ impl Node {
             && let Some(provider) = running.provider.clone()
         {
             let serve = async move { drop(answer.send(Box::pin(call(&provider)).await)) };
+            let serve = serve.instrument(running.process.span());
             world::spawn(running.id, host::run_on(running.process.clone(), serve));
         }
         answered

@@ -227,7 +227,7 @@ impl Node {
     /// Records a step for the coverage, if it happens on this node for the first time.
     pub(crate) fn note(&self, step: &'static str) {
         if self.state().steps.insert(step) {
-            self.record(RunEvent::Controller { name: self.name(), step });
+            self.record(RunEvent::Step { name: self.name(), step });
         }
     }
 

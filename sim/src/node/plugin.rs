@@ -22,6 +22,7 @@ use quorate_shim::host;
 use quorate_shim::verbs::{self, Invocation};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
+use tracing::Instrument;
 
 use super::agent::RunningAgent;
 use super::calls::OpenCall;
@@ -140,7 +141,8 @@ async fn run(process: Arc<Process>, kill: impl Future<Output = ()>) -> Printed {
             false => future::pending().await,
         }
     };
-    let main = Box::pin(host::run_on(process.clone(), plugin.main(node)));
+    let main =
+        Box::pin(host::run_on(process.clone(), plugin.main(node).instrument(process.span())));
     match select(main, select(pin!(kill), pin!(by_chance))).await {
         Either::Left((printed, _)) => Some(printed),
         Either::Right((_, main)) => {

@@ -102,6 +102,11 @@ impl Process {
     pub(super) fn new(node: &Node, plugin: Option<PluginRun>) -> Arc<Process> {
         Arc::new(Process { node: node.clone(), plugin, rounds: Mutex::default() })
     }
+
+    /// Names the node in the lines that this process logs.
+    pub(super) fn span(&self) -> tracing::Span {
+        tracing::error_span!(target: "quorate_shim", "node", name = self.node.name())
+    }
 }
 
 impl Host for Process {

@@ -60,7 +60,7 @@ async fn pod(node: &Node) {
     let is_lasting = sandbox.is_foreign && node.is_spare();
     if sandbox.is_foreign && (is_lasting || chance(FORCED)) {
         sandbox.listed = None;
-        node.record(RunEvent::Controller { name: node.name(), step: DELETED_BY_FORCE });
+        node.record(RunEvent::Step { name: node.name(), step: DELETED_BY_FORCE });
     }
     kubelet::live(node, is_lasting || chance(STAYS)).await;
     sandbox.tear_down(node).await;

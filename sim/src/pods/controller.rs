@@ -247,6 +247,6 @@ impl Controller {
     }
 
     fn record(&self, step: &'static str) {
-        self.cluster.record(RunEvent::Controller { name: self.name().to_owned(), step });
+        self.cluster.record(RunEvent::Step { name: self.name().to_owned(), step });
     }
 }

@@ -93,7 +93,7 @@ async fn pod(node: &Node, slots: Vec<String>, stays: bool) {
                     address,
                     began,
                 });
-                node.record(RunEvent::Controller { name: node.name(), step: BRIDGED });
+                node.record(RunEvent::Step { name: node.name(), step: BRIDGED });
             }
             let drained = world::until(POLL, || node.cluster().drain() == Drain::Running);
             select(pin!(kubelet::live(node, stays)), pin!(drained)).await;

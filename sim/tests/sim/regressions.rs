@@ -30,6 +30,15 @@ fn a_plan_that_is_stale_or_fails_is_reported() {
 }
 
 #[test]
+fn what_a_plan_names_twice_must_happen_twice() {
+    let plan =
+        saved::read(Path::new("regressions/node-is-reinstalled-before-a-restore.json")).unwrap();
+    let twice = Plan { reaches: vec!["all disks lost".to_owned(); 2], ..plan.clone() };
+    assert!(saved::replay(&twice, 1).unwrap_err().to_string().contains("all disks lost"));
+    saved::replay(&Plan { reaches: vec!["all disks lost".to_owned()], ..plan }, 1).unwrap();
+}
+
+#[test]
 fn a_misspelled_step_is_refused_even_after_a_byte_order_mark() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let plan = Plan { reaches: vec!["old-volumes".to_owned()], ..Plan::draw(1) };

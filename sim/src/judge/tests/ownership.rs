@@ -142,7 +142,7 @@ fn a_container_that_survives_a_lost_cluster_keeps_its_address() {
 }
 
 #[test]
-fn the_claim_of_one_address_ends_a_whole_allocation_of_the_backup() {
+fn the_report_of_one_address_ends_a_whole_allocation_of_the_backup() {
     let (old, survivor) = (container("old"), container("survivor"));
     let recovered = |reused: u8| {
         let mut run = ScriptedRun::new();
