@@ -17,7 +17,7 @@ pub const MAX_SLOTS: usize = 16;
 pub const MAX_LIST: usize = 256;
 /// Most attachments that one `CollectRequest` releases.
 pub const MAX_VICTIMS: usize = 1_000;
-/// Most claims in one `ReportRequest`.
+/// Most records in one `ReportRequest`, which calls them `claims`.
 pub const MAX_CLAIMS: usize = 1_000;
 /// Most attachments in one `ImportRequest` or `ConfirmImportsRequest`, and most foreign addresses in
 /// one `ListAttachmentsRequest`.

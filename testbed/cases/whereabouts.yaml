@@ -810,7 +810,7 @@ rows:
   # ---- verbs ---------------------------------------------------------------------------------
 
   - id: W1
-    shows: a newer sandbox of the same pod interface takes over the address
+    shows: a newer sandbox of the same pod interface inherits the address
     version: 0.3.1
     ipam: {range: 192.168.1.0/24, gateway: 192.168.10.1}
     steps:

@@ -129,7 +129,7 @@ impl<'a> Ends<'a> {
     }
 }
 
-/// Key of a pod interface. A newer container takes over the addresses of older ones with the same key.
+/// Key of a pod interface. A newer container inherits the addresses of older ones with the same key.
 fn pod_interface<'a>(owner: &'a Owner, pod: &'a str) -> [&'a str; 4] {
     [owner.node(), owner.network(), owner.ifname(), pod]
 }

@@ -8,7 +8,7 @@ const STORE: &str = "is not needed: the cluster in the node file stores the addr
 const ELECTION: &str = "is not needed: nodes do not elect a leader";
 
 /// Keys of other plugins in `ipam`, and why they are not needed.
-const FOREIGN: [(&str, &str); 15] = [
+const OF_OTHER_PLUGINS: [(&str, &str); 15] = [
     ("datastore", STORE),
     ("kubernetes", STORE),
     ("etcd_host", STORE),
@@ -37,7 +37,7 @@ const NEEDS_SUBNET: &str = "is host-local's and needs \"subnet\", so it is ignor
 
 /// Removes keys of other plugins, and reports them.
 pub fn take(ipam: &mut Fields, remarks: &mut Vec<Remark>) {
-    for (key, why) in FOREIGN {
+    for (key, why) in OF_OTHER_PLUGINS {
         let field = ipam.name(key);
         if ipam.take(key).is_some() {
             // The value is not shown, because it may be a password.

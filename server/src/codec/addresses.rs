@@ -36,11 +36,15 @@ pub(crate) fn describe(
                 found.set_state(v1::AddressState::Allocated);
             }
             Hold::Cooling(cooling) => {
-                found.identity = state.waits_for(&cooling).unwrap_or_default().to_owned();
                 found.rest = Some(view::rest(&cooling, now));
                 found.set_state(v1::AddressState::Cooling);
             }
-            Hold::Reserved(_) => found.set_state(v1::AddressState::Reserved),
+            Hold::Waiting { cooling, identity } => {
+                found.identity = identity;
+                found.rest = Some(view::rest(&cooling, now));
+                found.set_state(v1::AddressState::Cooling);
+            }
+            Hold::Reserved(_) | Hold::Conflict(_) => found.set_state(v1::AddressState::Reserved),
             Hold::Router => found.set_state(v1::AddressState::Gateway),
             Hold::Excluded => found.set_withheld(v1::Withheld::Excluded),
             Hold::NetworkAddress => found.set_withheld(v1::Withheld::NetworkAddress),

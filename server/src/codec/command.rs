@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_must_be_for_the_reporting_node_with_a_space_per_address() {
+    fn records_must_be_for_the_reporting_node_with_a_space_per_address() {
         let node = Some(v1::Node { cluster: "c".into(), name: "n".into() });
         let of = |claims| v1::ReportRequest { node: node.clone(), claims, ..Default::default() };
         let good = record("n", &["10.0.0.7/24", "fd00::7"], &["", "blue"]);

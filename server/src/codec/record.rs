@@ -7,7 +7,7 @@ use prost::Message;
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::command::ReservationSpec;
 use quorate_state::record::{
-    AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation,
+    AskedRange, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation, Waiter,
 };
 use quorate_state::types::{ClusterTime, Revision, Stamp};
 use quorate_state::{Key, Packed, Record};
@@ -69,7 +69,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             released_ns: cooling.released.0,
             until_ns: cooling.until.0,
             attachment: Some(view::attachment(&cooling.attachment)),
-            pod_uid: cooling.waiter.clone(),
+            pod_uid: cooling.waiter.stored().to_owned(),
             rank: cooling.rank as u32,
         }
         .encode_to_vec(),
@@ -218,7 +218,7 @@ fn decode_cooling(bytes: &[u8]) -> Result<Cooling, RecordError> {
         released: ClusterTime(record.released_ns),
         until: ClusterTime(record.until_ns),
         attachment: parse::attachment("attachment", &record.attachment)?,
-        waiter: record.pod_uid,
+        waiter: Waiter::from_stored(&record.pod_uid),
         rank: rank
             .ok_or_else(|| Malformed::new("rank", &record.rank.to_string(), "is not a rank"))?,
     })

@@ -306,7 +306,7 @@ impl Facts {
     }
 
     fn finish(&mut self, operations: &[Operation]) {
-        // A container takes over the addresses of other containers of its pod interface.
+        // A container inherits the addresses of other containers of its pod interface.
         let mut owners: BTreeMap<Id, BTreeSet<Id>> = BTreeMap::new();
         for sandbox in &self.sandboxes {
             owners.entry(sandbox.pod).or_default().insert(sandbox.owner);

@@ -111,13 +111,13 @@ fn a_node_acts_only_in_its_cluster_and_under_its_earlier_names() {
 }
 
 #[test]
-fn a_report_is_about_all_nodes_of_its_claims() {
+fn a_report_is_about_all_nodes_of_its_records() {
     let worker = identity("quorate://node/a");
-    let claim =
+    let record =
         |node: Option<&str>| v1::Claim { attachment: attachment(node), ..v1::Claim::default() };
     let report = |claims: &[Option<&str>]| v1::ReportRequest {
         node: Some(v1::Node { cluster: "c".to_owned(), name: "a".to_owned() }),
-        claims: claims.iter().map(|node| claim(*node)).collect(),
+        claims: claims.iter().map(|node| record(*node)).collect(),
         ..v1::ReportRequest::default()
     };
     assert_eq!(check_node(&worker, &report(&[])), Ok(()));
@@ -125,7 +125,7 @@ fn a_report_is_about_all_nodes_of_its_claims() {
     assert!(check_node(&worker, &report(&[Some("a"), Some("b")])).is_err());
     assert!(check_node(&worker, &report(&[None])).is_err());
     assert!(
-        check_node(&worker, &v1::ReportRequest { foreign: vec![claim(Some("b"))], ..report(&[]) })
+        check_node(&worker, &v1::ReportRequest { foreign: vec![record(Some("b"))], ..report(&[]) })
             .is_err()
     );
 }

@@ -140,7 +140,7 @@ impl Handler for v1::ExcuseNodeRequest {
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let command = Command::ExcuseNode(self.node.unwrap_or_default());
-        let (header, _excused) = edge.write(command, call).await?;
+        let (header, _skipped) = edge.write(command, call).await?;
         Ok(v1::ExcuseNodeResponse { header })
     }
 }

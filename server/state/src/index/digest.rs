@@ -382,7 +382,7 @@ impl Bytes {
 
     fn cooling(&mut self, cooling: &Cooling) -> &mut Bytes {
         let Cooling { released, until, attachment, waiter, rank } = cooling;
-        self.time(*released).time(*until).attachment(attachment).text(waiter);
+        self.time(*released).time(*until).attachment(attachment).text(waiter.stored());
         if *rank == Rank::Unproven { self } else { self.tag(*rank as u8) }
     }
 

@@ -1,4 +1,5 @@
-//! Why an address is not free. The refusals of ADDs, `explain`, `address show` and the console all get it from here.
+//! Why one address is not free. An ADD's search for an address gets it from here, and so do `explain`, `address show`
+//! and the console. Why a whole pool is full is a [`Shortage`](crate::Shortage).
 
 use std::fmt;
 use std::net::IpAddr;
@@ -7,17 +8,34 @@ use std::sync::Arc;
 use crate::index::pools::PoolEntry;
 use crate::index::state::State;
 use crate::model::number::{Family, Span, number};
-use crate::model::record::{Allocation, Cooling, Handover, Reservation};
+use crate::model::record::{Allocation, Cooling, Handover, Reservation, Waiter};
+use crate::model::version::Rule;
 
 impl State {
     /// What has an address, whichever pool offers it: an owner, a cool-down, a reservation or a router.
     pub fn hold(&self, space: &str, address: IpAddr) -> Option<Hold> {
-        let (side, number) = (self.side(space, Family::of(address))?, number(address));
-        let owned = side.owners.get(number).map(|owner| Hold::Owned(owner.unpack()));
+        let (index, number) = (self.family_index(space, Family::of(address))?, number(address));
+        let owned = index.owners.get(number).map(|owner| Hold::Owned(owner.unpack()));
         owned
-            .or_else(|| side.cooling.get(&number).cloned().map(Hold::Cooling))
-            .or_else(|| side.reservation_over(number).cloned().map(Hold::Reserved))
-            .or_else(|| self.keeps_out(side, number).then_some(Hold::Router))
+            .or_else(|| Some(self.cooling_hold(index.cooling.get(&number)?)))
+            .or_else(|| Some(Hold::reservation(index.reservation_over(number)?, address)))
+            .or_else(|| self.keeps_out(index, number).then_some(Hold::Router))
+    }
+
+    fn cooling_hold(&self, record: &Arc<Cooling>) -> Hold {
+        let cooling = Arc::clone(record);
+        match self.waits_for(record) {
+            Some(identity) => Hold::Waiting { cooling, identity: identity.to_owned() },
+            None => Hold::Cooling(cooling),
+        }
+    }
+
+    /// `CLUSTER/NAMESPACE/NAME` for which a cooling address waits.
+    pub fn waits_for<'a>(&self, cooling: &'a Cooling) -> Option<&'a str> {
+        match &cooling.waiter {
+            Waiter::Identity(identity) if self.follows(Rule::Identities) => Some(identity),
+            _ => None,
+        }
     }
 
     /// Why an address is not free: what has it, and why no pool hands it out. Empty if it is free.
@@ -32,15 +50,16 @@ impl State {
         let has_subnet = self.subnet_over(space, address).is_some();
         let pools = keys.iter().filter_map(|key| self.pools.get(key));
         let mut pools = pools.filter(|it| !has_subnet || it.pool.spec.placement.per_node.is_none());
-        let (side, number) = (self.side(space, Family::of(address)), number(address));
+        let (index, number) = (self.family_index(space, Family::of(address)), number(address));
         let as_end = |pool: &PoolEntry| {
-            self.is_inner_end(side?, pool.pool.spec.cidr, number).then(|| Hold::network_end(number))
+            self.is_inner_end(index?, pool.pool.spec.cidr, number)
+                .then(|| Hold::network_end(number))
         };
         let by_pools = pools.try_fold(Hold::NoPool, |reason, pool| {
             let own = pool.withholds(number).or_else(|| as_end(pool))?;
             Some(std::cmp::min_by_key(reason, own, Hold::precedence))
         });
-        by_pools.or_else(|| side?.handovers.closing(number, number).cloned().map(Hold::Handover))
+        by_pools.or_else(|| index?.handovers.closing(number, number).cloned().map(Hold::Handover))
     }
 }
 
@@ -49,10 +68,19 @@ impl State {
 pub enum Hold {
     /// A pod uses it, or keeps it for its guest. Of launcher pods that share it, this is the first by attachment.
     Owned(Arc<Allocation>),
-    /// It was released, and cools down or [waits for a name](State::waits_for).
+    /// It was released, and cools down.
     Cooling(Arc<Cooling>),
-    /// An operator has reserved it, or a recovery for a [conflict](crate::model::command::ReservationSpec::has_conflict_at).
+    /// It was released by a pod that is expected to return.
+    Waiting {
+        /// Its cool-down, which is a long one.
+        cooling: Arc<Cooling>,
+        /// The pod, as `CLUSTER/NAMESPACE/NAME`.
+        identity: String,
+    },
+    /// It is in a reservation, and has no conflict.
     Reserved(Arc<Reservation>),
+    /// A recovery has reserved it, because a container uses it without owning it.
+    Conflict(Arc<Reservation>),
     /// It is a gateway or next hop.
     Router,
     /// The pool excludes it.
@@ -72,6 +100,14 @@ pub enum Hold {
 }
 
 impl Hold {
+    /// The hold of a reservation on one of its addresses.
+    pub(crate) fn reservation(reservation: &Arc<Reservation>, address: IpAddr) -> Hold {
+        match reservation.spec.has_conflict_at(address) {
+            true => Hold::Conflict(Arc::clone(reservation)),
+            false => Hold::Reserved(Arc::clone(reservation)),
+        }
+    }
+
     /// The hold on the first or the last address of a network.
     pub(crate) fn network_end(number: u128) -> Hold {
         if number.is_multiple_of(2) { Hold::NetworkAddress } else { Hold::BroadcastAddress }
@@ -94,8 +130,10 @@ impl fmt::Display for Hold {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Hold::Owned(owner) => owner.attachment.fmt(f),
-            Hold::Cooling(cooling) => write!(f, "the cool-down after {}", cooling.attachment),
-            Hold::Reserved(reservation) => {
+            Hold::Cooling(cooling) | Hold::Waiting { cooling, .. } => {
+                write!(f, "the cool-down after {}", cooling.attachment)
+            }
+            Hold::Reserved(reservation) | Hold::Conflict(reservation) => {
                 let spec = &reservation.spec;
                 f.write_str(
                     format!("reservation {}-{} {}", spec.first, spec.last, spec.note).trim_end(),

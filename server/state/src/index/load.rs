@@ -92,8 +92,8 @@ impl State {
 
     /// An address may have one owner or one cool-down, not both.
     fn check_free(&self, space: &str, address: IpAddr) -> Result<(), Corrupt> {
-        let side = self.side(space, Family::of(address));
-        if side.is_some_and(|side| side.taken.last_of(number(address)).is_some()) {
+        let index = self.family_index(space, Family::of(address));
+        if index.is_some_and(|index| index.taken.last_of(number(address)).is_some()) {
             return Err(Corrupt::TwoOwners { space: space.to_owned(), address });
         }
         Ok(())
@@ -102,8 +102,8 @@ impl State {
     fn check_reservation(&self, key: &AddressKey, record: &Reservation) -> Result<(), Corrupt> {
         let spec = &record.spec;
         let family = Family::of(spec.first);
-        let overlaps = self.side(&key.space, family).is_some_and(|side| {
-            side.reservation_in(number(spec.first), number(spec.last)).is_some()
+        let overlaps = self.family_index(&key.space, family).is_some_and(|index| {
+            index.reservation_in(number(spec.first), number(spec.last)).is_some()
         });
         let right = key.space == spec.space
             && key.address == spec.first
@@ -266,15 +266,18 @@ fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, 
         let v6 = addresses.split_off(first_of_v6);
         for (family, owners) in [(Family::V4, addresses), (Family::V6, v6)] {
             let owners = owners.into_iter().map(|(address, owner)| (number(address), owner));
-            space.side_mut(family).load_owners(owners.collect());
+            space.family_index_mut(family).load_owners(owners.collect());
         }
         for (router, uses) in routers {
-            space.side_mut(Family::of(router)).routers.insert(number(router), uses);
+            space.family_index_mut(Family::of(router)).routers.insert(number(router), uses);
         }
         for (network, uses) in networks {
             for end in network_ends::of(network) {
-                *space.side_mut(Family::of(end)).network_ends.entry(number(end)).or_default() +=
-                    uses;
+                *space
+                    .family_index_mut(Family::of(end))
+                    .network_ends
+                    .entry(number(end))
+                    .or_default() += uses;
             }
         }
         spaces.insert(name, space);

@@ -27,13 +27,13 @@ const LOOKED_AT: usize = 1_000;
 impl State {
     /// All handovers, by space and address.
     pub fn handovers(&self) -> impl Iterator<Item = &Arc<Handover>> {
-        self.sides().flat_map(|(.., side)| side.handovers.iter())
+        self.family_indexes().flat_map(|(.., index)| index.handovers.iter())
     }
 
     /// A handover that overlaps a network or address.
     pub(crate) fn handover_in(&self, space: &str, net: ipnet::IpNet) -> Option<&Arc<Handover>> {
         let Span { family, first, last } = Span::of_net(net);
-        self.side(space, family)?.handovers.first_in(first, last)
+        self.family_index(space, family)?.handovers.first_in(first, last)
     }
 
     /// The certificates of a node, if it was ever enrolled, invited or revoked.
@@ -58,8 +58,8 @@ impl State {
 
     /// Whether a handover keeps an address from every ADD.
     pub(crate) fn is_closed(&self, space: &str, address: IpAddr) -> bool {
-        let side = self.side(space, Family::of(address));
-        side.is_some_and(|side| side.handovers.closed_up_to(number(address)).is_some())
+        let index = self.family_index(space, Family::of(address));
+        index.is_some_and(|index| index.handovers.closed_up_to(number(address)).is_some())
     }
 
     /// The labels of a node; `None` if they have not been set.
@@ -124,11 +124,11 @@ impl State {
         let entry = self.pools.get(key)?;
         let cidr = entry.pool.spec.cidr;
         let net = Span::of_net(cidr);
-        let side = self.side(&key.space, net.family)?;
-        let counted = side.cidrs.get(cidr.prefix_len(), net)?;
+        let index = self.family_index(&key.space, net.family)?;
+        let counted = index.cidrs.get(cidr.prefix_len(), net)?;
         let capacity = match Division::of(&entry.pool.spec) {
             Some(parent) => parent.capacity_in(&entry.parts()).try_into().unwrap_or(u64::MAX),
-            None => self.capacity(entry.span, &self.exclusions_of(entry), Some(side)),
+            None => self.capacity(entry.span, &self.exclusions_of(entry), Some(index)),
         };
         Some(PoolCounters {
             capacity,
@@ -140,8 +140,8 @@ impl State {
     /// Pools of the space whose network contains the address.
     pub fn pools_of_address(&self, space: &str, address: IpAddr) -> Vec<PoolKey> {
         let family = Family::of(address);
-        let Some(side) = self.side(space, family) else { return Vec::new() };
-        let names = side.cidrs.pools_over(family, number(address)).into_iter();
+        let Some(index) = self.family_index(space, family) else { return Vec::new() };
+        let names = index.cidrs.pools_over(family, number(address)).into_iter();
         names.map(|name| PoolKey { space: space.to_owned(), name: name.to_owned() }).collect()
     }
 
@@ -183,8 +183,8 @@ impl State {
         space: &str,
         address: IpAddr,
     ) -> impl Iterator<Item = &Packed> + use<'_> {
-        let side = self.side(space, Family::of(address));
-        side.into_iter().flat_map(move |side| side.all_owners(number(address)))
+        let index = self.family_index(space, Family::of(address));
+        index.into_iter().flat_map(move |index| index.all_owners(number(address)))
     }
 
     /// Whether an address has several owners.
@@ -193,19 +193,19 @@ impl State {
     }
 
     /// Whether an address is a gateway or next hop that must not be handed out.
-    pub(crate) fn keeps_out(&self, side: &FamilyIndex, number: u128) -> bool {
-        let is_next_hop = || side.next_hops.contains_key(&number);
-        let is_in_use = || side.routers.contains_key(&number) && !side.may_be_router_pod(number);
-        side.gateways.contains_key(&number)
+    pub(crate) fn keeps_out(&self, index: &FamilyIndex, number: u128) -> bool {
+        let is_next_hop = || index.next_hops.contains_key(&number);
+        let is_in_use = || index.routers.contains_key(&number) && !index.may_be_router_pod(number);
+        index.gateways.contains_key(&number)
             || self.follows(Rule::KeepsNextHops) && is_next_hop()
             || self.follows(Rule::KeepsRouters) && is_in_use()
     }
 
     /// The gateways and next hops in a span that must not be handed out. The span must not be empty.
-    pub(crate) fn routers_in(&self, side: &FamilyIndex, span: Span) -> BTreeSet<u128> {
-        let all = [&side.gateways, &side.next_hops, &side.routers].into_iter();
+    pub(crate) fn routers_in(&self, index: &FamilyIndex, span: Span) -> BTreeSet<u128> {
+        let all = [&index.gateways, &index.next_hops, &index.routers].into_iter();
         let inside = all.flat_map(|routers| routers.range(span.first..=span.last));
-        inside.map(|(number, _)| *number).filter(|number| self.keeps_out(side, *number)).collect()
+        inside.map(|(number, _)| *number).filter(|number| self.keeps_out(index, *number)).collect()
     }
 
     /// Number of addresses in a range that may be handed out: without exclusions, gateways and next
@@ -214,13 +214,13 @@ impl State {
         &self,
         span: Span,
         exclude: &Intervals,
-        side: Option<&FamilyIndex>,
+        index: Option<&FamilyIndex>,
     ) -> u64 {
         if span.first > span.last {
             return 0;
         }
         let excluded = exclude.covered(span.first, span.last);
-        let routers = side.into_iter().flat_map(|side| self.routers_in(side, span));
+        let routers = index.into_iter().flat_map(|index| self.routers_in(index, span));
         let routers = routers.filter(|router| exclude.last_of(*router).is_none());
         let routers = routers.fold(0u128, |sum, _| sum + 1);
         let left = span.size().saturating_sub(excluded).saturating_sub(routers);
@@ -229,7 +229,7 @@ impl State {
 
     /// The reservation that contains an address.
     pub fn reservation_of(&self, space: &str, address: IpAddr) -> Option<&Arc<Reservation>> {
-        self.side(space, Family::of(address))?.reservation_over(number(address))
+        self.family_index(space, Family::of(address))?.reservation_over(number(address))
     }
 
     /// Whether exactly this reservation exists.
@@ -252,13 +252,14 @@ impl State {
         after: Option<&'a AddressKey>,
     ) -> impl Iterator<Item = &'a Arc<Reservation>> {
         let start = after.map(|after| (after.space.as_str(), Family::of(after.address)));
-        let sides =
-            self.sides().skip_while(move |(name, family, _)| Some((*name, *family)) < start);
-        let sides = sides.filter(move |(name, ..)| space.is_none_or(|space| *name == space));
-        sides.flat_map(move |(name, family, side)| {
+        let indexes = self
+            .family_indexes()
+            .skip_while(move |(name, family, _)| Some((*name, *family)) < start);
+        let indexes = indexes.filter(move |(name, ..)| space.is_none_or(|space| *name == space));
+        indexes.flat_map(move |(name, family, index)| {
             let after = after.filter(|_| Some((name, family)) == start);
             let from = after.map_or(Unbounded, |after| Excluded(number(after.address)));
-            side.reservations.range((from, Unbounded)).map(|(_, reservation)| reservation)
+            index.reservations.range((from, Unbounded)).map(|(_, reservation)| reservation)
         })
     }
 
@@ -285,9 +286,9 @@ impl State {
         seen.into_iter().chain(holds).min()
     }
 
-    pub(crate) fn sides(&self) -> impl Iterator<Item = (&str, Family, &FamilyIndex)> {
+    pub(crate) fn family_indexes(&self) -> impl Iterator<Item = (&str, Family, &FamilyIndex)> {
         self.spaces.iter().flat_map(|(name, space)| {
-            sides_of(space).map(move |(family, side)| (name.as_str(), family, side))
+            family_indexes_of(space).map(move |(family, index)| (name.as_str(), family, index))
         })
     }
 
@@ -299,15 +300,15 @@ impl State {
     /// Whether a pod of a range's network has one of its addresses. If not, the network may be gone.
     pub(crate) fn is_used(&self, key: &PoolKey, range: &AskedRange) -> bool {
         let owners = range.parts.iter().flat_map(|(first, last)| {
-            let side = self.side(&key.space, Family::of(*first));
-            side.into_iter().flat_map(|side| side.owners.range(number(*first)..=number(*last)))
+            let index = self.family_index(&key.space, Family::of(*first));
+            index.into_iter().flat_map(|index| index.owners.range(number(*first)..=number(*last)))
         });
         owners.take(LOOKED_AT).any(|(_, owner)| owner.attachment().network == range.network)
     }
 }
 
-pub(crate) fn sides_of(space: &Space) -> impl Iterator<Item = (Family, &FamilyIndex)> {
-    [Family::V4, Family::V6].into_iter().map(|family| (family, space.side(family)))
+pub(crate) fn family_indexes_of(space: &Space) -> impl Iterator<Item = (Family, &FamilyIndex)> {
+    [Family::V4, Family::V6].into_iter().map(|family| (family, space.family_index(family)))
 }
 
 /// Counters of a pool.

@@ -28,14 +28,14 @@ pub(crate) fn of(address: IpNet) -> impl Iterator<Item = IpAddr> {
 
 impl State {
     /// Whether a number is an end of a pod's network inside `cidr`. The ends of `cidr` itself depend on `whole_prefix`.
-    pub(crate) fn is_inner_end(&self, side: &FamilyIndex, cidr: IpNet, number: u128) -> bool {
+    pub(crate) fn is_inner_end(&self, index: &FamilyIndex, cidr: IpNet, number: u128) -> bool {
         planted!(GivesNetworkEnds => return false);
-        if !self.follows(Rule::KeepsNetworkEnds) || !side.network_ends.contains_key(&number) {
+        if !self.follows(Rule::KeepsNetworkEnds) || !index.network_ends.contains_key(&number) {
             return false;
         }
         let Span { first, last, .. } = Span::of_net(cidr);
         // A pod may have got it before the narrower network was used.
-        first < number && number < last && side.owners.get(number).is_none()
+        first < number && number < last && index.owners.get(number).is_none()
     }
 
     /// [`State::with_inner_ends`] for a stored pool.
@@ -51,9 +51,9 @@ impl State {
         exclude: &Intervals,
     ) -> Intervals {
         let (Span { family, first, last }, mut all) = (Span::of_net(cidr), exclude.clone());
-        let Some(side) = self.side(space, family) else { return all };
-        for (&end, _) in side.network_ends.range(first..=last) {
-            if self.is_inner_end(side, cidr, end) {
+        let Some(index) = self.family_index(space, family) else { return all };
+        for (&end, _) in index.network_ends.range(first..=last) {
+            if self.is_inner_end(index, cidr, end) {
                 all.insert(end, end);
             }
         }

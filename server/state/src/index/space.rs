@@ -48,14 +48,14 @@ impl Default for Space {
 }
 
 impl Space {
-    pub(crate) fn side(&self, family: Family) -> &FamilyIndex {
+    pub(crate) fn family_index(&self, family: Family) -> &FamilyIndex {
         match family {
             Family::V4 => &self.v4,
             Family::V6 => &self.v6,
         }
     }
 
-    pub(crate) fn side_mut(&mut self, family: Family) -> &mut FamilyIndex {
+    pub(crate) fn family_index_mut(&mut self, family: Family) -> &mut FamilyIndex {
         match family {
             Family::V4 => &mut self.v4,
             Family::V6 => &mut self.v6,
@@ -69,17 +69,17 @@ impl Space {
     /// Adds a pool to the indexes. If it replaces an old version of the pool, add first and then
     /// remove: so the counters of its network are kept.
     pub(crate) fn add_pool(&mut self, pool: &Pool) {
-        self.side_mut(Family::of(pool.spec.cidr.addr())).add_pool(pool);
+        self.family_index_mut(Family::of(pool.spec.cidr.addr())).add_pool(pool);
         for hop in next_hops(pool) {
-            count_in(&mut self.side_mut(Family::of(hop)).next_hops, number(hop));
+            count_in(&mut self.family_index_mut(Family::of(hop)).next_hops, number(hop));
         }
     }
 
     /// Removes a pool from the indexes. `new` is the version that replaces it.
     pub(crate) fn remove_pool(&mut self, old: &Pool, new: Option<&Pool>) {
-        self.side_mut(Family::of(old.spec.cidr.addr())).remove_pool(old, new);
+        self.family_index_mut(Family::of(old.spec.cidr.addr())).remove_pool(old, new);
         for hop in next_hops(old) {
-            count_out(&mut self.side_mut(Family::of(hop)).next_hops, number(hop));
+            count_out(&mut self.family_index_mut(Family::of(hop)).next_hops, number(hop));
         }
     }
 
@@ -107,11 +107,9 @@ impl Space {
         &'a self,
         identity: &str,
     ) -> impl Iterator<Item = &'a Arc<Reservation>> + 'a {
-        self.identities
-            .get(identity)
-            .into_iter()
-            .flatten()
-            .filter_map(|first| self.side(Family::of(*first)).reservations.get(&number(*first)))
+        self.identities.get(identity).into_iter().flatten().filter_map(|first| {
+            self.family_index(Family::of(*first)).reservations.get(&number(*first))
+        })
     }
 
     pub(crate) fn set_reservation(
@@ -131,7 +129,7 @@ impl Space {
         if let Some(identity) = new.and_then(|new| new.spec.identity.as_ref()) {
             self.identities.entry(identity.clone()).or_default().insert(first);
         }
-        let reservations = &mut self.side_mut(Family::of(first)).reservations;
+        let reservations = &mut self.family_index_mut(Family::of(first)).reservations;
         match new {
             Some(new) => reservations.insert(number(first), Arc::clone(new)),
             None => reservations.remove(&number(first)),
@@ -404,8 +402,8 @@ pub(crate) fn next_hops(pool: &Pool) -> BTreeSet<IpAddr> {
     routes.filter_map(|route| route.gw.parse().ok()).collect()
 }
 
-/// Pod uid and interface name of a cooling address, if there is a uid.
+/// The waiter and the interface name of a cooling address, if it has a waiter.
 fn pod_interface(cooling: &Cooling) -> Option<(String, String)> {
-    let (uid, ifname) = (&cooling.waiter, &cooling.attachment.ifname);
-    (!uid.is_empty()).then(|| (uid.clone(), ifname.clone()))
+    let (waiter, ifname) = (cooling.waiter.stored(), &cooling.attachment.ifname);
+    (!waiter.is_empty()).then(|| (waiter.to_owned(), ifname.clone()))
 }

@@ -61,8 +61,8 @@ impl State {
     }
 
     /// The addresses of one family in a space, if the space exists.
-    pub(crate) fn side(&self, space: &str, family: Family) -> Option<&FamilyIndex> {
-        self.spaces.get(space).map(|space| space.side(family))
+    pub(crate) fn family_index(&self, space: &str, family: Family) -> Option<&FamilyIndex> {
+        self.spaces.get(space).map(|space| space.family_index(family))
     }
 
     /// Whether the cluster's version includes the rule.

@@ -51,7 +51,7 @@ impl State {
         let key = |name: &String| PoolKey { space: space.to_owned(), name: name.clone() };
         let Span { family, first, last } = Span::of_net(net);
         // One that excludes all of it closes nothing there.
-        let closing = indexes.side(family).closed.within(first, last);
+        let closing = indexes.family_index(family).closed.within(first, last);
         let mut parents =
             closing.filter_map(|(.., name)| self.pool(&key(indexes.parents.get(name)?)));
         parents.any(|pool| Division::of(&pool.spec).is_some_and(|it| it.has_room_for(net)))
@@ -90,8 +90,8 @@ impl State {
         net: IpNet,
     ) -> impl Iterator<Item = Arc<Allocation>> {
         let Span { family, first, last } = Span::of_net(net);
-        let all = self.side(space, family).into_iter().flat_map(move |side| {
-            side.owners.range(first..=last).flat_map(|(number, _)| side.all_owners(number))
+        let all = self.family_index(space, family).into_iter().flat_map(move |index| {
+            index.owners.range(first..=last).flat_map(|(number, _)| index.all_owners(number))
         });
         all.map(Packed::unpack)
     }

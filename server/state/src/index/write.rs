@@ -59,7 +59,7 @@ impl State {
                 Write::Reservation(key, old)
             }
             Write::Handover(key, new) => {
-                let set = |side: &mut FamilyIndex| side.handovers.set(number(key.address), new);
+                let set = |index: &mut FamilyIndex| index.handovers.set(number(key.address), new);
                 let old = self.change_side(&key.space, Family::of(key.address), set);
                 Write::Handover(key, old)
             }
@@ -112,7 +112,7 @@ impl State {
         family: Family,
         change: impl FnOnce(&mut FamilyIndex) -> T,
     ) -> T {
-        self.change_space(space, |space| change(space.side_mut(family)))
+        self.change_space(space, |space| change(space.family_index_mut(family)))
     }
 
     fn write_allocation(&mut self, key: &AttachmentKey, new: Option<Packed>) -> Option<Packed> {
@@ -124,23 +124,23 @@ impl State {
         for PoolAddress { pool, address, network, routers } in &before {
             let stays = |now: &PoolAddress| now.pool.space == pool.space && now.address == *address;
             let leaves = old.as_ref().filter(|_| !after.iter().any(stays));
-            self.change_side(&pool.space, Family::of(*address), |side| {
-                routers.iter().for_each(|router| count_out(&mut side.routers, number(*router)));
+            self.change_side(&pool.space, Family::of(*address), |index| {
+                routers.iter().for_each(|router| count_out(&mut index.routers, number(*router)));
                 for end in network_ends::of(*network) {
-                    count_out(&mut side.network_ends, number(end));
+                    count_out(&mut index.network_ends, number(end));
                 }
                 if let Some(owner) = leaves {
-                    side.remove_owner(number(*address), owner);
+                    index.remove_owner(number(*address), owner);
                 }
             });
         }
         if let Some(owner) = &new {
             for PoolAddress { pool, address, network, routers } in &after {
-                self.change_side(&pool.space, Family::of(*address), |side| {
-                    side.set_owner(number(*address), owner);
-                    routers.iter().for_each(|router| count_in(&mut side.routers, number(*router)));
+                self.change_side(&pool.space, Family::of(*address), |index| {
+                    index.set_owner(number(*address), owner);
+                    routers.iter().for_each(|router| count_in(&mut index.routers, number(*router)));
                     for end in network_ends::of(*network) {
-                        count_in(&mut side.network_ends, number(end));
+                        count_in(&mut index.network_ends, number(end));
                     }
                 });
             }
@@ -155,9 +155,9 @@ impl State {
     ) -> Option<Arc<Cooling>> {
         let (family, number) = (Family::of(key.address), number(key.address));
         let until = new.as_ref().map(|new| new.until);
-        let old = self.change_side(&key.space, family, |side| {
-            let old = side.cooling.get(&number).cloned();
-            side.set_cooling(number, new.as_ref());
+        let old = self.change_side(&key.space, family, |index| {
+            let old = index.cooling.get(&number).cloned();
+            index.set_cooling(number, new.as_ref());
             old
         });
         if let Some(old) = &old {
@@ -175,8 +175,8 @@ impl State {
         new: Option<Arc<Reservation>>,
     ) -> Option<Arc<Reservation>> {
         self.change_space(&key.space, |space| {
-            let side = space.side(Family::of(key.address));
-            let old = side.reservations.get(&number(key.address)).cloned();
+            let index = space.family_index(Family::of(key.address));
+            let old = index.reservations.get(&number(key.address)).cloned();
             space.set_reservation(key.address, old.as_deref(), new.as_ref());
             old
         })
@@ -213,16 +213,16 @@ impl State {
         let family = |entry: &PoolEntry| Family::of(entry.pool.spec.cidr.addr());
         let old = self.pools.remove(key);
         if let Some(old) = old.as_ref().filter(|old| old.closes()) {
-            self.change_side(&key.space, family(old), |side| {
-                side.closed.remove(&key.name, &old.parts());
+            self.change_side(&key.space, family(old), |index| {
+                index.closed.remove(&key.name, &old.parts());
             });
         }
         self.unassigned.remove(key);
         if let Some(pool) = new {
             let new = PoolEntry::new(Arc::clone(&pool), self.division_over(&pool.spec));
             if new.closes() {
-                self.change_side(&key.space, family(&new), |side| {
-                    side.closed.add(&key.name, &new.parts());
+                self.change_side(&key.space, family(&new), |index| {
+                    index.closed.add(&key.name, &new.parts());
                 });
             }
             self.unassigned.extend(new.is_unassigned().then(|| key.clone()));

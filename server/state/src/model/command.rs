@@ -86,7 +86,7 @@ pub enum Command {
         node: NodeKey,
         /// Release only the allocations of this machine; `None` releases all of the node's.
         machine_id: Option<String>,
-        /// Set if no operator has confirmed it: the revision at which the leader found the node
+        /// Set if no operator has asked for it: the revision at which the leader found the node
         /// silent. The command is then refused in a recovery, and if it would end a newer allocation.
         silent_at: Option<Revision>,
     },
@@ -331,7 +331,7 @@ pub struct ReportedAttachment {
     pub gone: bool,
     /// Another plugin gave the addresses.
     pub imported: bool,
-    /// The cluster version at which its node last saw it confirmed; 0 if that is not known.
+    /// The cluster version at which its node last saw the cluster have it; 0 if that is not known.
     pub cluster_version: u32,
     /// Its addresses.
     pub addresses: Vec<ReportedAddress>,

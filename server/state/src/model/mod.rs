@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod command;
+pub(crate) mod conflict;
 pub(crate) mod number;
 pub mod outcome;
 pub mod placement;

@@ -261,25 +261,52 @@ pub struct Cooling {
     pub until: ClusterTime,
     /// The attachment that had it.
     pub attachment: AttachmentKey,
-    /// Who gets it back: the uid of the attachment's pod, which may be empty, or the identity for which it
-    /// [waits](crate::State::waits_for).
-    pub waiter: String,
+    /// Who gets it back.
+    pub waiter: Waiter,
     /// How much depends on it.
     pub rank: Rank,
 }
 
-impl Cooling {
-    /// For an address that waits for a virtual machine: whether its launcher pod only kept it. Those that were on an
-    /// interface have a higher rank.
-    pub(crate) fn was_only_kept(&self) -> bool {
-        self.rank == Rank::Unproven
+/// Who gets a cooling address back, apart from the attachment that had it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Waiter {
+    /// No pod does.
+    Nobody,
+    /// Another sandbox of the pod with this uid.
+    Pod(String),
+    /// Any pod of this identity, as `CLUSTER/NAMESPACE/NAME`.
+    Identity(String),
+}
+
+impl Waiter {
+    /// Reads the [stored](Waiter::stored) form.
+    pub fn from_stored(text: &str) -> Waiter {
+        match text {
+            "" => Waiter::Nobody,
+            _ if Waiter::reads_as_identity(text) => Waiter::Identity(text.to_owned()),
+            _ => Waiter::Pod(text.to_owned()),
+        }
+    }
+
+    /// The one text that disk, digest and index have for all kinds.
+    pub fn stored(&self) -> &str {
+        match self {
+            Waiter::Nobody => "",
+            Waiter::Pod(text) | Waiter::Identity(text) => text,
+        }
+    }
+
+    /// Whether a stored text is an identity. Kubernetes makes no uids with slashes.
+    pub(crate) fn reads_as_identity(text: &str) -> bool {
+        text.matches('/').nth(1).is_some()
     }
 }
 
 /// A full pool gives away the cooling addresses of a lower rank first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
-    /// It waits for no pod, or for a numbered name that has never returned, as that of a batch job.
+    /// No pod is known to need it. It waits for no pod, or for a numbered name that has never returned, as that
+    /// of a batch job. Or a launcher pod only kept it, and had it on no interface.
     #[default]
     Unproven = 0,
     /// It waits for a numbered name that has returned before.

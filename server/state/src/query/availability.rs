@@ -65,12 +65,12 @@ impl State {
                 }
             }
         }
-        let must_be_spare = |slot: &Slot| {
+        let is_unsure = |slot: &Slot| {
             slot.choices
                 .iter()
                 .any(|it| self.is_unsure_of(request.space_of(slot), it, node.is_some()))
         };
-        full.retain(|full| !slots.get(full.slot).is_some_and(must_be_spare));
+        full.retain(|full| !slots.get(full.slot).is_some_and(is_unsure));
         full
     }
 

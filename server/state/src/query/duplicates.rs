@@ -63,12 +63,12 @@ impl State {
         unrecorded: &BTreeMap<AddressKey, Vec<AddressUser>>,
         has_stopped: impl Fn(&AttachmentKey) -> bool,
     ) -> impl Iterator<Item = (AddressKey, Vec<AddressUser>)> {
-        let shared = self.sides().flat_map(|(space, family, side)| {
+        let shared = self.family_indexes().flat_map(|(space, family, index)| {
             let key = move |number: &u128| AddressKey {
                 space: space.to_owned(),
                 address: family.address(*number),
             };
-            side.shared.keys().map(key)
+            index.shared.keys().map(key)
         });
         let places: BTreeSet<AddressKey> = shared.chain(unrecorded.keys().cloned()).collect();
         places.into_iter().filter_map(move |place| {

@@ -187,11 +187,12 @@ impl State {
     }
 
     fn largest_holders(&self, choice: &Choice, exclude: &Intervals, most: usize) -> Holders {
-        let side =
-            self.side(&choice.pool.space, choice.span.family).filter(|_| choice.span.size() > 0);
-        let owners = side
+        let index = self
+            .family_index(&choice.pool.space, choice.span.family)
+            .filter(|_| choice.span.size() > 0);
+        let owners = index
             .into_iter()
-            .flat_map(|side| side.owners.range(choice.span.first..=choice.span.last));
+            .flat_map(|index| index.owners.range(choice.span.first..=choice.span.last));
         let (mut nodes, mut namespaces) = (BTreeMap::new(), BTreeMap::new());
         for (_, owner) in owners.take(most).filter(|(number, _)| exclude.last_of(*number).is_none())
         {

@@ -86,7 +86,7 @@ impl State {
             ("cluster", *cluster == self.cluster),
             ("digest", *sum == self.sum),
             ("pools", *pools == self.pools),
-            ("unclaimed", *unassigned == self.unassigned),
+            ("unassigned", *unassigned == self.unassigned),
             ("labels", *labels == self.labels),
             ("cursors", *cursors == self.cursors),
             ("allocations", *allocations == self.allocations),
@@ -106,10 +106,10 @@ impl State {
     fn check_taken(&self) -> Result<(), Broken> {
         for (name, space) in &self.spaces {
             for (family, text) in [(Family::V4, "v4"), (Family::V6, "v6")] {
-                let side = space.side(family);
+                let index = space.family_index(family);
                 let mut numbers: BTreeMap<u128, ()> =
-                    side.owners.iter().map(|(number, _)| (number, ())).collect();
-                let twice = side.cooling.keys().any(|n| numbers.insert(*n, ()).is_some());
+                    index.owners.iter().map(|(number, _)| (number, ())).collect();
+                let twice = index.cooling.keys().any(|n| numbers.insert(*n, ()).is_some());
                 let mut expected: Vec<(u128, u128)> = Vec::new();
                 for number in numbers.into_keys() {
                     match expected.last_mut() {
@@ -117,7 +117,7 @@ impl State {
                         _ => expected.push((number, number)),
                     }
                 }
-                if twice || !side.taken.iter().eq(expected) {
+                if twice || !index.taken.iter().eq(expected) {
                     return Err(Broken::Taken { space: name.clone(), family: text });
                 }
             }
@@ -129,9 +129,9 @@ impl State {
         for (key, entry) in self.pools.ordered() {
             let net = Span::of_net(entry.pool.spec.cidr);
             let owned = |space: &crate::index::space::Space| {
-                let side = space.side(net.family);
-                let owned = side.owners.range(net.first..=net.last).count();
-                (owned as u64, side.cooling.range(net.first..=net.last).count() as u64)
+                let index = space.family_index(net.family);
+                let owned = index.owners.range(net.first..=net.last).count();
+                (owned as u64, index.cooling.range(net.first..=net.last).count() as u64)
             };
             let counted = self.counters(key).map(|counters| (counters.allocated, counters.cooling));
             if counted != self.spaces.get(&key.space).map(owned) {
@@ -186,8 +186,8 @@ impl State {
         for entry in self.pools.ordered().values() {
             let space = &entry.pool.spec.key.space;
             let Some(address) = kept_out(&entry.pool) else { continue };
-            let side = self.side(space, Family::of(address));
-            if side.is_some_and(|side| side.owners.get(number(address)).is_some()) {
+            let index = self.family_index(space, Family::of(address));
+            if index.is_some_and(|index| index.owners.get(number(address)).is_some()) {
                 return Err(Broken::OwnedGateway { space: space.clone(), address });
             }
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::index::lookup::sides_of;
+use crate::index::lookup::family_indexes_of;
 use crate::index::space::FamilyIndex;
 use crate::index::state::State;
 use crate::index::stored::Record;
@@ -55,14 +55,14 @@ impl State {
         });
         let nodes = self.nodes.iter();
         let nodes = nodes.map(|(key, node)| (Key::Node(key.clone()), Record::Node(node.clone())));
-        let cooling = self.sides().flat_map(|(space, family, side)| {
-            side.cooling.iter().map(move |(number, cooling)| {
+        let cooling = self.family_indexes().flat_map(|(space, family, index)| {
+            index.cooling.iter().map(move |(number, cooling)| {
                 let key = Key::Cooling(address_key(space, family, *number));
                 (key, Record::Cooling(Arc::clone(cooling)))
             })
         });
-        let reservations = self.sides().flat_map(|(space, family, side)| {
-            side.reservations.iter().map(move |(first, reservation)| {
+        let reservations = self.family_indexes().flat_map(|(space, family, index)| {
+            index.reservations.iter().map(move |(first, reservation)| {
                 let key = Key::Reservation(address_key(space, family, *first));
                 (key, Record::Reservation(Arc::clone(reservation)))
             })
@@ -128,9 +128,9 @@ impl State {
         space: &'a str,
         from: IpAddr,
     ) -> Box<dyn Iterator<Item = (IpAddr, Arc<Allocation>)> + 'a> {
-        Box::new(self.sides_from(space, from).flat_map(|(family, side, from)| {
-            side.owners.range(from..=u128::MAX).flat_map(move |(number, _)| {
-                side.all_owners(number).map(move |owner| (family.address(number), owner.unpack()))
+        Box::new(self.family_indexes_from(space, from).flat_map(|(family, index, from)| {
+            index.owners.range(from..=u128::MAX).flat_map(move |(number, _)| {
+                index.all_owners(number).map(move |owner| (family.address(number), owner.unpack()))
             })
         }))
     }
@@ -141,21 +141,23 @@ impl State {
         space: &'a str,
         from: IpAddr,
     ) -> Box<dyn Iterator<Item = (IpAddr, &'a Cooling)> + 'a> {
-        Box::new(self.sides_from(space, from).flat_map(|(family, side, from)| {
-            side.cooling.range(from..).map(move |(n, cooling)| (family.address(*n), &**cooling))
+        Box::new(self.family_indexes_from(space, from).flat_map(|(family, index, from)| {
+            index.cooling.range(from..).map(move |(n, cooling)| (family.address(*n), &**cooling))
         }))
     }
 
     /// The families of a space from that of an address on, each with the number to begin at.
-    fn sides_from(
+    fn family_indexes_from(
         &self,
         space: &str,
         from: IpAddr,
     ) -> impl Iterator<Item = (Family, &FamilyIndex, u128)> {
-        let sides = self.spaces.get(space).into_iter().flat_map(sides_of);
-        sides.filter(move |(family, _)| *family >= Family::of(from)).map(move |(family, side)| {
-            (family, side, if family == Family::of(from) { number(from) } else { 0 })
-        })
+        let indexes = self.spaces.get(space).into_iter().flat_map(family_indexes_of);
+        indexes.filter(move |(family, _)| *family >= Family::of(from)).map(
+            move |(family, index)| {
+                (family, index, if family == Family::of(from) { number(from) } else { 0 })
+            },
+        )
     }
 
     /// Nodes that have called or have addresses, in the order of their keys, after the key `after`.

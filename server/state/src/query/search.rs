@@ -132,13 +132,15 @@ impl<'a> Search<'a> {
         }
         self.work = work;
         for family in [Family::V4, Family::V6] {
-            let Some((side, span)) = state.side(space, family).zip(self.left(family, entry)) else {
+            let Some((index, span)) =
+                state.family_index(space, family).zip(self.left(family, entry))
+            else {
                 continue;
             };
             let flow = match self.filter.wanted {
-                Wanted::Cooling => self.cooling(state, side, span, entry),
-                Wanted::Free => self.free(state, side, span),
-                _ => self.in_use(state, side, span, entry),
+                Wanted::Cooling => self.cooling(state, index, span, entry),
+                Wanted::Free => self.free(state, index, span),
+                _ => self.in_use(state, index, span, entry),
             };
             if flow.is_break() {
                 return Ok(self.has_more);
@@ -174,7 +176,7 @@ impl<'a> Search<'a> {
     fn in_use(
         &mut self,
         state: &State,
-        side: &FamilyIndex,
+        index: &FamilyIndex,
         span: Span,
         pool: Option<&PoolEntry>,
     ) -> ControlFlow<()> {
@@ -183,16 +185,16 @@ impl<'a> Search<'a> {
         let giver = [packed::text(space), packed::text(&self.filter.pool)].concat();
         let is_inside = |number| {
             pool.is_some_and(|pool| pool.withholds(number).is_none())
-                && !state.keeps_out(side, number)
+                && !state.keeps_out(index, number)
         };
-        let mut shared = side.shared.range(span.first..=span.last).map(|(at, _)| *at).peekable();
-        for (number, tag) in side.owners.tags(span.first..=span.last) {
+        let mut shared = index.shared.range(span.first..=span.last).map(|(at, _)| *at).peekable();
+        for (number, tag) in index.owners.tags(span.first..=span.last) {
             let mut work = 1;
             // The tag is that of the first owner.
             let may_fit = shared.next_if_eq(&number).is_some() || pattern.may_fit(tag);
             if may_fit && !(*wanted == Wanted::Outside && is_inside(number)) {
                 let address = span.family.address(number);
-                for owner in side.all_owners(number) {
+                for owner in index.all_owners(number) {
                     work += READ;
                     if pattern.fits(owner)
                         && (*wanted == Wanted::InUse && covers(pool, number)
@@ -210,12 +212,12 @@ impl<'a> Search<'a> {
     fn cooling(
         &mut self,
         state: &State,
-        side: &FamilyIndex,
+        index: &FamilyIndex,
         span: Span,
         pool: Option<&PoolEntry>,
     ) -> ControlFlow<()> {
         let Filter { node, namespace, pod, .. } = self.filter;
-        for (&number, cooling) in side.cooling.range(span.first..=span.last) {
+        for (&number, cooling) in index.cooling.range(span.first..=span.last) {
             let NodeKey { cluster, name } = &cooling.attachment.node;
             let mut identity = state.waits_for(cooling).unwrap_or_default().rsplit('/');
             let names = [Some(cluster.as_str()), Some(name), identity.next(), identity.next()];
@@ -230,21 +232,21 @@ impl<'a> Search<'a> {
         Continue(())
     }
 
-    fn free(&mut self, state: &State, side: &FamilyIndex, span: Span) -> ControlFlow<()> {
+    fn free(&mut self, state: &State, index: &FamilyIndex, span: Span) -> ControlFlow<()> {
         let mut at = span.first;
         for (part, pool) in offered(state, self.filter, span) {
             let stored =
                 state.pool(&PoolKey { space: self.filter.space.clone(), name: pool.to_owned() });
-            let is_end = |at| stored.is_some_and(|it| state.is_inner_end(side, it.spec.cidr, at));
+            let is_end = |at| stored.is_some_and(|it| state.is_inner_end(index, it.spec.cidr, at));
             at = at.max(part.first);
             while at <= part.last {
-                let reserved = || side.reservation_over(at).map(|kept| number(kept.spec.last));
-                let blocked_to = side
+                let reserved = || index.reservation_over(at).map(|kept| number(kept.spec.last));
+                let blocked_to = index
                     .taken
                     .last_of(at)
                     .or_else(reserved)
-                    .or_else(|| side.handovers.closed_up_to(at));
-                if blocked_to.is_none() && !state.keeps_out(side, at) && !is_end(at) {
+                    .or_else(|| index.handovers.closed_up_to(at));
+                if blocked_to.is_none() && !state.keeps_out(index, at) && !is_end(at) {
                     self.add(state, span.family.address(at), Hit::Free(pool.to_owned()))?;
                 }
                 let last = blocked_to.unwrap_or(at);
@@ -320,10 +322,10 @@ fn offered<'a>(state: &'a State, filter: &Filter, span: Span) -> Vec<(Span, &'a 
         let gives = || spec.placement.per_node.is_none() && !entry.is_unassigned() && !is_off();
         let Some(both) = both.filter(|_| gives()) else { continue };
         let is_open = !entry.is_subnet && !spec.placement.is_limited();
-        let side = state.side(space, span.family).filter(|_| is_open);
+        let index = state.family_index(space, span.family).filter(|_| is_open);
         for part in without(both, entry.exclude.iter()) {
             let closed =
-                side.into_iter().flat_map(|side| side.closed.within(part.first, part.last));
+                index.into_iter().flat_map(|index| index.closed.within(part.first, part.last));
             let own = without(part, closed.map(|(first, last, _)| (first, last)));
             parts.extend(own.into_iter().map(|part| (part, key.name.as_str())));
         }

@@ -205,7 +205,7 @@ impl State {
             return Some(Shortage::CoolingDown);
         }
         let closing = choices.iter().find_map(|Choice { pool, span, .. }| {
-            self.side(&pool.space, span.family)?.handovers.closing(span.first, span.last)
+            self.family_index(&pool.space, span.family)?.handovers.closing(span.first, span.last)
         });
         if let Some(spec) = closing.map(|handover| &handover.spec) {
             return Some(match spec.returned {
@@ -215,9 +215,17 @@ impl State {
         }
         let closed = choices.iter().find_map(|choice| {
             let Choice { pool, span, .. } = choice;
-            Some(pool.beside(
-                choice.closed_in(self.side(&pool.space, span.family)?, span.first, span.last)?.1,
-            ))
+            Some(
+                pool.beside(
+                    choice
+                        .closed_in(
+                            self.family_index(&pool.space, span.family)?,
+                            span.first,
+                            span.last,
+                        )?
+                        .1,
+                ),
+            )
         });
         let parent = || Some(self.parent_of_choice(choices.last()?)?.spec.key.clone());
         let kept = closed.map(Shortage::Closed).or_else(|| self.reserved(&search, choices));
@@ -244,16 +252,18 @@ impl State {
     fn reserved(&self, search: &Search<'_, '_>, choices: &[Choice]) -> Option<Shortage> {
         let (mut all, mut owned, mut most) = (0_u128, 0_u128, None);
         for choice in choices {
-            let Some(side) = self.side(&choice.pool.space, choice.span.family) else { continue };
+            let Some(index) = self.family_index(&choice.pool.space, choice.span.family) else {
+                continue;
+            };
             let (first, last) = (choice.span.first, choice.span.last);
-            owned = owned.saturating_add(side.owned_in(first, last).into());
-            let before = side.reservation_over(first).filter(|one| number(one.spec.first) < first);
-            let inside = side.reservations.range(first..=last).map(|(_, inside)| inside);
+            owned = owned.saturating_add(index.owned_in(first, last).into());
+            let before = index.reservation_over(first).filter(|one| number(one.spec.first) < first);
+            let inside = index.reservations.range(first..=last).map(|(_, inside)| inside);
             let others = before.into_iter().chain(inside).take(LOOKED_AT);
             for one in others.filter(|one| !search.is_ours(one)) {
                 let (from, to) = (number(one.spec.first), number(one.spec.last));
                 let Some(part) = choice.span.intersection(from, to) else { continue };
-                let taken = side.taken.covered(part.first, part.last);
+                let taken = index.taken.covered(part.first, part.last);
                 let excluded = choice.exclude.covered(part.first, part.last);
                 let free = part.size().saturating_sub(taken).saturating_sub(excluded);
                 all = all.saturating_add(free);
@@ -277,8 +287,10 @@ impl State {
         let mut held: BTreeMap<NodeKey, usize> = BTreeMap::new();
         let mut left = LOOKED_AT;
         for choice in choices {
-            let Some(side) = self.side(&choice.pool.space, choice.span.family) else { continue };
-            let owners = side.owners.range(choice.span.first..=choice.span.last).take(left);
+            let Some(index) = self.family_index(&choice.pool.space, choice.span.family) else {
+                continue;
+            };
+            let owners = index.owners.range(choice.span.first..=choice.span.last).take(left);
             for (_, owner) in owners {
                 *held.entry(owner.attachment().node).or_default() += 1;
                 left -= 1;

@@ -29,8 +29,8 @@ impl State {
     /// How many subnets a pool has; `None` unless it is a parent.
     pub fn subnet_counts(&self, key: &PoolKey) -> Option<SubnetCounts> {
         let entry = self.pools.get(key)?;
-        let (parent, side) =
-            (Division::of(&entry.pool.spec)?, self.side(&key.space, entry.span.family)?);
+        let (parent, index) =
+            (Division::of(&entry.pool.spec)?, self.family_index(&key.space, entry.span.family)?);
         let bits = parent.last_index().count_ones();
         let mut all = Intervals::default();
         entry.parts().iter().for_each(|part| all.insert(part.first >> bits, part.last >> bits));
@@ -41,7 +41,7 @@ impl State {
         let networks = entry
             .parts()
             .into_iter()
-            .flat_map(|part| side.cidrs.within(parent.per_node.prefix, part));
+            .flat_map(|part| index.cidrs.within(parent.per_node.prefix, part));
         let saturated = |count: u128| count.try_into().unwrap_or(u64::MAX);
         Some(SubnetCounts {
             capacity: saturated(all.covered(0, u128::MAX)),
@@ -63,9 +63,9 @@ impl State {
             .pool(parent)
             .and_then(|it| it.spec.placement.per_node.as_ref())
             .map(|it| it.prefix);
-        let sides = self.side(&parent.space, net.family).zip(prefix).into_iter();
-        let names = sides
-            .flat_map(move |(side, prefix)| side.cidrs.within(prefix, net))
+        let indexes = self.family_index(&parent.space, net.family).zip(prefix).into_iter();
+        let names = indexes
+            .flat_map(move |(index, prefix)| index.cidrs.within(prefix, net))
             .flat_map(|it| it.names());
         names.filter(move |name| members.is_some_and(|members| members.contains(*name)))
     }
@@ -76,8 +76,10 @@ impl State {
         let indexes =
             self.spaces.get(space).filter(|it| !it.groups.is_empty() || !it.parents.is_empty());
         let Some(indexes) = indexes else { return Vec::new() };
-        let closing =
-            indexes.side(Family::of(address)).closed.within(number(address), number(address));
+        let closing = indexes
+            .family_index(Family::of(address))
+            .closed
+            .within(number(address), number(address));
         let parent = closing.map(|(.., name)| name).find(|name| indexes.parents.contains(*name));
         let outer = self
             .pool(&PoolKey { space: space.to_owned(), name: parent.unwrap_or(pool).to_owned() });

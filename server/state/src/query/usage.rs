@@ -89,17 +89,17 @@ impl State {
     /// The usage of a pool. Takes time for its exclusions and reservations, not for each allocation.
     pub fn usage(&self, key: &PoolKey) -> Option<PoolUsage> {
         let entry = self.pools.get(key)?;
-        let side = self.side(&key.space, entry.span.family)?;
-        Some(Measure::of(self, side, entry).block(entry.pool.spec.cidr))
+        let index = self.family_index(&key.space, entry.span.family)?;
+        Some(Measure::of(self, index, entry).block(entry.pool.spec.cidr))
     }
 
     /// The usage of a range, whose pool and space need not exist. Nothing counts as outside.
     pub(crate) fn usage_in(&self, space: &str, span: Span, exclude: &Intervals) -> PoolUsage {
         let empty = Space::default();
-        let side = self.spaces.get(space).unwrap_or(&empty).side(span.family);
-        let usable = self.capacity_spans(side, span, exclude);
-        Measure { side, usable: Vec::new(), parent: None }
-            .divide(&usable, &Taken::of(side, &usable))
+        let index = self.spaces.get(space).unwrap_or(&empty).family_index(span.family);
+        let usable = self.capacity_spans(index, span, exclude);
+        Measure { index, usable: Vec::new(), parent: None }
+            .divide(&usable, &Taken::of(index, &usable))
     }
 
     /// The ranges of a pool that are in use, the fullest first. One that is like the pool is left out.
@@ -131,12 +131,12 @@ impl State {
     pub fn map(&self, key: &PoolKey, part: IpNet, most: u32) -> Option<Vec<(IpNet, PoolUsage)>> {
         let entry = self.pools.get(key).filter(|entry| entry.pool.spec.cidr.contains(&part))?;
         let Span { family, first, .. } = Span::of_net(part);
-        let side = self.side(&key.space, family)?;
-        let measure = Measure::of(self, side, entry);
+        let index = self.family_index(&key.space, family)?;
+        let measure = Measure::of(self, index, entry);
         let bits = u8::try_from(most.checked_ilog2()?).ok()?.min(family.bits() - part.prefix_len());
         let length = part.prefix_len() + bits;
-        let block = |index: u128| {
-            let offset = index.checked_shl((family.bits() - length).into()).unwrap_or(0);
+        let block = |position: u128| {
+            let offset = position.checked_shl((family.bits() - length).into()).unwrap_or(0);
             let block = IpNet::new(family.address(first + offset), length).ok()?;
             Some((block, measure.block(block)))
         };
@@ -151,10 +151,10 @@ impl State {
         wall_ms: u64,
     ) -> Option<(IpAddr, Arc<Allocation>)> {
         let Span { family, first, last } = Span::of_net(block);
-        let side = self.side(space, family)?;
-        side.owners.range(first..=last).take(SAMPLED).find_map(|(number, _)| {
+        let index = self.family_index(space, family)?;
+        index.owners.range(first..=last).take(SAMPLED).find_map(|(number, _)| {
             let owner =
-                side.all_owners(number).find(|owner| owner.made_wall_ms() <= Some(wall_ms))?;
+                index.all_owners(number).find(|owner| owner.made_wall_ms() <= Some(wall_ms))?;
             Some((family.address(number), owner.unpack()))
         })
     }
@@ -162,18 +162,20 @@ impl State {
     /// How many more owners than addresses in use a block has.
     pub fn further_owners(&self, space: &str, block: IpNet) -> u64 {
         let Span { family, first, last } = Span::of_net(block);
-        let shared =
-            self.side(space, family).into_iter().flat_map(|side| side.shared.range(first..=last));
+        let shared = self
+            .family_index(space, family)
+            .into_iter()
+            .flat_map(|index| index.shared.range(first..=last));
         shared.map(|(_, owners)| owners.len() as u64 - 1).sum()
     }
 
     /// The addresses that a pool may hand out, in order.
-    fn capacity_spans(&self, side: &FamilyIndex, span: Span, exclude: &Intervals) -> Vec<Span> {
+    fn capacity_spans(&self, index: &FamilyIndex, span: Span, exclude: &Intervals) -> Vec<Span> {
         if span.size() == 0 {
             return Vec::new();
         }
         let mut blocked = exclude.clone();
-        for router in self.routers_in(side, span) {
+        for router in self.routers_in(index, span) {
             blocked.insert(router, router);
         }
         without(span, blocked.iter())
@@ -182,7 +184,7 @@ impl State {
 
 /// Counts the addresses of a pool.
 struct Measure<'a> {
-    side: &'a FamilyIndex,
+    index: &'a FamilyIndex,
     /// What the pool may hand out, in order.
     usable: Vec<Span>,
     /// Set for a parent. Of `usable`, only the indexes that its subnets hand out are capacity.
@@ -190,29 +192,29 @@ struct Measure<'a> {
 }
 
 impl<'a> Measure<'a> {
-    fn of(state: &State, side: &'a FamilyIndex, entry: &'a PoolEntry) -> Measure<'a> {
+    fn of(state: &State, index: &'a FamilyIndex, entry: &'a PoolEntry) -> Measure<'a> {
         let parent = Division::of(&entry.pool.spec);
         let usable = match parent {
             Some(_) => entry.parts(),
-            None => state.capacity_spans(side, entry.span, &state.exclusions_of(entry)),
+            None => state.capacity_spans(index, entry.span, &state.exclusions_of(entry)),
         };
-        Measure { side, usable, parent }
+        Measure { index, usable, parent }
     }
 
     /// The usage of one block.
     fn block(&self, block: IpNet) -> PoolUsage {
-        let Measure { side, usable, .. } = self;
+        let Measure { index, usable, .. } = self;
         let net = Span::of_net(block);
         let usable = usable[usable.partition_point(|part| part.last < net.first)..].iter();
         let usable: Vec<Span> =
             usable.map_while(|part| part.intersection(net.first, net.last)).collect();
         let others = without(net, usable.iter().map(|part| (part.first, part.last)));
         // A pool's network has counters, so only the smaller of its two parts has to be searched.
-        let (inside, outside) = match side.cidrs.get(block.prefix_len(), net) {
-            None => (Taken::of(side, &usable), Taken::of(side, &others)),
+        let (inside, outside) = match index.cidrs.get(block.prefix_len(), net) {
+            None => (Taken::of(index, &usable), Taken::of(index, &others)),
             Some(counted) => {
                 let is_small = size(&usable) < net.size() / 2;
-                let small = Taken::of(side, if is_small { &usable } else { &others });
+                let small = Taken::of(index, if is_small { &usable } else { &others });
                 let large = Taken {
                     owned: counted.allocated.saturating_sub(small.owned),
                     cooling: (counted.cooling.len() as u64).saturating_sub(small.cooling),
@@ -225,12 +227,12 @@ impl<'a> Measure<'a> {
 
     /// Divides a capacity into its parts.
     fn divide(&self, usable: &[Span], inside: &Taken) -> PoolUsage {
-        let side = self.side;
+        let index = self.index;
         let size =
             |parts| self.parent.map_or_else(|| size(parts), |parent| parent.capacity_in(parts));
         let capacity = size(usable);
-        let kept: Vec<Span> = usable.iter().flat_map(|part| reserved_in(side, *part)).collect();
-        let of_kept = Taken::of(side, &kept);
+        let kept: Vec<Span> = usable.iter().flat_map(|part| reserved_in(index, *part)).collect();
+        let of_kept = Taken::of(index, &kept);
         let reserved = size(&kept).saturating_sub(of_kept.owned.into());
         let (used, cooling) = (inside.owned, inside.cooling.saturating_sub(of_kept.cooling));
         let free = capacity.saturating_sub(reserved).saturating_sub((used + cooling).into());
@@ -245,10 +247,10 @@ struct Taken {
 }
 
 impl Taken {
-    fn of(side: &FamilyIndex, parts: &[Span]) -> Taken {
-        let cooling = |part: &Span| side.cooling.range(part.first..=part.last).count() as u64;
+    fn of(index: &FamilyIndex, parts: &[Span]) -> Taken {
+        let cooling = |part: &Span| index.cooling.range(part.first..=part.last).count() as u64;
         let cooling = parts.iter().map(cooling).sum();
-        let taken: u128 = parts.iter().map(|part| side.taken.covered(part.first, part.last)).sum();
+        let taken: u128 = parts.iter().map(|part| index.taken.covered(part.first, part.last)).sum();
         Taken { owned: u64::try_from(taken).unwrap_or(u64::MAX).saturating_sub(cooling), cooling }
     }
 }
@@ -258,8 +260,8 @@ fn size(parts: &[Span]) -> u128 {
 }
 
 /// The reserved parts of a span that is not empty.
-fn reserved_in(side: &FamilyIndex, span: Span) -> impl Iterator<Item = Span> {
-    let before = side.reservations.range(..span.first).next_back();
-    let reservations = before.into_iter().chain(side.reservations.range(span.first..=span.last));
+fn reserved_in(index: &FamilyIndex, span: Span) -> impl Iterator<Item = Span> {
+    let before = index.reservations.range(..span.first).next_back();
+    let reservations = before.into_iter().chain(index.reservations.range(span.first..=span.last));
     reservations.filter_map(move |(first, kept)| span.intersection(*first, number(kept.spec.last)))
 }

@@ -21,6 +21,7 @@ use crate::model::record::{Allocation, Assigned};
 use crate::model::types::{AttachmentKey, Dns, Kept, Pod, PoolKey};
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::adds as recovery;
 
 /// Most allocations of one virtual machine that count: the newest ones.
 pub(crate) const MAX_LAUNCHERS: usize = 64;
@@ -130,11 +131,7 @@ impl Launchers {
 
     /// What a new interface keeps: the addresses of the other pods in its networks. Of a pod with an
     /// interface of the same name, only that one counts.
-    fn inheritance(
-        &self,
-        of: &AttachmentKey,
-        is_near: impl Fn(&Assigned) -> bool,
-    ) -> Vec<Assigned> {
+    fn to_keep(&self, of: &AttachmentKey, is_near: impl Fn(&Assigned) -> bool) -> Vec<Assigned> {
         let counts = |other: &&Arc<Allocation>| {
             let is_namesake = |one: &Arc<Allocation>| {
                 is_same_container(&one.attachment, &other.attachment)
@@ -164,13 +161,12 @@ impl Launchers {
 
 impl Apply<'_> {
     /// Adds the addresses of the other launcher pods to a new allocation.
-    pub(crate) fn inherit(&self, new: &mut Allocation, request: &Allocate) {
+    pub(crate) fn add_kept_addresses(&self, new: &mut Allocation, request: &Allocate) {
         let mut launchers = self.state.launchers_around(&new.attachment, &new.pod);
-        // In a recovery, the addresses of the others may belong to other pods by now.
-        launchers.others.retain(|other| self.state.wins_conflicts(other));
+        launchers.others.retain(|other| recovery::may_keep_from(self.state, other));
         // Limits do not count: the guest takes its address along to another rack.
         let is_near = |held: &Assigned| self.state.is_asked_for(request, held);
-        for held in launchers.inheritance(&new.attachment, is_near) {
+        for held in launchers.to_keep(&new.attachment, is_near) {
             if has_room(new, &held) && self.state.may_keep(new, &held) {
                 new.addresses.push(held);
             }
@@ -191,7 +187,7 @@ impl Apply<'_> {
         }
         drop(owners);
         let mut held = as_kept(ended, held);
-        if state.cluster.recovering.is_some() && state.must_be_spare(&heirs, &held) {
+        if recovery::may_lack_pods(state) && state.must_be_spare(&heirs, &held) {
             held.kept = Some(Kept::Spare);
         }
         self.keep(heirs, held)
@@ -217,7 +213,7 @@ impl Apply<'_> {
     /// Gives the addresses that wait for virtual machines to the launcher pods that run. They began
     /// to wait below cluster version 3. In a recovery they may still turn out to be those of other pods.
     pub(crate) fn keep_cooling_addresses(&mut self) {
-        if self.state.cluster.recovering.is_some() {
+        if recovery::may_lack_pods(self.state) {
             return;
         }
         let vms: Vec<_> = self.state.allocations.vms().cloned().collect();
@@ -228,7 +224,7 @@ impl Apply<'_> {
     /// whose source has ended before this one was found.
     pub(crate) fn keep_for_found(&mut self, attachment: &AttachmentKey, pod: &Pod) {
         if let Some(vm) = self.state.vm(attachment, pod)
-            && self.state.cluster.recovering.is_none()
+            && !recovery::may_lack_pods(self.state)
         {
             self.keep_cooling_addresses_of(&vm);
         }
@@ -271,10 +267,10 @@ impl Apply<'_> {
             return;
         }
         let identity = vm.identity();
-        let cooling: Vec<(String, IpAddr)> = (self.state.sides())
-            .flat_map(|(space, family, side)| {
-                let all = side.all_cooling_for(&identity);
-                let all = all.filter(|number| !side.gateways.contains_key(number));
+        let cooling: Vec<(String, IpAddr)> = (self.state.family_indexes())
+            .flat_map(|(space, family, index)| {
+                let all = index.all_cooling_for(&identity);
+                let all = all.filter(|number| !index.gateways.contains_key(number));
                 all.map(move |number| (space.to_owned(), family.address(number)))
             })
             .collect();

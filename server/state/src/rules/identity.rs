@@ -8,7 +8,7 @@ use quorate_proto::identity::{Identity, LAUNCHER_PREFIX, Origin, is_cut};
 use crate::index::packed::Packed;
 use crate::index::state::State;
 use crate::index::vm::{Vm, is_same_interface, returning};
-use crate::model::record::{Allocation, Cooling, Rank};
+use crate::model::record::{Allocation, Rank, Waiter};
 use crate::model::types::{AttachmentKey, Pod};
 use crate::model::version::Rule;
 
@@ -52,19 +52,11 @@ impl State {
         Some(format!("{}/{}/{}", attachment.node.cluster, pod.namespace, identity.name))
     }
 
-    /// `CLUSTER/NAMESPACE/NAME` for which a cooling address waits.
-    pub fn waits_for<'a>(&self, cooling: &'a Cooling) -> Option<&'a str> {
-        Some(cooling.waiter.as_str()).filter(|text| self.reads_as_identity(text))
-    }
-
-    /// The uid under which a pod finds its cooling addresses. Uids and identities share a field, so
-    /// a uid that could be taken for an identity counts as none. Kubernetes makes no such uids.
+    /// The uid under which a pod finds its cooling addresses. One that would be [stored](Waiter::stored) like an
+    /// identity counts as none.
     pub(crate) fn usable_uid<'a>(&self, pod: &'a Pod) -> &'a str {
-        if self.reads_as_identity(&pod.uid) { "" } else { &pod.uid }
-    }
-
-    fn reads_as_identity(&self, text: &str) -> bool {
-        self.follows(Rule::Identities) && text.matches('/').nth(1).is_some()
+        let is_unusable = self.follows(Rule::Identities) && Waiter::reads_as_identity(&pod.uid);
+        if is_unusable { "" } else { &pod.uid }
     }
 
     /// The identities of the reservations that fit a pod: its name and its identity, each with and

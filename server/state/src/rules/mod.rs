@@ -7,6 +7,7 @@
 //! - `imports`: addresses from another plugin, and the ranges that are shared with it.
 //! - `access`: the certificates of nodes, and revocations.
 //! - `recovery`: a cluster that has lost allocations which its nodes still know.
+//! - `reported`: the pool of an address that an import or a recovery records.
 
 mod access;
 pub(crate) mod allocate;
@@ -20,6 +21,7 @@ mod planted;
 mod pools;
 pub(crate) mod recovery;
 pub(crate) mod release;
+mod reported;
 mod subnets;
 #[cfg(test)]
 mod tests;

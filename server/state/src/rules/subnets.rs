@@ -111,8 +111,8 @@ impl State {
     pub(crate) fn has_owners(&self, key: &PoolKey) -> bool {
         let Some(pool) = self.pool(key) else { return false };
         let Span { family, first, last } = Span::of_net(pool.spec.cidr);
-        self.side(&key.space, family)
-            .is_some_and(|side| side.owners.range(first..=last).next().is_some())
+        self.family_index(&key.space, family)
+            .is_some_and(|index| index.owners.range(first..=last).next().is_some())
     }
 
     /// The nodes whose reported pods use the network of a pool, first the one that should have it as a
@@ -144,8 +144,8 @@ impl State {
         let expected = spec.gateway.or(parent.spec.gateway);
         spec.gateway = self.reported_gateway(&spec, node, expected).or(spec.gateway);
         let new = Pool::of(spec);
-        let side = self.side(&pool.spec.key.space, Span::of_net(pool.spec.cidr).family)?;
-        kept_out(&new).is_none_or(|it| side.owners.get(number(it)).is_none()).then_some(new.spec)
+        let index = self.family_index(&pool.spec.key.space, Span::of_net(pool.spec.cidr).family)?;
+        kept_out(&new).is_none_or(|it| index.owners.get(number(it)).is_none()).then_some(new.spec)
     }
 
     /// In a recovery: the gateway that the reported pods of a node have in a subnet, unless some have the
@@ -191,10 +191,10 @@ impl State {
         parent: Division<'_>,
     ) -> impl Iterator<Item = &PoolEntry> {
         let PoolSpec { key, cidr, .. } = parent.spec;
-        let side = self.side(&key.space, Span::of_net(*cidr).family);
-        let names = side
+        let index = self.family_index(&key.space, Span::of_net(*cidr).family);
+        let names = index
             .into_iter()
-            .flat_map(|side| side.cidrs.overlapping(*cidr))
+            .flat_map(|index| index.cidrs.overlapping(*cidr))
             .flat_map(|it| it.names());
         let entries = names.filter_map(|name| self.pools.get(&key.beside(name)));
         let wanted = entries.filter(|entry| {
@@ -210,7 +210,7 @@ impl State {
     pub(crate) fn next_subnet(&self, parent: &PoolEntry, node: &NodeKey) -> Option<PoolEntry> {
         let division = Division::of(&parent.pool.spec)?;
         let Span { family, mut first, last } = parent.span;
-        let side = self.side(&division.spec.key.space, family)?;
+        let index = self.family_index(&division.spec.key.space, family)?;
         let (prefix, mask) = (division.per_node.prefix, division.last_index());
         while first <= last {
             let net = Span { family, first, last: first | mask };
@@ -218,8 +218,8 @@ impl State {
             // An exclusion may end inside a later subnet, whose other addresses can be used.
             let excluded =
                 excluded.map(|end| if end & mask == mask { end } else { (end & !mask) - 1 });
-            let used = excluded.or_else(|| used_up_to(side, division, net));
-            planted!(AssignsIdleSubnet => let used = side.owners.range(first..=net.last).next().map(|_| first));
+            let used = excluded.or_else(|| used_up_to(index, division, net));
+            planted!(AssignsIdleSubnet => let used = index.owners.range(first..=net.last).next().map(|_| first));
             if used.is_none() {
                 let cidr = IpNet::new(family.address(first), prefix).ok()?;
                 let entry = PoolEntry::of(division.subnet(cidr, Some(node)), Some(division));
@@ -227,7 +227,7 @@ impl State {
                 kept_out(&entry.pool)
                     .into_iter()
                     .for_each(|it| exclude.insert(number(it), number(it)));
-                if self.capacity(entry.span, &exclude, Some(side)) > 0 {
+                if self.capacity(entry.span, &exclude, Some(index)) > 0 {
                     return Some(entry);
                 }
             }
@@ -239,14 +239,15 @@ impl State {
 
 /// If a pool, an owner, a reservation or a handover has a part of a subnet: a number up to which all
 /// subnets are in use. Pools that contain the whole parent do not count.
-fn used_up_to(side: &FamilyIndex, parent: Division<'_>, net: Span) -> Option<u128> {
+fn used_up_to(index: &FamilyIndex, parent: Division<'_>, net: Span) -> Option<u128> {
     let Span { first, last, .. } = net;
-    (side.cidrs.taken_up_to(net, parent.spec.cidr.prefix_len()))
-        .or_else(|| side.owners.range(first..=last).next().map(|_| last))
-        .or_else(|| side.reservation_in(first, last).map(|kept| number(kept.spec.last)))
+    (index.cidrs.taken_up_to(net, parent.spec.cidr.prefix_len()))
+        .or_else(|| index.owners.range(first..=last).next().map(|_| last))
+        .or_else(|| index.reservation_in(first, last).map(|kept| number(kept.spec.last)))
         .or_else(|| {
-            side.handovers
+            index
+                .handovers
                 .closing(first, last)
-                .map(|_| side.handovers.closed_up_to(first).unwrap_or(last))
+                .map(|_| index.handovers.closed_up_to(first).unwrap_or(last))
         })
 }

@@ -143,11 +143,11 @@ fn ask(address: SocketAddr) -> io::Result<HealthReport> {
     stream.write_all(request.as_bytes())?;
     let mut answer = String::new();
     stream.take(MAX_ANSWER).read_to_string(&mut answer)?;
-    let foreign =
+    let other_program =
         || io::Error::new(io::ErrorKind::InvalidData, "another program answers at this address");
-    let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(foreign)?;
+    let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(other_program)?;
     if !head.starts_with("HTTP/1.1 200 ") {
-        return Err(foreign());
+        return Err(other_program());
     }
-    serde_json::from_str(body).map_err(|_not_ours| foreign())
+    serde_json::from_str(body).map_err(|_not_ours| other_program())
 }

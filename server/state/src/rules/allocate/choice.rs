@@ -11,7 +11,7 @@ use crate::index::intervals::{Intervals, exclusions};
 use crate::index::pools::PoolEntry;
 use crate::index::space::{FamilyIndex, kept_out};
 use crate::index::state::State;
-use crate::model::command::{Allocate, InlineRange, PoolChoice, ReportedAddress};
+use crate::model::command::{Allocate, InlineRange, PoolChoice};
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::Refusal;
 use crate::model::range::{Bounds, check_exclusions, usable_span};
@@ -63,12 +63,12 @@ impl Choice {
     /// part, and the name of that pool.
     pub(crate) fn closed_in<'a>(
         &self,
-        side: &'a FamilyIndex,
+        index: &'a FamilyIndex,
         first: u128,
         last: u128,
     ) -> Option<(u128, &'a str)> {
         planted!(LeavesLimitsOpen => return None);
-        let mut parts = side.closed.within(first, last).map(|(_, last, pool)| (last, pool));
+        let mut parts = index.closed.within(first, last).map(|(_, last, pool)| (last, pool));
         parts.find(|(_, pool)| !self.opens.iter().any(|open| open == pool))
     }
 
@@ -88,10 +88,10 @@ pub(crate) struct Inline {
 impl State {
     /// Numbers of addresses in use and of cooling ones in a range, without its exclusions.
     pub(crate) fn taken_in(&self, space: &str, span: Span, exclude: &Intervals) -> (u64, u64) {
-        let side = self.side(space, span.family).filter(|_| span.first <= span.last);
-        let Some(side) = side else { return (0, 0) };
+        let index = self.family_index(space, span.family).filter(|_| span.first <= span.last);
+        let Some(index) = index else { return (0, 0) };
         let count = |Span { first, last, .. }| {
-            (side.owned_in(first, last), side.cooling.range(first..=last).map(|_| 1).sum::<u64>())
+            (index.owned_in(first, last), index.cooling.range(first..=last).map(|_| 1).sum::<u64>())
         };
         let excluded = exclude.iter().filter_map(|(first, last)| span.intersection(first, last));
         excluded.map(count).fold(count(span), |all, part| (all.0 - part.0, all.1 - part.1))
@@ -116,31 +116,6 @@ impl State {
         };
         let gateway = choice.inline.as_ref().and_then(|inline| inline.gateway).or_else(of_pool);
         gateway.filter(|gateway| Family::of(*gateway) == choice.span.family)
-    }
-
-    /// The stored pool of the address's network, or the one that an inline range would create.
-    /// `None` for a gateway, which cannot have an owner.
-    pub(crate) fn network_of(&self, reported: &ReportedAddress) -> Option<Choice> {
-        let address = reported.address.addr();
-        let side = self.side(&reported.space, Family::of(address));
-        if side.is_some_and(|side| side.gateways.contains_key(&number(address))) {
-            return None;
-        }
-        let of = |whole_prefix| {
-            let range = InlineRange {
-                whole_prefix,
-                lenient: true,
-                ..InlineRange::of(reported.address.trunc())
-            };
-            let choice = self.any_for_range(&reported.space, &range).ok();
-            choice.filter(|choice| choice.can_hold(address))
-        };
-        of(false).or_else(|| of(true))
-    }
-
-    /// Whether an address can have an owner. The gateway of a pool cannot.
-    pub(crate) fn can_be_owned(&self, reported: &ReportedAddress) -> bool {
-        self.network_of(reported).is_some()
     }
 
     /// The existing pool or group that a choice refers to.

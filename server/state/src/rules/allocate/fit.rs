@@ -251,8 +251,9 @@ impl State {
     ) -> (PoolKey, Vec<&PoolEntry>) {
         let (cidr, net) = (range.cidr.trunc(), Span::of_net(range.cidr));
         let own = PoolKey { space: space.to_owned(), name: cidr.to_string() };
-        let stored =
-            self.side(space, net.family).and_then(|side| side.cidrs.get(cidr.prefix_len(), net));
+        let stored = self
+            .family_index(space, net.family)
+            .and_then(|index| index.cidrs.get(cidr.prefix_len(), net));
         let mut names: Vec<_> = stored.into_iter().flat_map(|cidr| cidr.names()).collect();
         names.sort_unstable_by_key(|name| (*name != own.name, *name));
         let entry = |name: &str| {

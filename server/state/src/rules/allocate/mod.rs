@@ -148,7 +148,7 @@ impl Apply<'_> {
             origin: Origin::Given,
             has_returned,
         };
-        self.inherit(&mut allocation, request);
+        self.add_kept_addresses(&mut allocation, request);
         let allocation = Arc::new(allocation);
         self.store(&allocation);
         self.record_ranges(&attachment.network, &slots);
@@ -229,10 +229,11 @@ fn returns_to(state: &State, request: &Allocate, pick: &Pick<'_>) -> bool {
     if !state.follows(Rule::RanksCooling) || !state.is_numbered(pod) {
         return false;
     }
-    let Some(Hold::Cooling(cooling)) = state.hold(&pick.choice.pool.space, pick.address) else {
+    let Some(Hold::Waiting { identity, .. }) = state.hold(&pick.choice.pool.space, pick.address)
+    else {
         return false;
     };
-    state.waits_for(&cooling) == state.returning_identity(attachment, pod).as_deref()
+    Some(identity) == state.returning_identity(attachment, pod)
 }
 
 /// Picks addresses that the pod has not got from another sandbox or launcher pod. `fits` is the
@@ -265,8 +266,8 @@ pub(crate) fn of_other_launcher<'a>(
 
 /// Whether no other pool closes the address to the choice.
 fn is_open(state: &State, Pick { choice, address }: &Pick<'_>) -> bool {
-    let side = state.side(&choice.pool.space, choice.span.family);
-    side.is_none_or(|side| choice.closed_in(side, number(*address), number(*address)).is_none())
+    let index = state.family_index(&choice.pool.space, choice.span.family);
+    index.is_none_or(|index| choice.closed_in(index, number(*address), number(*address)).is_none())
 }
 
 /// Refuses the target of a migration if only limits keep it from the addresses of its virtual machine.

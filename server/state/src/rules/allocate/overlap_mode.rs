@@ -86,8 +86,8 @@ impl State {
     /// A pool with exactly this network whose addresses are in use, and how many are.
     fn giving_over(&self, space: &str, cidr: IpNet) -> Option<(PoolKey, u64)> {
         let span = Span::of_net(cidr);
-        let side = self.side(space, Family::of(cidr.addr()))?;
-        let names: BTreeSet<&str> = side.cidrs.get(cidr.prefix_len(), span)?.names().collect();
+        let index = self.family_index(space, Family::of(cidr.addr()))?;
+        let names: BTreeSet<&str> = index.cidrs.get(cidr.prefix_len(), span)?.names().collect();
         names.into_iter().find_map(|name| {
             let pool = PoolKey { space: space.to_owned(), name: name.to_owned() };
             let allocated = self.allocations.given(&pool);

@@ -98,8 +98,8 @@ impl<'s, 'a> Search<'s, 'a> {
         }
     }
 
-    fn side(&self, choice: &Choice) -> Option<&'s FamilyIndex> {
-        self.state.side(&choice.pool.space, choice.span.family)
+    fn family_index(&self, choice: &Choice) -> Option<&'s FamilyIndex> {
+        self.state.family_index(&choice.pool.space, choice.span.family)
     }
 
     fn take(&mut self, choice: &'a Choice, address: IpAddr) -> Pick<'a> {
@@ -133,8 +133,8 @@ impl<'s, 'a> Search<'s, 'a> {
         if choice.disabled {
             return Err(self.exhausted(slot, std::slice::from_ref(choice)));
         }
-        let side = self.side(choice);
-        if self.is_router(side, address) {
+        let index = self.family_index(choice);
+        if self.is_router(index, address) {
             return Err(Refusal::AddressIsGateway(address));
         }
         if self.picked.contains(&address) {
@@ -150,32 +150,32 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     /// Whether an address is a gateway or next hop of this request, of a pool or of an allocation.
-    fn is_router(&self, side: Option<&FamilyIndex>, address: IpAddr) -> bool {
-        let may_be_pod = || side.is_some_and(|side| side.may_be_router_pod(number(address)));
+    fn is_router(&self, index: Option<&FamilyIndex>, address: IpAddr) -> bool {
+        let may_be_pod = || index.is_some_and(|index| index.may_be_router_pod(number(address)));
         self.gateways.contains(&address)
-            || side.is_some_and(|side| self.state.keeps_out(side, number(address)))
+            || index.is_some_and(|index| self.state.keeps_out(index, number(address)))
             || (self.routers.contains(&address) && !may_be_pod())
     }
 
     /// The owner, handover, pool or reservation that keeps an address from this request.
     fn hold(&self, choice: &Choice, address: IpAddr) -> Option<Hold> {
-        let side = self.side(choice)?;
-        if let Some(owner) = side.owners.get(number(address))
+        let index = self.family_index(choice)?;
+        if let Some(owner) = index.owners.get(number(address))
             && !self.state.is_only_kept(self.request, &choice.pool.space, address)
         {
             return Some(Hold::Owned(owner.unpack()));
         }
-        if self.state.is_inner_end(side, choice.cidr, number(address)) {
+        if self.state.is_inner_end(index, choice.cidr, number(address)) {
             return Some(Hold::network_end(number(address)));
         }
-        if let Some(handover) = side.handovers.closing(number(address), number(address)) {
+        if let Some(handover) = index.handovers.closing(number(address), number(address)) {
             return Some(Hold::Handover(Arc::clone(handover)));
         }
-        if let Some((_, pool)) = choice.closed_in(side, number(address), number(address)) {
+        if let Some((_, pool)) = choice.closed_in(index, number(address), number(address)) {
             return Some(Hold::Limited(pool.to_owned()));
         }
-        let reservation = side.reservation_over(number(address))?;
-        (!self.is_ours(reservation)).then(|| Hold::Reserved(Arc::clone(reservation)))
+        let reservation = index.reservation_over(number(address))?;
+        (!self.is_ours(reservation)).then(|| Hold::reservation(reservation, address))
     }
 
     pub(crate) fn is_ours(&self, reservation: &Reservation) -> bool {
@@ -186,7 +186,7 @@ impl<'s, 'a> Search<'s, 'a> {
     pub(crate) fn pick_free(&mut self, choices: &'a [Choice]) -> Option<Pick<'a>> {
         let waiting = self.waiting(choices);
         let is_reserved = |(choice, number): &(&Choice, u128)| {
-            self.side(choice).is_some_and(|side| side.reservation_over(*number).is_some())
+            self.family_index(choice).is_some_and(|index| index.reservation_over(*number).is_some())
         };
         // Of several reserved addresses, the pod gets the one that it had.
         let (choice, number) = waiting
@@ -224,7 +224,7 @@ impl<'s, 'a> Search<'s, 'a> {
         }
         let part = choice.span.intersection(number(spec.first), number(spec.last))?;
         let free = self.next_free(choice, part.first, part.last).number;
-        let cooling = self.side(choice)?.cooling.range(part.first..=part.last);
+        let cooling = self.family_index(choice)?.cooling.range(part.first..=part.last);
         let cooling =
             cooling.map(|(number, _)| *number).find(|number| self.allows(choice, *number));
         free.into_iter().chain(cooling).min()
@@ -241,7 +241,7 @@ impl<'s, 'a> Search<'s, 'a> {
             return None;
         }
         let newest = choices.iter().filter_map(|choice| {
-            let mut cooling = self.side(choice)?.cooling_for(&identity, &attachment.ifname);
+            let mut cooling = self.family_index(choice)?.cooling_for(&identity, &attachment.ifname);
             Some((choice, cooling.find(|(_, number)| self.allows(choice, *number))?))
         });
         newest
@@ -269,7 +269,8 @@ impl<'s, 'a> Search<'s, 'a> {
     fn released_by_requester(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
         let Allocate { attachment, pod, .. } = self.request;
         choices.iter().find_map(|choice| {
-            let released = self.side(choice)?.released_by(attachment, self.state.usable_uid(pod));
+            let released =
+                self.family_index(choice)?.released_by(attachment, self.state.usable_uid(pod));
             let number = released.into_iter().find(|number| self.allows(choice, *number))?;
             Some((choice, number))
         })
@@ -308,7 +309,7 @@ impl<'s, 'a> Search<'s, 'a> {
     /// Whether one of the first `looked_at` cooling addresses of a choice will be available to this
     /// request.
     pub(crate) fn has_cooling(&self, choice: &Choice, looked_at: usize) -> bool {
-        let cooling = self.side(choice).map(|side| &side.cooling);
+        let cooling = self.family_index(choice).map(|index| &index.cooling);
         let cooling =
             cooling.into_iter().flat_map(|all| all.range(choice.span.first..=choice.span.last));
         cooling.take(looked_at).any(|(number, _)| self.allows(choice, *number))
@@ -327,14 +328,14 @@ impl<'s, 'a> Search<'s, 'a> {
     }
 
     fn longest_released_of(&self, choice: &Choice) -> Option<CoolingKey> {
-        let side = self.side(choice).filter(|_| !choice.disabled)?;
+        let index = self.family_index(choice).filter(|_| !choice.disabled)?;
         let is_allowed = |(_, _, number): &CoolingKey| self.allows(choice, *number);
         let net = Span::of_net(choice.cidr);
-        if let Some(cidr) = side.cidrs.get(choice.cidr.prefix_len(), net) {
+        if let Some(cidr) = index.cidrs.get(choice.cidr.prefix_len(), net) {
             return cidr.cooling.iter().copied().find(is_allowed);
         }
         // No pool with this network exists yet, so there is no index.
-        let cooling = side.cooling.range(choice.span.first..=choice.span.last);
+        let cooling = index.cooling.range(choice.span.first..=choice.span.last);
         cooling.map(|(number, it)| (it.rank, it.released, *number)).filter(is_allowed).min()
     }
 
@@ -355,21 +356,21 @@ impl<'s, 'a> Search<'s, 'a> {
             return Some(last);
         }
         let address = choice.span.family.address(number);
-        let side = self.side(choice);
-        if self.picked.contains(&address) || self.is_router(side, address) {
+        let index = self.family_index(choice);
+        if self.picked.contains(&address) || self.is_router(index, address) {
             return Some(number);
         }
-        let side = side?;
-        if self.state.is_inner_end(side, choice.cidr, number) {
+        let index = index?;
+        if self.state.is_inner_end(index, choice.cidr, number) {
             return Some(number);
         }
-        if let Some(last) = side.handovers.closed_up_to(number) {
+        if let Some(last) = index.handovers.closed_up_to(number) {
             return Some(last);
         }
-        if let Some((last, _)) = choice.closed_in(side, number, number) {
+        if let Some((last, _)) = choice.closed_in(index, number, number) {
             return Some(last);
         }
-        let reservation = side.reservation_over(number)?;
+        let reservation = index.reservation_over(number)?;
         (!self.is_ours(reservation)).then(|| crate::model::number::number(reservation.spec.last))
     }
 
@@ -384,11 +385,11 @@ impl<'s, 'a> Search<'s, 'a> {
 
     /// The lowest free number in a part of a choice's range.
     fn next_free(&self, choice: &Choice, first: u128, last: u128) -> NextFree {
-        let side = self.side(choice);
+        let index = self.family_index(choice);
         let mut next = Some(first);
         let mut jumps = 0;
         while let Some(number) = next.filter(|number| *number <= last) {
-            let taken = side.and_then(|side| side.taken.last_of(number));
+            let taken = index.and_then(|index| index.taken.last_of(number));
             let taken = taken.and_then(|last| self.up_to_due(choice, number, last));
             match taken.or_else(|| self.blocked_up_to(choice, number)) {
                 None => return NextFree { number: Some(number), jumps },
@@ -431,7 +432,7 @@ impl<'s, 'a> Search<'s, 'a> {
     fn count(&self, choice: &Choice) -> PoolCounters {
         let exclude = self.exclusions(choice);
         let (allocated, cooling) = self.state.taken_in(&choice.pool.space, choice.span, &exclude);
-        let capacity = self.state.capacity(choice.span, &exclude, self.side(choice));
+        let capacity = self.state.capacity(choice.span, &exclude, self.family_index(choice));
         PoolCounters { capacity, allocated, cooling }
     }
 

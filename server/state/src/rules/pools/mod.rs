@@ -225,8 +225,8 @@ impl State {
         let before = self.pool(key).map(|old| next_hops(old)).unwrap_or_default();
         let new_hops = hops.difference(&before).copied();
         for address in kept_out(pool).into_iter().chain(new_hops) {
-            let side = self.side(&key.space, Family::of(address));
-            if let Some(owner) = side.and_then(|side| side.owners.get(number(address))) {
+            let index = self.family_index(&key.space, Family::of(address));
+            if let Some(owner) = index.and_then(|index| index.owners.get(number(address))) {
                 let holder = owner.unpack().attachment.to_string();
                 return Err(Refusal::GatewayInUse { address, holder });
             }

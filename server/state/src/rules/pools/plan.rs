@@ -177,9 +177,11 @@ impl State {
     fn reservations_touching(&self, sorted: &[&ReservationSpec]) -> Vec<&Arc<Reservation>> {
         let mut found: Vec<&Arc<Reservation>> = Vec::new();
         for spec in sorted {
-            let Some(side) = self.side(&spec.space, Family::of(spec.first)) else { continue };
+            let Some(index) = self.family_index(&spec.space, Family::of(spec.first)) else {
+                continue;
+            };
             let (first, last) = (number(spec.first), number(spec.last));
-            let over = side.reservation_over(first).map(|one| number(one.spec.first));
+            let over = index.reservation_over(first).map(|one| number(one.spec.first));
             // Declared ones may overlap each other. No stored one is visited twice for that.
             let visited = found.last().map(|one| &one.spec).filter(|one| {
                 one.space == spec.space && Family::of(one.first) == Family::of(spec.first)
@@ -188,7 +190,7 @@ impl State {
                 Some(visited) if visited >= over.unwrap_or(first) => Bound::Excluded(visited),
                 _ => Bound::Included(over.unwrap_or(first)),
             };
-            let rest = side.reservations.range((start, Bound::Unbounded));
+            let rest = index.reservations.range((start, Bound::Unbounded));
             found.extend(rest.take_while(|(at, _)| **at <= last).map(|(_, one)| one));
         }
         found
@@ -201,7 +203,7 @@ impl State {
         }
         let net = Span::of_net(spec.cidr);
         let mut cooling =
-            self.side(&spec.key.space, net.family)?.cooling.range(net.first..=net.last);
+            self.family_index(&spec.key.space, net.family)?.cooling.range(net.first..=net.last);
         cooling
             .any(|(_, cooling)| self.waits_for(cooling).is_some())
             .then_some("addresses wait for their pods")
@@ -212,8 +214,8 @@ impl State {
         if spec.has_conflict() {
             return Some("a recovery found it in use");
         }
-        let side = self.side(&spec.space, Family::of(spec.first))?;
-        (side.owned_in(number(spec.first), number(spec.last)) > 0)
+        let index = self.family_index(&spec.space, Family::of(spec.first))?;
+        (index.owned_in(number(spec.first), number(spec.last)) > 0)
             .then_some("it has addresses in use")
     }
 }

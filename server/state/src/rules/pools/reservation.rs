@@ -15,8 +15,8 @@ impl Apply<'_> {
     pub(crate) fn create_reservation(&mut self, spec: &ReservationSpec) -> Outcome {
         check_reserved_range(spec)?;
         let (first, last) = (number(spec.first), number(spec.last));
-        let side = self.state.side(&spec.space, Family::of(spec.first));
-        if let Some(there) = side.and_then(|side| side.reservation_in(first, last)) {
+        let index = self.state.family_index(&spec.space, Family::of(spec.first));
+        if let Some(there) = index.and_then(|index| index.reservation_in(first, last)) {
             return if there.spec == *spec {
                 Ok(Done::Reservation(Arc::clone(there)))
             } else {
@@ -40,8 +40,8 @@ impl Apply<'_> {
         first: IpAddr,
         last: IpAddr,
     ) -> Outcome {
-        let side = self.state.side(space, Family::of(first));
-        let there = side.and_then(|side| side.reservations.get(&number(first)));
+        let index = self.state.family_index(space, Family::of(first));
+        let there = index.and_then(|index| index.reservations.get(&number(first)));
         if there.is_none_or(|there| there.spec.last != last) {
             return Err(Refusal::ReservationNotFound { first, last });
         }

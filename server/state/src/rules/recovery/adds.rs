@@ -1,9 +1,10 @@
-//! The checks that a recovery adds to an ADD. In a cluster that has never lost data, each of them passes.
+//! What ADDs and DELs ask about a recovery. In a cluster that has never lost data, each check passes, and no pod is missing.
 
 use std::net::IpAddr;
 
 use quorate_bugs::planted;
 
+use crate::index::hold::Hold;
 use crate::index::state::State;
 use crate::model::command::Allocate;
 use crate::model::outcome::Refusal;
@@ -44,6 +45,16 @@ pub(crate) fn may_pass_on(state: &State, old: &Allocation) -> bool {
     !is_disputable && disputed_address(state, old).is_none()
 }
 
+/// Whether pods may run that the state does not have yet. A released address may then be that of such a pod.
+pub(crate) fn may_lack_pods(state: &State) -> bool {
+    state.cluster.recovering.is_some()
+}
+
+/// False while the addresses of a launcher pod may belong to other pods by now, so that no new one may keep them.
+pub(crate) fn may_keep_from(state: &State, launcher: &Allocation) -> bool {
+    state.wins_conflicts(launcher)
+}
+
 /// False while a launcher pod may not have got back yet what it keeps for the guest.
 pub(crate) fn has_all_kept(state: &State, launcher: &Allocation) -> bool {
     state.report_status(&launcher.attachment.node) != Some(ReportStatus::Waiting)
@@ -65,9 +76,8 @@ fn disputed_address(state: &State, allocation: &Allocation) -> Option<IpAddr> {
     }
     let is_blocked = |held: &&Assigned| {
         let address = held.address.addr();
-        state
-            .reservation_of(&held.pool.space, address)
-            .is_some_and(|over| over.spec.has_conflict_at(address))
+        let over = state.reservation_of(&held.pool.space, address);
+        matches!(over.map(|over| Hold::reservation(over, address)), Some(Hold::Conflict(_)))
     };
     allocation.own().find(is_blocked).map(|held| held.address.addr())
 }

@@ -7,28 +7,12 @@ use quorate_proto::CONFLICT_NOTE;
 
 use crate::index::stored::Write;
 use crate::model::command::{ReportedAttachment, ReservationSpec};
+use crate::model::conflict::MAX_NOTE;
 use crate::model::number::{Family, number};
 use crate::model::record::Reservation;
 use crate::model::types::AddressKey;
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
-
-/// No further containers are added to a note of this many bytes.
-const MAX_NOTE: usize = 500;
-
-impl ReservationSpec {
-    /// Whether it keeps back an address that a container uses without owning it.
-    pub fn has_conflict(&self) -> bool {
-        quorate_proto::is_conflict_note(&self.note)
-    }
-
-    /// Whether that is this address. The reservation can have been an operator's for a whole range. Then its note says which
-    /// addresses are meant, unless that is full.
-    pub fn has_conflict_at(&self, address: IpAddr) -> bool {
-        self.has_conflict()
-            && (self.note.len() >= MAX_NOTE || self.note.contains(&format!(" {address} by ")))
-    }
-}
 
 impl Apply<'_> {
     /// Reserves an address that a container uses although it belongs to another one, or to none.
@@ -42,8 +26,8 @@ impl Apply<'_> {
         record: &ReportedAttachment,
     ) {
         let ReportedAttachment { attachment: user, pod, .. } = record;
-        let side = self.state.side(space, Family::of(address));
-        let over = side.and_then(|side| side.reservation_over(number(address)));
+        let index = self.state.family_index(space, Family::of(address));
+        let over = index.and_then(|index| index.reservation_over(number(address)));
         let mut spec = match over {
             Some(over) => over.spec.clone(),
             None => ReservationSpec {

@@ -10,7 +10,7 @@ use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::index::vm::{Vm, is_of_vm};
 use crate::model::command::{ReportedAddress, ReportedAttachment};
-use crate::model::record::{Allocation, Assigned, Cooling, is_same_address};
+use crate::model::record::{Allocation, Assigned, Cooling, Rank, Waiter, is_same_address};
 use crate::model::types::{AddressKey, AttachmentKey, Kept};
 use crate::rules::allocate::choice::Pick;
 use crate::rules::apply::Apply;
@@ -18,22 +18,22 @@ use crate::rules::guests::{MAX_LAUNCHERS, has, is_same_container, kept};
 
 impl Apply<'_> {
     /// At the end of a recovery, the addresses that no launcher pod has got cool down as at other times.
-    /// Kept ones only cool down.
+    /// Those of the lowest rank stop waiting for their virtual machine.
     pub(crate) fn end_waits_of_recovery(&mut self) {
         if !self.state.keeps_guest_addresses() {
             return;
         }
         let mut changed = Vec::new();
-        for (space, family, side) in self.state.sides() {
-            for (number, old) in &side.cooling {
+        for (space, family, index) in self.state.family_indexes() {
+            for (number, old) in &index.cooling {
                 let Some(identity) = self.state.waits_for(old).filter(|name| is_of_vm(name)) else {
                     continue;
                 };
-                let identity = Some(identity).filter(|_| !old.was_only_kept());
+                let identity = Some(identity).filter(|_| old.rank > Rank::Unproven);
                 let key = AddressKey { space: space.to_owned(), address: family.address(*number) };
                 let cool_down_ms = self.cool_down_ms(space, key.address, identity);
                 let until = old.released.plus_ms(cool_down_ms);
-                let waiter = identity.unwrap_or_default().to_owned();
+                let waiter = identity.map_or(Waiter::Nobody, |it| Waiter::Identity(it.to_owned()));
                 let new = Cooling { until, waiter, ..Cooling::clone(old) };
                 if new != **old {
                     let rests = cool_down_ms > 0 && until > self.now();
@@ -103,9 +103,7 @@ impl Apply<'_> {
             let (space, address) = (&reported.space, reported.address.addr());
             let is_open = match self.state.hold(space, address) {
                 Some(Hold::Owned(_)) => false,
-                Some(Hold::Cooling(cooling)) => {
-                    !self.state.waits_for(&cooling).is_some_and(is_of_vm)
-                }
+                Some(Hold::Waiting { identity, .. }) => !is_of_vm(&identity),
                 _ => true,
             };
             if is_open

@@ -11,11 +11,12 @@ use crate::index::vm::is_of_vm;
 use crate::model::command::PoolSpec;
 use crate::model::number::{Family, Span, number};
 use crate::model::outcome::EventKind;
-use crate::model::record::{Allocation, Assigned, Cooling, Rank};
+use crate::model::record::{Allocation, Assigned, Cooling, Rank, Waiter};
 use crate::model::types::{AddressKey, AttachmentKey, ClusterTime, Pod, PoolKey};
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 use crate::rules::identity::rank_by_name;
+use crate::rules::recovery::adds as recovery;
 
 /// Shortest cool-down in milliseconds of cluster time. If no other address is free, one that was
 /// released this long ago is assigned before its pool's cool-down is over. Not earlier: the main
@@ -47,7 +48,7 @@ impl Apply<'_> {
         let (space, address) = (held.pool.space.as_str(), held.address.addr());
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
         let identity =
-            identity.filter(|_| held.kept.is_none() || self.state.cluster.recovering.is_some());
+            identity.filter(|_| held.kept.is_none() || recovery::may_lack_pods(self.state));
         let cool_down_ms = self.cool_down_ms(space, address, identity.as_deref());
         if self.now().plus_ms(cool_down_ms) <= self.now() {
             return;
@@ -63,7 +64,10 @@ impl Apply<'_> {
                 (Some(_), None) => self.state.rank(owner),
                 _ => Rank::Unproven,
             },
-            waiter: identity.unwrap_or_else(|| self.state.usable_uid(&owner.pod).to_owned()),
+            waiter: match identity {
+                Some(identity) => Waiter::Identity(identity),
+                None => Waiter::from_stored(self.state.usable_uid(&owner.pod)),
+            },
         };
         let key = AddressKey { space: space.to_owned(), address };
         self.write(Write::Cooling(key, Some(Arc::new(cooling))));
@@ -82,9 +86,9 @@ impl Apply<'_> {
         identity: &str,
         by: &AttachmentKey,
     ) -> Option<ClusterTime> {
-        let side = self.state.side(space, Family::of(address))?;
-        let (_, newest) = side.cooling_for(identity, &by.ifname).next()?;
-        let last = side.cooling.get(&newest)?;
+        let index = self.state.family_index(space, Family::of(address))?;
+        let (_, newest) = index.cooling_for(identity, &by.ifname).next()?;
+        let last = index.cooling.get(&newest)?;
         Some(ClusterTime(last.released.0.saturating_add(u64::from(last.attachment != *by))))
     }
 
@@ -92,12 +96,14 @@ impl Apply<'_> {
     /// lowest rank whose cool-down is over.
     fn beyond_the_limit(&self, space: &str, address: IpAddr) -> Option<IpAddr> {
         let family = Family::of(address);
-        let side =
-            self.state.side(space, family).filter(|_| self.state.follows(Rule::Identities))?;
+        let index = self
+            .state
+            .family_index(space, family)
+            .filter(|_| self.state.follows(Rule::Identities))?;
         let is_cool = |(released, oldest): &(ClusterTime, IpAddr)| {
             released.plus_ms(self.cool_down_ms(space, *oldest, None)) <= self.now()
         };
-        let networks = side.cidrs.over(family, number(address));
+        let networks = index.cidrs.over(family, number(address));
         networks
             .filter(|cidr| cidr.cooling.len() > MAX_COOLING)
             .flat_map(|cidr| {
@@ -112,8 +118,8 @@ impl Apply<'_> {
     /// Ranks the addresses that began to wait below cluster version 3.
     pub(crate) fn rank_cooling_addresses(&mut self) {
         let mut ranked = Vec::new();
-        for (space, family, side) in self.state.sides() {
-            for (number, old) in &side.cooling {
+        for (space, family, index) in self.state.family_indexes() {
+            for (number, old) in &index.cooling {
                 let rank = self.state.waits_for(old).map_or(old.rank, rank_by_name);
                 if rank != old.rank {
                     let key =
@@ -132,8 +138,8 @@ impl Apply<'_> {
     pub(crate) fn update_cool_downs(&mut self, pool: &PoolSpec) {
         let (space, earlier) = (&pool.key.space, self.events.len());
         let Span { family, first, last } = Span::of_net(pool.cidr);
-        let Some(side) = self.state.side(space, family) else { return };
-        let cooling = side.cooling.range(first..=last);
+        let Some(index) = self.state.family_index(space, family) else { return };
+        let cooling = index.cooling.range(first..=last);
         let cooling: Vec<_> = cooling.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
         for (number, old) in cooling {
             let address = family.address(number);
@@ -161,8 +167,8 @@ impl Apply<'_> {
         address: IpAddr,
         new_owner: Option<(&AttachmentKey, &Pod)>,
     ) {
-        let side = self.state.side(space, Family::of(address));
-        let Some(cooling) = side.and_then(|side| side.cooling.get(&number(address))).cloned()
+        let index = self.state.family_index(space, Family::of(address));
+        let Some(cooling) = index.and_then(|index| index.cooling.get(&number(address))).cloned()
         else {
             return;
         };
@@ -187,10 +193,10 @@ impl Apply<'_> {
     /// waits for an identity. Without a cool-down nothing waits, except for a virtual machine in a recovery.
     pub(crate) fn cool_down_ms(&self, space: &str, address: IpAddr, identity: Option<&str>) -> u64 {
         let family = Family::of(address);
-        let side = self.state.side(space, family);
-        let cool_down_ms = side.map_or(0, |side| side.cidrs.cool_down_ms(family, number(address)));
-        let may_pass =
-            self.state.cluster.recovering.is_some() && self.state.keeps_guest_addresses();
+        let index = self.state.family_index(space, family);
+        let cool_down_ms =
+            index.map_or(0, |index| index.cidrs.cool_down_ms(family, number(address)));
+        let may_pass = recovery::may_lack_pods(self.state) && self.state.keeps_guest_addresses();
         let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name));
         planted!(WaitsBriefly => let waits = false);
         if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }

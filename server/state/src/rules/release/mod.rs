@@ -16,6 +16,7 @@ use crate::model::record::{Allocation, Assigned, Fence, is_same_address};
 use crate::model::types::{AddressKey, AttachmentKey, Revision, Stamp};
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
+use crate::rules::recovery::adds as recovery;
 
 impl Apply<'_> {
     pub(crate) fn release(&mut self, release: &Release) -> Outcome {
@@ -140,7 +141,7 @@ impl Apply<'_> {
                 self.state.owners_of(&held.pool.space, held.address.addr()).next().is_some();
             let is_reported = reported.is_some_and(|reported| is_same_address(held, reported));
             // In a recovery it waits instead, unless it has an owner: another pod may still report it.
-            let waits = self.state.cluster.recovering.is_some() && !has_owner;
+            let waits = recovery::may_lack_pods(self.state) && !has_owner;
             let has_passed = !is_reported && !waits && self.bequeath(allocation, held);
             if !has_owner && !has_passed {
                 self.cool_down(held, allocation);

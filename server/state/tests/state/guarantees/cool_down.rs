@@ -133,7 +133,9 @@ fn alternative(
             // The state before the command, without the cool-downs that have ended by its clock.
             let woken = match scene.before.hold(space, *address) {
                 None => true,
-                Some(Hold::Cooling(cooling)) => cooling.until <= scene.after.clock(),
+                Some(Hold::Cooling(cooling) | Hold::Waiting { cooling, .. }) => {
+                    cooling.until <= scene.after.clock()
+                }
                 _ => false,
             };
             woken

@@ -114,5 +114,5 @@ fn beyond_the_limit_the_oldest_address_becomes_free_after_its_cool_down() {
     run_job(&mut state, 30_000);
     assert_eq!(resting(&state), MAX_COOLING);
     assert_eq!(state.hold("default", firsts[1]), None);
-    assert!(matches!(state.hold("default", firsts[2]), Some(Hold::Cooling(_))));
+    assert!(matches!(state.hold("default", firsts[2]), Some(Hold::Waiting { .. })));
 }

@@ -159,7 +159,7 @@ fn differences(state: &State, model: &Model, who: &AttachmentKey, places: &[Addr
             ended_boot_ns: None,
         })
     });
-    assert_eq!(reported, wanted.collect::<Vec<_>>(), "what {who} claims");
+    assert_eq!(reported, wanted.collect::<Vec<_>>(), "what {who} reports");
 }
 
 fn resting(state: &State, model: &Model) {
@@ -179,7 +179,11 @@ fn resting(state: &State, model: &Model) {
         assert_eq!(cooling.released.0, resting.released, "{address}");
         assert_eq!(cooling.until.0, model.rests_until(space, *address), "{address}");
         assert_eq!(cooling.attachment, resting.attachment, "{address}");
-        assert_eq!(cooling.waiter, resting.waits_for.unwrap_or(&resting.pod_uid), "{address}");
+        assert_eq!(
+            cooling.waiter.stored(),
+            resting.waits_for.unwrap_or(&resting.pod_uid),
+            "{address}"
+        );
         assert_eq!(cooling.rank, resting.rank, "{address}");
         assert_eq!(state.waits_for(cooling), resting.waits_for, "{address}");
     }

@@ -476,7 +476,7 @@ impl Model {
             }
         }
         let addresses = given.iter().map(|given| given.address).collect();
-        self.inherit(ask, &mut given);
+        self.add_kept_addresses(ask, &mut given);
         self.holdings.insert(
             ask.attachment.clone(),
             Holding {

@@ -116,7 +116,7 @@ impl Model {
     }
 
     /// Adds the addresses that the other launcher pods have in the networks of a request.
-    pub(super) fn inherit(&self, ask: &Allocate, given: &mut Vec<Given>) {
+    pub(super) fn add_kept_addresses(&self, ask: &Allocate, given: &mut Vec<Given>) {
         let others = self.other_pods(&ask.attachment, &ask.pod);
         let mut all = Vec::new();
         for key in &others {

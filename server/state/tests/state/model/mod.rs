@@ -402,8 +402,8 @@ pub(crate) fn word(status: &Option<Hold>) -> &'static str {
     match status {
         None => "free",
         Some(Hold::Owned(_)) => "allocated",
-        Some(Hold::Cooling(_)) => "cooling",
-        Some(Hold::Reserved(_)) => "reserved",
+        Some(Hold::Cooling(_) | Hold::Waiting { .. }) => "cooling",
+        Some(Hold::Reserved(_) | Hold::Conflict(_)) => "reserved",
         Some(Hold::Router) => "gateway",
         Some(_) => "withheld",
     }

@@ -47,7 +47,9 @@ pub(super) fn check(state: &State, model: &Model) {
             (Wanted::InUse, Some(Hold::Owned(_))) => {
                 offered.contains(&address) || is_given(address)
             }
-            (Wanted::Cooling, Some(Hold::Cooling(_))) => offered.contains(&address),
+            (Wanted::Cooling, Some(Hold::Cooling(_) | Hold::Waiting { .. })) => {
+                offered.contains(&address)
+            }
             (Wanted::Given, _) => is_given(address),
             (Wanted::Outside, _) => is_given(address) && !is_inside(address),
             (Wanted::Free, None) => {

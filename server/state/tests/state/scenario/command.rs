@@ -17,7 +17,7 @@
 //!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
 //!   and `explain`.
 //! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
-//!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `excuse NODE`:
+//!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `skip NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
 //!   nodes. The records of a report can be `imported`, or `foreign` (not in the ledger; the report
 //!   then began just now, or at `opened=REVISION`). They can have `kept=`, `spare=` and `routers=`.
@@ -94,7 +94,7 @@ impl Runner {
             }),
             "forgotten" => self.forgotten(&words),
             "report" => self.apply(Command::Report(self.report(&words)?)),
-            "excuse" => self.apply(Command::SkipNode(node(words.plain(0)?))),
+            "skip" => self.apply(Command::SkipNode(node(words.plain(0)?))),
             "finish" => self.finish(&words),
             "version" => self.apply(Command::RaiseVersion(parse(words.plain(0)?)?)),
             "new" => {
@@ -125,7 +125,7 @@ impl Runner {
             "shortage" => self.shortage(words),
             "explain" => self.explain(words),
             "subnets" => Ok(placement::subnets(&self.state)),
-            "claim" => self.record(words),
+            "record" => self.record(words),
             "service" => self.service(words),
             "duplicates" => self.duplicates(words),
             "revision" => Ok(self.state.cluster().revision.index.to_string()),

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use quorate_state::outcome::EventKind;
 use quorate_state::range::Usable;
-use quorate_state::record::{Allocation, Assigned, Key};
+use quorate_state::record::{Allocation, Assigned, Cooling, Key};
 use quorate_state::types::{AddressKey, Kept, NodeKey};
 use quorate_state::{
     AddressUser, Changes, Difference, Done, Full, Hold, NodeSummary, Outcome, Record, Refusal,
@@ -30,7 +30,7 @@ fn done(done: &Done, changes: &Changes) -> String {
             let how = match (fresh, from.first()) {
                 (false, _) => "has".to_owned(),
                 (true, None) => "got".to_owned(),
-                (true, Some(container)) => format!("took over from {container}"),
+                (true, Some(container)) => format!("inherited from {container}"),
             };
             let lost = changes.events.iter().filter(|event| event.kind == EventKind::Lost);
             let lost: String = lost
@@ -72,7 +72,7 @@ fn done(done: &Done, changes: &Changes) -> String {
         Done::Initialized => "initialized".to_owned(),
         Done::Reported { waits: false } => "reported".to_owned(),
         Done::Reported { waits: true } => "reported, waits".to_owned(),
-        Done::Skipped => "excused".to_owned(),
+        Done::Skipped => "skipped".to_owned(),
         Done::Recovering => "recovering".to_owned(),
         Done::Recovered => "recovered".to_owned(),
         Done::Version(version) => format!("version {version}"),
@@ -217,16 +217,18 @@ pub(super) fn node(state: &State, key: &NodeKey) -> String {
 }
 
 pub(super) fn address(state: &State, space: &str, address: IpAddr) -> String {
+    let left_s =
+        |cooling: &Cooling| cooling.until.0.saturating_sub(state.clock().0) / 1_000_000_000;
     match state.hold(space, address) {
         None => "free".to_owned(),
         Some(Hold::Owned(owner)) => format!("held by {}", owner.attachment),
         Some(Hold::Cooling(cooling)) => {
-            let left = cooling.until.0.saturating_sub(state.clock().0) / 1_000_000_000;
-            match state.waits_for(&cooling) {
-                Some(identity) => format!("waits {} h for {identity}", left / 3_600),
-                None => format!("cools down for {left} s after {}", cooling.attachment),
-            }
+            format!("cools down for {} s after {}", left_s(&cooling), cooling.attachment)
         }
+        Some(Hold::Waiting { cooling, identity }) => {
+            format!("waits {} h for {identity}", left_s(&cooling) / 3_600)
+        }
+        Some(Hold::Conflict(_)) => "reserved for a conflict".to_owned(),
         Some(Hold::Reserved(r)) => {
             format!("reserved for {}", r.spec.identity.as_deref().unwrap_or("nobody"))
         }

@@ -70,7 +70,7 @@ impl Site {
         let other = 1 - vm;
         let mut given = self.running.iter().filter(|one| one.plugin == Plugin::Quorate);
         let waits = match self.state.hold(SPACE, address) {
-            Some(Hold::Cooling(rest)) => rest.waiter.ends_with(&format!("-vm{other}")),
+            Some(Hold::Waiting { identity, .. }) => identity.ends_with(&format!("-vm{other}")),
             _ => false,
         };
         waits

@@ -65,13 +65,13 @@ impl<'a> Layout<'a> {
         let (mut found, mut networks) = (BTreeMap::new(), BTreeSet::new());
         for spec in self.changed() {
             let net = Span::of_net(spec.cidr);
-            let side = self.state.side(&spec.key.space, net.family);
-            if !has_limits && side.is_none_or(|side| side.closed.is_empty()) {
+            let index = self.state.family_index(&spec.key.space, net.family);
+            if !has_limits && index.is_none_or(|index| index.closed.is_empty()) {
                 continue;
             }
             found.insert(&spec.key, spec);
-            if let Some(side) = side.filter(|_| networks.insert((&spec.key.space, spec.cidr))) {
-                let names = side.cidrs.overlapping(spec.cidr).flat_map(|cidr| cidr.names());
+            if let Some(index) = index.filter(|_| networks.insert((&spec.key.space, spec.cidr))) {
+                let names = index.cidrs.overlapping(spec.cidr).flat_map(|cidr| cidr.names());
                 let stored = names.filter_map(|name| self.staying(&spec.key.beside(name)));
                 found.extend(stored.map(|spec| (&spec.key, spec)));
             }
@@ -94,10 +94,10 @@ impl<'a> Layout<'a> {
         match Division::of(limited) {
             Some(parent) if is_inline && parent.has_room_for(open.cidr) => {
                 // It becomes a subnet.
-                let side = state.side(space, Span::of_net(open.cidr).family);
+                let index = state.family_index(space, Span::of_net(open.cidr).family);
                 if let Some(address) =
                     parent.gateway_of(open.cidr).filter(|_| !limited.allocate_gateway)
-                    && let Some(owner) = side.and_then(|side| side.owners.get(number(address)))
+                    && let Some(owner) = index.and_then(|index| index.owners.get(number(address)))
                     && state
                         .reported_gateway(open, &owner.unpack().attachment.node, Some(address))
                         .is_none()
@@ -136,9 +136,9 @@ impl<'a> Layout<'a> {
             .pool(&limited.key)
             .is_some_and(|old| has_place(&old.spec) == has_place(limited));
         let is_closed = |part: &Span| {
-            let side = self.state.side(&open.key.space, part.family);
+            let index = self.state.family_index(&open.key.space, part.family);
             let mut closed =
-                side.into_iter().flat_map(|side| side.closed.within(part.first, part.last));
+                index.into_iter().flat_map(|index| index.closed.within(part.first, part.last));
             closed.any(|(.., pool)| pool == limited.key.name)
         };
         was_alike && old.is_some_and(|old| old.parts().iter().any(is_closed))
