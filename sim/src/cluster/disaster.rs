@@ -135,6 +135,8 @@ impl Cluster {
         }
         // No request to the lost cluster, nor a late copy of one, may reach the new one.
         self.net().drain().await;
+        // An agent that has hung until now still has its answers to read. The judges must not take them for the new cluster's.
+        world::sleep(Duration::from_nanos(1)).await;
         self.record(RunEvent::AllDisksLost);
         self.0.has_lost_disks.store(true, Relaxed);
         self.set_recovering(true);

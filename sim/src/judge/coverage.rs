@@ -44,6 +44,9 @@ const REQUIRED: [&str; 23] = [
 /// The step of a restore whose backup has an address that has become a subnet's gateway since.
 const POD_AT_GATEWAY: &str = "recovery: the backup has a pod at a later gateway";
 
+/// The step of a listing that its caller reads after all replicas have ended. It is too rare for a campaign.
+const LATE_LISTING: &str = "listing: read after its cluster has ended";
+
 /// Counts of what happened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
@@ -58,6 +61,7 @@ impl Coverage {
     pub fn add(&mut self, events: &[Event]) {
         let mut actions: BTreeMap<CallId, &Action> = BTreeMap::new();
         let (mut pods, mut gateways) = (BTreeMap::new(), BTreeSet::new());
+        let mut is_outage = false;
         for event in events {
             match &event.kind {
                 RunEvent::CallBegan { call, action, .. } => drop(actions.insert(*call, action)),
@@ -71,16 +75,25 @@ impl Coverage {
                     {
                         gateways.insert(*gateway);
                     }
+                    if is_outage && matches!(answer, Answer::Listed { .. }) {
+                        *self.answers.entry(LATE_LISTING).or_default() += 1;
+                    }
                     if has_inherited(&mut pods, action, answer) {
                         let name = "ADD: address inherited from the pod's older sandbox";
                         *self.answers.entry(name).or_default() += 1;
                     }
                 }
                 RunEvent::Step { step, .. } => *self.answers.entry(step).or_default() += 1,
-                RunEvent::OutageBegan { of_others } if !of_others.is_disjoint(&gateways) => {
-                    *self.answers.entry(POD_AT_GATEWAY).or_default() += 1;
+                RunEvent::OutageBegan { of_others } => {
+                    is_outage = true;
+                    if !of_others.is_disjoint(&gateways) {
+                        *self.answers.entry(POD_AT_GATEWAY).or_default() += 1;
+                    }
                 }
-                RunEvent::AllDisksLost => *self.answers.entry("all disks lost").or_default() += 1,
+                RunEvent::AllDisksLost => {
+                    is_outage = false;
+                    *self.answers.entry("all disks lost").or_default() += 1;
+                }
                 RunEvent::Fault { kind, stage: FaultStage::TookEffect, .. } => {
                     *self.faults.entry(kind).or_default() += 1;
                 }
@@ -96,6 +109,7 @@ impl Coverage {
             "DEL: caller died",
             rounds::GUARDED,
             members::SNAPSHOT_INTERRUPTED,
+            LATE_LISTING,
         ];
         let mut optional = optional.into_iter().chain(FaultKind::OF_MACHINES.map(FaultKind::name));
         optional.any(|it| it == name) || Coverage::default().missing().iter().any(|it| it == name)
