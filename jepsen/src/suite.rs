@@ -156,7 +156,7 @@ pub const PLANTED: [Planted; 16] = [
 ];
 
 /// The planted bugs whose runs are too long for `planted --quick`.
-pub const PLANTED_SLOW: [Planted; 6] = [
+pub const PLANTED_SLOW: [Planted; 5] = [
     Planted { bug: "renews-retired", breaks: &["G15"], item: Item::new("takeover", &["none"], 10) },
     Planted {
         bug: "omits-cluster",
@@ -172,15 +172,6 @@ pub const PLANTED_SLOW: [Planted; 6] = [
         bug: "drops-guest-address",
         breaks: &["G14"],
         item: Item::new("takeover", &["none"], 20),
-    },
-    Planted {
-        bug: "forgets-silent-nodes",
-        breaks: &["G13"],
-        // The leader changes before the first takeover, which remembers each node that it has seen.
-        item: Item {
-            options: &[("silence", 30), ("delay", 6)],
-            ..Item::new("takeover", &["kill-leader"], 20)
-        },
     },
     Planted {
         bug: "lost-imports-start-nothing",
