@@ -96,7 +96,7 @@ tests:
         exp_alerts: &duplicate-address
           - exp_labels: { severity: critical, space: default, address: 10.0.0.7, pods: "shop/a on n1, shop/b on n2" }
             exp_annotations:
-              summary: "Several running pods have the address 10.0.0.7: shop/a on n1, shop/b on n2."
+              summary: "Several running pods have the address 10.0.0.7: shop/a on n1, shop/b on n2. Delete the last one, unless it is only in the backup."
               runbook: docs/operate/alerts-nodes.md#quorateduplicateaddress
       - { alertname: QuorateDuplicateAddress, eval_time: 21m, exp_alerts: *duplicate-address }
       - { alertname: QuorateDuplicateAddress, eval_time: 25m, exp_alerts: *duplicate-address }

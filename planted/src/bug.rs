@@ -71,8 +71,6 @@ pub enum Bug {
     KeepsSubnetsOfBackup,
     /// In a recovery, a subnet does not get back the gateway that its pods use.
     ForgetsOwnGateway,
-    /// After a restore, a pod that has ended keeps the address that its subnet now has as gateway.
-    KeepsPodAtGateway,
     /// A range of any node can have the network of a subnet.
     SharesNetworkOfSubnet,
     /// A node that Kubernetes has deleted is retired although it still calls.
@@ -101,12 +99,12 @@ pub enum Bug {
     GivesNetworkEnds,
     /// A pod gets the address of a bridge that is a gateway.
     GivesBridgeAddress,
-    /// The pods of a skipped node count as reported.
-    TrustsSkippedNode,
-    /// After a recovery, an ADD gets an address of a skipped node although another pod has reported it.
+    /// A repeated ADD gets its address although an unrelated pod owns it too.
     GivesDisputedAddress,
-    /// After an upgrade, the pods of a node that was skipped before it still count as reported.
-    ForgetsEarlySkip,
+    /// Outside a recovery, the cluster does not record a running pod that it lacks.
+    IgnoresRunningPods,
+    /// While a node is unreported, new pods get the lowest free address.
+    AssignsGapsFirst,
 }
 
 impl Bug {

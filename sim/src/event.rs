@@ -190,11 +190,6 @@ pub enum RunEvent {
         /// The addresses that its backup has for other pods than launcher pods.
         of_others: BTreeSet<IpAddr>,
     },
-    /// The operator will skip nodes in the coming recovery.
-    NodesSkipped {
-        /// The addresses that the backup has for them. A pod that has got one since does not get it back.
-        addresses: BTreeSet<IpAddr>,
-    },
     /// A pod starts, repeats its ADD or ends, in the address space of the node that runs on while it is skipped.
     PodUses {
         /// Its name, or that of its virtual machine.

@@ -43,10 +43,10 @@ pub struct Plan {
     #[serde(default)]
     pub changes_launchers: bool,
     /// In a recovery, the operator skips dead nodes and retires them only afterwards. Pods that have got their addresses
-    /// since the backup lose these in a conflict.
+    /// since the backup share these with them until then.
     #[serde(default)]
     pub skips_dead_nodes: bool,
-    /// They are skipped only at the newest cluster version, the leader can die while that recovery is finished, and pods
+    /// The leader can die while that recovery is finished, and pods
     /// start for a while before the nodes are retired.
     #[serde(default)]
     pub retires_late: bool,

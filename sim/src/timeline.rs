@@ -137,9 +137,6 @@ fn describe<'a>(
         RunEvent::Replica { name, change } => (name, change.to_string()),
         RunEvent::Fault { kind, stage, detail } => ("** FAULT", fault(kind, *stage, detail)),
         RunEvent::Step { name, step } => (name, (*step).to_owned()),
-        RunEvent::NodesSkipped { addresses } => {
-            ("operator", format!("will skip the dead nodes, which keep {addresses:?}"))
-        }
         RunEvent::PodOnBridge { attachment, address, .. } => {
             (&attachment.node, format!("{address} is on a bridge"))
         }

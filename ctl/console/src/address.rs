@@ -73,14 +73,18 @@ async fn duplicate(session: &Session, space: &str, address: &str) -> Option<Mark
     }
     let found = query::duplicates(session).await.ok()?;
     let users = found.users_of(space, address);
+    let to_delete = quorate_ctl_core::view::duplicate::to_delete(users.iter().copied());
     Some(html! {
         @if !users.is_empty() {
-            p.banner.critical {
-                b { "Several running pods have this address: " }
+            p.banner.critical[to_delete.is_some()] {
+                b { "Several " @if to_delete.is_some() { "running " } "pods have this address: " }
                 @for (i, user) in users.iter().enumerate() {
                     @if i > 0 { ", " } (parts::pod(&user.pod, &user.attachment)) " on " (parts::node_of(&user.attachment))
+                    @if user.only_in_backup { " (only in the backup)" }
                 }
-                ". " a href=(link::manual(duplicates::PAGE)) { "What to do" }
+                ". "
+                @if let Some(user) = to_delete { "Delete " (parts::pod(&user.pod, &user.attachment)) ". " }
+                a href=(link::manual(duplicates::PAGE)) { "What to do" }
             }
         } @else if found.omitted() > 0 {
             p.banner { (found.count) " addresses have several running pods. Not all are listed, so this may be one of them." }

@@ -72,6 +72,7 @@ fn agents() -> Vec<v1::AgentInfo> {
 
 fn duplicate() -> v1::Duplicate {
     let user = |name, node| v1::AddressUser {
+        only_in_backup: false,
         space: "blue".into(),
         address: "10.20.0.14".into(),
         attachment: Some(attachment(node, "cafe")),

@@ -230,7 +230,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Several running pods have the address {{ $labels.address }}: {{ $labels.pods }}."
+          summary: "Several running pods have the address {{ $labels.address }}: {{ $labels.pods }}. Delete the last one, unless it is only in the backup."
           runbook: docs/operate/alerts-nodes.md#quorateduplicateaddress
 
       # A ledger always differs from a cluster of another incarnation, which the next alert reports.

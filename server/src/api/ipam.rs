@@ -271,7 +271,7 @@ impl Handler for v1::PublishStatusRequest {
     }
 }
 
-/// Compares what a node holds with the state. During a recovery, the state also adopts the node's records.
+/// Compares what a node holds with the state, which records what it lacks.
 ///
 /// The caller's incarnation is not checked: a node reports in order to pin a new one.
 impl Handler for v1::ReportRequest {
@@ -290,10 +290,12 @@ impl Handler for v1::ReportRequest {
         hear(edge, &self.node, &self.machine_id);
         edge.linearize(call).await?;
         check_for_lost_allocations(edge, &self, &report, call).await?;
-        let (known, wants_foreign) =
-            edge.replica.machine.read(|state| (state.cluster().clone(), state.wants_foreign()));
+        let (known, wants_foreign, is_needed) = edge
+            .replica
+            .machine
+            .read(|state| (state.cluster().clone(), state.wants_foreign(), state.needs(&report)));
         let mut waits = false;
-        if known.recovering.is_some() {
+        if is_needed {
             let (_header, outcome) = edge.decide(Command::Report(self), call).await?;
             let done =
                 outcome.map_err(|refusal| status::refusal_by(&known.incarnation, &refusal))?;

@@ -82,6 +82,8 @@ pub(super) enum Route {
     Leader,
     /// On the leader, after it has applied everything that was committed before the call.
     Read,
+    /// On the replica that was called, if it has a state.
+    Stale,
     /// On the leader, and recorded.
     Change(Box<Description>),
     /// On the replica that was called, and recorded.
@@ -92,7 +94,7 @@ impl Route {
     /// A read: here if the request allows stale data, otherwise on the leader.
     pub(super) fn read(consistency: v1::Consistency) -> Route {
         planted!(ReadsStale => return Route::Here);
-        if consistency == v1::Consistency::Stale { Route::Here } else { Route::Read }
+        if consistency == v1::Consistency::Stale { Route::Stale } else { Route::Read }
     }
 
     /// An operator's call that is recorded with these arguments.
@@ -108,7 +110,7 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
 ) -> Reply<Q> {
     let route = request.get_ref().route();
     edge.access.check_scope(&request)?;
-    let deadline = if matches!(route, Route::Here | Route::ChangeHere(_)) {
+    let deadline = if matches!(route, Route::Here | Route::Stale | Route::ChangeHere(_)) {
         Moment::<RT>::now() + LOCAL_TIMEOUT
     } else {
         let deadline = deadline::<RT>(request.metadata())?;
@@ -154,7 +156,12 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
             edge.linearize(call).await?;
             handler(request).await
         }
-        Route::Here | Route::Leader => handler(request).await,
+        // An empty state must not pass for a cluster without pools and addresses.
+        Route::Stale if edge.replica.machine.read(|state| state.cluster().version == 0) => {
+            let message = "this replica has no data, so it cannot answer a stale read. Ask another replica, or see `quoratectl cluster status`";
+            Err(status::refused(Code::Unavailable, Reason::NotInitialized, &message))
+        }
+        Route::Here | Route::Stale | Route::Leader => handler(request).await,
     };
     answer.map(Response::new)
 }

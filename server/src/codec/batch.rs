@@ -16,7 +16,7 @@ const FIRST: u32 = 1;
 pub const SECOND: u32 = 2;
 /// The cluster version in which agents watch for addresses of other plugins, and pools can have limits.
 pub const THIRD: u32 = 3;
-/// The cluster version in which an ADD can name a bridge as its gateway.
+/// The cluster version in which an ADD can name a bridge as its gateway, and a report says what runs.
 const FOURTH: u32 = 4;
 
 /// A parsed batch.
@@ -69,16 +69,26 @@ pub fn encode(clock: ClusterTime, wall_ms: u64, commands: Vec<storage::Command>)
 /// Removes the fields of a node's request that this cluster version does not have. Plugins may be newer than the cluster,
 /// and their pods must start all the same.
 pub fn drop_newer_fields(command: &mut storage::command::Command, version: u32) {
-    if version < FOURTH
-        && let storage::command::Command::Allocate(request) = command
-    {
-        request.bridge_is_gateway = false;
+    if version < FOURTH {
+        drop_fields_of_fourth(command);
     }
     if version < THIRD {
         drop_fields_of_third(command);
     }
     if version < SECOND {
         drop_fields_of_second(command);
+    }
+}
+
+fn drop_fields_of_fourth(command: &mut storage::command::Command) {
+    use storage::command::Command;
+    match command {
+        Command::Allocate(request) => request.bridge_is_gateway = false,
+        Command::Report(request) => {
+            request.began = None;
+            request.claims.iter_mut().for_each(|record| record.running = false);
+        }
+        _ => {}
     }
 }
 

@@ -373,6 +373,7 @@ pub fn report(request: &v1::ReportRequest) -> Result<NodeReport, Malformed> {
     Ok(NodeReport {
         records: records("claims", &request.claims)?,
         foreign: records("foreign", &request.foreign)?,
+        began: parse::revision(&request.began),
         opened: parse::revision(&request.opened),
         node,
         machine_id: optional_name("machine_id", &request.machine_id)?,
@@ -438,6 +439,7 @@ fn record_of(
         pod: pod(record.pod.as_ref())?,
         netns: netns(record.netns.as_ref())?,
         gone: record.gone,
+        running: record.running,
         imported: record.imported,
         cluster_version: record.cluster_version,
         addresses,

@@ -36,6 +36,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             version: cluster.version,
             recovering: cluster.recovering.map(view::revision),
             widened: cluster.widened.map(view::revision),
+            last_loss: cluster.last_loss.map(view::revision),
         }
         .encode_to_vec(),
         Record::Pool(pool) => storage::PoolRecord {
@@ -47,6 +48,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             changed_by: pool.changed_by.clone(),
             foreign_wall_ms: pool.foreign_wall_ms,
             ranges: pool.ranges.iter().map(encode_range).collect(),
+            upper_halves: pool.upper_halves.iter().copied().map(address_bytes).collect(),
         }
         .encode_to_vec(),
         Record::Cursor(address) => {
@@ -59,6 +61,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             attachment: None,
             stamp: Some(view::stamp(fence.stamp)),
             ended: Some(view::stamp(fence.ended)),
+            forced: fence.is_forced,
             until_ns: fence.until.0,
         }
         .encode_to_vec(),
@@ -110,6 +113,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 version: record.version,
                 recovering: parse::revision(&record.recovering),
                 widened: parse::revision(&record.widened),
+                last_loss: parse::revision(&record.last_loss),
             })
         }
         Key::Pool(_) => Record::Pool(Arc::new(decode_pool(bytes)?)),
@@ -122,6 +126,7 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
             Record::Fence(Fence {
                 stamp: stamp(&record.stamp),
                 ended: stamp(&record.ended),
+                is_forced: record.forced,
                 until: ClusterTime(record.until_ns),
             })
         }
@@ -162,6 +167,11 @@ fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {
         changed_by: record.changed_by,
         foreign_wall_ms: record.foreign_wall_ms,
         ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
+        upper_halves: record
+            .upper_halves
+            .iter()
+            .map(|it| address_of("upper_halves", it))
+            .collect::<Result<_, _>>()?,
     })
 }
 
@@ -179,6 +189,8 @@ fn encode_node(node: &Node) -> storage::NodeRecord {
         checked: node.checked.map(view::revision),
         opened: node.opened.map(view::revision),
         skipped: node.skipped.map(view::revision),
+        awaits_retired: node.awaits_retired,
+        retired_at: node.retired_at.map(view::revision),
     }
 }
 
@@ -195,6 +207,8 @@ fn decode_node(record: storage::NodeRecord) -> Node {
         checked: parse::revision(&record.checked),
         opened: parse::revision(&record.opened),
         skipped: parse::revision(&record.skipped),
+        awaits_retired: record.awaits_retired,
+        retired_at: parse::revision(&record.retired_at),
     }
 }
 

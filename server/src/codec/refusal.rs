@@ -97,8 +97,8 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         }
         Refusal::AddressDisputed(address) => vec![
             ("address", address.to_string()),
-            ("holder", "a reservation for a conflict".to_owned()),
-            ("remedy", "see docs/operate/skipped-nodes.md".to_owned()),
+            ("holder", "another pod".to_owned()),
+            ("remedy", "delete this pod, so that it gets a new address".to_owned()),
         ],
         Refusal::AddressIsGateway(address) => vec![("address", address.to_string())],
         Refusal::AddressOutsidePools { address, ranges } => {

@@ -97,6 +97,7 @@ pub fn duplicate(place: &AddressKey, users: &[AddressUser]) -> v1::Duplicate {
         attachment: Some(attachment(&user.attachment)),
         pod: Some(pod(&user.pod)),
         imported: user.origin != Origin::Given,
+        only_in_backup: user.is_only_in_backup,
     };
     v1::Duplicate { users: users.iter().map(user).collect() }
 }
@@ -241,6 +242,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         machines: machines.collect(),
         imported: summary.imported,
         retired: !summary.is_active,
+        unreported: summary.is_unreported,
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {
             None => v1::ReportStanding::Unspecified,

@@ -92,7 +92,8 @@ fn encode_duplicates(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
     gauges(encoder, "duplicate_addresses", "Addresses that several running pods have", count)?;
     let named =
         found.iter().flat_map(|(listed, _)| listed.iter().take(MAX_NAMED)).filter_map(|one| {
-            let (first, pods) = (one.users.first()?, Vec::from_iter(one.users.iter().map(user)));
+            let (first, pods) =
+                (one.users.first()?, Vec::from_iter(one.users.iter().map(with_doubt)));
             let labels = vec![
                 ("space", first.space.clone()),
                 ("address", first.address.clone()),
@@ -106,6 +107,10 @@ fn encode_duplicates(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::R
         "Running pods that have one address, for the first 20 addresses",
         named,
     )
+}
+
+fn with_doubt(one: &AddressUser) -> String {
+    user(one) + if one.only_in_backup { " (only in the backup)" } else { "" }
 }
 
 /// `NAMESPACE/POD on NODE`, or the container if there is no pod.

@@ -114,13 +114,14 @@ impl Agents {
         let (cluster, (page, next_page_token)) = replica.machine.read(|state| {
             let expected = state.active_nodes(after.as_ref()).take(most).filter(is_wanted);
             let nodes: BTreeSet<NodeKey> = expected.chain(statuses.keys().cloned()).collect();
-            let nodes =
-                nodes.into_iter().map(|node| (state.holds_any(&node), state.checked(&node), node));
+            let nodes = nodes.into_iter().map(|node| {
+                (state.holds_any(&node), state.is_unreported(&node), state.checked(&node), node)
+            });
             let page =
                 pages::cut(nodes, size, |(.., node)| pages::join(&[&node.cluster, &node.name]));
             (state.cluster().clone(), page)
         });
-        let agents = page.into_iter().map(|(has_addresses, checked, node)| {
+        let agents = page.into_iter().map(|(has_addresses, unreported, checked, node)| {
             let (received, age) = statuses.remove(&node).unzip();
             let status = received.map(|one| {
                 let findings = one.findings.as_ref().filter(|_| request.findings);
@@ -138,6 +139,7 @@ impl Agents {
                 status,
                 age_ms,
                 has_addresses,
+                unreported,
                 handovers_checked,
                 ..v1::AgentInfo::default()
             }

@@ -34,7 +34,8 @@ impl Sightings {
                 AddressKey { space, address: parse::address("address", &one.address).ok()? };
             let origin = if one.imported { Origin::Confirmed } else { Origin::Given };
             let pod = command::pod(one.pod.as_ref()).ok()?;
-            Some((place, AddressUser { attachment: own(one.attachment)?, pod, origin }))
+            let attachment = own(one.attachment)?;
+            Some((place, AddressUser { attachment, pod, origin, is_only_in_backup: false }))
         };
         let stopped = status
             .findings

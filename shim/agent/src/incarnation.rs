@@ -24,7 +24,7 @@ pub fn is_wrong(error: &CallError) -> bool {
 /// not be the cluster that holds this node's addresses: then send it the ledger report only, and no
 /// releases.
 pub fn on_contact(agent: &Agent, node: &NodeFile, found: &str) -> bool {
-    agent.metrics.incarnation_mismatch.set(0);
+    end_mismatch(agent);
     if found.is_empty() {
         return true;
     }
@@ -48,6 +48,13 @@ pub fn on_contact(agent: &Agent, node: &NodeFile, found: &str) -> bool {
     }
     agent.compare.notify_one();
     false
+}
+
+/// Sends a status at once, or `doctor` would say for another minute that new pods get no address here.
+fn end_mismatch(agent: &Agent) {
+    if agent.metrics.incarnation_mismatch.set(0) != 0 {
+        agent.news.notify_one();
+    }
 }
 
 fn holds_nothing(dir: &StateDir) -> bool {
@@ -85,7 +92,7 @@ pub fn on_report(agent: &Agent, node: &NodeFile, report: &LedgerReport) {
             );
         }
         if pin(agent, node, &report.incarnation) {
-            agent.metrics.incarnation_mismatch.set(0);
+            end_mismatch(agent);
             // The spool can be delivered now.
             agent.reached.notify_one();
         }

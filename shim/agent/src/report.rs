@@ -1,9 +1,7 @@
-//! Compares this node's ledger with the cluster.
+//! Reports this node's ledger to the cluster.
 //!
-//! If a running container uses an address that the cluster has assigned to another one, the address
-//! is in use twice. If the cluster takes the address for free, that can happen at any time. Both
-//! are logged as errors, and keep the node from pinning a new incarnation of the cluster
-//! (`docs/develop/agent.md`).
+//! From cluster version 4 on, the cluster records each running container that it lacks. A difference that remains is logged
+//! as an error, and keeps the node from pinning a new incarnation of the cluster (`docs/develop/agent.md`).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -89,6 +87,7 @@ impl LedgerReport {
             attachment: Some(one.attachment.to_wire()),
             pod: Some(one.pod.clone()),
             imported: false,
+            only_in_backup: false,
         };
         self.differences.iter().filter(|one| one.alive).take(MAX_FINDINGS).map(user).collect()
     }
@@ -190,10 +189,11 @@ async fn once(
         !report.damaged.is_empty() || report.under_earlier_name > 0 || !has_all || was_retired;
     let mut waits = false;
     for part in 0..parts {
-        let to_wire = |record| to_wire(record, !may_be_alive(record, &boot_id, visibility));
+        let to_wire = |record| as_seen(record, reconciler, &boot_id, visibility);
         let request = v1::ReportRequest {
             claims: page(&records, part).iter().map(to_wire).collect(),
             foreign: page(&foreign, part).to_vec(),
+            began: revision,
             opened: revision.filter(|_| !foreign.is_empty()),
             more: part + 1 < parts,
             waits,
@@ -313,6 +313,7 @@ pub fn to_wire(record: &Record, gone: bool) -> v1::Claim {
         boot_id: record.boot_id.clone(),
         pod: Some(record.pod()),
         gone,
+        running: false,
         incarnation: record.incarnation.clone(),
         imported: record.imported,
         cluster_version: record.cluster_version.unwrap_or(0),
@@ -324,6 +325,18 @@ pub fn to_wire(record: &Record, gone: bool) -> v1::Claim {
             .collect(),
         routers: record.routers.iter().take(MAX_LIST).cloned().collect(),
     }
+}
+
+/// The same, with what the container runtime and the network namespace say about its container.
+fn as_seen(
+    record: &Record,
+    reconciler: &Reconciler,
+    boot_id: &str,
+    visibility: &Visibility,
+) -> v1::Claim {
+    let running = reconciler.running.has(record, boot_id);
+    let gone = !running && !may_be_alive(record, boot_id, visibility);
+    v1::Claim { running, ..to_wire(record, gone) }
 }
 
 fn may_be_alive(record: &Record, boot_id: &str, visibility: &Visibility) -> bool {

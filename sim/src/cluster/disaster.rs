@@ -44,7 +44,7 @@ const TRIES: usize = 600;
 const LEADER_AWAY: Duration = Duration::from_secs(2);
 /// How long skipped nodes stay after a recovery. Virtual machines migrate and restart meanwhile.
 const RETIRED_AFTER: Duration = Duration::from_millis(1_500);
-/// After so many attempts, the operator also tries to upgrade the cluster.
+/// After so many looks at a cluster of a lower version, the operator tries to upgrade it.
 const UPGRADE_EVERY: usize = 10;
 
 /// The step of a cluster that has noticed by itself what its old disks lack.
@@ -121,12 +121,6 @@ impl Cluster {
             Some(Saved::Backup(file)) => {
                 let of_others = addresses_in(file, |owner| !owner.pod.name.starts_with(LAUNCHER));
                 self.record(RunEvent::OutageBegan { of_others });
-                if self.plan().skips_dead_nodes {
-                    let dead = self.dead_nodes();
-                    let addresses =
-                        addresses_in(file, |it| dead.contains(&it.attachment.node.name));
-                    self.record(RunEvent::NodesSkipped { addresses });
-                }
             }
             None => self.record(RunEvent::OutageBegan { of_others: BTreeSet::new() }),
         }
@@ -250,8 +244,6 @@ impl Cluster {
     async fn settle_dead_nodes(&self) -> Result<(), GaveUp> {
         for node in self.dead_nodes() {
             match self.plan().skips_dead_nodes {
-                // The manual has the upgrade first.
-                true if self.plan().retires_late && self.leader_version() < Some(VERSION) => {}
                 true => self.skip(&node).await?,
                 false => self.retire(&node).await?,
             }
@@ -259,11 +251,35 @@ impl Cluster {
         Ok(())
     }
 
+    /// The state may be from before an upgrade. The operator then upgrades first, as the manual says. Some nodes have reported
+    /// under the old rules by then.
+    async fn upgrade_in_recovery(&self) -> Result<(), GaveUp> {
+        for at in 0..TRIES {
+            self.admit_waiting().await;
+            self.record_leader();
+            match self.leader_version() {
+                Some(VERSION) => return Ok(()),
+                Some(_) if at % UPGRADE_EVERY == UPGRADE_EVERY - 1 => {
+                    self.raise_version(at % self.size())
+                        .await
+                        .inspect(|_| self.record_step(UPGRADED));
+                }
+                _ => {}
+            }
+            world::sleep(RETRY_EVERY).await;
+        }
+        Err(GaveUp {
+            doing: "upgrade the cluster",
+            tries: TRIES,
+            last: "it has a lower version".to_owned(),
+        })
+    }
+
     /// The operator retires or skips dead nodes, and waits for the reports of all others.
     pub(super) async fn finish_recovery(&self) -> Result<(), GaveUp> {
         let began = world::now();
+        self.upgrade_in_recovery().await?;
         self.settle_dead_nodes().await?;
-        let mut seen = None;
         // Retired nodes must not be on this list: the cluster would wait for their reports.
         let listed =
             self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
@@ -306,15 +322,6 @@ impl Cluster {
                     with_north = true;
                 }
                 Err(status) => status.message().clone_into(&mut last),
-            }
-            // The state may be from before an upgrade. Nodes with migrated VMs then wait until that is repeated.
-            let version = self.leader_version();
-            // After an upgrade, the recovery waits for retired nodes again.
-            if version.is_some() && std::mem::replace(&mut seen, version) != version {
-                self.settle_dead_nodes().await?;
-            }
-            if at % UPGRADE_EVERY == UPGRADE_EVERY - 1 && version.is_some_and(|it| it < VERSION) {
-                self.raise_version(at % self.size()).await.inspect(|_| self.record_step(UPGRADED));
             }
             world::sleep(RETRY_EVERY).await;
         }

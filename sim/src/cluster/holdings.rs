@@ -53,6 +53,16 @@ impl Cluster {
         }))
     }
 
+    /// Whether the leader has an address for a pod of this node, and for an unrelated pod too.
+    pub(crate) fn has_conflict_on(&self, node: &str) -> bool {
+        let Some(leader) = self.leader().and_then(|seat| self.replica(seat)) else { return false };
+        let unrecorded = std::collections::BTreeMap::new();
+        leader.machine.read(|state| {
+            let mut users = state.duplicates(&unrecorded, |_| false).flat_map(|(_, users)| users);
+            users.any(|user| user.attachment.node.name == node)
+        })
+    }
+
     fn holding(&self, seat: usize) -> Option<ReplicaState> {
         let replica = self.replica(seat)?;
         Some(replica.machine.read_applied(|applied, state| {

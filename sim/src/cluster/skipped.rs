@@ -1,8 +1,9 @@
 //! A node runs on without its agent, so the recovery after a restore skips it. Half of its pods have ended since the backup,
-//! and pods of a second node have their addresses. All of them come back, during the recovery and after it.
+//! and pods of a second node have their addresses. All of them come back, during the recovery and after it. The node has also
+//! started pods that the backup lacks.
 //!
-//! If the backup is from before an upgrade, so is the first skip. The two nodes have an address space of their own, since the
-//! other judges count on an agent.
+//! At last its agent starts, and an operator releases the address of a running pod by force. The two nodes have an address
+//! space of their own, since the other judges count on an agent.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -10,19 +11,21 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
+use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::batch::VERSION;
 use serde_json::json;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::operator::{GaveUp, PATIENCE, PAUSE, timed};
 use super::{Cluster, Crash};
 use crate::event::{Attachment, RunEvent};
+use crate::network::Wire;
 use crate::node::plugin::CniCall;
 use crate::node::{Node, Role};
 use crate::plan::Disaster;
 use crate::pods::controller::LAUNCHER;
 use crate::runtime::world::{self, chance};
-use crate::wire::node_to_wire;
+use crate::wire::{node_to_wire, to_wire};
 
 /// The node without an agent, and the name of the address space, the pool and the network.
 const SILENT: &str = "silent";
@@ -33,14 +36,17 @@ const LAST: &str = "last";
 /// How long the disaster waits at most for the pods of that node.
 const REUSE_WITHIN: Duration = Duration::from_millis(500);
 
-const SKIPPED_EARLY: &str = "skipped node: the upgrade comes after the skip";
+/// How many pods it starts after the backup, and how many the other node starts after the recovery.
+const LATE_PODS: u8 = 2;
+
 const LEADER_DIED: &str = "skipped node: the leader dies after the skip";
 const WAITS: &str = "skipped node: an ADD waits for the recovery";
 const DISPUTED: &str = "skipped node: a repeated ADD is refused for a conflict";
-const CONFLICT_ENDED: &str = "skipped node: the operator ends a conflict";
+const UNKNOWN: &str = "skipped node: pods start while its own are unknown";
+const PROTECTED: &str = "skipped node: a report undoes an operator's release";
 
 /// What happens here. A campaign must have seen all of it.
-pub(crate) const STEPS: [&str; 5] = [SKIPPED_EARLY, LEADER_DIED, WAITS, DISPUTED, CONFLICT_ENDED];
+pub(crate) const STEPS: [&str; 5] = [LEADER_DIED, WAITS, DISPUTED, UNKNOWN, PROTECTED];
 
 /// How a pod comes back.
 #[derive(Clone, Copy)]
@@ -65,7 +71,10 @@ struct Pod {
 pub(crate) struct SkippedNode {
     cluster: Cluster,
     pods: Vec<Pod>,
+    /// The silent node's pods that the backup lacks.
+    late: Vec<Pod>,
     rivals: Vec<Pod>,
+    silent: Node,
     rival: Node,
 }
 
@@ -101,7 +110,9 @@ impl SkippedNode {
         let mut node = SkippedNode {
             cluster: cluster.clone(),
             pods: pods.collect(),
+            late: Vec::new(),
             rivals: Vec::new(),
+            silent: silent.clone(),
             rival,
         };
         node.add_all().await?;
@@ -120,35 +131,35 @@ impl SkippedNode {
         let all = join_all(half.map(|(at, pod)| world::timeout(REUSE_WITHIN, reuse(at, pod))));
         self.rivals = all.await.into_iter().flatten().flatten().collect();
         self.pods.iter_mut().for_each(|pod| pod.is_back = true);
+        let start = async |at: u8| {
+            let mut pod = Pod::new(&self.silent, 10 + usize::from(at), Return::Repeated);
+            // These addresses follow those of the first pods.
+            pod.add(cluster, Some(IpAddr::from([10, 99, 0, 7 + at]))).await.ok().map(|()| pod)
+        };
+        let all = join_all((0..LATE_PODS).map(|at| world::timeout(REUSE_WITHIN, start(at))));
+        self.late = all.await.into_iter().flatten().flatten().collect();
     }
 
     /// Runs beside the operator who replaces the cluster, and tries all ADDs after each step.
     pub(crate) async fn recover(&mut self, has_backup: bool) -> Result<(), GaveUp> {
         let cluster = self.cluster.clone();
         world::until(PAUSE, || cluster.is_recovering() && cluster.is_settled()).await;
+        if has_backup && chance(30) {
+            self.report().await;
+        }
+        world::until(PAUSE, || cluster.leader_version() == Some(VERSION)).await;
         if !has_backup {
             cluster.skip(SILENT).await?;
             cluster.skip(LAST).await?;
             return cluster.skip(RIVAL).await;
         }
-        if chance(30) {
-            self.report().await;
-        }
         cluster.skip(SILENT).await?;
-        if cluster.leader_version().is_some_and(|version| version < VERSION) {
-            cluster.record_step(SKIPPED_EARLY);
-        }
         if chance(50) {
             self.report().await;
         }
         if chance(30) && cluster.end(cluster.leader().as_slice(), Crash::Power, PAUSE * 5) > 0 {
             cluster.record_step(LEADER_DIED);
         }
-        // Until then, an ADD can get the address of another pod.
-        world::until(PAUSE, || cluster.leader_version() == Some(VERSION)).await;
-        self.add_all().await?;
-        // After an upgrade, the recovery waits for every node again.
-        cluster.skip(SILENT).await?;
         self.add_all().await?;
         self.report().await;
         cluster.skip(LAST).await?;
@@ -157,40 +168,66 @@ impl SkippedNode {
             world::sleep(PAUSE).await;
         }
         self.add_all().await?;
-        self.end_conflicts().await
+        self.start_new_pods().await?;
+        self.end_conflicts().await?;
+        self.release_by_force().await
     }
 
     async fn add_all(&mut self) -> Result<(), GaveUp> {
         try_join_all(self.pods.iter_mut().map(|pod| pod.add(&self.cluster, None))).await.map(drop)
     }
 
-    /// Starts the agent of the second node, and waits for its next report.
     async fn report(&self) {
-        let since = world::now();
-        self.rival.start_agent();
-        world::until(PAUSE, || self.rival.has_reported(since)).await;
+        report(&self.rival).await;
     }
 
-    /// Follows `docs/operate/skipped-nodes.md`. Every pod of the silent node must run then.
+    /// Starts pods that must not get the addresses of the late ones, which the cluster does not know.
+    async fn start_new_pods(&mut self) -> Result<(), GaveUp> {
+        for at in 0..usize::from(LATE_PODS) {
+            let mut pod = Pod::new(&self.rival, 10 + at, Return::Repeated);
+            pod.add(&self.cluster, None).await?;
+            self.rivals.push(pod);
+        }
+        if !self.late.is_empty() {
+            self.cluster.record_step(UNKNOWN);
+        }
+        Ok(())
+    }
+
+    /// The silent node reports. An operator then releases a late pod's address, which its next report must protect again.
+    async fn release_by_force(&self) -> Result<(), GaveUp> {
+        let Some(pod) = self.late.first() else { return Ok(()) };
+        report(&self.silent).await;
+        let (attachment, address) = (Some(to_wire(&pod.sandbox().0)), pod.address);
+        let release = async |wire: Wire| {
+            let request = v1::GetAttachmentRequest { caller: None, attachment: attachment.clone() };
+            let found =
+                IpamClient::new(wire.clone()).get_attachment(timed(request, PATIENCE)).await?;
+            // An earlier attempt has released it.
+            let Some(found) = found.into_inner().allocation else { return Ok(()) };
+            let request = v1::ReleaseAddressRequest {
+                space: SILENT.into(),
+                address: address.map(|it| it.to_string()).unwrap_or_default(),
+                attachment: attachment.clone(),
+                if_revision: found.revision,
+            };
+            AdminClient::new(wire).release_address(timed(request, PATIENCE)).await.map(drop)
+        };
+        self.cluster.repeat("release an address", release).await?;
+        report(&self.silent).await;
+        let mut rival = Pod { is_back: true, ..Pod::new(&self.rival, 20, Return::Repeated) };
+        rival.add(&self.cluster, address).await?;
+        self.cluster.record_step(PROTECTED);
+        self.silent.kill_agent();
+        Ok(())
+    }
+
+    /// Ends the pods of the second node. Every pod of the silent node must run then, with nothing to clean up.
     async fn end_conflicts(&mut self) -> Result<(), GaveUp> {
         for rival in &mut self.rivals {
-            let Some(first) = rival.address.map(|it| it.to_string()) else { continue };
             rival.end().await;
-            world::until(PAUSE, || self.rival.files().spool().is_empty()).await;
-            let request =
-                v1::DeleteReservationRequest { space: SILENT.into(), first, last: String::new() };
-            let delete = async |wire| {
-                let request = timed(request.clone(), PATIENCE);
-                match AdminClient::new(wire).delete_reservation(request).await {
-                    Ok(_) => self.cluster.record_step(CONFLICT_ENDED),
-                    // An earlier attempt has deleted it.
-                    Err(status) if status.code() == Code::NotFound => {}
-                    Err(status) => return Err(status),
-                }
-                Ok(())
-            };
-            self.cluster.repeat("delete a reservation", delete).await?;
         }
+        world::until(PAUSE, || self.rival.files().spool().is_empty()).await;
         self.add_all().await?;
         self.rival.kill_agent();
         self.pods.iter().find(|pod| pod.address.is_none()).map_or(Ok(()), |pod| {
@@ -198,6 +235,13 @@ impl SkippedNode {
             Err(GaveUp { doing: "end the conflicts", tries: 1, last })
         })
     }
+}
+
+/// Starts the agent of a node, and waits for its next report.
+async fn report(node: &Node) {
+    let since = world::now();
+    node.start_agent();
+    world::until(PAUSE, || node.has_reported(since)).await;
 }
 
 impl Pod {

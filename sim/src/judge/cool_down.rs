@@ -16,7 +16,8 @@ pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -
 }
 
 fn reused_too_early(history: &RunHistory, change: &OwnerChange) -> Option<Finding> {
-    let owner = change.after.as_ref()?;
+    let owner =
+        change.after.as_ref().filter(|it| change.source.by_add || !history.may_return(it))?;
     let previous = change.previous.as_ref();
     let (owned, released_by) = match &change.before {
         Some(before) => (before, None),

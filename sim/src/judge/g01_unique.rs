@@ -75,8 +75,9 @@ pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -
 fn listed_twice(history: &RunHistory, rows: &[(IpAddr, Attachment)]) -> Option<String> {
     let mut owners = BTreeMap::new();
     rows.iter().find_map(|(address, owner)| {
-        let other =
-            owners.insert(address, owner).filter(|other| !history.may_share(other, owner))?;
+        let other = owners
+            .insert(address, owner)
+            .filter(|other| !history.may_be_listed_together(other, owner))?;
         Some(format!("{address} is listed twice: for {} and for {}", name(other), name(owner)))
     })
 }

@@ -21,13 +21,10 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let Some(Action::Add { attachment, slots, .. }) = history.calls.get(call).map(|it| &it.action)
-    else {
+    let Some(Action::Add { slots, .. }) = history.calls.get(call).map(|it| &it.action) else {
         return Vec::new();
     };
-    let message = if history.is_in_conflict(attachment) {
-        return Vec::new();
-    } else if addresses.len() != slots.len() {
+    let message = if addresses.len() != slots.len() {
         format!("an ADD with {} slots got {} addresses", slots.len(), addresses.len())
     } else if addresses.iter().collect::<BTreeSet<_>>().len() != addresses.len() {
         format!("an ADD got the same address for two slots: {addresses:?}")
@@ -55,15 +52,15 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
                 _ => None,
             });
             let Some(first) = asked.next() else { continue };
-            // In a recovery, one reported address can wait for another report while the other is back already. If
+            // Before an upgrade in a recovery, one reported address can wait for another report while the other is back already. If
             // the pod ends meanwhile, its agent does not report the first one again.
             let may_wait = count < first
+                && history.was_older
                 && (history.survivors.contains_key(owner) || history.of_claims.contains_key(owner))
                 && history.recovered.is_none_or(|(index, at)| {
                     observation.revision.index < index || !history.was_up(owner, at)
                 });
-            let may_lack = may_wait || count < first && history.is_in_conflict(owner);
-            if first != count && !may_lack && asked.all(|slots| slots != count) {
+            if first != count && !may_wait && asked.all(|slots| slots != count) {
                 let message =
                     format!("{} asked for {first} addresses and owns {count}", name(owner));
                 let calls = observation.call.into_iter().collect();

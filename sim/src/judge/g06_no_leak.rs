@@ -9,9 +9,11 @@ use crate::event::{Answer, Event, ReplicaState, RunEvent};
 /// Finds pools that cannot give out all their addresses although no container has any.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     let RunEvent::Refilled { wanted, given } = event.kind else { return Vec::new() };
-    // A recovery reserves an address that two guests may use, or a pod and a skipped node.
-    let conflicts = history.recovered.map_or(0, |_| history.guests.count_of_two())
-        + history.of_skipped.len() as u64;
+    // Before an upgrade, a recovery reserves an address that two guests may use.
+    let conflicts = history
+        .recovered
+        .filter(|_| history.was_older)
+        .map_or(0, |_| history.guests.count_of_two());
     if given <= wanted && wanted - given <= conflicts + false_conflicts(history) {
         return Vec::new();
     }

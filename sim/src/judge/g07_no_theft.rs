@@ -75,8 +75,10 @@ fn not_recovered(
         let is_used = |address: &&IpAddr| {
             !owner.is_claim() || history.up.get(owner).is_some_and(|(_, now)| now.contains(address))
         };
-        let mut undisputed = addresses.difference(&history.of_skipped).filter(is_used);
-        let lost = undisputed.find(|address| !rows.contains(&(**address, owner.clone())))?;
+        let lost = addresses
+            .iter()
+            .filter(is_used)
+            .find(|address| !rows.contains(&(**address, owner.clone())))?;
         let message =
             format!("{} still uses {lost}, but does not own it after the recovery", name(owner));
         Some(Finding { guarantee: "G7", at, calls: vec![listing.id], message })

@@ -18,11 +18,13 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
     if !history.asks_to_share(attachment) || may_move || (history.was_older && is_renamed()) {
         return Vec::new();
     }
+    // After a loss, a gone pod of the backup may own the source's address too. The target only keeps it then.
+    let only_keeps = |has| history.kept.get(attachment).is_some_and(|kept| kept.is_superset(has));
     let others = history
         .up
         .iter()
         .filter(|(other, (_, has))| history.may_share(attachment, other) && has != addresses)
-        .filter(|(other, _)| !history.is_in_conflict(other));
+        .filter(|(other, (_, has))| !(history.may_return(other) && only_keeps(has)));
     others
         .map(|(other, (_, has))| Finding {
             guarantee: "G12",

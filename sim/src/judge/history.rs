@@ -88,8 +88,8 @@ pub(super) struct RunHistory {
     pub replugged: BTreeSet<Attachment>,
     /// Launcher pods whose ADD was repeated without their identity.
     pub nameless: BTreeSet<Attachment>,
-    /// The addresses that a backup has for skipped nodes.
-    pub of_skipped: BTreeSet<IpAddr>,
+    /// Those whose address an operator has released by name.
+    released_by_operator: BTreeSet<Attachment>,
     /// Periods in which interfaces were up that are down now.
     were_up: BTreeMap<Attachment, Vec<(Moment, Moment)>>,
     pub pools: Vec<Pool>,
@@ -133,7 +133,10 @@ impl RunHistory {
     pub(super) fn add(&mut self, event: &Event) {
         self.now = event.at;
         match &event.kind {
-            RunEvent::CallBegan { call, action, within, .. } => {
+            RunEvent::CallBegan { call, action, within, by } => {
+                if let ("operator", Action::Collect { victims, .. }) = (by.as_str(), action) {
+                    self.released_by_operator.extend(victims.iter().map(|(it, _)| it.clone()));
+                }
                 self.begin(*call, action, event.at, *within);
             }
             RunEvent::CallEnded { call, answer } => {
@@ -151,10 +154,6 @@ impl RunHistory {
             }
             RunEvent::LauncherKeeps { attachment, addresses } => {
                 self.launcher_keeps(attachment, addresses, event.at);
-            }
-            RunEvent::NodesSkipped { addresses } => {
-                addresses.iter().for_each(|address| self.guests.forget_address(*address));
-                self.of_skipped.clone_from(addresses);
             }
             RunEvent::AddressesListed { began, of_guests, of_others, .. } => {
                 self.find_launchers(*began, &(of_guests - of_others));
@@ -310,7 +309,6 @@ impl RunHistory {
             kept: self.kept.clone(),
             replugged: self.replugged.clone(),
             nameless: self.nameless.clone(),
-            of_skipped: self.of_skipped.clone(),
             adds: self.adds.clone(),
             releases: self.releases.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
             retirements: self.retirements.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
@@ -500,10 +498,20 @@ impl RunHistory {
         })
     }
 
-    /// May it have lost an address in a conflict with a skipped node?
-    pub(super) fn is_in_conflict(&self, attachment: &Attachment) -> bool {
-        let had = self.survivors.get(attachment).or(self.of_claims.get(attachment));
-        had.is_some_and(|has| !has.is_disjoint(&self.of_skipped))
+    /// May a listing show both as owners of one address? A report adds its owner beside any other.
+    pub(super) fn may_be_listed_together(&self, one: &Attachment, other: &Attachment) -> bool {
+        self.may_share(one, other)
+            || one != other && (self.may_return(one) || self.may_return(other))
+    }
+
+    /// May it become an owner without an ADD: by a backup, or by a report after an operator has released it?
+    pub(super) fn may_return(&self, attachment: &Attachment) -> bool {
+        self.is_of_lost_cluster(attachment) || self.released_by_operator.contains(attachment)
+    }
+
+    /// Did its first ADD begin before all disks were lost?
+    pub(super) fn is_of_lost_cluster(&self, attachment: &Attachment) -> bool {
+        self.adds_of(attachment).next().is_some_and(|add| add.began < self.cluster_began)
     }
 
     /// Is it a launcher pod in a network with `liveMigration`?

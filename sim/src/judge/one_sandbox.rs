@@ -10,7 +10,10 @@ pub(super) fn in_revision_order(history: &RunHistory) -> Vec<Finding> {
     for observation in &history.observations {
         let Shows::All { rows, .. } = &observation.shows else { continue };
         let mut sandboxes = BTreeMap::new();
-        for (_, owner) in rows {
+        // A sandbox that a backup has brought back stays until its agent releases it.
+        let is_outdated =
+            |it| history.is_of_lost_cluster(it) && !history.survivors.contains_key(it);
+        for owner in rows.iter().map(|(_, owner)| owner).filter(|owner| !is_outdated(owner)) {
             let mut pods = history.pods_of(owner);
             // If a sandbox was used for two pods, it is unknown which one has the address.
             let (Some(pod), None) = (pods.next(), pods.next()) else { continue };

@@ -135,10 +135,14 @@ impl Replay {
         fresh: bool,
         source: ChangeSource,
     ) {
-        // Other launcher pods of the owner's virtual machine keep the address.
+        // Other launcher pods of the owner's virtual machine keep the address. So do all owners unless an ADD has assigned it.
         let present = self.owned.entry(address).or_default();
+        let stays = |other: &Attachment| match fresh {
+            true => history.may_share(other, owner),
+            false => history.may_be_listed_together(other, owner),
+        };
         let replaced: Vec<Ownership> =
-            present.extract_if(.., |owned| !history.may_share(&owned.owner, owner)).collect();
+            present.extract_if(.., |owned| !stays(&owned.owner)).collect();
         // An answer calls an allocation fresh only if the owner did not have it before.
         let kept = replaced.first().filter(|owned| owned.owner == *owner && !fresh);
         let old = kept.and_then(|owned| owned.adds);

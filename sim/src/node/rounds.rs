@@ -25,8 +25,7 @@ const EARLIER_BOOT: &str = "agent: releases an address of an earlier boot";
 const NO_LISTING: &str = "agent: the container runtime does not answer";
 const DIFFERS: &str = "agent: finds a running pod without its address";
 const UNCLEAR: &str = "recovery: a report does not count for its node";
-const WAITS: &str = "recovery: a reported address waits for another node";
-const CONFLICT: &str = "recovery: a reported address is reserved for a conflict";
+const SHARED: &str = "recovery: a reported address has an unrelated owner";
 const KEPT: &str = "recovery: a report has an address that is kept for a guest";
 const SPARE: &str = "recovery: a report has a spare address";
 const LAUNCHER_RUNS: &str = "recovery: a report has a launcher pod";
@@ -36,7 +35,7 @@ const CLAIM_IN_USE: &str = "recovery: a report has a claim";
 const CLAIM_ENDED: &str = "recovery: a report has a claim that no pod uses";
 const TWO_INCARNATIONS: &str = "recovery: a report began before it";
 /// What a campaign must have seen of the agent's rounds.
-pub(crate) const STEPS: [&str; 19] = [
+pub(crate) const STEPS: [&str; 18] = [
     NO_LISTING,
     PART_LEFT_OUT,
     POD_GONE,
@@ -46,8 +45,7 @@ pub(crate) const STEPS: [&str; 19] = [
     EARLIER_BOOT,
     DIFFERS,
     UNCLEAR,
-    WAITS,
-    CONFLICT,
+    SHARED,
     KEPT,
     SPARE,
     LAUNCHER_RUNS,
@@ -100,8 +98,7 @@ impl Process {
             }
         };
         note(UNCLEAR, part.unclear);
-        note(WAITS, answer.waits);
-        note(CONFLICT, answer.differences.iter().any(|it| it.kept_back));
+        note(SHARED, self.node.cluster().has_conflict_on(&self.node.name()));
         note(
             TWO_INCARNATIONS,
             answer.header.as_ref().is_some_and(|it| it.incarnation != part.incarnation),

@@ -72,6 +72,12 @@ pub(super) fn agents(survey: &Survey) -> Check {
             "docs/operate/alerts-nodes.md#quoratenodedeleted",
             deleted,
         )
+        .find(
+            Warning,
+            "A recovery has skipped nodes that may use unknown addresses. Start their agents, or retire them if they are dead.",
+            "docs/operate/skipped-nodes.md",
+            survey.agents.iter().flatten().filter(|agent| agent.unreported).map(node_of),
+        )
         .find(Warning, "Nodes hold addresses, and their agents are silent.", SILENT, silent)
         .find(
             Warning,

@@ -200,6 +200,9 @@ pub(super) fn backups(survey: &Survey) -> Check {
     let Some(newest) = survey.statuses().max_by_key(|status| status.last_backup_wall_ms) else {
         return Check::new("backups", None);
     };
+    if survey.statuses().all(|status| status.cluster_version == 0) {
+        return Check::unknown("backups", "a replica without data knows of none");
+    }
     let max_ms = survey.statuses().map(|status| status.backup_max_age_ms).max().unwrap_or(0);
     let since = |wall_ms: u64| (wall_ms > 0).then(|| survey.now_ms.saturating_sub(wall_ms));
     let age_ms = since(newest.last_backup_wall_ms);

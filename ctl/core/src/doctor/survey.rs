@@ -45,6 +45,8 @@ pub struct Survey {
     pub agents: Option<Vec<v1::AgentInfo>>,
     /// Addresses that several pods use.
     pub duplicates: Option<Duplicates>,
+    /// The reservations for conflicts from before cluster version 4. Read only from that version on, and outside a recovery.
+    pub old_conflicts: Vec<v1::Reservation>,
     /// Of all spaces.
     pub pools: Option<Vec<v1::PoolStatus>>,
     /// The nodes whose labels have been set, as `CLUSTER/NODE`. Read only if a pool depends on labels.
@@ -95,6 +97,7 @@ impl Survey {
                     .any(|one| one.ledger_differences > 0 && one.checked_incarnation.is_empty());
             let found = survey.keep(query::duplicates(session).await);
             survey.duplicates = found.filter(|found| all_look || found.count > 0);
+            survey.read_old_conflicts(session).await;
         }
         let session = &survey.session(session);
         survey.pools = survey.keep(spaces::pools(session, "", session.budget()).await);
@@ -114,6 +117,17 @@ impl Survey {
         survey.refusals =
             survey.keep(log).filter(|log| log.cluster_version >= 2).map(|log| log.events);
         survey
+    }
+
+    async fn read_old_conflicts(&mut self, session: &Session) {
+        if self.statuses().all(|it| it.cluster_version < query::RECORDING_VERSION)
+            || self.statuses().any(|it| it.recovering)
+        {
+            return;
+        }
+        let all = query::reservations(session, "", true).await;
+        self.old_conflicts = self.keep(all).unwrap_or_default();
+        self.old_conflicts.retain(|it| quorate_proto::is_conflict_note(&it.note));
     }
 
     /// A session whose reads are stale if there is no leader.

@@ -17,6 +17,8 @@ use finder::Finder;
 
 /// From this cluster version on, the state has the agents' checks and the ranges that were given back.
 pub const WATCHING_VERSION: u32 = 3;
+/// The cluster version from which on the cluster records every running pod that a node reports.
+pub const RECORDING_VERSION: u32 = 4;
 
 /// All nodes.
 pub async fn nodes(session: &Session) -> Result<Vec<Node>> {

@@ -36,6 +36,13 @@ impl Duplicates {
     }
 }
 
+/// Of the users of one address, the one to delete. `None` if only one is known to run.
+pub fn to_delete<'a>(
+    users: impl IntoIterator<Item = &'a v1::AddressUser>,
+) -> Option<&'a v1::AddressUser> {
+    users.into_iter().filter(|user| !user.only_in_backup).skip(1).last()
+}
+
 /// A running container, and an address that it has.
 #[derive(Debug, Serialize)]
 pub struct AddressUser {
@@ -46,13 +53,24 @@ pub struct AddressUser {
     pod: Pod,
     /// Another plugin gave it the address.
     imported: bool,
+    /// Its node has not named it since the cluster lost data, so it may have ended.
+    #[serde(rename = "onlyInBackup")]
+    only_in_backup: bool,
 }
 
 impl From<&v1::AddressUser> for AddressUser {
     fn from(user: &v1::AddressUser) -> AddressUser {
-        let v1::AddressUser { space, address, attachment, pod, imported } = user.clone();
+        let v1::AddressUser { space, address, attachment, pod, imported, only_in_backup } =
+            user.clone();
         let (attachment, pod) = (attachment.unwrap_or_default(), pod.unwrap_or_default());
-        AddressUser { address, space, attachment: attachment.into(), pod: pod.into(), imported }
+        AddressUser {
+            address,
+            space,
+            attachment: attachment.into(),
+            pod: pod.into(),
+            imported,
+            only_in_backup,
+        }
     }
 }
 

@@ -42,7 +42,8 @@ pub struct Node {
     pub machines: Vec<Machine>,
     /// Machines that were retired: they get no address until they are accepted.
     retired_machines: Vec<String>,
-    /// State of its report in a recovery: `done`, `waits`, `missing` or `nothing`. Null if there is no recovery.
+    /// State of its report in a recovery: `done`, `waits`, `missing`, `skipped` or `nothing`. Null if there is no recovery, unless
+    /// the node is still `skipped`.
     report: Option<&'static str>,
     /// Version of the plugin or agent that called last. Null if it has not called since the leader was elected.
     pub version: Option<String>,
@@ -74,6 +75,11 @@ impl From<v1::NodeInfo> for Node {
             certificate,
             attachments: info.attachments,
             report: match v1::ReportStanding::try_from(info.standing) {
+                Ok(v1::ReportStanding::Reported | v1::ReportStanding::Unspecified)
+                    if info.unreported =>
+                {
+                    Some("skipped")
+                }
                 Ok(v1::ReportStanding::Reported) => Some("done"),
                 Ok(v1::ReportStanding::Waits) => Some("waits"),
                 Ok(v1::ReportStanding::Silent) => Some("missing"),
@@ -122,6 +128,11 @@ impl Node {
     /// Whether it was retired, so that a recovery waits for it only if the operator lists it.
     pub fn is_retired(&self) -> bool {
         self.report == Some("nothing")
+    }
+
+    /// Whether a recovery has skipped it, and it has neither reported nor been retired since.
+    pub fn is_skipped(&self) -> bool {
+        self.report == Some("skipped")
     }
 
     /// Whether a recovery waits for it.

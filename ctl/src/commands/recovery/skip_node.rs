@@ -15,12 +15,9 @@ use crate::verb::Verb;
 
 /// Stop waiting for the report of a node
 ///
-/// For a node whose agent cannot report. You confirm that none of its containers got its address after the
-/// backup was made. If the cluster was initialized because its disks were lost, you confirm that none of its
-/// containers has an address at all. The node keeps the addresses that the cluster knows of. Its pods may have
-/// ended, so from cluster version 3 on, no new container gets one of them before the recovery is finished.
-///
-/// If the backup was made during a recovery, skip the node only if you could have skipped it then too.
+/// For a node whose agent cannot report. The node keeps the addresses that the cluster knows of, and its next
+/// report adds the others. Until then, new pods get the addresses that the node is least likely to use. That
+/// makes a duplicate unlikely, but not impossible.
 ///
 /// If the node is dead, use quoratectl node retire instead.
 #[derive(Debug, Args)]
@@ -54,7 +51,7 @@ impl Verb for SkipNode {
         if !confirmed.yes {
             confirm::require_terminal()?;
             let statement = format!(
-                "You confirm that the cluster knows the addresses of all containers that run on {full}."
+                "Until {full} reports, a new pod can get an address that one of its containers uses."
             );
             confirm::ask(&statement, &full)?;
         }

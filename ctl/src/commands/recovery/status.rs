@@ -4,7 +4,7 @@ use clap::Args;
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
-use quorate_ctl_core::query::{self, WATCHING_VERSION};
+use quorate_ctl_core::query::{self, RECORDING_VERSION};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_core::view::node::Node;
 use quorate_ctl_kube::connect;
@@ -21,9 +21,9 @@ use crate::verb::Verb;
 /// Agents report on their own, within a minute or two. A node that was added after the backup is missing in
 /// the list until it reports.
 ///
-/// REPORT is one of: done; missing (the node has not reported); waits (the node holds an address that may
-/// belong to another node, which has not reported; or its agent logs another reason, such as that its
-/// machine was retired); nothing (the node was retired, and has got no address since).
+/// REPORT is one of: done; missing (the node has not reported); waits (its report was not complete, and its
+/// agent logs why); skipped (the recovery goes on without it); nothing (the node was retired, and has got no
+/// address since).
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recovery status")]
 pub(crate) struct Status {
@@ -43,12 +43,11 @@ impl Verb for Status {
 
 pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
     let (recovering, version) = query::standing(session).await?;
-    if recovering && (1..WATCHING_VERSION).contains(&version) {
+    if recovering && (1..RECORDING_VERSION).contains(&version) {
         print_note(&format!(
-            "note: the cluster is at version {version}. If it had a later one before it lost its data, run `quoratectl \
-             cluster upgrade` before you finish the recovery. Until then, nodes with migrated VMs may keep waiting. Skip or \
-             retire nodes only afterwards, since it makes the recovery wait for all of them again. At this version, skipping a \
-             node can cause a duplicate address if one of its pods has ended since the backup"
+            "note: the cluster is at version {version}. Run `quoratectl cluster upgrade` before you skip or retire a node, or \
+             finish the recovery. Below version {RECORDING_VERSION}, a node that reports late is not recorded, and its \
+             addresses can be assigned again"
         ));
     }
     let nodes = query::nodes_of(session, cluster).await?;
@@ -87,8 +86,18 @@ impl Recovery {
 
 impl View for Recovery {
     fn table(&self, style: Style) -> String {
+        let skipped =
+            Vec::from_iter(self.nodes.iter().filter(|node| node.is_skipped()).map(Node::full_name));
         if !self.recovering {
-            return "the cluster is not recovering: it assigns new addresses".to_owned();
+            let over = "the cluster is not recovering: it assigns new addresses";
+            if skipped.is_empty() {
+                return over.to_owned();
+            }
+            return format!(
+                "{over}\n\nThese nodes were skipped, and may use addresses that the cluster does not know: {}. Start their \
+                 agents, or run `quoratectl node retire` for those that are dead.",
+                skipped.join(", ")
+            );
         }
         let row = |node: &Node| -> [Value; 4] {
             [
@@ -113,6 +122,9 @@ impl View for Recovery {
         } else if self.nodes.iter().any(Node::is_retired) {
             "Only retired nodes have not reported. If a new machine has taken such a name, wait for it. If there are no \
              other nodes, end the recovery with `quoratectl recovery finish --nodes FILE`."
+        } else if !skipped.is_empty() {
+            "The recovery does not wait for the skipped nodes. If no other node is missing here, end it with `quoratectl \
+             recovery finish --nodes FILE`."
         } else {
             "All nodes that the cluster knows have reported. If there are no others, end the recovery with `quoratectl \
              recovery finish --nodes FILE`."

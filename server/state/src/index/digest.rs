@@ -66,8 +66,16 @@ pub(crate) fn of_allocation(allocation: &Packed) -> u128 {
 
 /// Fingerprint of the cluster record.
 pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
-    let Cluster { cluster_id, incarnation, clock, revision, version, recovering, widened } =
-        cluster;
+    let Cluster {
+        cluster_id,
+        incarnation,
+        clock,
+        revision,
+        version,
+        recovering,
+        widened,
+        last_loss,
+    } = cluster;
     let mut bytes = Bytes(Vec::with_capacity(128));
     bytes.tag(0).text(cluster_id).text(incarnation).time(*clock).revision(*revision);
     bytes.number(u64::from(*version)).option(*recovering, |bytes, since| {
@@ -76,6 +84,9 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
     // Fields of later cluster versions add no bytes until they are set, here and below.
     if let Some(widened) = widened {
         bytes.revision(*widened);
+    }
+    if let Some(last_loss) = last_loss {
+        bytes.tag(4).revision(*last_loss);
     }
     xxh3_128(&bytes.0)
 }
@@ -93,7 +104,8 @@ fn of_plan(plan: &Plan) -> u64 {
     bytes.list(&plan.pools, |bytes, change| {
         bytes.option(change.before(), |bytes, old| {
             // What agents find and pods ask for does not change the plan.
-            bytes.pool(&Pool { foreign_wall_ms: 0, ranges: Vec::new(), ..Pool::clone(old) });
+            let (ranges, upper_halves) = Default::default();
+            bytes.pool(&Pool { foreign_wall_ms: 0, ranges, upper_halves, ..Pool::clone(old) });
         });
         bytes.option(change.after(), |bytes, spec| {
             bytes.pool_spec(spec).flag(spec.disabled);
@@ -242,6 +254,7 @@ impl Bytes {
             changed_by,
             foreign_wall_ms,
             ranges,
+            upper_halves,
         } = pool;
         self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
         // A pool of cluster version 1 has none of these, and keeps its bytes.
@@ -256,6 +269,9 @@ impl Bytes {
             self.text(&range.network).list(&range.parts, |bytes, (first, last)| {
                 bytes.address(*first).address(*last);
             });
+        }
+        for start in upper_halves {
+            self.tag(4).address(*start);
         }
         self
     }
@@ -324,7 +340,11 @@ impl Bytes {
     }
 
     fn fence(&mut self, fence: &Fence) -> &mut Bytes {
-        self.stamp(fence.stamp).stamp(fence.ended).time(fence.until)
+        self.stamp(fence.stamp).stamp(fence.ended).time(fence.until);
+        if fence.is_forced {
+            self.tag(4);
+        }
+        self
     }
 
     fn node(&mut self, node: &Node) -> &mut Bytes {
@@ -340,6 +360,8 @@ impl Bytes {
             checked,
             opened,
             skipped,
+            awaits_retired,
+            retired_at,
         } = node;
         self.number(*epoch).stamp(*floor).text(boot_id).number(*boot_epoch).number(*retired);
         self.texts(dead_machines).revision(*reported).flag(*waits);
@@ -352,6 +374,9 @@ impl Bytes {
         }
         if let Some(skipped) = skipped {
             self.revision(*skipped);
+        }
+        if let Some(retired_at) = retired_at {
+            self.tag(4).revision(*retired_at).flag(*awaits_retired);
         }
         self
     }

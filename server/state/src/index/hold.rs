@@ -79,7 +79,7 @@ pub enum Hold {
     },
     /// It is in a reservation, and has no conflict.
     Reserved(Arc<Reservation>),
-    /// A recovery has reserved it, because a container uses it without owning it.
+    /// A recovery below cluster version 4 has reserved it, because a container uses it without owning it.
     Conflict(Arc<Reservation>),
     /// It is a gateway or next hop.
     Router,

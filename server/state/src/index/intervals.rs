@@ -20,6 +20,12 @@ impl Intervals {
         (number <= last).then_some(last)
     }
 
+    /// The highest number of the set from `first` to `last`.
+    pub(crate) fn highest_in(&self, first: u128, last: u128) -> Option<u128> {
+        let (_, end) = self.0.range(..=last).next_back()?;
+        (*end >= first).then(|| last.min(*end))
+    }
+
     /// Adds `first..=last`. Parts of it may already be in the set.
     pub(crate) fn insert(&mut self, first: u128, last: u128) {
         let (mut start, mut end) = (first, last);

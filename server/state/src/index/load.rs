@@ -19,6 +19,7 @@ use crate::model::number::{Family, number};
 use crate::model::range::{Bounds, usable_span};
 use crate::model::record::{Key, Pool, Reservation};
 use crate::model::types::{AddressKey, PoolKey};
+use crate::model::version::Rule;
 
 impl State {
     /// Builds the state from its records, in any order.
@@ -229,10 +230,14 @@ impl Loading {
         }
         let count = |given: &Given| u64::try_from(given.owners.len()).unwrap_or(u64::MAX);
         let given = by_pool.iter().map(|(pool, given)| (pool.clone(), count(given))).collect();
+        let version = others.iter().find_map(|(_, record)| match record {
+            Record::Cluster(cluster) => Some(cluster.version),
+            _ => None,
+        });
         // In parallel, since a replica's start waits for both.
         let (allocations, spaces) = thread::scope(|scope| {
             let allocations = scope.spawn(|| Allocations::new(allocations, given));
-            let spaces = spaces(by_pool);
+            let spaces = spaces(by_pool, version.unwrap_or(0));
             (allocations.join(), spaces)
         });
         let allocations = allocations.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -249,7 +254,10 @@ impl Loading {
 }
 
 /// Spaces with only these addresses and their owners.
-fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, Corrupt> {
+fn spaces(
+    by_pool: BTreeMap<PoolKey, Given>,
+    version: u32,
+) -> Result<BTreeMap<String, Space>, Corrupt> {
     let mut by_space: BTreeMap<String, Given> = BTreeMap::new();
     for (pool, given) in by_pool {
         by_space.entry(pool.space).or_default().append(given);
@@ -258,7 +266,9 @@ fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, 
     for (name, Given { owners: mut addresses, routers, networks }) in by_space {
         addresses.sort_unstable_by_key(|(address, _)| *address);
         let mut same_address = addresses.chunk_by(|one, next| one.0 == next.0);
-        if let Some(twice) = same_address.find(|owners| owners.len() > 1 && !may_share(owners)) {
+        if let Some(twice) =
+            same_address.find(|owners| owners.len() > 1 && !may_share(owners, version))
+        {
             return Err(Corrupt::TwoOwners { space: name, address: twice[0].0 });
         }
         let mut space = Space::default();
@@ -285,14 +295,14 @@ fn spaces(by_pool: BTreeMap<PoolKey, Given>) -> Result<BTreeMap<String, Space>, 
     Ok(spaces)
 }
 
-/// Whether these are different attachments, of which this cluster gave the address to at most one, or
-/// to launcher pods of one virtual machine.
-fn may_share(owners: &[(IpAddr, Packed)]) -> bool {
+/// Whether these are different attachments. Below version 4, this cluster must also have given the address to at most
+/// one of them, or to launcher pods of one virtual machine.
+fn may_share(owners: &[(IpAddr, Packed)], version: u32) -> bool {
     let given = owners.iter().filter(|(_, owner)| !owner.is_foreign());
     let vms: Vec<_> = given.map(|(_, owner)| Vm::of_packed(owner)).collect();
     let attachments: BTreeSet<_> = owners.iter().map(|(_, owner)| owner.key()).collect();
-    vms.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1])
-        && attachments.len() == owners.len()
+    let is_one_vm = vms.windows(2).all(|pair| pair[0].is_some() && pair[0] == pair[1]);
+    (is_one_vm || version >= Rule::RecordsReports.since()) && attachments.len() == owners.len()
 }
 
 fn key_of(allocation: &Packed) -> Key {

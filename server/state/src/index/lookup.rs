@@ -177,7 +177,7 @@ impl State {
     }
 
     /// The owners of an address: none, one, or the launcher pods of one virtual machine; and
-    /// those that an import has added.
+    /// those that an import or a report has added.
     pub fn owners_of(
         &self,
         space: &str,

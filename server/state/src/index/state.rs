@@ -31,6 +31,8 @@ pub struct State {
     pub(crate) allocations: Allocations,
     pub(crate) fences: Fences,
     pub(crate) nodes: BTreeMap<NodeKey, Node>,
+    /// The nodes that have [`Node::skipped`] set.
+    pub(crate) skipped: BTreeSet<NodeKey>,
     pub(crate) labels: BTreeMap<NodeKey, Arc<Labels>>,
     pub(crate) access: AccessRecords,
     pub(crate) spaces: BTreeMap<String, Space>,

@@ -13,7 +13,7 @@ pub(crate) fn returning(pod: &Pod) -> Option<Identity<'_>> {
     (identity.returns() && !pod.namespace.is_empty()).then_some(identity)
 }
 
-/// A virtual machine. Apart from imported ones, only its allocations may have an address in common.
+/// A virtual machine. Its allocations may have an address in common without a conflict.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Vm {
     cluster: String,

@@ -47,6 +47,11 @@ impl State {
                 Write::Fence(key, old)
             }
             Write::Node(key, new) => {
+                if new.as_ref().is_some_and(|node| node.skipped.is_some()) {
+                    self.skipped.insert(key.clone());
+                } else {
+                    self.skipped.remove(&key);
+                }
                 let old = set(&mut self.nodes, &key, new);
                 Write::Node(key, old)
             }

@@ -114,7 +114,7 @@ pub enum Command {
         /// Last address.
         last: IpAddr,
     },
-    /// The addresses in a node's ledger. Has an effect only while the cluster is recovering.
+    /// The addresses in a node's ledger.
     Report(NodeReport),
     /// Start a recovery under a new incarnation: a node has an allocation that the cluster has
     /// lost.
@@ -125,8 +125,7 @@ pub enum Command {
         /// The new incarnation.
         incarnation: String,
     },
-    /// An operator confirms that a node uses no addresses that the cluster does not know. The
-    /// recovery does not wait for its report.
+    /// An operator lets the recovery go on without a node's report.
     SkipNode(NodeKey),
     /// An operator confirms that the list of nodes is complete. If all of them have reported, the
     /// recovery ends and new addresses are assigned again.
@@ -303,13 +302,14 @@ pub struct NodeReport {
     pub last: bool,
     /// A record in an earlier part could not be decided before another node has reported.
     pub waits: bool,
-    /// The ledger has records that the node cannot interpret: damaged ones, or ones of another node
-    /// name.
+    /// The report may lack running pods, for example because a ledger record is damaged.
     pub unclear: bool,
     /// The incarnation that received the first part; empty in the first part.
     pub begun: String,
     /// Running containers with addresses of another plugin that the ledger lacks.
     pub foreign: Vec<ReportedAttachment>,
+    /// The revision at which the report began, if the agent says so.
+    pub began: Option<Revision>,
     /// If any part has `foreign`: the revision at which the report began.
     pub opened: Option<Revision>,
 }
@@ -329,6 +329,8 @@ pub struct ReportedAttachment {
     pub netns: Netns,
     /// The container is known to be gone.
     pub gone: bool,
+    /// The container runtime lists its sandbox as running.
+    pub running: bool,
     /// Another plugin gave the addresses.
     pub imported: bool,
     /// The cluster version at which its node last saw the cluster have it; 0 if that is not known.

@@ -73,7 +73,7 @@ pub enum Done {
     Recovering,
     /// The node's report was recorded.
     Reported {
-        /// Part of it cannot be decided before another node has reported.
+        /// The node has to report again.
         waits: bool,
     },
     /// The recovery no longer waits for the node.
@@ -218,9 +218,9 @@ pub enum Refusal {
         /// Its owner, or the reservation.
         holder: String,
     },
-    /// A repeated ADD of a skipped node would get an address that another pod has reported.
+    /// A repeated ADD would get an address that an unrelated pod has too.
     #[error(
-        "{0} is reserved, because another pod has reported it in a recovery: see docs/operate/skipped-nodes.md"
+        "another pod has {0} too: delete this pod, so that it gets a new address. `quoratectl address show {0}` names both"
     )]
     AddressDisputed(IpAddr),
     /// A requested address is a gateway, or the next hop of a route.
@@ -291,8 +291,8 @@ pub enum Refusal {
     /// Some nodes have not reported.
     #[error(
         "{} not finished reporting ({names}): wait for their agents. For a node that cannot report, run `quoratectl \
-         node retire` if it is dead, or `quoratectl recovery skip-node` if it uses no addresses that the cluster does \
-         not know. A retired node that is in use again needs `quoratectl node accept`. Leave nodes that no longer exist \
+         node retire` if it is dead, or `quoratectl recovery skip-node` if you do not \
+         know. A retired node that is in use again needs `quoratectl node accept`. Leave nodes that no longer exist \
          out of --nodes",
         counted(.count, "node has", "nodes have")
     )]

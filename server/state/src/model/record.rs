@@ -65,6 +65,9 @@ pub struct Cluster {
     /// When a pool or handover was last added or widened during a recovery. A report that began
     /// earlier may lack foreign addresses in it.
     pub widened: Option<Revision>,
+    /// When the last finished recovery began, from cluster version 4 on. An allocation that has not changed since may have
+    /// ended in the time that the cluster has lost.
+    pub last_loss: Option<Revision>,
 }
 
 /// A pool.
@@ -87,6 +90,8 @@ pub struct Pool {
     pub foreign_wall_ms: u64,
     /// The parts of it that ADDs have asked for. For people only.
     pub ranges: Vec<AskedRange>,
+    /// Where the search for a free address or subnet begins while a node is unreported. Each range in the pool has its own.
+    pub upper_halves: Vec<IpAddr>,
 }
 
 /// The addresses of a pool from which one network takes, by the bounds and exclusions in its
@@ -112,6 +117,7 @@ impl Pool {
             changed_by: String::new(),
             foreign_wall_ms: 0,
             ranges: Vec::new(),
+            upper_halves: Vec::new(),
         }
     }
 }
@@ -143,6 +149,8 @@ pub struct Allocation {
     pub origin: Origin,
     /// Its pod has a numbered name, and got an address back that waited for that name.
     pub has_returned: bool,
+    /// It comes from a ledger record whose sandbox no runtime has listed as running. Its DEL may have come long ago.
+    pub is_only_in_ledger: bool,
 }
 
 impl Allocation {
@@ -208,6 +216,8 @@ pub struct Fence {
     /// Highest stamp that ended the attachment. Lower than `stamp` if an abort only undid an ADD,
     /// and the attachment kept what it had before.
     pub ended: Stamp,
+    /// That end was an operator's release, so the container may still run. Set from cluster version 4 on.
+    pub is_forced: bool,
     /// When the fence is merged into the node's floor.
     pub until: ClusterTime,
 }
@@ -240,16 +250,20 @@ pub struct Node {
     /// Revision of the node's last complete report, or of an operator's decision that replaced it.
     /// It counts only in the recovery in which it was made.
     pub reported: Revision,
-    /// The node reported an address that may belong to another node, which has not reported yet.
+    /// The recovery needs another report of the node, because the last one was not complete.
     pub waits: bool,
     /// Set if the node has an agent: the revision up to which that has checked its containers for
     /// the handovers.
     pub checked: Option<Revision>,
     /// Set if the last report had foreign addresses: the revision at which it began.
     pub opened: Option<Revision>,
-    /// When an operator last skipped the node's report, from cluster version 3 on. An allocation that
-    /// has not changed since may have ended in the time that the cluster has lost.
+    /// When an operator last skipped the node's report, from cluster version 3 on. From version 4 on, its next
+    /// complete report or its retirement clears this.
     pub skipped: Option<Revision>,
+    /// A machine was retired, and has not reported since. Set from cluster version 4 on.
+    pub awaits_retired: bool,
+    /// When a machine was last retired, from cluster version 4 on. A report that began earlier is out of date.
+    pub retired_at: Option<Revision>,
 }
 
 /// A released address that is cooling down.

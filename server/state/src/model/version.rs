@@ -61,6 +61,11 @@ pub enum Rule {
     KeepsNetworkEnds,
     /// A pool that does not exist is skipped if its slot has another pool or a range.
     SkipsMissingPools,
+    /// What a machine reports as running gets an owner, beside any other, and also outside a recovery.
+    /// Example: an operator retires the wrong node. Its next report protects its pods again.
+    RecordsReports,
+    /// While a skipped node has not reported, new pods get the addresses that it is least likely to use.
+    AvoidsUnreported,
 }
 
 impl Rule {
@@ -83,7 +88,10 @@ impl Rule {
             | Rule::RecordsRanges
             | Rule::DoubtsSkippedNodes
             | Rule::NamesPodInConflict => 3,
-            Rule::KeepsNetworkEnds | Rule::SkipsMissingPools => 4,
+            Rule::KeepsNetworkEnds
+            | Rule::SkipsMissingPools
+            | Rule::RecordsReports
+            | Rule::AvoidsUnreported => 4,
         }
     }
 }

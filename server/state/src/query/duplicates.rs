@@ -1,7 +1,7 @@
 //! Finds addresses that several running pods have. For people only: no decision depends on it.
 //!
-//! The cluster gives no address twice, but another plugin can give one that is in use, and a
-//! recovery can find two containers with one address.
+//! The cluster assigns no address that has an owner. But another plugin can assign one that is in use, and a
+//! report can name one that the cluster had lost or released.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +26,14 @@ pub struct AddressUser {
     pub pod: Pod,
     /// Where it has the address from.
     pub origin: Origin,
+    /// Its node has not named it since the cluster lost data, so it may have ended.
+    pub is_only_in_backup: bool,
 }
 
 impl AddressUser {
-    fn of(owner: &Allocation) -> AddressUser {
+    fn of(state: &State, owner: &Allocation) -> AddressUser {
         AddressUser {
+            is_only_in_backup: state.is_only_in_backup(owner),
             attachment: owner.attachment.clone(),
             pod: owner.pod.clone(),
             origin: owner.origin,
@@ -56,8 +59,8 @@ impl AddressUser {
 }
 
 impl State {
-    /// The addresses that have several users, each with the first of them. `unrecorded` are users
-    /// that only their nodes know. An owner counts unless it `has_stopped`: what is unknown may run.
+    /// The addresses that have several users, each with the first of them. The one to delete comes last, apart from those that are only in
+    /// the backup. `unrecorded` are users that only their nodes know. An owner counts unless it `has_stopped`: what is unknown may run.
     pub fn duplicates(
         &self,
         unrecorded: &BTreeMap<AddressKey, Vec<AddressUser>>,
@@ -78,9 +81,17 @@ impl State {
                 held.any(|held| held.is(space, address)) && !has_stopped(&owner.attachment)
             };
             let owners = self.owners_of(space, address).take(LOOKED_AT).map(Packed::unpack);
-            let owners = owners.filter(|owner| uses(owner)).map(|owner| AddressUser::of(&owner));
+            let mut owners = Vec::from_iter(owners.filter(|owner| uses(owner)));
+            owners.sort_by_key(|owner| owner.made_wall_ms);
+            let owners = owners.iter().map(|owner| AddressUser::of(self, owner));
+            let mut all =
+                Vec::from_iter(owners.chain(unrecorded.get(&place).into_iter().flatten().cloned()));
+            // A pod is easier to start again than a virtual machine.
+            all.sort_by_cached_key(|it| {
+                (it.is_only_in_backup, Vm::of(&it.attachment, &it.pod).is_none())
+            });
             let mut users: Vec<AddressUser> = Vec::new();
-            for user in owners.chain(unrecorded.get(&place).into_iter().flatten().cloned()) {
+            for user in all {
                 if users.len() < MAX_USERS && !users.iter().any(|known| known.is_same(&user)) {
                     users.push(user);
                 }

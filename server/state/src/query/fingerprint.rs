@@ -21,7 +21,7 @@ impl State {
             .fold(cluster, u128::wrapping_add)
     }
 
-    /// The node's fingerprint, if its own allocations have all that it reports, and no recovery needs
+    /// The node's fingerprint, if its own allocations have all that it reports, and the state does not need
     /// the report. In each state with that fingerprint, the records have no
     /// [differences](State::differences), and none is [forgotten](State::has_forgotten).
     pub fn agreement(&self, report: &NodeReport) -> Option<u128> {
@@ -34,8 +34,8 @@ impl State {
                     .iter()
                     .all(|one| own.addresses.iter().any(|it| is_same_address(it, one)))
         };
-        (self.cluster.recovering.is_none() && report.records.iter().all(is_held))
-            .then(|| self.fingerprint(&report.node))
+        let is_needed = self.awaits(report) || self.needs(report);
+        (!is_needed && report.records.iter().all(is_held)).then(|| self.fingerprint(&report.node))
     }
 
     /// Reported addresses that are not assigned to their attachment or its virtual machine, in the order
@@ -65,10 +65,10 @@ impl State {
         records.into_iter().flat_map(differs).collect()
     }
 
-    /// An operator's release does not count: its fence has the stamp of the ADD, not a later one.
+    /// An operator's release does not count. Below version 4 it is known by its stamp, which is that of the ADD.
     fn ended_after(&self, record: &ReportedAttachment) -> Option<u64> {
         let node = self.nodes.get(&record.attachment.node)?;
-        let ended = self.fences.get(&record.attachment)?.ended;
+        let ended = self.fences.get(&record.attachment).filter(|fence| !fence.is_forced)?.ended;
         let is_comparable = !record.boot_id.is_empty()
             && record.boot_id == node.boot_id
             && record.stamp.epoch >= node.boot_epoch

@@ -9,6 +9,7 @@ use crate::index::state::State;
 use crate::model::command::PoolSpec;
 use crate::model::number::{Family, Span, number};
 use crate::model::types::ClusterTime;
+use crate::model::version::Rule;
 
 /// An invariant that is violated: a bug in this crate.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -55,7 +56,10 @@ impl State {
         self.check_rebuilt()?;
         self.check_taken()?;
         self.check_counters()?;
-        self.check_gateways()?;
+        // A report records even a pod that has the address of a gateway.
+        if !self.follows(Rule::RecordsReports) {
+            self.check_gateways()?;
+        }
         self.check_limited()?;
         let now = self.cluster.clock;
         let cooling_ends = self.cooling_ends.first().map(|(until, _)| *until);
@@ -77,6 +81,7 @@ impl State {
             allocations,
             fences,
             nodes,
+            skipped,
             labels,
             access,
             spaces,
@@ -92,6 +97,7 @@ impl State {
             ("allocations", *allocations == self.allocations),
             ("fences", *fences == self.fences),
             ("nodes", *nodes == self.nodes),
+            ("skipped", *skipped == self.skipped),
             ("access", *access == self.access),
             ("spaces", *spaces == self.spaces),
             ("cooling_ends", *cooling_ends == self.cooling_ends),
@@ -353,6 +359,10 @@ mod tests {
         let two = load(|records| {
             let taken = allocation(&find(records, "\"a\"").1).addresses;
             change(&mut find(records, "\"c\"").1, |allocation| allocation.addresses = taken);
+            // From version 4 on, a report can add a second owner.
+            if let Record::Cluster(cluster) = &mut find(records, "Cluster").1 {
+                cluster.version = 3;
+            }
         });
         assert!(matches!(two, Err(Corrupt::TwoOwners { .. })));
         let twice = load(|records| {

@@ -35,6 +35,8 @@ pub struct NodeSummary {
     pub is_active: bool,
     /// Whether the recovery needs the node's report; `None` if the cluster is not recovering.
     pub report_status: Option<ReportStatus>,
+    /// See [`State::is_unreported`].
+    pub is_unreported: bool,
 }
 
 impl State {
@@ -194,6 +196,7 @@ impl State {
             dead_machines,
             is_active: self.is_active(&key),
             report_status: self.report_status(&key),
+            is_unreported: self.is_unreported(&key),
             imported,
             key,
             newest_wall_ms: machines

@@ -22,7 +22,11 @@ impl Apply<'_> {
         apply.fold_due_fences();
         apply.end_due_cool_downs();
         quorate_bugs::planted!(FreesBySilence => apply.free_the_silent());
+        let has_avoided = apply.state.avoids_unreported();
         let outcome = apply.command(command);
+        if has_avoided && !apply.state.avoids_unreported() {
+            apply.update_all_cool_downs();
+        }
         apply.remove_unassigned_subnets();
         (outcome, apply.finish())
     }
@@ -57,7 +61,10 @@ impl Apply<'_> {
             Command::DeleteReservation { space, first, last } => {
                 self.delete_reservation(space, *first, *last)
             }
-            Command::Report(report) => self.report(report),
+            Command::Report(report) if self.state.follows(Rule::RecordsReports) => {
+                Ok(self.report(report))
+            }
+            Command::Report(report) => self.old_report(report),
             Command::BeginRecovery { of, incarnation } => {
                 if self.state.cluster.incarnation == *of {
                     let cluster_id = self.state.cluster.cluster_id.clone();
@@ -91,6 +98,9 @@ impl Apply<'_> {
         }
         if begins(Rule::RanksCooling) {
             self.rank_cooling_addresses();
+        }
+        if begins(Rule::RecordsReports) {
+            self.clear_old_skips();
         }
         Done::Version(self.state.cluster.version)
     }

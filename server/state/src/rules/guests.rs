@@ -58,20 +58,29 @@ impl State {
         found
     }
 
-    /// Whether a launcher pod may become an owner of an address: this cluster has given it to no
-    /// other pod. An imported address can have such an owner. That may be a gone pod of a backup, but only
-    /// its agent can tell: a ledger can lack a pod that runs.
+    /// Whether a launcher pod may become an owner of an address that its guest is not [known to use](State::is_in_use_by):
+    /// this cluster has given it to no other pod, apart from those that only a backup knows.
     pub(crate) fn may_keep(&self, heir: &Allocation, held: &Assigned) -> bool {
         let owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         let mut given = owners.filter(|owner| !owner.is_foreign());
-        given.all(|owner| self.is_same_vm(&heir.attachment, &heir.pod, &owner))
+        given.all(|owner| {
+            self.is_same_vm(&heir.attachment, &heir.pod, &owner)
+                || self.follows(Rule::RecordsReports) && self.is_only_in_backup(&owner)
+        })
+    }
+
+    /// Whether a launcher pod is known to use an address, or to keep it for its guest. The next launcher pod must then keep it even
+    /// beside an unrelated owner.
+    fn is_in_use_by(&self, launcher: &Allocation, held: &Assigned) -> bool {
+        let used = launcher.addresses.iter().filter(|it| it.kept != Some(Kept::Spare));
+        self.follows(Rule::RecordsReports) && !self.is_only_in_backup(launcher) && has(used, held)
     }
 
     /// Whether an address that may be from an earlier start passes to these launcher pods as spare: another
     /// pod has it too, or another plugin may give it to any pod. That must not look like a duplicate.
     pub(crate) fn must_be_spare(&self, heirs: &[Arc<Allocation>], held: &Assigned) -> bool {
         let mut owners = self.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
-        heirs.iter().filter(|heir| self.wins_conflicts(heir)).all(|heir| heir.is_foreign())
+        heirs.iter().filter(|heir| self.counts_as_running(heir)).all(|heir| heir.is_foreign())
             || heirs.first().is_some_and(|heir| {
                 owners.any(|owner| !self.is_same_vm(&heir.attachment, &heir.pod, &owner))
             })
@@ -167,7 +176,8 @@ impl Apply<'_> {
         // Limits do not count: the guest takes its address along to another rack.
         let is_near = |held: &Assigned| self.state.is_asked_for(request, held);
         for held in launchers.to_keep(&new.attachment, is_near) {
-            if has_room(new, &held) && self.state.may_keep(new, &held) {
+            let is_in_use = || launchers.others.iter().any(|it| self.state.is_in_use_by(it, &held));
+            if has_room(new, &held) && (self.state.may_keep(new, &held) || is_in_use()) {
                 new.addresses.push(held);
             }
         }
@@ -178,7 +188,11 @@ impl Apply<'_> {
     pub(crate) fn bequeath(&mut self, ended: &Allocation, held: &Assigned) -> bool {
         let state = &*self.state;
         let mut heirs = state.launchers_around(&ended.attachment, &ended.pod).others;
-        heirs.retain(|heir| state.may_keep(heir, held));
+        // The pod's next sandbox may have inherited the address, although it is not a launcher pod.
+        let next = state.allocations.of_pod(&ended.attachment, &ended.pod.uid);
+        let is_in_use =
+            state.is_in_use_by(ended, held) && next.is_none_or(|next| !has(next.own(), held));
+        heirs.retain(|heir| is_in_use || state.may_keep(heir, held));
         let mut owners = state.owners_of(&held.pool.space, held.address.addr()).map(Packed::unpack);
         if heirs.is_empty()
             || owners.any(|owner| state.is_same_vm(&ended.attachment, &ended.pod, &owner))

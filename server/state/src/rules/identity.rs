@@ -108,7 +108,13 @@ impl State {
     ) -> Option<IpAddr> {
         let shared = held.addresses.iter().find(|one| {
             let (space, address) = (&one.pool.space, one.address.addr());
-            let mut given = self.owners_of(space, address).filter(|owner| !owner.is_foreign());
+            // A report can add an owner of any kind.
+            let is_launcher = |owner: &&Packed| {
+                !self.follows(Rule::RecordsReports)
+                    || self.is_same_vm(&held.attachment, &held.pod, &owner.unpack())
+            };
+            let given = self.owners_of(space, address).filter(|owner| !owner.is_foreign());
+            let mut given = given.filter(is_launcher);
             self.is_shared(space, address) && given.nth(1).is_some()
         })?;
         (!self.is_same_vm(attachment, pod, held)).then(|| shared.address.addr())

@@ -6,8 +6,8 @@
 //! - `guests`: the addresses of virtual machines.
 //! - `imports`: addresses from another plugin, and the ranges that are shared with it.
 //! - `access`: the certificates of nodes, and revocations.
-//! - `recovery`: a cluster that has lost allocations which its nodes still know.
-//! - `reported`: the pool of an address that an import or a recovery records.
+//! - `recovery`: what nodes report, and a cluster that has lost allocations which they still know.
+//! - `reported`: the pool of an address that an import or a report records.
 
 mod access;
 pub(crate) mod allocate;

@@ -20,6 +20,7 @@ use crate::model::placement::Placement;
 use crate::model::record::{Allocation, Pool};
 use crate::model::types::{NodeKey, PoolKey};
 use crate::rules::apply::Apply;
+use crate::rules::recovery::adds as recovery;
 
 impl Apply<'_> {
     /// Takes the subnets that were not declared from a retired node.
@@ -120,7 +121,7 @@ impl State {
     fn users_by_right(&self, parent: Division<'_>, pool: &Pool) -> Vec<NodeKey> {
         let PoolSpec { key, cidr, placement, .. } = &pool.spec;
         let is_user = |owner: &Allocation| {
-            self.wins_conflicts(owner) && owner.own().any(|held| held.address.trunc() == *cidr)
+            self.counts_as_running(owner) && owner.own().any(|held| held.address.trunc() == *cidr)
         };
         let mut users = Vec::from_iter(self.nodes_in(&key.space, *cidr, is_user));
         // If the backup's node and another use it, that one got it later: the pods of a skipped node
@@ -144,11 +145,12 @@ impl State {
         let expected = spec.gateway.or(parent.spec.gateway);
         spec.gateway = self.reported_gateway(&spec, node, expected).or(spec.gateway);
         let new = Pool::of(spec);
-        let index = self.family_index(&pool.spec.key.space, Span::of_net(pool.spec.cidr).family)?;
-        kept_out(&new).is_none_or(|it| index.owners.get(number(it)).is_none()).then_some(new.spec)
+        let owner =
+            kept_out(&new).and_then(|it| self.owner_against_router(&new.spec.key.space, it));
+        owner.is_none().then_some(new.spec)
     }
 
-    /// In a recovery: the gateway that the reported pods of a node have in a subnet, unless some have the
+    /// In a recovery, and for an unreported node: the gateway that the reported pods of a node have in a subnet, unless some have the
     /// `expected` one. A declared subnet can have its own.
     pub(crate) fn reported_gateway(
         &self,
@@ -156,7 +158,9 @@ impl State {
         node: &NodeKey,
         expected: Option<IpAddr>,
     ) -> Option<IpAddr> {
-        self.cluster.recovering.as_ref()?;
+        if self.cluster.recovering.is_none() && !self.is_unreported(node) {
+            return None;
+        }
         planted!(ForgetsOwnGateway => return None);
         let gateways = self.gateways_in_use(&subnet.key.space, subnet.cidr, |it| it == node);
         gateways.first().copied().filter(|_| expected.is_none_or(|it| !gateways.contains(&it)))
@@ -169,7 +173,7 @@ impl State {
         net: IpNet,
         is_wanted: impl Fn(&NodeKey) -> bool,
     ) -> BTreeSet<IpAddr> {
-        let counts = |it: &Allocation| is_wanted(&it.attachment.node) && self.wins_conflicts(it);
+        let counts = |it: &Allocation| is_wanted(&it.attachment.node) && self.counts_as_running(it);
         let mut gateways = BTreeSet::new();
         for owner in self.owners_in(space, net).filter(|owner| counts(owner)) {
             let inside = owner.own().filter(|held| held.address.trunc() == net);
@@ -205,11 +209,16 @@ impl State {
         by_address.into_values()
     }
 
-    /// The subnet that a node would get: the lowest that nothing else has a part of, and that has an
-    /// address to hand out.
+    /// The subnet that a node would get.
     pub(crate) fn next_subnet(&self, parent: &PoolEntry, node: &NodeKey) -> Option<PoolEntry> {
+        let mut parts = recovery::parts_for_subnets(self, parent).chain([parent.span]);
+        parts.find_map(|part| self.lowest_subnet(parent, part, node))
+    }
+
+    /// The lowest subnet in a part of a parent that nothing else has a part of, and that has an address to hand out.
+    fn lowest_subnet(&self, parent: &PoolEntry, part: Span, node: &NodeKey) -> Option<PoolEntry> {
         let division = Division::of(&parent.pool.spec)?;
-        let Span { family, mut first, last } = parent.span;
+        let Span { family, mut first, last } = part;
         let index = self.family_index(&division.spec.key.space, family)?;
         let (prefix, mask) = (division.per_node.prefix, division.last_index());
         while first <= last {

@@ -117,7 +117,9 @@ fn fingerprints_hide_nothing(steps: &[Step]) {
                 records: vec![record],
                 ..NodeReport::default()
             };
-            assert_eq!(state.agreement(&report).is_some(), state.cluster().recovering.is_none());
+            // The first report after a retirement is needed in full.
+            let is_awaited = state.node(&report.node).is_some_and(|node| node.awaits_retired);
+            assert!(state.agreement(&report).is_some() || is_awaited);
             reports.push(report);
         }
         if let Command::Report(report) = command {

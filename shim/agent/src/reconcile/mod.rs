@@ -54,7 +54,7 @@ use self::guard::Guard;
 use self::imports::Watched;
 use self::listings::Answers;
 use self::rules::{Candidate, Evidence, Pods, ThisNode};
-use self::runtimes::{Listing, Runtimes};
+use self::runtimes::{Listing, Running, Runtimes};
 use self::visibility::{Observations, VisibilityError};
 
 /// Where container runtimes and Multus cache the results of ADDs.
@@ -132,6 +132,8 @@ pub struct Reconciler {
     logged: BTreeSet<String>,
     /// The cluster's last list for this node.
     listed: Listed,
+    /// The sandboxes that ran before the last report.
+    pub(crate) running: Running,
     /// The last records that the cluster has agreed with, and its fingerprint then.
     pub(crate) agreed: Option<(Vec<v1::Claim>, Vec<u8>)>,
 }
@@ -151,6 +153,7 @@ impl Reconciler {
             requests: PodRequests::default(),
             logged: BTreeSet::new(),
             listed: Listed::default(),
+            running: Running::default(),
             agreed: None,
         }
     }
@@ -281,7 +284,7 @@ impl Reconciler {
         Ok(outcome)
     }
 
-    /// Determines which network namespaces this process can see, without deciding anything.
+    /// Before a report: determines which sandboxes run, and which network namespaces this process can see.
     ///
     /// # Errors
     /// If the ledger cannot be read.
@@ -294,6 +297,7 @@ impl Reconciler {
             tracing::error!(%error, "cannot list the pod sandboxes of the container runtime");
             None
         });
+        self.running = listing.as_ref().map(Listing::running).unwrap_or_default();
         Ok(self.check_visibility(listing.as_ref(), &recorded, here.now_ns, session.left()).await)
     }
 

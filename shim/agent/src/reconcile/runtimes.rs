@@ -10,6 +10,8 @@ use quorate_cri::{ConnectError, connect, runtime, v1};
 use quorate_proto::v1::{Netns, Pod};
 use quorate_shim::clock::{self, Instant, timeout};
 use quorate_shim::kernel::{self, NetnsState};
+use quorate_shim::ledger::Record;
+use quorate_shim::reclaim::pod_of_claim;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -97,6 +99,15 @@ impl Listing {
         self.ready.contains_key(id)
     }
 
+    /// The sandboxes that run.
+    pub(crate) fn running(&self) -> Running {
+        let pods = self.ready().filter_map(|id| self.all.get(id));
+        Running {
+            sandboxes: self.ready().map(str::to_owned).collect(),
+            pods: pods.map(|pod| pod.uid.clone()).collect(),
+        }
+    }
+
     /// All sandboxes, as the rules for claims need them.
     pub(crate) fn sandboxes(&self) -> Vec<PodSandbox> {
         let (now, now_ns) = (clock::wall(), kernel::boot_ns());
@@ -110,6 +121,24 @@ impl Listing {
             created_ns: created_ns(id).unwrap_or(0),
         };
         self.all.iter().map(sandbox).collect()
+    }
+}
+
+/// The running sandboxes of a listing. Empty if there is none.
+#[derive(Debug, Default)]
+pub(crate) struct Running {
+    sandboxes: BTreeSet<String>,
+    /// The uids of their pods.
+    pods: BTreeSet<String>,
+}
+
+impl Running {
+    /// Whether the sandbox of a ledger record runs. For a claim, that is any sandbox of its pod in the same boot.
+    pub(crate) fn has(&self, record: &Record, boot_id: &str) -> bool {
+        match pod_of_claim(&record.network_namespace(), Some(&record.pod())) {
+            Some(pod) => record.boot_id == boot_id && self.pods.contains(&pod.uid),
+            None => self.sandboxes.contains(&record.attachment.container_id),
+        }
     }
 }
 

@@ -21,12 +21,6 @@ impl RunHistory {
                 .then(|| self.kept.get(pod).cloned().unwrap_or_default());
             self.guests.note_if_first(vm, addresses);
             self.guests.launcher_starts((vm, pod), addresses, (began, at), kept.as_ref());
-            // One of the last answers of a lost cluster is in conflict with a skipped node like the earlier ones.
-            if self.cluster_began == 0 {
-                (addresses & &self.of_skipped)
-                    .into_iter()
-                    .for_each(|it| self.guests.forget_address(it));
-            }
             if self.rivals_of(pod).next().is_some() {
                 let answered = addresses | &self.kept.get(pod).cloned().unwrap_or_default();
                 self.guests.sandbox_is_replaced((vm, pod), &answered);
@@ -48,8 +42,7 @@ impl RunHistory {
             && self.up.contains_key(attachment)
             && self.has_version_3
         {
-            let has = addresses - &self.of_skipped;
-            self.guests.launcher_starts((&vm, attachment), &has, (at, at), None);
+            self.guests.launcher_starts((&vm, attachment), addresses, (at, at), None);
         }
     }
 

@@ -409,14 +409,13 @@ async fn a_restore_gets_claims_back_from_the_ledger() -> Result<()> {
     let answer = site.dranet.prepare(&pending).await?;
     assert_eq!(answer["rules"][0]["table"], 7);
     site.restore(&backup).await?;
-    assert_eq!(
-        values(&site.cluster, "address list", "addresses/0/claim/uid addresses/1")?,
-        json!(["claim-pending", null])
-    );
+    // The backup has the address for the other claim. The agent releases that, since a newer pod asks for the name.
+    assert!(site.holders().await?.contains(&"claim-pending".to_owned()));
     assert_eq!(
         until("the new pin", PATIENCE, async || site.dranet.prepare(&pending).await).await?,
         answer
     );
+    assert_eq!(site.holders().await?, ["claim-pending"]);
     site.kubelet.state().pods.remove("ml/train-0");
     site.wait_for_holders(&[]).await
 }

@@ -145,9 +145,9 @@ async fn a_restored_cluster_assigns_no_address_that_was_assigned_after_the_backu
     grow(&mut cluster).await?;
     finish(&cluster, [&one, &two], &[&kept, &moved, &later]).await?;
     let held = allocated::addresses(cluster.client()).await?;
-    let owner = held.iter().find(|info| info.address == address).context("it is not allocated")?;
-    let owner = owner.allocation.clone().and_then(|allocation| allocation.attachment);
-    ensure!(owner.is_some_and(|owner| owner.container_id.contains("moved")), "{held:?}");
+    let owners = held.iter().filter(|info| info.address == address);
+    let mut owners = owners.filter_map(|info| info.allocation.as_ref()?.attachment.as_ref());
+    ensure!(owners.any(|owner| owner.container_id.contains("moved")), "{held:?}");
     Ok(())
 }
 

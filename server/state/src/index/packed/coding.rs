@@ -46,6 +46,15 @@ const RETURNED: u8 = 0x1b;
 /// One byte for each address follows.
 const KEEPS: u8 = 0x23;
 
+const ONLY_IN_LEDGER: u8 = 0x2b;
+
+/// The fields of an allocation that take a byte only if they are set.
+#[derive(Clone, Copy)]
+pub(super) struct Marks {
+    pub(super) has_returned: bool,
+    pub(super) is_only_in_ledger: bool,
+}
+
 // These functions avoid branches on digits, which are random.
 
 fn is_digit(byte: u8) -> bool {
@@ -173,10 +182,13 @@ impl Writer {
         }
     }
 
-    /// The marks of cluster version 3. Most allocations have none.
-    pub(super) fn marks(&mut self, has_returned: bool, addresses: &[Assigned]) -> &mut Writer {
-        if has_returned {
+    /// The marks of cluster versions 3 and 4. Most allocations have none.
+    pub(super) fn marks(&mut self, marks: Marks, addresses: &[Assigned]) -> &mut Writer {
+        if marks.has_returned {
             self.byte(RETURNED);
+        }
+        if marks.is_only_in_ledger {
+            self.byte(ONLY_IN_LEDGER);
         }
         if addresses.iter().any(|held| held.kept.is_some()) {
             self.byte(KEEPS).0.extend(addresses.iter().map(|held| match held.kept {
@@ -356,16 +368,17 @@ impl<'a> Reader<'a> {
         origin
     }
 
-    /// Marks the addresses that are kept, and returns whether the pod has returned.
-    pub(super) fn marks(&mut self, addresses: &mut [Assigned]) -> Option<bool> {
+    /// Marks the addresses that are kept, and returns the other marks.
+    pub(super) fn marks(&mut self, addresses: &mut [Assigned]) -> Option<Marks> {
         let has_returned = self.skip(RETURNED);
+        let is_only_in_ledger = self.skip(ONLY_IN_LEDGER);
         if self.skip(KEEPS) {
             for held in addresses {
                 held.kept =
                     *[None, Some(Kept::Guest), Some(Kept::Spare)].get(usize::from(self.byte()?))?;
             }
         }
-        Some(has_returned)
+        Some(Marks { has_returned, is_only_in_ledger })
     }
 
     /// Skips the next byte if it is this one.

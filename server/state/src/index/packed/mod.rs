@@ -84,6 +84,7 @@ impl Packed {
             addresses,
             origin,
             has_returned,
+            is_only_in_ledger,
         } = allocation;
         let key = key(attachment);
         let mut out = Writer(Vec::with_capacity(key.len() + 256));
@@ -108,7 +109,9 @@ impl Packed {
         });
         out.number(revision.index).number(u64::from(revision.position)).number(*made_wall_ms);
         // Last and without a flag, so that other allocations have the bytes of format version 1.
-        out.origin(*origin).marks(*has_returned, addresses);
+        let marks =
+            coding::Marks { has_returned: *has_returned, is_only_in_ledger: *is_only_in_ledger };
+        out.origin(*origin).marks(marks, addresses);
         if let Some(identity) = &pod.identity {
             out.text(identity);
         }
@@ -253,7 +256,7 @@ impl Packed {
             Revision { index: bytes.number()?, position: u32::try_from(bytes.number()?).ok()? };
         let made_wall_ms = bytes.number()?;
         let origin = bytes.origin();
-        let has_returned = bytes.marks(&mut addresses)?;
+        let coding::Marks { has_returned, is_only_in_ledger } = bytes.marks(&mut addresses)?;
         let identity = if bytes.0.is_empty() { None } else { Some(bytes.text()?) };
         let pod = Pod { namespace, name, uid, identity };
         Some(Allocation {
@@ -269,6 +272,7 @@ impl Packed {
             addresses,
             origin,
             has_returned,
+            is_only_in_ledger,
         })
     }
 }

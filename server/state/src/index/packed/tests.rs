@@ -99,6 +99,7 @@ fn any_allocation() -> impl Strategy<Value = Allocation> {
                 origin: [Origin::Given, Origin::Imported, Origin::Confirmed][position as usize % 3],
                 addresses,
                 has_returned: n[1] % 2 == 1,
+                is_only_in_ledger: n[2] % 2 == 1,
             }
         },
     )
@@ -175,6 +176,7 @@ fn of_a_real_pod() -> Allocation {
             kept: None,
         }],
         has_returned: false,
+        is_only_in_ledger: false,
     }
 }
 

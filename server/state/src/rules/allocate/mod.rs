@@ -53,7 +53,7 @@ impl Apply<'_> {
                     self.state.returning_identity(attachment, &own.pod).unwrap_or_default();
                 return Err(Refusal::AddressTaken { address, holder });
             }
-            recovery::check_undisputed(self.state, own)?;
+            recovery::check_undisputed(self.state, request, own)?;
             return Ok(self.repeat(request, own, other.as_deref()));
         }
         let savepoint = self.savepoint();
@@ -85,6 +85,7 @@ impl Apply<'_> {
         let stored = self.state.allocations.get(&own.attachment);
         let mut allocation = stored.map_or_else(|| own.clone(), Arc::unwrap_or_clone);
         allocation.revision = self.at.revision;
+        allocation.is_only_in_ledger = false;
         if request.stamp > own.latest {
             allocation.latest = request.stamp;
             allocation.pod = request.pod.clone();
@@ -147,6 +148,7 @@ impl Apply<'_> {
             addresses,
             origin: Origin::Given,
             has_returned,
+            is_only_in_ledger: false,
         };
         self.add_kept_addresses(&mut allocation, request);
         let allocation = Arc::new(allocation);
@@ -165,11 +167,13 @@ impl Apply<'_> {
     /// Assigns the picked addresses: ends their cool-down, and moves the cursors of sequential
     /// pools.
     fn hand_out(&mut self, request: &Allocate, picks: &[Pick<'_>]) -> Vec<Assigned> {
+        let upper_halves = recovery::upper_halves(self.state, picks);
         for pick in picks {
             let owner = (&request.attachment, &request.pod);
             self.end_cool_down(&pick.choice.pool.space, pick.address, Some(owner));
         }
         let assigned = picks.iter().map(|pick| self.assign(pick)).collect();
+        self.keep_upper_halves(upper_halves);
         for Pick { choice, address } in picks {
             if choice.order == Order::Sequential {
                 self.write(Write::Cursor(choice.pool.clone(), Some(*address)));

@@ -19,6 +19,7 @@ use crate::model::record::Reservation;
 use crate::model::types::{ClusterTime, Kept, Order, PoolKey};
 use crate::rules::allocate::choice::{Choice, Pick, own_gateways};
 use crate::rules::guests::Launchers;
+use crate::rules::recovery::adds as recovery;
 use crate::rules::release::cooling::FORCED_REUSE_AFTER_MS;
 
 /// Picks one address for each slot.
@@ -279,14 +280,26 @@ impl<'s, 'a> Search<'s, 'a> {
     /// The next free address, by the pool's order, of the first choice that has one.
     fn next_in_order(&self, choices: &'a [Choice]) -> Option<(&'a Choice, u128)> {
         choices.iter().find_map(|choice| {
-            let Span { first, last, .. } = choice.span;
-            let start = self.after_cursor(choice).unwrap_or(first);
-            let ahead = self.next_free(choice, start, last).number;
-            let number = ahead.or_else(|| {
-                let before = start.checked_sub(1).filter(|before| *before >= first)?;
-                self.next_free(choice, first, before).number
-            })?;
-            Some((choice, number))
+            let number = self.least_likely_in_use(choice);
+            Some((choice, number.or_else(|| self.next_from(choice, choice.span.first))?))
+        })
+    }
+
+    /// The next free address, by the pool's order, from `first` to the end of the range.
+    fn next_from(&self, choice: &Choice, first: u128) -> Option<u128> {
+        let start = self.after_cursor(choice).unwrap_or(first).max(first);
+        self.next_free(choice, start, choice.span.last).number.or_else(|| {
+            let before = start.checked_sub(1).filter(|before| *before >= first)?;
+            self.next_free(choice, first, before).number
+        })
+    }
+
+    /// While a node is unreported: an address of the upper half, or else one that was released since the recovery.
+    fn least_likely_in_use(&self, choice: &Choice) -> Option<u128> {
+        let upper_half = recovery::upper_half(self.state, choice)?;
+        self.next_from(choice, upper_half).or_else(|| {
+            let mut released = recovery::released_since(self.state, choice, self.now);
+            released.find(|number| self.allows(choice, *number))
         })
     }
 

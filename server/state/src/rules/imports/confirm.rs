@@ -22,7 +22,10 @@ use crate::rules::imports::unconfirmed;
 impl Apply<'_> {
     pub(crate) fn confirm_imports(&mut self, confirm: &Confirm) -> Outcome {
         let stamp = self.place_stamp(&confirm.node, confirm.stamp, &confirm.boot_id, false)?;
-        self.state.check_machine(&confirm.node, &confirm.machine_id)?;
+        // A retired machine gets no new address, but it protects what it runs.
+        if !self.state.follows(Rule::RecordsReports) {
+            self.state.check_machine(&confirm.node, &confirm.machine_id)?;
+        }
         let written =
             confirm.confirmations.iter().filter_map(|one| self.confirm(confirm, stamp, one));
         Ok(Done::Confirmed(written.collect()))

@@ -13,14 +13,15 @@ use std::sync::Arc;
 use ipnet::IpNet;
 
 use crate::index::intervals::exclusions;
+use crate::index::packed::Packed;
 use crate::index::space::{kept_out, next_hops};
 use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::command::{DeclaredPool, PoolSpec};
-use crate::model::number::{Family, Span, number};
+use crate::model::number::{Family, Span};
 use crate::model::outcome::{Done, Outcome, Refusal};
 use crate::model::range::{Bounds, check_exclusions, usable_span};
-use crate::model::record::Pool;
+use crate::model::record::{Allocation, Pool};
 use crate::model::types::{Order, PoolKey, Revision};
 use crate::model::version::Rule;
 use crate::rules::allocate::choice::Choice;
@@ -224,14 +225,31 @@ impl State {
         // keeps it, and other settings of the pool can still be changed.
         let before = self.pool(key).map(|old| next_hops(old)).unwrap_or_default();
         let new_hops = hops.difference(&before).copied();
-        for address in kept_out(pool).into_iter().chain(new_hops) {
-            let index = self.family_index(&key.space, Family::of(address));
-            if let Some(owner) = index.and_then(|index| index.owners.get(number(address))) {
-                let holder = owner.unpack().attachment.to_string();
+        // Likewise, a report may have recorded a pod at the gateway.
+        let old_gateway = self.pool(key).and_then(|old| kept_out(old));
+        let new_gateway = kept_out(pool)
+            .filter(|it| Some(*it) != old_gateway || !self.follows(Rule::RecordsReports));
+        for address in new_gateway.into_iter().chain(new_hops) {
+            if let Some(owner) = self.owner_against_router(&key.space, address) {
+                let holder = owner.attachment.to_string();
                 return Err(Refusal::GatewayInUse { address, holder });
             }
         }
         Ok(())
+    }
+
+    /// The owner that keeps an address from becoming a router's. From version 4 on, a pod that only the backup has does not
+    /// during a recovery, unless it is imported: that may run without a ledger record.
+    pub(crate) fn owner_against_router(
+        &self,
+        space: &str,
+        address: IpAddr,
+    ) -> Option<Arc<Allocation>> {
+        self.owners_of(space, address).map(Packed::unpack).find(|owner| {
+            !self.follows(Rule::RecordsReports)
+                || self.counts_as_running(owner)
+                || owner.is_foreign()
+        })
     }
 
     /// A gateway must be inside its pool's network. That of an IPv6 pool may also be link-local.

@@ -4,11 +4,16 @@ use std::net::IpAddr;
 
 use quorate_bugs::planted;
 
-use crate::index::hold::Hold;
+use crate::index::packed::Packed;
+use crate::index::pools::PoolEntry;
 use crate::index::state::State;
 use crate::model::command::Allocate;
+use crate::model::number::{Family, Span, number};
 use crate::model::outcome::Refusal;
 use crate::model::record::{Allocation, Assigned};
+use crate::model::types::{ClusterTime, PoolKey};
+use crate::model::version::Rule;
+use crate::rules::allocate::choice::{Choice, Pick};
 use crate::rules::recovery::status::ReportStatus;
 
 /// Refuses new addresses until every node has reported those in use.
@@ -23,7 +28,7 @@ pub(crate) fn check_is_current(
     own: Option<&Allocation>,
     older: Option<&Allocation>,
 ) -> Result<(), Refusal> {
-    // The attachment reported more addresses; whether it keeps them depends on another node's report.
+    // Below version 4, a report can leave an attachment with only some of its addresses for a while.
     let is_part = |own: &Allocation| !own.is_foreign() && own.own().count() < request.slots.len();
     if own.or(older).is_some_and(|known| may_be_outdated(state, known))
         || state.cluster.recovering.is_some() && own.is_some_and(is_part)
@@ -33,16 +38,47 @@ pub(crate) fn check_is_current(
     Ok(())
 }
 
-/// Refuses a repeated ADD if another pod has reported one of its addresses.
-pub(crate) fn check_undisputed(state: &State, own: &Allocation) -> Result<(), Refusal> {
-    disputed_address(state, own).map_or(Ok(()), |address| Err(Refusal::AddressDisputed(address)))
+/// Refuses a repeated ADD if an unrelated pod has one of its addresses too, unless the same container is known to have it already.
+pub(crate) fn check_undisputed(
+    state: &State,
+    request: &Allocate,
+    own: &Allocation,
+) -> Result<(), Refusal> {
+    let is_same_container = (&request.pod.uid, &request.netns, &request.boot_id)
+        == (&own.pod.uid, &own.netns, &own.boot_id);
+    let has_it_already = is_same_container && !state.may_have_ended(own);
+    planted!(GivesDisputedAddress => let has_it_already = true);
+    let is_unrelated = |owner: &Allocation| {
+        let is_same_pod = !request.pod.uid.is_empty()
+            && (&owner.attachment.node, &owner.pod.uid) == (&own.attachment.node, &request.pod.uid);
+        owner.attachment != own.attachment
+            && !is_same_pod
+            && !state.is_same_vm(&own.attachment, &request.pod, owner)
+    };
+    let is_disputed = |held: &&Assigned| {
+        state.follows(Rule::RecordsReports)
+            && !has_it_already
+            && state
+                .owners_of(&held.pool.space, held.address.addr())
+                .map(Packed::unpack)
+                .any(|it| is_unrelated(&it))
+    };
+    let disputed = own.own().find(is_disputed).map(|held| held.address.addr());
+    disputed
+        .or_else(|| state.in_old_conflict(own))
+        .map_or(Ok(()), |address| Err(Refusal::AddressDisputed(address)))
 }
 
 /// Whether the addresses of a sandbox may go to the next one, as far as reports are concerned.
 pub(crate) fn may_pass_on(state: &State, old: &Allocation) -> bool {
     // A recovery accepts imported addresses without waiting for other nodes, which may report them.
     let is_disputable = old.is_foreign() && state.cluster.recovering.is_some();
-    !is_disputable && disputed_address(state, old).is_none()
+    let is_gateway = |held: &Assigned| {
+        let address = held.address.addr();
+        let index = state.family_index(&held.pool.space, Family::of(address));
+        index.is_some_and(|index| index.gateways.contains_key(&number(address)))
+    };
+    !is_disputable && !old.own().any(is_gateway) && state.in_old_conflict(old).is_none()
 }
 
 /// Whether pods may run that the state does not have yet. A released address may then be that of such a pod.
@@ -52,7 +88,7 @@ pub(crate) fn may_lack_pods(state: &State) -> bool {
 
 /// False while the addresses of a launcher pod may belong to other pods by now, so that no new one may keep them.
 pub(crate) fn may_keep_from(state: &State, launcher: &Allocation) -> bool {
-    state.wins_conflicts(launcher)
+    state.counts_as_running(launcher)
 }
 
 /// False while a launcher pod may not have got back yet what it keeps for the guest.
@@ -63,21 +99,51 @@ pub(crate) fn has_all_kept(state: &State, launcher: &Allocation) -> bool {
 /// Whether a report may still show that an allocation has ended, and another pod has its addresses.
 /// No ADD gets them until then.
 pub(crate) fn may_be_outdated(state: &State, allocation: &Allocation) -> bool {
-    state.cluster.recovering.is_some()
-        && (!state.wins_conflicts(allocation) || state.is_skipped(allocation))
+    state.cluster.recovering.is_some() && state.is_only_in_backup(allocation)
 }
 
-/// An address of a [skipped](State::is_skipped) allocation that another pod has reported. Only that
-/// pod may be left with it, so an ADD that got it could begin a duplicate.
-fn disputed_address(state: &State, allocation: &Allocation) -> Option<IpAddr> {
-    planted!(GivesDisputedAddress => return None);
-    if !state.is_skipped(allocation) {
-        return None;
+/// Where the search for a free address begins; `None` unless a node is unreported.
+pub(crate) fn upper_half(state: &State, choice: &Choice) -> Option<u128> {
+    state.avoids_unreported().then(|| state.upper_half_of_range(&choice.pool, choice.span))
+}
+
+/// The addresses of a choice that were released while a node was unreported, and whose cool-down is over.
+pub(crate) fn released_since<'a>(
+    state: &'a State,
+    choice: &'a Choice,
+    now: ClusterTime,
+) -> impl Iterator<Item = u128> + 'a {
+    let (space, Span { family, first, last }) = (&choice.pool.space, choice.span);
+    let index = state.family_index(space, family).filter(|_| first <= last);
+    let cooling = index.into_iter().flat_map(move |index| index.cooling.range(first..=last));
+    cooling.filter_map(move |(number, it)| {
+        let cool_down_ms = state.cool_down_ms(space, family.address(*number), state.waits_for(it));
+        (it.released.plus_ms(cool_down_ms) <= now).then_some(*number)
+    })
+}
+
+/// The parts of a parent in which to look for a new subnet first. There are none unless a node is unreported.
+pub(crate) fn parts_for_subnets<'a>(
+    state: &'a State,
+    parent: &'a PoolEntry,
+) -> impl Iterator<Item = Span> + 'a {
+    let parts = state.avoids_unreported().then(|| state.parts_least_likely_in_use(parent));
+    parts.into_iter().flatten().flatten()
+}
+
+/// The upper halves from which these addresses and their new subnets were picked. Call this before they are assigned.
+pub(crate) fn upper_halves(state: &State, picks: &[Pick<'_>]) -> Vec<(PoolKey, IpAddr)> {
+    let mut starts = Vec::new();
+    for Pick { choice, .. } in picks {
+        let Some(start) = upper_half(state, choice) else { break };
+        let family = choice.span.family;
+        starts.push((choice.pool.clone(), family.address(start)));
+        if let Some(subnet) = &choice.new_subnet
+            && let Some(parent) = state.pools.get(&choice.pool.beside(&subnet.spec.placement.group))
+            && let Some(start) = state.upper_half_of_parent(parent)
+        {
+            starts.push((parent.pool.spec.key.clone(), family.address(start)));
+        }
     }
-    let is_blocked = |held: &&Assigned| {
-        let address = held.address.addr();
-        let over = state.reservation_of(&held.pool.space, address);
-        matches!(over.map(|over| Hold::reservation(over, address)), Some(Hold::Conflict(_)))
-    };
-    allocation.own().find(is_blocked).map(|held| held.address.addr())
+    starts
 }

@@ -31,7 +31,7 @@ impl Apply<'_> {
                 };
                 let identity = Some(identity).filter(|_| old.rank > Rank::Unproven);
                 let key = AddressKey { space: space.to_owned(), address: family.address(*number) };
-                let cool_down_ms = self.cool_down_ms(space, key.address, identity);
+                let cool_down_ms = self.state.cool_down_ms(space, key.address, identity);
                 let until = old.released.plus_ms(cool_down_ms);
                 let waiter = identity.map_or(Waiter::Nobody, |it| Waiter::Identity(it.to_owned()));
                 let new = Cooling { until, waiter, ..Cooling::clone(old) };
@@ -119,10 +119,10 @@ impl Apply<'_> {
 }
 
 impl State {
-    /// The allocations of a virtual machine that win conflicts, and the others.
+    /// The allocations of a virtual machine that count as running, and the others.
     fn reported_launchers(&self, vm: &Vm) -> (Vec<Arc<Allocation>>, Vec<Arc<Allocation>>) {
         let all = self.allocations.of_vm(vm).take(MAX_LAUNCHERS).map(Packed::unpack);
-        all.partition(|launcher| self.wins_conflicts(launcher))
+        all.partition(|launcher| self.counts_as_running(launcher))
     }
 
     /// Whether a spare address in a ledger record can no longer be that of its virtual machine. The
@@ -136,7 +136,7 @@ impl State {
         !self.can_be_owned(spare)
             || owners.any(|owner| {
                 (!owner.is_foreign() || self.vm(&owner.attachment, &owner.pod).is_some())
-                    && self.wins_conflicts(&owner)
+                    && self.counts_as_running(&owner)
                     && !self.is_same_vm(&record.attachment, &record.pod, &owner)
             })
     }

@@ -1,18 +1,21 @@
-//! Recovery (docs/develop/semantics.md#recovery): the cluster may have lost allocations that its
-//! nodes still use. That is so after a restore from a backup, after disks were replaced by older
-//! copies, and if a cluster is initialized where another one may have been. No new addresses are
-//! assigned until every node has reported those it has.
+//! What nodes report, and the recovery (docs/develop/semantics.md#recovery).
 //!
-//! This file begins and ends a recovery. Read `status` and `report` next.
+//! A cluster recovers when it may have lost allocations that its nodes still use: after a restore from a backup, after disks were
+//! replaced by older copies, and if it is initialized where another one may have been. It assigns no new address until every
+//! node has reported or was skipped.
+//!
+//! This file begins and ends a recovery. Read `report`, `status` and `unreported` next. `old` is only for clusters below version 4.
 
 pub(crate) mod adds;
-mod conflict;
 mod detect;
 mod guests;
 mod imports;
+mod old;
+mod record;
 mod report;
 pub(crate) mod status;
 mod subnets;
+mod unreported;
 
 use std::collections::BTreeSet;
 
@@ -20,61 +23,28 @@ use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::access::AccessRefusal;
 use crate::model::outcome::{Done, Outcome, Refusal, names};
-use crate::model::record::{Allocation, Node};
+use crate::model::record::Node;
 use crate::model::types::NodeKey;
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 use crate::rules::recovery::status::ReportStatus;
 
 impl Apply<'_> {
-    /// The node may still use its stored addresses, so another report of one of them is a conflict from now on.
+    /// Lets the recovery go on without a node. Its stored addresses stay, and it is unreported from now on.
     pub(crate) fn skip_node(&mut self, node: &NodeKey) -> Outcome {
-        if self.state.cluster.recovering.is_none() {
+        let Some(status) = self.state.report_status(node) else { return Ok(Done::Skipped) };
+        if status == ReportStatus::Done && self.state.follows(Rule::RecordsReports) {
             return Ok(Done::Skipped);
         }
         let revision = self.at.revision;
         let skipped = self.state.follows(Rule::DoubtsSkippedNodes).then_some(revision);
-        quorate_bugs::planted!(TrustsSkippedNode => let skipped = None);
         let known = self.state.nodes.get(node).cloned().unwrap_or_default();
         let marked = Node { reported: revision, waits: false, opened: None, skipped, ..known };
         self.write(Write::Node(node.clone(), Some(marked)));
         if skipped.is_none() {
-            // Earlier versions renew the allocations as a report does.
-            let stored: Vec<_> = self.state.allocations_of_node(node, None).collect();
-            for allocation in stored {
-                self.store(&Allocation { revision, ..Allocation::clone(&allocation) });
-            }
+            self.renew_allocations_of(node);
         }
         Ok(Done::Skipped)
-    }
-
-    /// Lets a recovery wait for another report of each node that has reported or was retired during
-    /// it. The state cannot tell whether a retired one has come back since.
-    pub(crate) fn ask_all_again(&mut self) {
-        let has_reported =
-            |key: &NodeKey| self.state.report_status(key) == Some(ReportStatus::Done);
-        let nodes = self.state.nodes.iter().filter(|(key, _)| has_reported(key));
-        let waiting: Vec<_> = nodes
-            .map(|(key, node)| Write::Node(key.clone(), Some(Node { waits: true, ..node.clone() })))
-            .collect();
-        waiting.into_iter().for_each(|write| self.write(write));
-    }
-
-    /// Earlier versions leave no mark on a skipped node, but renew all its allocations. Each node that
-    /// looks like that counts as skipped, which its next report undoes for the pods that run.
-    pub(crate) fn mark_skipped_nodes(&mut self) {
-        quorate_bugs::planted!(ForgetsEarlySkip => return);
-        let state = &*self.state;
-        let Some(since) = state.cluster.recovering else { return };
-        let looks_skipped = |(key, node): &(&NodeKey, &Node)| {
-            node.reported > since
-                && state.allocations_of_node(key, None).all(|it| state.wins_conflicts(&it))
-        };
-        let skipped = Some(self.at.revision);
-        let marked: Vec<_> = (state.nodes.iter().filter(looks_skipped))
-            .map(|(key, node)| Write::Node(key.clone(), Some(Node { skipped, ..node.clone() })))
-            .collect();
-        marked.into_iter().for_each(|write| self.write(write));
     }
 
     /// Ends the recovery if every node has reported. `nodes` is the complete list of nodes.
@@ -115,7 +85,12 @@ impl Apply<'_> {
         if let Some(cluster) = omitted {
             return Err(AccessRefusal::Unlisted(cluster.clone()).into());
         }
-        self.free_reported_gateways();
+        if self.state.follows(Rule::RecordsReports) {
+            self.state.cluster.last_loss = self.state.cluster.recovering;
+            self.forget_earlier_avoidance();
+        } else {
+            self.free_reported_gateways();
+        }
         self.keep_after_recovery();
         self.settle_all_subnets();
         self.state.cluster.recovering = None;

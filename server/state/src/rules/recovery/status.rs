@@ -10,7 +10,7 @@ use crate::model::version::Rule;
 pub enum ReportStatus {
     /// The node has reported all its addresses, or an operator has decided in its place.
     Done,
-    /// The node has to report again: one of its addresses may belong to another node, or its
+    /// The node has to report again: its report was not complete, or its
     /// foreign addresses may be in a pool that is newer than its report.
     Waiting,
     /// The node has not reported.
@@ -47,9 +47,33 @@ impl State {
         self.cluster.recovering.is_some() && self.cluster.version >= Rule::WatchesForeign.since()
     }
 
-    /// Whether an allocation keeps its addresses against reports of other pods. During a recovery it does only
+    /// Whether a node was skipped, and has neither reported nor been retired since. Below version 4, that is known only during
+    /// the recovery.
+    pub fn is_unreported(&self, key: &NodeKey) -> bool {
+        let Some(node) = self.nodes.get(key) else { return false };
+        match self.follows(Rule::RecordsReports) {
+            true => node.skipped.is_some(),
+            false => {
+                self.report_status(key) == Some(ReportStatus::Done)
+                    && node.skipped == Some(node.reported)
+            }
+        }
+    }
+
+    /// Whether no report or ADD has named an allocation since the cluster lost data.
+    pub(crate) fn is_only_in_backup(&self, allocation: &Allocation) -> bool {
+        let loss = self.cluster.recovering.or(self.cluster.last_loss);
+        Some(allocation.revision) <= loss || self.is_skipped(allocation)
+    }
+
+    /// Whether only the backup or a ledger speaks for an allocation, and no ADD or container runtime since.
+    pub(crate) fn may_have_ended(&self, allocation: &Allocation) -> bool {
+        allocation.is_only_in_ledger || self.is_only_in_backup(allocation)
+    }
+
+    /// Whether subnets, gateways and guests must reckon with an allocation. During a recovery they must only
     /// after its node has reported it, which gives it a new revision, or was skipped.
-    pub(crate) fn wins_conflicts(&self, allocation: &Allocation) -> bool {
+    pub(crate) fn counts_as_running(&self, allocation: &Allocation) -> bool {
         self.cluster.recovering.is_none_or(|since: Revision| {
             allocation.revision > since || self.skipped_at(allocation) > Some(since)
         })

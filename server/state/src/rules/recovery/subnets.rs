@@ -1,15 +1,10 @@
 //! How nodes get their subnets and gateways back in a recovery.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use quorate_bugs::planted;
-
 use crate::index::division::Division;
-use crate::index::packed::Packed;
 use crate::index::space::kept_out;
 use crate::model::command::PoolSpec;
-use crate::model::outcome::EventKind;
 use crate::model::record::Assigned;
 use crate::model::types::NodeKey;
 use crate::rules::apply::Apply;
@@ -24,7 +19,7 @@ impl Apply<'_> {
         }
     }
 
-    /// In a recovery: makes the pool of a reported address the subnet of its node, unless that has
+    /// Makes the pool of a reported address the subnet of its node, unless that has
     /// one. Everything else waits for [`Apply::settle_all_subnets`].
     pub(crate) fn adopt_reported(&mut self, held: &Assigned, node: &NodeKey) {
         let Some(pool) = self.state.pool(&held.pool).cloned() else { return };
@@ -41,33 +36,11 @@ impl Apply<'_> {
         }
     }
 
-    /// When all nodes have reported: ends the allocations of the backup at gateways that the pods of
-    /// subnets use. Their nodes have reported without them, so they yield as they would to a report.
-    pub(crate) fn free_reported_gateways(&mut self) {
-        planted!(KeepsPodAtGateway => return);
-        let state = &*self.state;
-        let parents = state.parents().filter_map(|parent| Division::of(&parent.spec));
-        let subnets = parents
-            .filter(|parent| !parent.spec.allocate_gateway)
-            .flat_map(|parent| state.sized_like_subnets(parent));
-        let mut ended = BTreeMap::new();
-        for PoolSpec { key, cidr, .. } in subnets.map(|entry| &entry.pool.spec) {
-            let gateways = state.gateways_in_use(&key.space, *cidr, |_| true);
-            let owners = gateways.into_iter().flat_map(|it| state.owners_of(&key.space, it));
-            // An imported owner may be alive without a ledger record.
-            let outdated = owners
-                .map(Packed::unpack)
-                .filter(|it| !state.wins_conflicts(it) && !it.is_foreign());
-            ended.extend(outdated.map(|owner| (owner.attachment.clone(), owner)));
-        }
-        for owner in ended.values() {
-            self.end(owner, EventKind::Collected);
-        }
-    }
-
-    /// The last step of a recovery, when all nodes have said which addresses they use.
+    /// Gives each network with the size of a subnet to the node whose pods use it. Only during a recovery can that take a subnet
+    /// from another node.
     pub(crate) fn settle_all_subnets(&mut self) {
+        let may_move = self.state.cluster.recovering.is_some();
         let parents: Vec<_> = self.state.parents().cloned().collect();
-        parents.iter().for_each(|parent| self.settle_subnets(&parent.spec, true));
+        parents.iter().for_each(|parent| self.settle_subnets(&parent.spec, may_move));
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use quorate_bugs::planted;
 
+use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::index::vm::is_of_vm;
 use crate::model::command::PoolSpec;
@@ -49,7 +50,7 @@ impl Apply<'_> {
         let identity = self.state.returning_identity(&owner.attachment, &owner.pod);
         let identity =
             identity.filter(|_| held.kept.is_none() || recovery::may_lack_pods(self.state));
-        let cool_down_ms = self.cool_down_ms(space, address, identity.as_deref());
+        let cool_down_ms = self.state.record_life_ms(space, address, identity.as_deref());
         if self.now().plus_ms(cool_down_ms) <= self.now() {
             return;
         }
@@ -101,7 +102,7 @@ impl Apply<'_> {
             .family_index(space, family)
             .filter(|_| self.state.follows(Rule::Identities))?;
         let is_cool = |(released, oldest): &(ClusterTime, IpAddr)| {
-            released.plus_ms(self.cool_down_ms(space, *oldest, None)) <= self.now()
+            released.plus_ms(self.state.cool_down_ms(space, *oldest, None)) <= self.now()
         };
         let networks = index.cidrs.over(family, number(address));
         networks
@@ -134,6 +135,12 @@ impl Apply<'_> {
         ranked.into_iter().for_each(|write| self.write(write));
     }
 
+    /// Recomputes the cool-downs in all pools.
+    pub(crate) fn update_all_cool_downs(&mut self) {
+        let pools: Vec<_> = self.state.pools(None, None).cloned().collect();
+        pools.iter().for_each(|pool| self.update_cool_downs(&pool.spec));
+    }
+
     /// Recomputes the cool-downs in a network after one of its pools has changed.
     pub(crate) fn update_cool_downs(&mut self, pool: &PoolSpec) {
         let (space, earlier) = (&pool.key.space, self.events.len());
@@ -143,7 +150,8 @@ impl Apply<'_> {
         let cooling: Vec<_> = cooling.map(|(n, cooling)| (*n, Arc::clone(cooling))).collect();
         for (number, old) in cooling {
             let address = family.address(number);
-            let cool_down_ms = self.cool_down_ms(space, address, self.state.waits_for(&old));
+            let cool_down_ms =
+                self.state.record_life_ms(space, address, self.state.waits_for(&old));
             let until = old.released.plus_ms(cool_down_ms);
             let key = AddressKey { space: space.to_owned(), address };
             if cool_down_ms == 0 || until <= self.now() {
@@ -188,17 +196,27 @@ impl Apply<'_> {
             self.event(EventKind::Lost, &pool, address, &loser);
         }
     }
+}
 
+impl State {
     /// How long an address cools down: the longest cool-down of the pools that contain it, or longer if it
     /// waits for an identity. Without a cool-down nothing waits, except for a virtual machine in a recovery.
     pub(crate) fn cool_down_ms(&self, space: &str, address: IpAddr, identity: Option<&str>) -> u64 {
         let family = Family::of(address);
-        let index = self.state.family_index(space, family);
+        let index = self.family_index(space, family);
         let cool_down_ms =
             index.map_or(0, |index| index.cidrs.cool_down_ms(family, number(address)));
-        let may_pass = recovery::may_lack_pods(self.state) && self.state.keeps_guest_addresses();
+        let may_pass = recovery::may_lack_pods(self) && self.keeps_guest_addresses();
         let waits = identity.is_some_and(|name| cool_down_ms > 0 || may_pass && is_of_vm(name));
         planted!(WaitsBriefly => let waits = false);
         if waits { cool_down_ms.max(WAIT_MS) } else { cool_down_ms }
+    }
+
+    /// How long the record of a cool-down stays. While a node is unreported that is longer than the cool-down, because
+    /// the record is what tells a released address from a gap.
+    fn record_life_ms(&self, space: &str, address: IpAddr, identity: Option<&str>) -> u64 {
+        let is_longer =
+            self.avoids_unreported() && !self.pools_of_address(space, address).is_empty();
+        self.cool_down_ms(space, address, identity).max(if is_longer { WAIT_MS } else { 0 })
     }
 }

@@ -114,21 +114,34 @@ impl Apply<'_> {
 
     /// Sets the fence of an attachment that has ended, or raises the existing one.
     pub(crate) fn fence(&mut self, attachment: &AttachmentKey, stamp: Stamp) {
-        self.leave_fence(attachment, stamp, stamp);
+        self.leave_fence(attachment, stamp, stamp, false);
+    }
+
+    /// The same after an operator's release.
+    pub(crate) fn fence_forced(&mut self, attachment: &AttachmentKey, stamp: Stamp) {
+        self.leave_fence(attachment, stamp, stamp, self.state.follows(Rule::RecordsReports));
     }
 
     /// Sets the fence of an ADD that is undone. What the attachment had before that ADD stays
     /// valid.
     pub(crate) fn fence_add(&mut self, attachment: &AttachmentKey, stamp: Stamp) {
-        self.leave_fence(attachment, stamp, Stamp::default());
+        self.leave_fence(attachment, stamp, Stamp::default(), false);
     }
 
-    fn leave_fence(&mut self, attachment: &AttachmentKey, stamp: Stamp, ended: Stamp) {
+    fn leave_fence(
+        &mut self,
+        attachment: &AttachmentKey,
+        stamp: Stamp,
+        ended: Stamp,
+        is_forced: bool,
+    ) {
         planted!(ForgetsFence => return);
         let old = self.state.fences.get(attachment);
-        let (old, before) = old.map(|old| (old.stamp, old.ended)).unwrap_or_default();
+        let (old, before, was_forced) =
+            old.map(|old| (old.stamp, old.ended, old.is_forced)).unwrap_or_default();
+        let is_forced = if ended > before { is_forced } else { was_forced };
         let until = self.now().plus_ms(FENCE_LIFE_MS);
-        let fence = Fence { stamp: old.max(stamp), ended: before.max(ended), until };
+        let fence = Fence { stamp: old.max(stamp), ended: before.max(ended), is_forced, until };
         self.write(Write::Fence(attachment.clone(), Some(fence)));
         while self.state.fences.count(&attachment.node) > MAX_FENCES_OF_NODE
             && let Some(oldest) = self.state.fences.oldest(&attachment.node).cloned()

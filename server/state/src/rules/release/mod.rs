@@ -90,7 +90,7 @@ impl Apply<'_> {
         let found = found.ok_or(Refusal::OwnerChanged(place.address))?;
         let released = self.end(&found, EventKind::Released);
         // Not a later stamp: the fence becomes the floor of a node that may be alive.
-        self.fence(attachment, found.latest);
+        self.fence_forced(attachment, found.latest);
         Ok(Done::Released(released))
     }
 

@@ -7,6 +7,7 @@ use crate::index::stored::Write;
 use crate::model::outcome::{Done, EventKind, Outcome, Refusal};
 use crate::model::record::{Allocation, Node, Origin};
 use crate::model::types::{NodeKey, Revision, Stamp};
+use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
 /// Most retired machines that are remembered of a node. No node name has that many machines at a
@@ -63,6 +64,10 @@ impl Apply<'_> {
         if machine_id.is_none() {
             (ended.checked, ended.opened) = (None, None);
         }
+        if self.state.follows(Rule::RecordsReports) {
+            (ended.awaits_retired, ended.retired_at) = (true, Some(self.at.revision));
+            ended.skipped.take_if(|_| machine_id.is_none());
+        }
         self.write(Write::Node(node.clone(), Some(ended)));
         for allocation in &dead {
             self.end(allocation, EventKind::Retired);
@@ -113,7 +118,7 @@ impl Apply<'_> {
         let mut accepted = 0;
         for other in others {
             // A new revision would count as a report, which only the node can make.
-            let is_reported = self.state.wins_conflicts(&other) && !self.state.is_skipped(&other);
+            let is_reported = !self.state.is_only_in_backup(&other);
             self.store(&Allocation {
                 machine_id: machine_id.to_owned(),
                 revision: if is_reported { self.at.revision } else { other.revision },

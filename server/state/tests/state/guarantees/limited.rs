@@ -118,7 +118,7 @@ fn recovered(mut state: State, reality: &State, loss: Loss) -> Option<State> {
         say(&mut state, &file).ok()?;
     }
     let nodes = Vec::from_iter((0..3).map(names::node));
-    // Twice, since one may have to wait for another.
+    // Twice, since one may have to wait for another below version 4.
     for node in nodes.iter().chain(&nodes) {
         let records = reality.allocations_of_node(node, None).map(|held| record(&held)).collect();
         let report =

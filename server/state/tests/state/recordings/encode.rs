@@ -285,6 +285,7 @@ fn report(part: &NodeReport) -> v1::ReportRequest {
         unclear: part.unclear,
         incarnation: &part.begun,
         foreign: each(&part.foreign, record),
+        began: part.began.map(view::revision),
         opened: part.opened.map(view::revision)
     })
 }
@@ -303,6 +304,7 @@ fn record(one: &ReportedAttachment) -> v1::Claim {
         pod: view::pod(&one.pod),
         netns: view::netns(&one.netns),
         gone: one.gone,
+        running: one.running,
         imported: one.imported,
         cluster_version: one.cluster_version,
         addresses: addresses,

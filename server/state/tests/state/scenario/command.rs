@@ -17,7 +17,7 @@
 //!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
 //!   and `explain`.
 //! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
-//!   [node=N] [more] [gone] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `skip NODE`:
+//!   [node=N] [more] [gone] [running] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `skip NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
 //!   nodes. The records of a report can be `imported`, or `foreign` (not in the ledger; the report
 //!   then began just now, or at `opened=REVISION`). They can have `kept=`, `spare=` and `routers=`.
@@ -28,7 +28,7 @@
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=1`, that of a cluster of the first release.
-//! - `range CIDR …`, `pools`, `ranges`, `owners`, `address A …`, `node N`, `nodes`, `fences`: queries.
+//! - `range CIDR …`, `pools`, `ranges`, `owners`, `address A …`, `node N`, `nodes`, `unreported`, `fences`: queries.
 //!   `revision` is that of the last command.
 //! - `shortage …`: like `allocate`, but prints the advice in the error of a full pool. Only the node
 //!   `dead` is known to be silent.
@@ -129,6 +129,10 @@ impl Runner {
             "service" => self.service(words),
             "duplicates" => self.duplicates(words),
             "revision" => Ok(self.state.cluster().revision.index.to_string()),
+            "unreported" => {
+                let nodes = self.state.nodes(None).filter(|node| node.is_unreported);
+                Ok(format!("unreported: [{}]", show::join(nodes.map(|node| node.key))))
+            }
             "nodes" => Ok(show::nodes(&self.state)),
             "range" => range(words),
             "pools" => Ok(show::pools(&self.state)),
@@ -241,8 +245,9 @@ impl Runner {
         let others = [
             &WHO[..],
             &[
-                "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "begun",
-                "imported", "foreign", "opened", "kept", "spare", "routers", "gateway", "version",
+                "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "running",
+                "begun", "imported", "foreign", "opened", "kept", "spare", "routers", "gateway",
+                "version", "began",
             ],
         ]
         .concat();
@@ -266,6 +271,7 @@ impl Runner {
                     pod: pod(words),
                     netns: Netns::default(),
                     gone: words.has("gone"),
+                    running: words.has("running"),
                     imported: words.has("imported"),
                     cluster_version: parse(&words.text_or("version", "0"))?,
                     addresses: reported(container)?,
@@ -289,6 +295,7 @@ impl Runner {
             unclear: words.has("unclear"),
             begun: words.text_or("begun", ""),
             foreign,
+            began: revision(words, "began")?,
             opened,
         })
     }
@@ -369,7 +376,7 @@ fn initialize(words: &Words<'_>) -> Result<Command, String> {
     Ok(Command::Initialize {
         cluster_id: words.plain(0)?.to_owned(),
         incarnation: words.plain(0)?.to_owned(),
-        version: VERSION,
+        version: words.text("version").map_or(Ok(VERSION), parse)?,
         recovering: words.has("recovering"),
     })
 }

@@ -67,8 +67,12 @@ impl Runner {
 
     pub(super) fn duplicates(&self, words: &Words<'_>) -> Result<String, String> {
         let stopped: Vec<String> = words.list("stopped")?;
-        let user =
-            AddressUser { attachment: attachment(words), pod: pod(words), origin: Origin::Given };
+        let user = AddressUser {
+            attachment: attachment(words),
+            pod: pod(words),
+            origin: Origin::Given,
+            is_only_in_backup: false,
+        };
         let place = |address| AddressKey { space: words.text_or("space", "default"), address };
         let unrecorded = words.list("unrecorded")?.into_iter();
         let unrecorded: BTreeMap<_, _> =

@@ -96,7 +96,10 @@ fn keeps(held: &Assigned) -> &'static str {
 
 pub(super) fn duplicates(all: impl Iterator<Item = (AddressKey, Vec<AddressUser>)>) -> String {
     let one = |(place, users): (AddressKey, Vec<AddressUser>)| {
-        format!("{} is used by {}", place.address, join(users.iter().map(|user| &user.attachment)))
+        let doubt =
+            |it: &AddressUser| if it.is_only_in_backup { " (only in the backup)" } else { "" };
+        let users = users.iter().map(|user| format!("{}{}", user.attachment, doubt(user)));
+        format!("{} is used by {}", place.address, join(users))
     };
     lines(all.map(one).collect(), "no duplicates")
 }

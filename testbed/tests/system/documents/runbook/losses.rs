@@ -34,7 +34,7 @@ pub(super) async fn restore(desk: &mut Desk) -> Result<()> {
     cluster.ready().await
 }
 
-/// The backup has 10.0.0.7 for `shop/old` on a skipped node. `shop/new` has reported that address, and has ended since.
+/// The backup has 10.0.0.7 for `shop/old` on a skipped node. `shop/new` has reported that address.
 pub(super) async fn conflict(desk: &mut Desk) -> Result<()> {
     let mut cluster = single().await?;
     let silent = cluster.node("silent")?.plugin(cluster.binaries().plugin(), "blue", RANGE)?;
@@ -54,7 +54,6 @@ pub(super) async fn conflict(desk: &mut Desk) -> Result<()> {
     std::fs::write(cluster.folder().join("nodes"), "local/silent\nlocal/worker-7")?;
     until("the report", PATIENCE, async || cluster.ctl_line("recovery finish --yes --nodes nodes"))
         .await?;
-    worker.plugin.delete("new")?;
     desk.connect(cluster)?;
     desk.set_agent(worker)
 }

@@ -10,7 +10,7 @@ use quorate_testbed::plugin::{CLUSTER, Call};
 use quorate_testbed::requests;
 use quorate_testbed::wait::until;
 
-use super::installation::{CAPACITY, Installation, MACHINE, NODE};
+use super::installation::{CAPACITY, Installation, NODE};
 use super::recording::Scrape;
 
 const MONTH_S: f64 = 30.0 * 86_400.0;
@@ -233,9 +233,10 @@ pub(crate) async fn a_spool_entry_is_damaged(quorate: &mut Installation) -> Resu
     quorate.record_two_leaders(|now| now.sum("node_spool_set_aside") > 0.0).await
 }
 
-/// The operator accepts the node again, but does not drain it first.
-pub(crate) async fn a_living_node_is_retired(quorate: &mut Installation) -> Result<()> {
-    retire_and_accept(&quorate.cluster)?;
+pub(crate) async fn the_address_of_a_running_pod_is_released(
+    quorate: &mut Installation,
+) -> Result<()> {
+    release_by_force(&quorate.cluster)?;
     quorate.record_two_leaders(|now| now.sum("node_ledger_differences") > 0.0).await
 }
 
@@ -243,7 +244,7 @@ pub(crate) async fn a_living_node_is_retired(quorate: &mut Installation) -> Resu
 pub(crate) async fn the_address_of_a_running_pod_is_given_again(
     quorate: &mut Installation,
 ) -> Result<()> {
-    retire_and_accept(&quorate.cluster)?;
+    release_by_force(&quorate.cluster)?;
     let args = "IP=10.9.0.1;K8S_POD_NAMESPACE=shop;K8S_POD_NAME=web";
     quorate.call_with("ADD", 1, args)?.succeeded()?;
     quorate.record_two_leaders(|now| names_both(now, "shop/web on worker")).await
@@ -297,9 +298,9 @@ async fn record_free(quorate: &mut Installation, minutes: usize, free: usize) ->
     quorate.record(minutes, |now| now.sum("pool_free") == 3.0 * free as f64).await
 }
 
-fn retire_and_accept(cluster: &Cluster) -> Result<String> {
-    cluster.ctl_line(&format!("node retire {CLUSTER}/{NODE} --yes"))?;
-    cluster.ctl_line(&format!("node accept {CLUSTER}/{NODE} --machine-id {MACHINE} --yes"))
+/// The agent has no container runtime, so its reports do not bring the address back.
+fn release_by_force(cluster: &Cluster) -> Result<String> {
+    cluster.ctl_line("address release 10.9.0.1 --force --yes")
 }
 
 fn issue_for_29_days(quorate: &Installation, role: &str, name: &str) -> Result<()> {

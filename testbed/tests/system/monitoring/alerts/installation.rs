@@ -17,7 +17,7 @@ use super::recording::{Recording, Scrape};
 /// The name of the node.
 pub(crate) const NODE: &str = "worker";
 /// Its machine id.
-pub(crate) const MACHINE: &str = "0123456789abcdef0123456789abcdef";
+const MACHINE: &str = "0123456789abcdef0123456789abcdef";
 /// The addresses in [`RANGE`].
 pub(crate) const CAPACITY: usize = 14;
 const RANGE: &str = "10.9.0.0/28";

@@ -52,7 +52,7 @@ faults! {
     an_object_is_refused(3) => QuorateObjectsNotReady;
     a_release_waits(3) => QuorateReleasesStuck;
     a_spool_entry_is_damaged(3) => QuorateReleasesStuck;
-    a_living_node_is_retired(3) => QuorateLedgerDiffers;
+    the_address_of_a_running_pod_is_released(3) => QuorateLedgerDiffers;
     the_address_of_a_running_pod_is_given_again(3) => QuorateDuplicateAddress + QuorateLedgerDiffers;
     another_plugin_gives_an_address_in_use(3) => QuorateDuplicateAddress;
     the_cluster_is_replaced(3) => QuorateIncarnationMismatch;

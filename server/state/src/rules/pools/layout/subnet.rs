@@ -108,7 +108,7 @@ impl<'a> Layout<'a> {
         };
         // The pods of a backup may have ended. If they have not, the end of the recovery moves the subnet.
         let is_user =
-            |owner: &Allocation| self.state.wins_conflicts(owner) && owner.own().any(is_inside);
+            |owner: &Allocation| self.state.counts_as_running(owner) && owner.own().any(is_inside);
         let users = self.state.nodes_in(&key.space, *cidr, is_user);
         match users.iter().find(|user| *user != node) {
             None => Ok(()),
