@@ -339,6 +339,8 @@ async fn adopted_objects_change_nothing_and_bring_the_pools_back() -> Result<()>
     site.until("pools/late", "Unknown Waiting").await?;
     site.remove("pools/late").await?;
     site.cluster.restart_and_wait(0).await?;
+    // An empty cluster has no pool, so no object is ready.
+    site.until("pools/r12", "Unknown Waiting").await?;
     site.cluster.ctl_line("cluster init")?;
     site.until_ctl("kubernetes objects", &objects).await?;
     site.until_event("r12 Warning Restored").await?;

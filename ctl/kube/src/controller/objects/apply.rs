@@ -8,7 +8,7 @@ use quorate_text::words::counted;
 
 use super::api::Outdated;
 use super::object::{Declared, Kind, Object};
-use super::status::{Status, Why};
+use super::status::{Key, Status, Why};
 use super::{Round, Verdict};
 use crate::controller::keys_of;
 
@@ -34,6 +34,9 @@ pub(super) async fn apply(round: &Round<'_>, object: &mut Object) -> Result<Verd
         Ok(diff) => diff,
         Err(error) => return refused(object, error),
     };
+    if let Some(message) = would_replace(round, &diff) {
+        return Ok(Verdict::Condition(Why::Refused, message));
+    }
     let is_equal = diff.created + diff.changed == 0;
     let wait = wait_for_labels(round, object).or_else(|| wait_for_parent(round, object));
     if let Some(message) = wait.filter(|_| !is_equal) {
@@ -71,6 +74,17 @@ async fn send(
 ) -> Result<v1::ApplyPoolsResponse, CallError> {
     let session = &round.controller.session;
     session.client.apply_pools(request, session.budget()).await
+}
+
+/// In a recovery, a pool takes the place of those in its way. That must not be the pool of another object.
+fn would_replace(round: &Round<'_>, diff: &v1::ApplyPoolsResponse) -> Option<String> {
+    let mut deleted =
+        diff.pools.iter().filter(|it| it.after.is_none()).filter_map(|it| it.before.as_ref());
+    deleted.find_map(|pool| {
+        let key = Key { space: pool.space.clone(), name: pool.name.clone() };
+        let other = &round.owners.get(&(Kind::Pool, key.clone()))?.name;
+        Some(format!("it cannot exist beside pool {key}, which the object {other} declares: change one of them"))
+    })
 }
 
 /// A node whose labels lack a new key would not fit the pool, and would get its addresses from another one.
@@ -126,7 +140,12 @@ fn event(
     done: &v1::ApplyPoolsResponse,
 ) -> (EventType, &'static str, String) {
     let (noun, key) = (object.kind.noun(), declared.key());
-    let was_ready = matches!(object.status.about(object.generation), Some((Why::Applied, _)));
+    let was_ready = match object.status.about(object.generation) {
+        Some((Why::Applied, _)) => true,
+        // Quorate has had it, and then had no data.
+        Some((Why::Waiting, _)) => object.status.range.is_some() && done.created > 0,
+        _ => false,
+    };
     let pool = round.stored.pools.get(&key).filter(|_| object.kind == Kind::Pool);
     let editor = pool.map(|pool| pool.changed_by.as_str()).filter(|name| !name.is_empty());
     let (type_, reason, mut note) = match (was_ready, done.created > 0) {

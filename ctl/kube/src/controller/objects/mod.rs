@@ -286,7 +286,7 @@ fn duplicate(object: &Object, owner: &Object) -> Verdict {
 /// An object that was ready stays so while Quorate does not answer: an outage must not rewrite all of them.
 fn unreached(object: &Object, error: &Error) -> Verdict {
     // After a restore of a backup from before the upgrade, Quorate may lack the pool.
-    let is_too_old = matches!(error.of_part(), Some(ControllerError::TooOld));
+    let may_lack_it = matches!(error.of_part(), Some(ControllerError::TooOld)) || is_empty(error);
     match (&object.declared, error) {
         (Err(mistake), _) if !object.is_deleted => {
             Verdict::Condition(Why::Invalid, mistake.clone())
@@ -294,9 +294,18 @@ fn unreached(object: &Object, error: &Error) -> Verdict {
         (_, Error::Call { source, .. }) if source.reason == Some(Reason::PermissionDenied) => {
             Verdict::Condition(Why::Refused, source.message.clone())
         }
-        _ if !is_too_old && object.status.about(object.generation).is_some() => Verdict::Nothing,
+        _ if !may_lack_it && object.status.about(object.generation).is_some() => Verdict::Nothing,
+        // Without the attempts, which differ each time.
+        (_, Error::Call { source, .. }) if is_empty(error) => {
+            Verdict::Condition(Why::Waiting, source.message.clone())
+        }
         _ => Verdict::Condition(Why::Waiting, error.to_string()),
     }
+}
+
+/// Whether the replicas have answered that they have no data.
+fn is_empty(error: &Error) -> bool {
+    matches!(error, Error::Call { source, .. } if source.reason == Some(Reason::NotInitialized))
 }
 
 /// Turns an error into a verdict if it concerns one object. Any other ends the round.
@@ -329,7 +338,10 @@ fn status_after(object: &Object, verdict: &Verdict, stored: Option<&Stored>) -> 
     let mut status = object.status.clone();
     status.set(object.generation, why, message);
     status.declares.take_if(|_| why == Why::Duplicate);
-    stored.inspect(|stored| stored.describe(object.kind, &mut status));
+    match stored {
+        Some(stored) => stored.describe(object.kind, &mut status),
+        None => drop(status.usage.take_if(|_| why == Why::Waiting)),
+    }
     Some(status)
 }
 
