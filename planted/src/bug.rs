@@ -53,6 +53,10 @@ pub enum Bug {
     LostImportsStartNothing,
     /// A recovery ignores the record of a launcher pod that has ended while the cluster was lost.
     IgnoresGoneLaunchers,
+    /// The cluster answers a node that has seen a later time, and begins no recovery.
+    IgnoresLaterTime,
+    /// A node is retired without `--force` although it has just reported running pods.
+    FreesUnderRunningPods,
     /// A retired machine can still renew its certificate.
     RenewsRetired,
     /// A recovery ends although its list of nodes lacks a whole Kubernetes cluster.

@@ -17,6 +17,9 @@ pub const INTERNAL: &str = "INTERNAL";
 /// have it in place of that reason.
 pub const NO_POOL_FITS: &str = "NO_POOL_FITS";
 
+/// An operator's call would free addresses under running pods. The [`CAUSE`] of the reason [`Reason::AddressTaken`].
+pub const PODS_RUNNING: &str = "PODS_RUNNING";
+
 /// The key of the metadata that says more exactly than the reason why a call failed.
 pub const CAUSE: &str = "cause";
 

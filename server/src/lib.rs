@@ -6,7 +6,7 @@
 //!   them from unauthenticated callers, and `handshake_turns` from too many at once.
 //! - [`api`]: the gRPC services; [`codec`]: converts between protobuf and internal types.
 //! - [`enrolment`]: tokens, and the authority for nodes.
-//! - [`nodes`]: what a replica remembers about its callers.
+//! - [`nodes`]: what a replica remembers about its callers; `incarnation`: how it sees that they know a later time.
 //! - [`raft`]: how a request becomes a committed log entry.
 //! - [`storage`]: log, state and checkpoints on the disk.
 //! - [`types`] and [`runtime`]: what all of these share.
@@ -23,6 +23,7 @@ mod handshake_limits;
 mod handshake_turns;
 pub mod health;
 pub mod http;
+mod incarnation;
 mod log_limit;
 pub mod metrics;
 pub mod nodes;

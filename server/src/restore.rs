@@ -18,6 +18,7 @@ use openraft_rt_tokio::TokioRuntime;
 use quorate_proto::backup::{BackupError, Reader};
 
 use crate::codec::raft::Membership;
+use crate::incarnation;
 use crate::raft::membership::bootstrap::random_id;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
@@ -185,7 +186,7 @@ pub async fn create_cluster<RT: Runtime>(
         .map_err(|error| NewClusterError::Log(io::Error::other(error)))?;
     let target = RestoreTarget {
         cluster_id: cluster_id.clone(),
-        incarnation: random_id::<RT>(),
+        incarnation: incarnation::after::<RT>(backup.head().version, &[&backup.head().incarnation]),
         membership: StoredMembership::new(None, membership),
     };
     let at = machine.restore(backup, target).await;

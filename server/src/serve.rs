@@ -33,7 +33,6 @@ use crate::health::HealthService;
 use crate::http::{self, Http, Secure};
 use crate::metrics::{self, Calls};
 use crate::nodes::controllers::Controllers;
-use crate::nodes::deleted::DeletedNodes;
 use crate::raft;
 use crate::raft::replica::Replica;
 use crate::raft::start::StartError;
@@ -124,7 +123,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let mut edge = Edge::new(replica.clone(), access);
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
     edge.node_authority.clone_from(&node_authority);
-    edge.deleted = DeletedNodes::new(Duration::from_secs(settings.min_silence_s));
+    edge.set_min_silence(Duration::from_secs(settings.min_silence_s));
     edge.expects_backup_s = settings.backup_max_age_s;
     edge.controllers = Controllers::expecting(settings.expected_controller.clone());
     metrics::register(&mut registry, &edge);

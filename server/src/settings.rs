@@ -115,7 +115,8 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_EXPECTED_CONTROLLER", value_name = "CLUSTER")]
     pub expected_controller: Option<String>,
 
-    /// No controller can retire a node that has called within this time. Keep it above three rounds of the agents.
+    /// No controller can retire a node that has called within this time, and an operator needs --force if it has reported running
+    /// pods. Keep it above three rounds of the agents.
     #[arg(long, env = "QUORATE_MIN_SILENCE_S", value_name = "S",
           default_value_t = crate::nodes::deleted::MIN_SILENCE_S,
           value_parser = clap::value_parser!(u64).range(1..=366 * 86_400))]

@@ -206,7 +206,17 @@ async fn attempt(
     deadline: Instant,
 ) -> Result<(), CallError> {
     let Some(entry) = read(delivered, session, name) else { return Ok(()) };
-    match send(session, entry, deadline).await.map_err(|error| (after_failure(&error), error)) {
+    let mut sent = send(session, entry.clone(), deadline).await;
+    // An enrolled node cannot act under an earlier name, so `node retire` has to end what that name holds. But the agent may have
+    // reported the attachment under the present one.
+    let present =
+        Entry { attachment: entry.attachment.clone().on(session.node.identity()), ..entry.clone() };
+    if present.attachment != entry.attachment
+        && sent.as_ref().is_err_and(|it| it.reason == Some(Reason::PermissionDenied))
+    {
+        sent = send(session, present, deadline).await;
+    }
+    match sent.map_err(|error| (after_failure(&error), error)) {
         Ok(()) | Err((AfterFailure::Done, _)) => done(delivered, session, name),
         Err((AfterFailure::SetAside, error)) => set_aside(delivered, session, name, &error),
         Err((AfterFailure::Retry, error)) => return Err(error),

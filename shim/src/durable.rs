@@ -43,10 +43,14 @@ pub enum Kind {
     Certificate,
     /// [`crate::epoch`].
     Epoch,
+    /// [`crate::hardware`].
+    Hardware,
     /// [`crate::ledger`].
     Ledger,
     /// [`crate::machine`].
     Machine,
+    /// [`crate::seen`].
+    Seen,
     /// [`crate::clusters`].
     Servers,
     /// [`crate::spool`].
@@ -58,8 +62,10 @@ impl Kind {
         match self {
             Kind::Certificate => "quorate-certificate",
             Kind::Epoch => "quorate-epoch",
+            Kind::Hardware => "quorate-hardware",
             Kind::Ledger => "quorate-ledger",
             Kind::Machine => "quorate-machine",
+            Kind::Seen => "quorate-seen",
             Kind::Servers => "quorate-servers",
             Kind::Spool => "quorate-spool",
         }
@@ -366,6 +372,25 @@ pub fn replace<T: serde::Serialize>(
         drop(fs::remove_file(&path));
     }
     written
+}
+
+/// Like [`replace`], but only while the file has the content `old`.
+///
+/// # Errors
+/// As [`replace`].
+pub fn replace_if_unchanged<T: serde::Serialize + serde::de::DeserializeOwned + PartialEq>(
+    folder: &Path,
+    name: &str,
+    kind: Kind,
+    (old, new): (&T, &T),
+) -> io::Result<()> {
+    let path = folder.join(name);
+    let _held = match hold(OpenOptions::new().read(true).write(true), &path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        other => other?,
+    };
+    let is_unchanged = read_begun::<T>(&path, kind).is_ok_and(|found| found.as_ref() == Some(old));
+    if is_unchanged { write(folder, name, kind, new) } else { Ok(()) }
 }
 
 /// Removes a file if `is_to_be` says so, which gets its content (`Ok(None)` if it is unfinished or missing). Returns

@@ -141,7 +141,7 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::Recovering => "waiting for nodes to report: see `quoratectl recovery status`",
         Reason::VersionUnsupported => "run `quoratectl cluster upgrade`",
         Reason::WrongIncarnation => "the node's agent must first confirm the new cluster",
-        Reason::NotInitialized => "for a new cluster run `quoratectl cluster init --fresh`",
+        Reason::NotInitialized => "the replicas are empty: see `quoratectl cluster status`",
         Reason::NoLeader | Reason::NoMajority => {
             "start the replicas that are down; the call is retried"
         }
@@ -170,6 +170,9 @@ fn remedy(error: &CallError) -> &'static str {
         | Reason::NodesSilent => "unexpected answer: please report it with the details",
     }
 }
+
+/// The reason of an ADD whose address the node's own ledger has for another pod.
+pub const ADDRESS_IN_USE: &str = "ADDRESS_IN_USE";
 
 /// Values that belong to the reason, and the service's own message where it adds something.
 fn details(error: &CallError) -> String {
@@ -203,11 +206,7 @@ Reason::Fenced | Reason::NodeRetired
         | Reason::Overloaded
         | Reason::DiskFull
         | Reason::StorageFailed => String::new(),
-        Reason::NotInitialized => {
-            "if it replaces a lost cluster, leave out --fresh: nodes then report the addresses in use before new ones \
-             are assigned"
-                .to_owned()
-        }
+        Reason::NotInitialized => "the cluster is new, or its disks are lost".to_owned(),
         Reason::PoolInUse => format!("{} in use in space {}", of("allocated"), cut(of("space"))),
         Reason::PoolExists
         | Reason::RevisionMismatch

@@ -28,6 +28,8 @@ pub trait Host: Send + Sync {
     fn sleep_until(&self, deadline: Instant) -> Pending<'static, ()>;
     /// The content of `/etc/machine-id`.
     fn machine_id(&self) -> String;
+    /// The id of its [hardware](crate::hardware).
+    fn hardware_id(&self) -> String;
     /// The kernel boot id.
     fn boot_id(&self) -> String;
     /// `CLOCK_BOOTTIME` in nanoseconds.

@@ -16,6 +16,7 @@ use crate::attachment::{Attachment, Stamp};
 use crate::durable::{self, Begun, Kind, ReadError};
 use crate::kernel::{self, NetnsState};
 use crate::statedir::StateDir;
+use crate::users;
 
 /// The ledger record of one attachment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -234,6 +235,7 @@ pub fn is_expected(dir: &StateDir, attachment: &Attachment) -> bool {
 pub fn finish(dir: &StateDir, begun: Option<Begun>, record: &Record) -> io::Result<bool> {
     let Some(begun) = begun else { return write(dir, record).map(|()| true) };
     if begun.finish(Kind::Ledger, record)? {
+        users::add(dir, record);
         return Ok(true);
     }
     write(dir, record).map(|()| false)
@@ -252,7 +254,49 @@ pub fn read(path: &Path) -> Result<Option<Record>, ReadError> {
 /// # Errors
 /// If the record may not survive a power cut. The addresses must not be printed then.
 pub fn write(dir: &StateDir, record: &Record) -> io::Result<()> {
-    durable::replace(&dir.ledger(), &record.attachment.file_name(), Kind::Ledger, record)
+    durable::replace(&dir.ledger(), &record.attachment.file_name(), Kind::Ledger, record)?;
+    users::add(dir, record);
+    Ok(())
+}
+
+/// Writes a record that was lost, unless its attachment has a file again. Returns whether it did.
+///
+/// # Errors
+/// If the record may not survive a power cut.
+pub fn write_if_missing(dir: &StateDir, record: &Record) -> io::Result<bool> {
+    durable::make_folder(&dir.ledger())?;
+    let Some(begun) = begin(dir, &record.attachment)? else { return Ok(false) };
+    users::add(dir, record);
+    begun.finish(Kind::Ledger, record)
+}
+
+/// Gives a record the present name of its node, unless an ADD or DEL has changed it since it was read. It loses its
+/// incarnation, which never knew it under this name: it would look like proof of a loss.
+///
+/// # Errors
+/// If it cannot be written.
+pub fn rename(dir: &StateDir, old: &Record, node: v1::Node) -> io::Result<()> {
+    let attachment = old.attachment.clone().on(node);
+    let new = Record { attachment, incarnation: String::new(), ..old.clone() };
+    durable::replace_if_unchanged(
+        &dir.ledger(),
+        &old.attachment.file_name(),
+        Kind::Ledger,
+        (old, &new),
+    )
+}
+
+/// Moves a record from the folder of what had looked like another cluster into the main ledger.
+///
+/// # Errors
+/// If it cannot be moved.
+pub fn move_to_node(from: &StateDir, record: &Record) -> io::Result<()> {
+    let (to, name) = (from.of_node(), record.attachment.file_name());
+    durable::make_folder(&to.ledger())?;
+    fs::rename(from.ledger().join(&name), to.ledger().join(&name))?;
+    users::remove(from, record);
+    users::add(&to, record);
+    Ok(())
 }
 
 /// The end of an attachment, by a DEL or an abort.
@@ -326,7 +370,11 @@ fn forget_in(dir: &StateDir, end: &End<'_>, boot_id: &str) -> io::Result<()> {
             Ok(None) => true,
             Ok(Some(record)) => {
                 was_there = true;
-                !end.is_before(&record, boot_id)
+                let has_ended = !end.is_before(&record, boot_id);
+                if has_ended {
+                    users::remove(dir, &record);
+                }
+                has_ended
             }
             // It may be of a later ADD or another node name, unless the cluster has ended this attachment.
             Err(ReadError::Newer(_)) => {

@@ -5,9 +5,11 @@
 //! - [`verbs`]: ADD, DEL, CHECK, GC, STATUS, VERSION, one file each.
 //! - [`session`]: the connection to the cluster; [`failure`]: turns its errors into CNI errors; [`rewind`]: handles a
 //!   virtual machine that was restored from a snapshot with memory.
-//! - [`node`]: the node file; [`machine`]: detects by its [`machine_id`] a clone that still has the original's node file.
-//! - [`statedir`]: the plugin's state folder. In it are [`epoch`], [`ledger`], [`spool`] (delivered by [`deliver`])
-//!   and [`breaker`]. [`owner`] finds the node name that an attachment belongs to, and [`clusters`] the folders for
+//! - [`node`]: the node file; [`machine`]: detects by its [`machine_id`] a clone that still has the original's node file,
+//!   and [`hardware`] one that has its machine id too.
+//! - [`statedir`]: the plugin's state folder. In it are [`epoch`], [`ledger`], [`spool`] (delivered by [`deliver`]),
+//!   [`seen`] and [`breaker`]. `users` finds the record of an address, [`owner`]
+//!   the node name that an attachment belongs to, and [`clusters`] the folders for
 //!   other clusters. [`durable`] and [`lock`] read, write and lock the files; [`attachment`] has types
 //!   that they share; `sweep` removes half-written ones.
 //! - [`kernel`]: boot id, boot time, network namespaces; [`reclaim`]: decides which containers are gone, for GC and
@@ -29,6 +31,7 @@ pub mod deliver;
 pub mod durable;
 pub mod epoch;
 pub mod failure;
+pub mod hardware;
 pub mod host;
 pub mod imported;
 pub mod kernel;
@@ -46,9 +49,11 @@ mod planted;
 pub mod program;
 pub mod reclaim;
 pub mod rewind;
+pub mod seen;
 pub mod session;
 pub mod spool;
 pub mod statedir;
 pub mod stdin;
 mod sweep;
+mod users;
 pub mod verbs;

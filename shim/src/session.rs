@@ -15,6 +15,7 @@ use crate::client::NodeClient;
 use crate::clock::Instant;
 use crate::ledger::{self, End};
 use crate::node::{self, NodeFile, Tls};
+use crate::seen::{self, Seen};
 use crate::statedir::StateDir;
 use crate::{epoch, kernel};
 
@@ -105,11 +106,13 @@ pub struct Session {
     pub boot_is_known: bool,
     /// Whether this run has left a call in the spool.
     pub spooled: bool,
-    /// Record outages in the breaker file for later runs. False for read-only commands.
+    /// Record outages and answers in the state folder for later runs. False for read-only commands.
     pub records_outages: bool,
     boot_ns: u64,
     epoch: Option<u64>,
     client: NodeClient,
+    /// The content of the file `seen`, as far as this run knows.
+    seen: Option<Seen>,
 }
 
 impl Session {
@@ -140,6 +143,7 @@ impl Session {
         let dir = node.state();
         let boot_id = kernel::boot_id()?;
         let breaker = Breaker::load(&dir, &boot_id);
+        let seen = seen::read(&dir);
         Ok(Session {
             has_full_time: !breaker.is_open(),
             records_outages: true,
@@ -152,7 +156,8 @@ impl Session {
             dir,
             boot_id,
             breaker,
-            client,
+            client: client.with_seen(seen.clone()),
+            seen,
         })
     }
 
@@ -261,7 +266,7 @@ impl Session {
             let left = deadline.saturating_duration_since(Instant::now());
             let mut error = match call(&self.client, stamp.to_wire(), left).await {
                 Ok(answer) => {
-                    self.breaker.succeeded();
+                    self.record_answer();
                     self.boot_is_known |= policy.is_some();
                     return Ok(answer);
                 }
@@ -328,10 +333,21 @@ impl Session {
         let left = deadline.saturating_duration_since(Instant::now());
         let answer = call(&self.client, left).await;
         match &answer {
-            Ok(_) => self.breaker.succeeded(),
+            Ok(_) => self.record_answer(),
             Err(error) => self.record_failure(error),
         }
         answer
+    }
+
+    fn record_answer(&mut self) {
+        self.breaker.succeeded();
+        let seen = self.client.seen().clone();
+        if self.records_outages && seen != self.seen {
+            if let Err(error) = seen::write(&self.dir, seen.as_ref()) {
+                tracing::debug!(%error, "cannot record the cluster's newest answer");
+            }
+            self.seen = seen;
+        }
     }
 
     /// Logs a failed call, and updates the breaker.

@@ -5,7 +5,10 @@
 //! | `epoch` | durably | the node's epoch and the boot it belongs to: [`crate::epoch`] |
 //! | `epoch.lock` | once | locked (flock) while the epoch changes |
 //! | `machine` | durably | the machine that the folder belongs to: [`crate::machine`] |
+//! | `hardware` | by the agent | the hardware that it belongs to: [`crate::hardware`] |
 //! | `ledger/` | durably | one file for each attachment that holds addresses: [`crate::ledger`] |
+//! | `users/` | | links from addresses to their ledger records |
+//! | `seen` | in place | the cluster's newest answer: [`crate::seen`] |
 //! | `spool/` | durably | one file for each release or abort that is not delivered yet: [`crate::spool`] |
 //! | `spool/.lock` | once | locked (flock) by the run that delivers |
 //! | `spool/*.bad` | renamed | entries that can never be delivered, for an operator to look at |
@@ -21,13 +24,13 @@
 //! | `*/.tmp-*` | | files that are being written, or were when a plugin was killed |
 //!
 //! A node that loses the folder goes on working: the cluster knows its highest epoch, and the agent releases what the spool
-//! had. But nothing writes the ledger again, so a later recovery can assign the addresses of the pods that ran then.
+//! had, and writes the records of running pods again.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use crate::durable::Kind;
-use crate::{kernel, sweep};
+use crate::{kernel, sweep, users};
 
 /// The default path.
 pub const DEFAULT: &str = "/var/lib/cni/quorate";
@@ -96,6 +99,11 @@ impl StateDir {
         let up = Duration::from_nanos(kernel::boot_ns());
         let booted = SystemTime::now().checked_sub(up).unwrap_or(SystemTime::UNIX_EPOCH);
         sweep::begun(&self.ledger(), Kind::Ledger, booted);
+    }
+
+    /// Removes the links to ledger records that are gone.
+    pub fn sweep_links(&self) {
+        users::sweep(self);
     }
 
     /// The file in which `quorate-client` remembers the leader.

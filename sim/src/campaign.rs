@@ -51,7 +51,6 @@ pub struct FailedSeed {
 /// Runs the seeds until all are done or `enough` have broken a guarantee. Calls `progress` after each of them.
 pub fn run(
     seeds: Range<u64>,
-    draw: fn(u64) -> Plan,
     threads: usize,
     enough: usize,
     progress: impl Fn(&CampaignReport) + Sync,
@@ -67,7 +66,7 @@ pub fn run(
                     if seed >= seeds.end || report.lock().has_enough(enough) {
                         return;
                     }
-                    let run = run::run(&draw(seed));
+                    let run = run::run(&Plan::draw(seed));
                     let mut report = report.lock();
                     report.took = started.elapsed();
                     report.add(seed, run);

@@ -197,6 +197,13 @@ pub enum RunEvent {
         /// Its address from now on.
         address: Option<String>,
     },
+    /// Something happens on the machines of the careless operator.
+    Careless(Careless),
+    /// A node has got an answer with an earlier revision than one that its call had named.
+    AnsweredFromThePast {
+        /// Its name.
+        node: String,
+    },
     /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
     /// Faults have ended. From here on, everything must recover.
@@ -546,4 +553,35 @@ pub enum RangeService {
     Served,
     /// Its handover is marked as returned.
     Returned,
+}
+
+/// What the careless operator and the pods on its machines do. A machine is known by its number.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Careless {
+    /// A pod has got its address.
+    Starts {
+        /// Its name.
+        pod: String,
+        /// Its machine.
+        machine: usize,
+        /// The address.
+        address: IpAddr,
+        /// When its ADD began.
+        began: Moment,
+    },
+    /// The pod of this name ends.
+    Ends(String),
+    /// The operator sends a request that may free addresses of a machine.
+    Frees(usize),
+    /// That request can take effect no more.
+    HasFreed(usize),
+    /// A machine has reported.
+    Reported {
+        /// Its pods that ran before.
+        pods: Vec<String>,
+        /// When its agent started.
+        began: Moment,
+    },
+    /// This command was accepted, and should have been refused.
+    FreedUnderPods(&'static str),
 }

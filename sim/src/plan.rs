@@ -71,6 +71,9 @@ pub struct Plan {
     /// Controllers retire the nodes that Kubernetes has deleted.
     #[serde(default)]
     pub deletes_nodes: bool,
+    /// An operator retires, accepts, skips and renames two further machines at random, while their pods run.
+    #[serde(default)]
+    pub has_careless_operator: bool,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.
@@ -286,11 +289,11 @@ mod tests {
     }
 
     #[test]
-    fn three_hundred_seeds_have_every_kind_of_fault_but_those_of_machines() {
+    fn three_hundred_seeds_have_every_kind_of_fault_but_a_replaced_machine() {
         let plans: Vec<Plan> = (0..300).map(Plan::draw).collect();
         for &kind in <FaultKind as strum::VariantArray>::VARIANTS {
             let found = plans.iter().any(|plan| plan.faults.iter().any(|fault| fault.kind == kind));
-            assert_eq!(found, !FaultKind::OF_MACHINES.contains(&kind), "{}", kind.name());
+            assert_eq!(found, kind != FaultKind::NodeReplaced, "{}", kind.name());
         }
     }
 }

@@ -47,10 +47,6 @@ struct Arguments {
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["one", "seeds", "base"])]
     saved: Vec<PathBuf>,
 
-    /// In each seed, also rename, reinstall, copy or replace a machine, or delete its state folder. Many seeds fail then.
-    #[arg(long, conflicts_with_all = ["plan", "saved"])]
-    machines: bool,
-
     /// Look for the smallest plan that fails in the same way, and show that one.
     #[arg(long, requires = "one")]
     shrink: bool,
@@ -66,12 +62,6 @@ struct Arguments {
     /// Stop the campaign at the first seed that breaks a guarantee.
     #[arg(long)]
     first: bool,
-}
-
-impl Arguments {
-    fn draw(&self) -> fn(u64) -> Plan {
-        if self.machines { Plan::draw_with_machine_fault } else { Plan::draw }
-    }
 }
 
 const EXIT_CODES: &str = "\
@@ -150,7 +140,7 @@ fn start(arguments: &Arguments) -> Result<ExitCode> {
 
 /// The plan of --seed or --plan.
 fn plan(arguments: &Arguments) -> Result<Option<Plan>> {
-    let Some(path) = &arguments.plan else { return Ok(arguments.seed.map(arguments.draw())) };
+    let Some(path) = &arguments.plan else { return Ok(arguments.seed.map(Plan::draw)) };
     let plan = saved::read(path)?;
     Ok(Some(Plan { seed: arguments.seed.unwrap_or(plan.seed), ..plan }))
 }
@@ -214,7 +204,7 @@ fn run_campaign(arguments: &Arguments) -> Result<ExitCode> {
     writeln!(out, "Running {} seeds from {base} on {threads} threads", arguments.seeds)?;
     let seeds = base..base.saturating_add(arguments.seeds);
     let enough = if arguments.first { 1 } else { campaign::ENOUGH };
-    let report = campaign::run(seeds, arguments.draw(), threads, enough, progress(arguments));
+    let report = campaign::run(seeds, threads, enough, progress(arguments));
     print_campaign(&mut out, arguments, &report)
 }
 
@@ -266,8 +256,7 @@ fn print_campaign(
         if failed.verdict == RunVerdict::Invalid {
             writeln!(out, "  this must hold: {}", judge::promise(kind))?;
         }
-        let more = if arguments.machines { " ARGS=--machines" } else { "" };
-        writeln!(out, "  to see what happened: make sim SEED={seed}{more}")?;
+        writeln!(out, "  to see what happened: make sim SEED={seed}")?;
     }
     if let Some(worst) = report.failed.iter().map(|failed| failed.verdict).min() {
         return Ok(exit_code(worst));

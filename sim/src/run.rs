@@ -121,6 +121,7 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.start_enrolments();
     cluster.start_succession();
     cluster.start_controllers();
+    cluster.start_careless_operator();
     let disaster = cluster.plan().disaster;
     let save = async {
         let saved = cluster.save(disaster).await;

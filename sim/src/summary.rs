@@ -65,13 +65,6 @@ fn see_again(out: &mut String, plan: &Plan) -> Result<()> {
         writeln!(out, "To see it again:         make sim SEED={seed}")?;
         writeln!(out, "To see every event:      make sim SEED={seed} ARGS=--all")?;
         writeln!(out, "To find a smaller run:   make sim SEED={seed} ARGS=--shrink")?;
-    } else if *plan == Plan::draw_with_machine_fault(seed) {
-        writeln!(out, "To see it again:         make sim SEED={seed} ARGS=--machines")?;
-        writeln!(out, "To see every event:      make sim SEED={seed} ARGS=\"--machines --all\"")?;
-        writeln!(
-            out,
-            "To find a smaller run:   make sim SEED={seed} ARGS=\"--machines --shrink\""
-        )?;
     } else {
         writeln!(out, "To see it again, save the next line as plan.json and run")?;
         writeln!(out, "make sim ARGS=\"--plan plan.json\"")?;
@@ -114,12 +107,6 @@ mod tests {
                 "hash 0000000000000001, 0 events, 2 polls",
             ]
         );
-    }
-
-    #[test]
-    fn a_run_with_a_fault_of_a_machine_is_repeated_by_its_seed() {
-        let text = of(&report(Plan::draw_with_machine_fault(7))).unwrap();
-        assert!(text.contains("make sim SEED=7 ARGS=--machines\n"), "{text}");
     }
 
     #[test]

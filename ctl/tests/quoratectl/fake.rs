@@ -120,7 +120,14 @@ impl Replica {
             Call::ListNodes(request) => {
                 let (nodes, next_page_token) = page(&self.nodes, &request.page_token);
                 let recovering = self.status.lock().unwrap().recovering;
-                answer(v1::ListNodesResponse { header, nodes, next_page_token, recovering })
+                answer(v1::ListNodesResponse {
+                    lost_pools: Vec::new(),
+                    survived_wall_ms: 0,
+                    header,
+                    nodes,
+                    next_page_token,
+                    recovering,
+                })
             }
             Call::ListMembers(_) => answer(self.members.clone()),
             Call::Backup(_) => answer(self.backup.clone()),

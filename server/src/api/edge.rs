@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::Instant as _;
 use openraft_rt_tokio::TokioRuntime;
 use quorate_bugs::planted;
 use quorate_proto::reason::Reason;
@@ -24,6 +25,7 @@ use crate::nodes::contacts::Contacts;
 use crate::nodes::controllers::Controllers;
 use crate::nodes::deleted::{DeletedNodes, MIN_SILENCE_S};
 use crate::nodes::failures::Failures;
+use crate::nodes::living::LivingMachines;
 use crate::nodes::missing_pools::MissingPools;
 use crate::raft::membership::bootstrap;
 use crate::raft::replica::{Leading, ReadError, Replica};
@@ -50,6 +52,8 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub agents: Agents,
     /// The nodes that Kubernetes no longer has, while this replica leads.
     pub deleted: DeletedNodes,
+    /// The machines that run pods, by the time of [`Edge::uptime`].
+    pub living: LivingMachines,
     /// The failed allocations of its callers.
     pub failures: Failures,
     /// The pools that ADDs have skipped.
@@ -62,6 +66,7 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub node_authority: Option<Arc<NodeAuthority>>,
     /// The setting `--backup-max-age-s`.
     pub expects_backup_s: u64,
+    started: Moment<RT>,
     reads: Arc<Semaphore>,
     pub(super) disk_reads: Arc<Semaphore>,
     pub(super) watches: Arc<Semaphore>,
@@ -92,6 +97,8 @@ impl<RT: Runtime> Clone for Edge<RT> {
             contacts: self.contacts.clone(),
             agents: self.agents.clone(),
             deleted: self.deleted.clone(),
+            living: self.living.clone(),
+            started: self.started,
             failures: self.failures.clone(),
             missing_pools: self.missing_pools.clone(),
             controllers: self.controllers.clone(),
@@ -114,6 +121,8 @@ impl<RT: Runtime> Edge<RT> {
             contacts: Contacts::default(),
             agents: Agents::default(),
             deleted: DeletedNodes::new(Duration::from_secs(MIN_SILENCE_S)),
+            living: LivingMachines::new(Duration::from_secs(MIN_SILENCE_S)),
+            started: Moment::<RT>::now(),
             failures: Failures::default(),
             missing_pools: MissingPools::default(),
             controllers: Controllers::default(),
@@ -124,6 +133,16 @@ impl<RT: Runtime> Edge<RT> {
             disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
         }
+    }
+
+    /// Sets for how long a machine must have been silent before its addresses are freed.
+    pub fn set_min_silence(&mut self, time: Duration) {
+        (self.deleted, self.living) = (DeletedNodes::new(time), LivingMachines::new(time));
+    }
+
+    /// Time since this replica began to serve.
+    pub fn uptime(&self) -> Duration {
+        self.started.elapsed()
     }
 
     /// Proposes a command, and returns the header of the response and what the command did.

@@ -2,23 +2,21 @@
 
 use std::time::Duration;
 
+use quorate_proto::storage::v1::AgentChecked;
 use quorate_proto::storage::v1::command::Command;
-use quorate_proto::storage::v1::{AgentChecked, BeginRecovery};
 use quorate_proto::{resource_claim, v1};
 use quorate_state::access::Standing;
-use quorate_state::command::NodeReport;
-use quorate_state::types::NodeKey;
-use quorate_state::{Done, Refusal};
+use quorate_state::types::{AttachmentKey, NodeKey};
+use quorate_state::{Done, Refusal, State};
 use tonic::{Request, Status};
 
 use super::access::{FORWARDED_BY, validity};
 use super::edge::{Call, Edge};
 use super::privacy::Privacy;
 use super::route::{self, Answer, Handler, Reply, Route};
-use super::status;
+use super::{loss, status};
 use crate::codec::{command, handover, pages, parse, view};
 use crate::nodes::agents::valid_check;
-use crate::raft::membership::bootstrap::random_id;
 use crate::raft::replica::Leading;
 use crate::runtime::Runtime;
 
@@ -33,7 +31,7 @@ impl Handler for v1::AllocateRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let node = node_of(&self.attachment);
         hear(edge, &node, &self.machine_id);
-        check_caller(edge, call, &self.caller, &node)?;
+        check_caller(edge, call, &self.caller, &node).await?;
         check_not_retired(edge, call)?;
         let (header, outcome) = edge.decide(Command::Allocate(self.clone()), call).await?;
         let done = outcome.map_err(|refusal| not_allocated(edge, call, &self, &refusal))?;
@@ -111,7 +109,7 @@ impl Handler for v1::ReleaseRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment)).await?;
         let (header, done) = edge.write(Command::Release(self), call).await?;
         Ok(v1::ReleaseResponse { header, released: released(done)? })
     }
@@ -123,7 +121,7 @@ impl Handler for v1::AbortRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment)).await?;
         let (header, done) = edge.write(Command::Abort(self), call).await?;
         Ok(v1::AbortResponse { header, released: released(done)? })
     }
@@ -134,13 +132,34 @@ impl Handler for v1::CollectRequest {
         Route::Leader
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &self.node)?;
+    async fn handle<RT: Runtime>(mut self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        check_caller(edge, call, &self.caller, &self.node).await?;
+        spare_living_boots(edge, &mut self)?;
         let (header, done) = edge.write(Command::Collect(self), call).await?;
         let Done::Collected(released) = done else { return Err(status::unexpected(&done)) };
         let released = released.iter().map(view::attachment).collect();
         Ok(v1::CollectResponse { header, released })
     }
+}
+
+/// Leaves out the victims whose boot still calls. A copy of its disk takes that boot for an earlier one.
+fn spare_living_boots<RT: Runtime>(
+    edge: &Edge<RT>,
+    request: &mut v1::CollectRequest,
+) -> Result<(), Status> {
+    let node = parse::node("node", &request.node)?;
+    let living = edge.living.beside(&node, &request.boot_id, edge.uptime());
+    if living.is_empty() {
+        return Ok(());
+    }
+    let is_living = |state: &State, victim: &v1::Victim| {
+        let v1::Victim { network, container_id, ifname, .. } = victim.clone();
+        let found =
+            state.allocation(&AttachmentKey { node: node.clone(), network, container_id, ifname });
+        found.is_some_and(|found| living.iter().any(|boot| boot.id == found.boot_id))
+    };
+    edge.replica.machine.read(|state| request.victims.retain(|it| !is_living(state, it)));
+    Ok(())
 }
 
 impl Handler for v1::ListAttachmentsRequest {
@@ -153,7 +172,7 @@ impl Handler for v1::ListAttachmentsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &self.node)?;
+        check_caller(edge, call, &self.caller, &self.node).await?;
         let node = parse::node("node", &self.node)?;
         let after = pages::attachment(&node, &self.page_token)?;
         let foreign = handover::foreign_addresses(&self.foreign)?;
@@ -194,7 +213,7 @@ impl Handler for v1::GetAttachmentRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &node_of(&self.attachment))?;
+        check_caller(edge, call, &self.caller, &node_of(&self.attachment)).await?;
         let key = parse::attachment("attachment", &self.attachment)?;
         edge.linearize(call).await?;
         let (header, found) = edge.read(|state| state.allocation(&key));
@@ -213,7 +232,7 @@ impl Handler for v1::PingRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &None)?;
+        check_caller(edge, call, &self.caller, &None).await?;
         let space = parse::space("space", &self.space)?;
         let slots = command::slots(&self.slots)?;
         let node = self.node.as_ref().map(|_| parse::node("node", &self.node)).transpose()?;
@@ -221,6 +240,18 @@ impl Handler for v1::PingRequest {
         let now = edge.replica.cluster_time();
         let (header, full) = edge.read(|state| state.full(node.as_ref(), &space, &slots, now));
         Ok(v1::PingResponse { header, full: full.into_iter().map(view::full_slot).collect() })
+    }
+
+    async fn receive<RT: Runtime>(edge: &Edge<RT>, request: Request<Self>) -> Reply<Self> {
+        let v1::PingRequest { node, has_addresses, .. } = request.get_ref();
+        if *has_addresses
+            && edge.replica.log.is_empty()
+            && let Ok(node) = parse::node("node", node)
+            && edge.access.check_scope(&request).is_ok()
+        {
+            edge.living.hear(&node, ("", ""), true, edge.uptime());
+        }
+        route::serve(edge, request).await
     }
 }
 
@@ -230,7 +261,7 @@ impl Handler for v1::ConfirmImportsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        check_caller(edge, call, &self.caller, &self.node)?;
+        check_caller(edge, call, &self.caller, &self.node).await?;
         let (header, done) = edge.write(Command::ConfirmImports(self), call).await?;
         let Done::Confirmed(written) = done else { return Err(status::unexpected(&done)) };
         let allocations = written.iter().map(view::allocation).collect();
@@ -288,12 +319,21 @@ impl Handler for v1::ReportRequest {
         edge.contacts.note(&self.node, self.caller.as_ref(), call.caller, RT::wall_ms());
         edge.contacts.note_machine(&report.node, &report.machine_id);
         hear(edge, &self.node, &self.machine_id);
+        if let Some(has_pods) = self.has_running_pods {
+            let boot_id = parse::optional_name("boot_id", &self.boot_id)?;
+            edge.living.hear(&report.node, (&report.machine_id, &boot_id), has_pods, edge.uptime());
+        }
         edge.linearize(call).await?;
-        check_for_lost_allocations(edge, &self, &report, call).await?;
-        let (known, wants_foreign, is_needed) = edge
-            .replica
-            .machine
-            .read(|state| (state.cluster().clone(), state.wants_foreign(), state.needs(&report)));
+        loss::check_caller(edge, call, self.caller.as_ref()).await?;
+        loss::check_report(edge, call, &self, &report).await?;
+        let (known, wants_foreign, awaited, is_needed) = edge.replica.machine.read(|state| {
+            (
+                state.cluster().clone(),
+                state.wants_foreign(),
+                state.awaits(&report),
+                state.needs(&report),
+            )
+        });
         let mut waits = false;
         if is_needed {
             let (_header, outcome) = edge.decide(Command::Report(self), call).await?;
@@ -316,39 +356,21 @@ impl Handler for v1::ReportRequest {
             .read(|state| state.check_machine(&report.node, &report.machine_id));
         let is_retired = machine.is_err() || check_not_retired(edge, call).is_err();
         let retired = (is_retired || known.recovering.is_none()).then_some(is_retired);
-        Ok(v1::ReportResponse { header, differences, waits, wants_foreign, retired, fingerprint })
+        Ok(v1::ReportResponse {
+            header,
+            differences,
+            waits,
+            wants_foreign,
+            retired,
+            fingerprint,
+            awaited,
+        })
     }
-}
-
-/// Starts a recovery if the state has lost an allocation that this cluster had committed.
-///
-/// A node reports only allocations that the cluster confirmed. If the state knows neither such an allocation nor its
-/// end, the disks of a majority were restored from old copies, and the cluster could assign addresses that are in use.
-async fn check_for_lost_allocations<RT: Runtime>(
-    edge: &Edge<RT>,
-    request: &v1::ReportRequest,
-    report: &NodeReport,
-    call: Call<'_, RT>,
-) -> Result<(), Status> {
-    let incarnations = request.claims.iter().map(|sent| sent.incarnation.as_str());
-    let (incarnation, lost) = edge.replica.machine.read(|state| {
-        let lost = state.first_forgotten(incarnations.zip(&report.records));
-        (state.cluster().incarnation.clone(), lost)
-    });
-    let Some(lost) = lost else { return Ok(()) };
-    tracing::error!(
-        attachment = %lost.attachment,
-        "this cluster has lost allocations it had committed (its disks were probably restored from old copies). No \
-         new addresses will be assigned until every node has reported the ones it holds; see `quoratectl recovery \
-         status`"
-    );
-    let begin = BeginRecovery { of: incarnation, incarnation: random_id::<RT>() };
-    edge.write(Command::BeginRecovery(begin), call).await.map(drop)
 }
 
 /// Records the call of a node, and refuses a caller that has pinned another incarnation
 /// (docs/develop/agent.md#reports).
-fn check_caller<RT: Runtime>(
+async fn check_caller<RT: Runtime>(
     edge: &Edge<RT>,
     call: Call<'_, RT>,
     caller: &Option<v1::Caller>,
@@ -356,6 +378,7 @@ fn check_caller<RT: Runtime>(
 ) -> Result<(), Status> {
     edge.contacts.note(node, caller.as_ref(), call.caller, RT::wall_ms());
     hear(edge, node, "");
+    loss::check_caller(edge, call, caller.as_ref()).await?;
     let given = caller.as_ref().map(|caller| caller.incarnation.as_str()).unwrap_or_default();
     let own = edge.replica.machine.read(|state| state.cluster().incarnation.clone());
     if given.is_empty() || own.is_empty() || given == own {

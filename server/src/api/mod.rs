@@ -5,7 +5,7 @@
 //! - `admin`: the services for people and tools.
 //! - `history`: their calls that read the log of changes.
 //! - `enrolment`: the calls by which nodes get their certificates.
-//! - `ipam`: the service for nodes; `privacy`: what its answers leave out.
+//! - `ipam`: the service for nodes; `privacy`: what its answers leave out; `loss`: sees from its calls that data is lost.
 //! - [`peer`]: the service for other replicas.
 //! - `route`: brings each call to its handler, on this replica or on the leader.
 //! - `edge`: the reads and writes that handlers make.
@@ -20,6 +20,7 @@ mod edge;
 mod enrolment;
 mod history;
 mod ipam;
+mod loss;
 pub mod peer;
 mod privacy;
 mod route;

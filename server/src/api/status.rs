@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::fmt::Display;
 
-use quorate_proto::reason::{DOMAIN, INTERNAL, Reason};
+use quorate_proto::reason::{CAUSE, DOMAIN, INTERNAL, PODS_RUNNING, Reason};
 use quorate_state::types::PoolKey;
 use quorate_state::{Done, Refusal, Shortage, State};
 use tonic::{Code, Status};
@@ -88,6 +88,12 @@ pub(super) fn version_too_low(needed: u32, version: u32) -> Status {
          {needed} on all replicas, then run `quoratectl cluster upgrade`"
     );
     refused(Code::FailedPrecondition, Reason::VersionUnsupported, &message)
+}
+
+/// An operator's call would free addresses that running pods use.
+pub(super) fn pods_running(message: &dyn Display) -> Status {
+    let cause = vec![(CAUSE, PODS_RUNNING.to_owned())];
+    with_metadata(Code::FailedPrecondition, Reason::AddressTaken, message, cause)
 }
 
 /// The disk of this replica has failed.

@@ -17,7 +17,7 @@ pub const SECOND: u32 = 2;
 /// The cluster version in which agents watch for addresses of other plugins, and pools can have limits.
 pub const THIRD: u32 = 3;
 /// The cluster version in which an ADD can name a bridge as its gateway, and a report says what runs.
-const FOURTH: u32 = 4;
+pub const FOURTH: u32 = 4;
 
 /// A parsed batch.
 #[derive(Debug)]
@@ -85,8 +85,10 @@ fn drop_fields_of_fourth(command: &mut storage::command::Command) {
     match command {
         Command::Allocate(request) => request.bridge_is_gateway = false,
         Command::Report(request) => {
-            request.began = None;
-            request.claims.iter_mut().for_each(|record| record.running = false);
+            (request.began, request.has_running_pods) = (None, None);
+            for record in request.claims.iter_mut().chain(&mut request.foreign) {
+                (record.running, record.pools) = Default::default();
+            }
         }
         _ => {}
     }

@@ -448,6 +448,12 @@ fn record_of(
             Ok((placed(field, &one.space, &one.cidr)?, why))
         })?,
         routers: routers(format_args!("{field}.routers"), &record.routers)?,
+        pools: parse::each(
+            format_args!("{field}.pools"),
+            &record.pools,
+            MAX_SLOTS,
+            |field, name| optional_name(field, name),
+        )?,
         gateways: parse::each(
             format_args!("{field}.gateways"),
             &record.gateways,

@@ -47,6 +47,7 @@ pub fn encode(record: &Record) -> Vec<u8> {
             changed_wall_ms: pool.changed_wall_ms,
             changed_by: pool.changed_by.clone(),
             foreign_wall_ms: pool.foreign_wall_ms,
+            stands_for: pool.stands_for.clone(),
             ranges: pool.ranges.iter().map(encode_range).collect(),
             upper_halves: pool.upper_halves.iter().copied().map(address_bytes).collect(),
         }
@@ -166,6 +167,7 @@ fn decode_pool(bytes: &[u8]) -> Result<Pool, RecordError> {
         changed_wall_ms: record.changed_wall_ms,
         changed_by: record.changed_by,
         foreign_wall_ms: record.foreign_wall_ms,
+        stands_for: record.stands_for,
         ranges: record.ranges.into_iter().map(decode_range).collect::<Result<_, _>>()?,
         upper_halves: record
             .upper_halves

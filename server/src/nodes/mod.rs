@@ -1,6 +1,6 @@
 //! What a replica remembers about nodes. It is in memory only, and no decision of the state depends on it.
 //!
-//! - [`contacts`]: when each node called last.
+//! - [`contacts`]: when each node called last; [`living`]: the machines that run pods.
 //! - [`agents`]: the last status of its agent; `duplicates`: the addresses that several running pods have.
 //! - [`deleted`]: those that Kubernetes no longer has, and for how long they have been silent.
 //! - [`failures`]: failed allocations; [`missing_pools`]: pools that ADDs have skipped.
@@ -12,4 +12,5 @@ pub mod controllers;
 pub mod deleted;
 mod duplicates;
 pub mod failures;
+pub mod living;
 pub mod missing_pools;

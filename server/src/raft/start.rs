@@ -140,7 +140,10 @@ impl<RT: Runtime> Replica<RT> {
 fn identity_on(disk: &Disk, address: &str) -> Arc<Identity> {
     let on_disk = disk.identity();
     let (name, cluster_id) = (on_disk.name, on_disk.cluster_id);
-    Arc::new(Identity::new(on_disk.id, name, address.to_owned(), cluster_id))
+    Arc::new(
+        Identity::new(on_disk.id, name, address.to_owned(), cluster_id)
+            .with_shut_out(on_disk.shut_out),
+    )
 }
 
 fn limits(settings: &Settings) -> Limits {

@@ -304,6 +304,11 @@ impl Disk {
         self.mark(|identity| identity.disputed = disputed)
     }
 
+    /// Durably records the replicas with which this one exchanges no messages.
+    pub(crate) fn shut_out(&self, ids: &[u64]) -> Result<(), DiskError> {
+        self.mark(|identity| identity.shut_out = ids.to_vec())
+    }
+
     /// See [`Disk::dispute`].
     pub fn is_disputed(&self) -> bool {
         self.identity.lock().disputed

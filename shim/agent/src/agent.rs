@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_proto::v1;
 use quorate_shim::clock::Instant;
+use quorate_shim::failure::ADDRESS_IN_USE;
 use quorate_shim::notice::Notice;
 use quorate_shim::statedir::StateDir;
 use tokio::sync::Notify;
@@ -89,6 +90,9 @@ impl Agent {
         self.metrics.count_call(notice);
         if notice.spooled || notice.code != 0 {
             self.connection.replace();
+        }
+        if notice.reason == ADDRESS_IN_USE {
+            self.compare.notify_one();
         }
         if notice.spooled {
             self.spooled.notify_one();

@@ -13,6 +13,8 @@ use quorate_proto::v1;
 use quorate_shim::clock::{Instant, sleep, timeout};
 use quorate_shim::clusters::{self, Cluster};
 use quorate_shim::deliver::{self, Bounds, Delivered, Stopped};
+use quorate_shim::kernel::{self, NetnsState};
+use quorate_shim::ledger::Record;
 use quorate_shim::node::NodeFile;
 use quorate_shim::session::{CallContext, Reached, Session, reached};
 use quorate_shim::{failure, spool};
@@ -21,6 +23,7 @@ use tonic::Code;
 
 use crate::agent::Agent;
 use crate::health::Part;
+use crate::reconcile::records;
 use crate::{host, incarnation};
 
 /// Time limit of a round. Entries that are left are delivered in the next one.
@@ -176,9 +179,12 @@ pub(crate) fn is_refusal(error: &CallError) -> bool {
 /// Pings the cluster. True if it answers and has the incarnation that this node has pinned.
 async fn contact(agent: &Agent, session: &mut Session) -> bool {
     let deadline = session.deadline.min(Instant::now() + CONTACT);
-    let answer = session
-        .call(deadline, async |client, left| client.ping(v1::PingRequest::default(), left).await)
-        .await;
+    // Only empty replicas want to know, and those have not answered the last ping.
+    let has_addresses = !agent.health.is_ok(Part::Servers) && may_use_addresses(session);
+    let node = has_addresses.then(|| session.node.identity());
+    let ping = v1::PingRequest { node, has_addresses, ..Default::default() };
+    let answer =
+        session.call(deadline, async |client, left| client.ping(ping.clone(), left).await).await;
     // The certificate may have ended, or a restore may have lost its record.
     if answer.as_ref().is_err_and(is_refusal) {
         agent.check_certificate.notify_one();
@@ -211,6 +217,15 @@ async fn contact(agent: &Agent, session: &mut Session) -> bool {
             false
         }
     }
+}
+
+/// Whether the ledger has a container of this boot whose network namespace is not known to be gone.
+fn may_use_addresses(session: &Session) -> bool {
+    let may_run = |it: &Record| {
+        it.boot_id == session.boot_id
+            && kernel::netns_state(&it.network_namespace()) != NetnsState::Gone
+    };
+    records::read(&session.dir).is_ok_and(|ledger| ledger.records.iter().any(may_run))
 }
 
 /// Another process holds the spool's lock, probably because it delivers.

@@ -210,6 +210,7 @@ impl NodeFileWriter {
         let wanted = self.desired(&machine_id);
         // A copy that has kept the machine id may have to wait long for its own certificate.
         if let (Err(error), Some(found)) = (&wanted, &found)
+            && self.path.exists()
             && (is_another_machine(&found.machine_id, &machine_id)
                 || (matches!(error, Error::NotEnrolled) && found.node != self.identity.node_name))
         {
@@ -219,7 +220,9 @@ impl NodeFileWriter {
                 "removing the node file, because it was written for another machine or node: this disk is probably a copy. With \
                  it, this node could release addresses of the other machine"
             );
-            remove(&self.path)?;
+            // If the node was only renamed, its next file needs the pin and the names.
+            std::fs::rename(&self.path, set_aside(&self.path))
+                .map_err(|source| Error::Remove { path: self.path.clone(), source })?;
         }
         let (mut node, expires) = wanted?;
         let named = node.endpoints.len();
@@ -247,6 +250,7 @@ impl NodeFileWriter {
         let written = found.as_ref() != Some(&node) || !has_mode(&self.path);
         if written {
             node.write(&self.path)?;
+            remove_one(&set_aside(&self.path))?;
         }
         Ok(Refreshed { node, written, expires, replicas })
     }
@@ -268,9 +272,10 @@ impl NodeFileWriter {
         Ok(node.write(&self.path)?)
     }
 
-    /// The existing node file. `None` if it is missing or unreadable, so that a new one is written.
+    /// The existing node file, or the one that was set aside. `None` if it is missing or unreadable, so that a new one is written.
     fn read_existing(&self) -> Option<NodeFile> {
-        let error = match bounded::read(&self.path, MAX_BYTES) {
+        let path = if self.path.exists() { self.path.clone() } else { set_aside(&self.path) };
+        let error = match bounded::read(&path, MAX_BYTES) {
             Ok(bytes) => match serde_json::from_slice(&bytes) {
                 Ok(node) => return Some(node),
                 Err(error) => error.to_string(),
@@ -407,6 +412,16 @@ fn earlier_names(found: &NodeFile, node: &NodeFile) -> Vec<Name> {
 /// # Errors
 /// If the file cannot be removed.
 pub fn remove(path: &Path) -> Result<bool, Error> {
+    remove_one(&set_aside(path))?;
+    remove_one(path)
+}
+
+/// Where a node file waits that the plugin must not use.
+fn set_aside(path: &Path) -> PathBuf {
+    path.with_extension("earlier")
+}
+
+fn remove_one(path: &Path) -> Result<bool, Error> {
     durable::remove(path).map_err(|source| Error::Remove { path: path.to_owned(), source })
 }
 

@@ -45,7 +45,7 @@ pub struct LedgerReport {
     /// File names of ledger records that cannot be read.
     pub damaged: Vec<String>,
     /// Number of containers that may be running and were created under an earlier name of this
-    /// node. The cluster accepts no report of them.
+    /// node, and still have that name. The cluster accepts no report of them.
     pub under_earlier_name: usize,
 }
 
@@ -147,11 +147,7 @@ async fn once(
     visibility: &Visibility,
 ) -> Result<(LedgerReport, bool), Error> {
     let (node, boot_id) = (session.node.identity(), session.boot_id.clone());
-    // Learn the incarnation before reading the ledger. Otherwise a delayed call could bring a new
-    // incarnation a ledger that lacks the last addresses of the old one.
-    let opening = opening(session);
-    let answer = send(session, &opening).await?;
-    let was_retired = retirement::on_answer(session, &answer);
+    let (answer, may_not_count) = open(session, reconciler).await?;
     let v1::Header { incarnation: begun, revision, .. } = answer.header.unwrap_or_default();
     let (foreign, has_all) = if answer.wants_foreign {
         reconciler.foreign_records(session).await
@@ -186,7 +182,7 @@ async fn once(
     // Some addresses cannot be reported. During a recovery the cluster then waits for an operator
     // before it assigns new addresses.
     let unclear =
-        !report.damaged.is_empty() || report.under_earlier_name > 0 || !has_all || was_retired;
+        !report.damaged.is_empty() || report.under_earlier_name > 0 || !has_all || may_not_count;
     let mut waits = false;
     for part in 0..parts {
         let to_wire = |record| as_seen(record, reconciler, &boot_id, visibility);
@@ -199,7 +195,7 @@ async fn once(
             waits,
             incarnation: begun.clone(),
             unclear,
-            ..opening.clone()
+            ..empty_part(session)
         };
         let sent = send_if_new(session, reconciler, request, &answer.fingerprint).await?;
         let Some(answer) = sent else { continue };
@@ -220,8 +216,21 @@ async fn once(
     Ok((report, waits && !foreign.is_empty()))
 }
 
-/// The first part of a report, which has no records.
-fn opening(session: &Session) -> v1::ReportRequest {
+/// Learns the incarnation before the ledger is read. Otherwise a delayed call could bring a new incarnation a ledger that lacks
+/// the last addresses of the old one. Also returns whether the report must not count for the node.
+async fn open(
+    session: &mut Session,
+    reconciler: &mut Reconciler,
+) -> Result<(v1::ReportResponse, bool), Error> {
+    let first =
+        v1::ReportRequest { has_running_pods: reconciler.has_running_pods, ..empty_part(session) };
+    let answer = send(session, &first).await?;
+    let may_lack_pods = !reconciler.complete_ledger(session, &answer).await;
+    let was_retired = retirement::on_answer(session, &answer);
+    Ok((answer, was_retired || may_lack_pods))
+}
+
+fn empty_part(session: &Session) -> v1::ReportRequest {
     v1::ReportRequest {
         node: Some(session.node.identity()),
         machine_id: session.node.machine_id.clone(),
@@ -308,6 +317,7 @@ pub fn to_wire(record: &Record, gone: bool) -> v1::Claim {
         addresses: record.addresses.iter().map(|held| held.cidr.clone()).collect(),
         spaces: record.addresses.iter().map(|held| held.space.clone()).collect(),
         gateways: record.addresses.iter().map(|held| held.gateway.clone()).collect(),
+        pools: record.addresses.iter().map(|held| held.pool.clone()).collect(),
         stamp: Some(record.stamp.to_wire()),
         netns: Some(record.network_namespace()),
         boot_id: record.boot_id.clone(),
@@ -334,9 +344,10 @@ fn as_seen(
     boot_id: &str,
     visibility: &Visibility,
 ) -> v1::Claim {
-    let running = reconciler.running.has(record, boot_id);
-    let gone = !running && !may_be_alive(record, boot_id, visibility);
-    v1::Claim { running, ..to_wire(record, gone) }
+    let runs = reconciler.running.has(record, boot_id);
+    let gone = !runs && !may_be_alive(record, boot_id, visibility);
+    // A record of 0.1.0 may be from another cluster, which only a recovery risks.
+    v1::Claim { running: runs && record.is_of_ledger, ..to_wire(record, gone) }
 }
 
 fn may_be_alive(record: &Record, boot_id: &str, visibility: &Visibility) -> bool {

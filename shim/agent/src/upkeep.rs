@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_shim::clock::sleep;
-use quorate_shim::durable;
+use quorate_shim::{durable, hardware};
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::{Agent, StopReason};
@@ -88,6 +88,9 @@ pub(crate) fn check_node_file(agent: &Agent) {
     let kept = agent.node_file_writer().refresh();
     let state = match kept {
         Ok(kept) => {
+            if let Err(error) = hardware::record(&agent.dir, &kept.node.machine_id) {
+                tracing::debug!(%error, "cannot record the hardware of this machine");
+            }
             agent.metrics.node_file_writes.inc_by(u64::from(kept.written));
             let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
             agent.metrics.replicas_known.set(count(kept.replicas.known));

@@ -9,7 +9,7 @@
 //! - From this boot: it is old enough, missing in two listings of the runtime, and its network namespace is gone from
 //!   a folder where this process sees others.
 //! - From an earlier boot of this machine: its namespace does not exist, and the node already had its present name.
-//! - From another machine, or from an earlier boot without a machine id: never.
+//! - From another machine or other hardware, or from an earlier boot without a machine id: never.
 //! - Imported from another plugin: the same, once the agent has confirmed it. If its namespace was never seen, the
 //!   listings decide.
 //! - Of a ResourceClaim: its pod takes the place of sandbox and network namespace.
@@ -27,6 +27,7 @@ use std::collections::BTreeSet;
 use quorate_proto::{resource_claim, v1};
 
 use crate::attachment::Attachment;
+use crate::hardware;
 use crate::kernel::NetnsState;
 use crate::ledger::{Held, Record};
 use crate::session::Session;
@@ -49,6 +50,8 @@ pub struct ThisNode {
     pub machine_id: String,
     /// Kernel boot id.
     pub boot_id: String,
+    /// See [`hardware::has_changed`].
+    pub has_other_hardware: bool,
     /// CLOCK_BOOTTIME, read before the first listing.
     pub now_ns: u64,
 }
@@ -61,6 +64,7 @@ impl ThisNode {
             earlier,
             machine_id: session.node.machine_id.clone(),
             boot_id: session.boot_id.clone(),
+            has_other_hardware: hardware::has_changed(&session.dir),
             now_ns: session.boot_ns(),
         }
     }
@@ -287,6 +291,9 @@ pub fn judge(candidate: &Candidate, evidence: &Evidence) -> Verdict {
         return Verdict::Keep(Keep::Imported);
     }
     match on_this_machine(candidate, evidence) {
+        Verdict::Release(Release::EarlierBoot) if here.has_other_hardware => {
+            Verdict::Keep(Keep::OtherHardware)
+        }
         Verdict::Release(Release::EarlierBoot) if !is_own => Verdict::Keep(Keep::OtherName),
         Verdict::Release(_) if is_in_use(candidate, evidence) => Verdict::Keep(Keep::InUse),
         release @ Verdict::Release(_) => {

@@ -86,6 +86,8 @@ pub enum Keep {
     PodListed,
     /// It belongs to a claim, and the kubelet's list of pods is missing or incomplete.
     PodsUnknown,
+    /// It was created in another boot, and this disk has come from other hardware. The original may still run.
+    OtherHardware,
 }
 
 impl Keep {
@@ -111,6 +113,10 @@ impl Keep {
             Keep::OtherName => {
                 "created before the last reboot under a different node name. If that name does not belong to a \
                  machine that this one was cloned from, run `quoratectl node retire` on it"
+            }
+            Keep::OtherHardware => {
+                "created in another boot, and this disk was first used on other hardware, where it may still run. If \
+                 that machine is gone for good, delete the file `hardware` in the state folder"
             }
             Keep::BootUnknown => {
                 "created in an unknown boot, so the agent cannot tell whether its container still exists"
@@ -174,6 +180,7 @@ impl Keep {
             Keep::OtherNode
             | Keep::OtherMachine
             | Keep::OtherName
+            | Keep::OtherHardware
             | Keep::BootUnknown
             | Keep::Young
             | Keep::NoRuntime

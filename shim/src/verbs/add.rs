@@ -19,15 +19,15 @@ use serde_json::Value;
 use super::add_result::result_of;
 use super::call_summary::CallSummary;
 use super::{Invocation, repeated, tables};
-use crate::attachment::Attachment;
-use crate::clock::Instant;
+use crate::attachment::{Attachment, Stamp};
+use crate::clock::{Instant, sleep};
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
 use crate::ledger::{self, End, Record};
 use crate::machine::{self, Changed};
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{breaker, clusters, epoch, failure, host, imported, kernel, log, owner, rewind};
+use crate::{breaker, clusters, epoch, failure, host, imported, kernel, log, owner, rewind, users};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
@@ -35,6 +35,8 @@ const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) }
 const MAX_EPOCHS: u32 = 2;
 /// Most older sandboxes that one ADD names. More than one is needed if a late ADD of another one comes in between.
 const MAX_REPLACED_SANDBOXES: u32 = 3;
+/// How long a DEL may take between its release and the removal of its ledger record.
+const DEL_ENDS_WITHIN: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(
     invocation: &mut Invocation,
@@ -224,6 +226,11 @@ impl Call {
             tracing::warn!("{warning}");
             summary.degraded_reason = "CONFIG_WARNING";
         }
+        if fresh && let Err(failure) = self.check_unused(session, &allocation).await {
+            drop(begun);
+            self.undo(session).await;
+            return Err(failure);
+        }
         let was_expected = ledger::is_expected(&session.dir, &self.attachment);
         let (new, tables_lock) = match self.new_result(session, &allocation) {
             Ok((result, lock)) => (Ok(result), lock),
@@ -358,6 +365,29 @@ impl Call {
             let text =
                 "after a loss of data, the cluster has only some of this interface's addresses";
             return Err(failure::of_node("ADDRESS_TAKEN", &self.pools, "delete the pod", &text));
+        }
+        Ok(())
+    }
+
+    /// Fails if another pod of this node uses an address that the cluster has just assigned, as after a forced release.
+    async fn check_unused(
+        &self,
+        session: &Session,
+        allocation: &v1::Allocation,
+    ) -> Result<(), Failure> {
+        let new = Record::of(allocation.clone(), Stamp { epoch: 0, boot_ns: 0 }, String::new());
+        let given_up = self.deadline.min(Instant::now() + DEL_ENDS_WITHIN);
+        while let Some((other, address)) = users::other_than(&session.dir, &new) {
+            if Instant::now() >= given_up {
+                let Record { pod_namespace, pod_name, attachment, .. } = other;
+                let text = format!(
+                    "the cluster has assigned {address}, but container {} of pod {pod_namespace}/{pod_name} on this node uses it",
+                    attachment.container_id
+                );
+                let remedy = "the node's agent reports that, and the ADD is retried";
+                return Err(failure::of_node(failure::ADDRESS_IN_USE, &self.pools, remedy, &text));
+            }
+            sleep(DEL_ENDS_WITHIN / 10).await;
         }
         Ok(())
     }

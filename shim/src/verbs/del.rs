@@ -18,10 +18,11 @@ use crate::deliver::{self, Bounds};
 use crate::ledger::{self, End};
 use crate::machine::{self, Changed};
 use crate::node::NodeFile;
+use crate::reclaim::Keep;
 use crate::session::{EpochPolicy, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
 use crate::statedir::StateDir;
-use crate::{breaker, clusters, epoch, failure, kernel, owner, rewind};
+use crate::{breaker, clusters, epoch, failure, hardware, kernel, owner, rewind};
 
 /// How many other spooled calls a DEL delivers.
 const DELIVERY: Bounds = Bounds { entries: 32, time: Duration::from_millis(500) };
@@ -76,7 +77,9 @@ async fn release_or_spool(
             let (own, servers) = (invocation.attachment(), &invocation.network.servers);
             let dir = clusters::folder_without_node_file(dir, &own, servers);
             let attachment = owner::of(&dir, own, v1::Node::default(), "");
-            if is_of_another(invocation, summary, &dir, &attachment) {
+            if is_of_another(invocation, summary, &dir, &attachment)
+                || is_of_original(summary, &dir, &attachment)
+            {
                 return Ok(());
             }
             summary.dir = Some(dir);
@@ -94,7 +97,9 @@ async fn release_or_spool(
     let dir = clusters::folder(&node, &servers).unwrap_or_else(|| node.state());
     clusters::record_servers(&dir, &servers);
     let attachment = owner::of(&dir, attachment, node.identity(), &node.machine_id);
-    if is_of_another(invocation, summary, &dir, &attachment) {
+    if is_of_another(invocation, summary, &dir, &attachment)
+        || is_of_original(summary, &dir, &attachment)
+    {
         return Ok(());
     }
     let overridden = node.with(&servers, &invocation.node_file());
@@ -120,6 +125,22 @@ fn leave_alone(summary: &mut CallSummary, dir: StateDir, changed: &Changed) {
     tracing::error!(%changed, "not releasing any addresses. To fix this, {}", Changed::REMEDY);
     summary.dir = Some(dir);
     summary.degraded_reason = Changed::REASON;
+}
+
+/// Whether this disk has come from other hardware, and the attachment is not from this boot. It may still run there.
+fn is_of_original(summary: &mut CallSummary, dir: &StateDir, attachment: &Attachment) -> bool {
+    let path = dir.ledger().join(attachment.file_name());
+    let is_of_this_boot =
+        |record: ledger::Record| kernel::boot_id().is_ok_and(|it| it == record.boot_id);
+    if ledger::read(&path).ok().flatten().is_some_and(is_of_this_boot)
+        || !hardware::has_changed(dir)
+    {
+        return false;
+    }
+    tracing::warn!("not releasing any addresses: {}", Keep::OtherHardware.text());
+    summary.dir = Some(dir.clone());
+    summary.degraded_reason = Changed::REASON;
+    true
 }
 
 /// Whether this DEL is for a second sandbox with the same container id and interface. Its ADD was refused, and the

@@ -101,7 +101,8 @@ async fn ask(
     // This call has too little time to prove that the cluster is unreachable.
     session.has_full_time = false;
     let node = (!check.slots.is_empty()).then(|| session.node.identity());
-    let request = v1::PingRequest { caller: None, space: check.space, slots: check.slots, node };
+    let request =
+        v1::PingRequest { space: check.space, slots: check.slots, node, ..Default::default() };
     let answer =
         session.call(deadline, async |client, left| client.ping(request.clone(), left).await).await;
     match answer {

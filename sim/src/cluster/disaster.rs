@@ -29,6 +29,7 @@ use super::operator::{GaveUp, timed};
 use super::{Cluster, Crash};
 use crate::disk::DiskSnapshot;
 use crate::event::{Moment, ReplicaChange, RunEvent};
+use crate::node::Node;
 use crate::plan::Disaster;
 use crate::pods::controller::LAUNCHER;
 use crate::runtime::{SimRuntime, world};
@@ -143,6 +144,7 @@ impl Cluster {
             }
             None => {
                 self.start_all();
+                self.try_fresh_cluster().await;
                 self.initialize(false).await?;
                 self.make_pools().await?;
             }
@@ -248,6 +250,10 @@ impl Cluster {
                 false => self.retire(&node).await?,
             }
         }
+        // The agents report their pods under the new names.
+        for name in self.nodes().iter().flat_map(Node::earlier_names) {
+            self.retire(&name).await?;
+        }
         Ok(())
     }
 
@@ -283,7 +289,11 @@ impl Cluster {
         // Retired nodes must not be on this list: the cluster would wait for their reports.
         let listed =
             self.nodes().into_iter().filter(|node| !node.is_dead() || self.plan().skips_dead_nodes);
-        let further = self.reused_node().into_iter().chain(self.silent_and_rival());
+        let further = self
+            .reused_node()
+            .into_iter()
+            .chain(self.silent_and_rival())
+            .chain(self.careless_nodes());
         let nodes: Vec<v1::Node> =
             listed.map(|node| node_to_wire(&node.name())).chain(further).collect();
         let mut last = String::new();

@@ -8,7 +8,7 @@
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `authority`: signs the certificates of the agents that enrol.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
-//! - `skipped`: a node that runs on while a recovery skips it.
+//! - `skipped`: a node that runs on while a recovery skips it; `careless`: an operator who makes mistakes.
 //! - `holdings`: the state of the replicas, for the judge.
 
 use std::collections::BTreeMap;
@@ -31,6 +31,7 @@ use crate::runtime::{ProcessId, SimRuntime, world};
 use crate::whereabouts::Objects;
 
 pub(crate) mod authority;
+pub(crate) mod careless;
 pub(crate) mod deleted;
 mod dial;
 pub mod disaster;
@@ -73,6 +74,8 @@ struct Shared {
     keys: Mutex<authority::Keys>,
     /// No ADD reaches the cluster: see `disaster`.
     holds_adds: AtomicBool,
+    /// The address of an empty replica that a node with pods has called.
+    called_with_pods: Mutex<Option<String>>,
     /// What whereabouts reads and writes.
     objects: Mutex<Objects>,
     /// The operator of the takeovers is at work.
@@ -134,6 +137,7 @@ impl Cluster {
             has_lost_disks: AtomicBool::default(),
             keys: Mutex::default(),
             holds_adds: AtomicBool::default(),
+            called_with_pods: Mutex::default(),
             objects: Mutex::new(Objects::new(plan.whereabouts.map_or(0, |one| one.addresses))),
             is_moving: AtomicBool::default(),
             drain: Mutex::default(),

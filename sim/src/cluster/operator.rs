@@ -13,7 +13,7 @@ use super::Cluster;
 use crate::event::{Action, Answer, Attachment, Moment, Pool, Revision, RunEvent};
 use crate::network::Wire;
 use crate::pods::controller::LAUNCHER;
-use crate::runtime::world;
+use crate::runtime::world::{self, chance};
 use crate::wire;
 
 /// Names of the IPv4 and the IPv6 pool.
@@ -124,7 +124,11 @@ impl Cluster {
         let action = Action::RetireNode { node: node.to_owned() };
         self.retry("retire a node", action, async |mut admin| {
             let node = Some(wire::node_to_wire(node));
-            let message = v1::RetireNodeRequest { node, machine_id: machine_id.to_owned() };
+            let message = v1::RetireNodeRequest {
+                node,
+                machine_id: machine_id.to_owned(),
+                force: chance(50),
+            };
             match admin.retire_node(timed(message, PATIENCE)).await {
                 Ok(answer) => Ok(answer.into_inner().header),
                 // The cluster does not know the node, so it has no addresses to release.

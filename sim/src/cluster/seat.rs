@@ -12,7 +12,6 @@ use quorate_proto::v1::labels_server::LabelsServer;
 use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
-use quorate_server::nodes::deleted::DeletedNodes;
 use quorate_server::raft;
 use quorate_server::raft::replica::Replica;
 use quorate_server::raft::transport::peers::{MAX_PEER_MESSAGE, Peers};
@@ -103,7 +102,7 @@ impl Cluster {
 
 fn services(replica: &Replica<SimRuntime>) -> Service {
     let mut edge = Edge::new(replica.clone(), Access::Open);
-    edge.deleted = DeletedNodes::new(super::deleted::SILENCE);
+    edge.set_min_silence(super::deleted::SILENCE);
     let raft = RaftServer::new(PeerService::of(replica))
         .max_decoding_message_size(MAX_PEER_MESSAGE)
         .max_encoding_message_size(MAX_PEER_MESSAGE);

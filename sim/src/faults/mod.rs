@@ -118,19 +118,19 @@ pub enum FaultKind {
     NodeReinstalled,
     /// An exact copy of a node's disk runs on other hardware, with its agent.
     NodeCopied,
-    /// Other hardware takes the name of a node. The retired machine is switched on again in a recovery.
+    /// Other hardware takes the name of a node. The retired machine is switched on again in a recovery. That can
+    /// give a duplicate, so only saved plans have it.
     NodeReplaced,
     /// A node loses its whole state folder while its pods run.
     NodeStateLost,
 }
 
 impl FaultKind {
-    /// Faults that can break a guarantee, as the plans in `sim/known-faults/` show. Only `--machines` draws them.
-    pub const OF_MACHINES: [FaultKind; 5] = [
+    /// Kinds that a run has at most one of, and only at the newest cluster version.
+    pub const OF_MACHINES: [FaultKind; 4] = [
         FaultKind::NodeRenamed,
         FaultKind::NodeReinstalled,
         FaultKind::NodeCopied,
-        FaultKind::NodeReplaced,
         FaultKind::NodeStateLost,
     ];
 

@@ -6,7 +6,7 @@ use std::fmt;
 use strum::VariantArray;
 
 use crate::cluster::{
-    deleted, disaster, enrolment, members, racks, skipped, successor, takeover, upkeep,
+    careless, deleted, disaster, enrolment, members, racks, skipped, successor, takeover, upkeep,
 };
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
@@ -110,9 +110,9 @@ impl Coverage {
             rounds::GUARDED,
             members::SNAPSHOT_INTERRUPTED,
             LATE_LISTING,
+            FaultKind::NodeReplaced.name(),
         ];
-        let mut optional = optional.into_iter().chain(FaultKind::OF_MACHINES.map(FaultKind::name));
-        optional.any(|it| it == name) || Coverage::default().missing().iter().any(|it| it == name)
+        optional.contains(&name) || Coverage::default().missing().iter().any(|it| it == name)
     }
 
     /// How often a fault took effect, or an answer was given.
@@ -124,7 +124,7 @@ impl Coverage {
     pub fn missing(&self) -> Vec<String> {
         let faults = FaultKind::VARIANTS
             .iter()
-            .filter(|kind| !FaultKind::OF_MACHINES.contains(kind))
+            .filter(|kind| **kind != FaultKind::NodeReplaced)
             .map(|kind| kind.name());
         let faults = faults.filter(|name| !self.faults.contains_key(name));
         let answers = REQUIRED
@@ -140,6 +140,7 @@ impl Coverage {
             .chain(enrolment::STEPS)
             .chain(deleted::STEPS)
             .chain(skipped::STEPS)
+            .chain(careless::STEPS)
             .chain(members::STEPS)
             .chain([BRIDGED, POD_AT_GATEWAY])
             .chain([successor::HEARD])

@@ -45,9 +45,10 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
 pub(super) fn in_revision_order(history: &RunHistory, changes: &[OwnerChange]) -> Vec<Finding> {
     let unasked = changes.iter().filter_map(|change| {
         let owner = change.after.as_ref()?;
-        let asked = history.adds_of(owner).any(|call| {
-            matches!(call.action, Action::Add { .. }) && call.began <= change.source.at
-        });
+        let asked =
+            history.adds_of(history.under_earlier_name(owner).unwrap_or(owner)).any(|call| {
+                matches!(call.action, Action::Add { .. }) && call.began <= change.source.at
+            });
         (!asked).then(|| Finding {
             guarantee: "G2",
             at: change.source.at,

@@ -75,10 +75,11 @@ fn not_recovered(
         let is_used = |address: &&IpAddr| {
             !owner.is_claim() || history.up.get(owner).is_some_and(|(_, now)| now.contains(address))
         };
-        let lost = addresses
-            .iter()
-            .filter(is_used)
-            .find(|address| !rows.contains(&(**address, owner.clone())))?;
+        let is_owner =
+            |it: &Attachment| it == owner || history.under_earlier_name(it) == Some(owner);
+        let owns =
+            |address: &IpAddr| rows.iter().any(|(listed, it)| listed == address && is_owner(it));
+        let lost = addresses.iter().filter(is_used).find(|address| !owns(address))?;
         let message =
             format!("{} still uses {lost}, but does not own it after the recovery", name(owner));
         Some(Finding { guarantee: "G7", at, calls: vec![listing.id], message })

@@ -12,6 +12,7 @@ use crate::event::{
     Action, Answer, Attachment, CallId, Event, FaultStage, HandoverStep, Identity, LeaderState,
     Moment, Pool, RangeService, ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
 };
+use crate::node::RENAMED;
 
 /// A call, with its answer if it has one.
 #[derive(Clone, Debug)]
@@ -191,6 +192,8 @@ impl RunHistory {
             | RunEvent::DeletedNodeHeard { .. }
             | RunEvent::DeletedNodeRetired { .. }
             | RunEvent::PodUses { .. }
+            | RunEvent::Careless(_)
+            | RunEvent::AnsweredFromThePast { .. }
             | RunEvent::PodOnBridge { .. }
             | RunEvent::AssignedOnBridge(_)
             | RunEvent::Refilled { .. } => {}
@@ -483,6 +486,7 @@ impl RunHistory {
 
     /// Are these two launcher pods of one virtual machine?
     pub(super) fn may_share(&self, one: &Attachment, other: &Attachment) -> bool {
+        let [one, other] = [one, other].map(|it| self.under_earlier_name(it).unwrap_or(it));
         let vm = || self.identities.get(one).filter(|name| matches!(name, Identity::Vm(_)));
         one != other && vm().is_some_and(|vm| Some(vm) == self.identities.get(other))
     }
@@ -504,9 +508,19 @@ impl RunHistory {
             || one != other && (self.may_return(one) || self.may_return(other))
     }
 
-    /// May it become an owner without an ADD: by a backup, or by a report after an operator has released it?
+    /// May it become an owner without an ADD: by a backup, or by a report after an operator has released it or its node was renamed?
     pub(super) fn may_return(&self, attachment: &Attachment) -> bool {
-        self.is_of_lost_cluster(attachment) || self.released_by_operator.contains(attachment)
+        self.is_of_lost_cluster(attachment)
+            || self.released_by_operator.contains(attachment)
+            || self.under_earlier_name(attachment).is_some()
+    }
+
+    /// The same attachment under the name that its node had at its first ADD, if that was another one.
+    pub(super) fn under_earlier_name(&self, attachment: &Attachment) -> Option<&Attachment> {
+        let node = attachment.node.strip_suffix(RENAMED)?.to_owned();
+        self.adds
+            .get_key_value(&Attachment { node, ..attachment.clone() })
+            .map(|(earlier, _)| earlier)
     }
 
     /// Did its first ADD begin before all disks were lost?

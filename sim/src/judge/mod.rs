@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_neighbours` to `g16_limited`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_neighbours` to `g17_recorded`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -37,6 +37,7 @@ mod g13_watchful;
 mod g14_guest;
 mod g15_enrolled;
 mod g16_limited;
+mod g17_recorded;
 mod guests;
 mod history;
 mod liveness;
@@ -51,7 +52,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G16`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G17`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -81,6 +82,7 @@ pub fn promise(guarantee: &str) -> &'static str {
         "G14" => "no other pod gets an address that a running virtual machine has had",
         "G15" => "a node can renew its certificate, unless that was revoked, retired or replaced",
         "G16" => "a limited pool gives no address to others, and a subnet belongs to one node",
+        "G17" => "no unrelated pod gets an address that the cluster has recorded for a running pod",
         "cool-down" => "a released address cools down for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
@@ -100,6 +102,7 @@ pub struct Judge {
     users: g01_skipped::Users,
     neighbours: g01_neighbours::Neighbours,
     limits: g16_limited::Limits,
+    records: g17_recorded::Records,
     /// Findings for [`Judge::finish`]: `observe` returns at most one for each event.
     more: Vec<Finding>,
 }
@@ -125,6 +128,7 @@ impl Judge {
         ];
         self.more.extend(self.enrolments.observe(event));
         self.more.extend(self.silences.observe(event));
+        self.more.extend(self.records.observe(event));
         self.more.extend(self.users.observe(event));
         self.more.extend(self.neighbours.observe(event));
         self.more.extend(self.limits.observe(&self.history, event));

@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -48,6 +48,8 @@ struct Inner {
     counters: NetCounters,
     /// Shared with every request that may still take effect, even if its caller has given up.
     under_way: Arc<()>,
+    /// The same for the requests from before a drain.
+    draining: Vec<Weak<()>>,
 }
 
 /// How well links carry messages.
@@ -143,8 +145,14 @@ impl Net {
 
     /// Waits until no request that was sent before can take effect any more.
     pub async fn drain(&self) {
-        let sent = std::mem::take(&mut self.0.lock().under_way);
-        world::until(CHECK_EVERY, || Arc::strong_count(&sent) == 1).await;
+        let sent = {
+            let mut net = self.0.lock();
+            let last = Arc::downgrade(&std::mem::take(&mut net.under_way));
+            net.draining.retain(|it| it.strong_count() > 0);
+            net.draining.push(last);
+            net.draining.clone()
+        };
+        world::until(CHECK_EVERY, || sent.iter().all(|it| it.strong_count() == 0)).await;
     }
 
     /// Sets how links carry messages without faults.

@@ -84,8 +84,9 @@ impl fmt::Debug for Connection {
 macro_rules! send {
     ($own:ident.$method:ident(pinned $request:ident, $budget:ident) $($rest:tt)*) => {{
         let mut request = $request.clone();
-        request.caller = Some($own.caller());
-        send!($own.$method(request, $budget) $($rest)*)
+        request.caller = Some($own.caller(request.caller));
+        let answer = send!($own.$method(request, $budget) $($rest)*);
+        answer.inspect(|it| $own.check_time(request.caller.as_ref(), it.header.as_ref()))
     }};
     ($own:ident.$method:ident($request:ident, $budget:ident) $(unless $is_held:expr)?) => {{
         let attempt = |wire, limit| {
@@ -108,10 +109,20 @@ impl Connection {
         &self.process.node
     }
 
-    fn caller(&self) -> v1::Caller {
+    fn caller(&self, given: Option<v1::Caller>) -> v1::Caller {
         v1::Caller {
             incarnation: self.options.incarnation.clone(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            ..given.unwrap_or_default()
+        }
+    }
+
+    fn check_time(&self, caller: Option<&v1::Caller>, header: Option<&v1::Header>) {
+        if let Some((seen, header)) = caller.and_then(|it| it.seen.as_ref()).zip(header)
+            && seen.incarnation == header.incarnation
+            && revision(seen.revision) > revision(header.revision)
+        {
+            self.node().record(RunEvent::AnsweredFromThePast { node: self.node().name() });
         }
     }
 
@@ -356,7 +367,15 @@ impl Replicas for Connection {
     }
 
     fn ping(&self, request: v1::PingRequest, budget: Duration) -> Reply<'_, v1::PingResponse> {
-        Box::pin(async move { send!(self.ping(pinned request, budget)).map_err(of_read) })
+        Box::pin(async move {
+            let answer = send!(self.ping(pinned request, budget)).map_err(of_read);
+            if let Err(CallError { reason: Some(Reason::NotInitialized), endpoint, .. }) = &answer
+                && request.has_addresses
+            {
+                self.node().cluster().note_called_with_pods(endpoint);
+            }
+            answer
+        })
     }
 
     fn report(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::files::Files;
 use super::process::BootClock;
-use super::{Node, Role};
+use super::{Node, RENAMED, Role};
 use crate::cluster::deleted;
 use crate::event::{Attachment, RunEvent};
 use crate::runtime::world;
@@ -59,10 +59,13 @@ impl Node {
             > 0
     }
 
-    /// Deletes the whole state folder while pods run. The agent notices that its mount is gone, and restarts.
+    /// Deletes the whole state folder while pods run. The agent notices that its mount is gone, and restarts. The fault lasts
+    /// until the agent has written the ledger again: a claim is lost for good if the cluster loses it meanwhile.
     pub async fn lose_state_folder(&self) -> bool {
         let is_lost = self.files().remove("state");
         self.restart_agent().await;
+        let since = world::now();
+        world::until(POLL, || self.is_dead() || self.state().passed >= since).await;
         is_lost
     }
 
@@ -140,11 +143,8 @@ impl Node {
         if !self.lives() {
             return false;
         }
-        self.state().name.name.push_str("-renamed");
         self.state().earlier_names.push(old.clone());
-        // At once, so that the node file always has the name under which the judges know new pods.
-        self.kill_agent();
-        self.start_agent();
+        self.take_new_name();
         world::spawn(0, async move {
             world::until(POLL, || node.is_dead() || node.is_winding_down() && node.is_quiet())
                 .await;
@@ -153,6 +153,14 @@ impl Node {
             }
         });
         true
+    }
+
+    /// Restarts the agent under another name. That is done at once, so that the node file always has the name under which the
+    /// judges know new pods.
+    pub(crate) fn take_new_name(&self) {
+        self.state().name.name.push_str(RENAMED);
+        self.kill_agent();
+        self.start_agent();
     }
 
     /// The names that this machine has had, and that Kubernetes has deleted.

@@ -31,6 +31,9 @@ use crate::cluster::Cluster;
 use crate::event::{Moment, RunEvent};
 use crate::runtime::{ProcessId, world};
 
+/// What a renamed node has at the end of its name.
+pub(crate) const RENAMED: &str = "-renamed";
+
 /// A machine. Clones share it.
 #[derive(Clone)]
 pub struct Node(Arc<Shared>);
@@ -81,6 +84,8 @@ struct State {
     agent_hangs: usize,
     /// When its agent began the last report of which every part was answered.
     reported: Moment,
+    /// When it began its last pass that the container runtime has answered.
+    passed: Moment,
 }
 
 /// One boot of a node.

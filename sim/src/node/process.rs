@@ -127,6 +127,10 @@ impl Host for Process {
         self.node.state().machine_id.clone()
     }
 
+    fn hardware_id(&self) -> String {
+        self.node.state().hardware_id.clone()
+    }
+
     fn boot_id(&self) -> String {
         self.node.boot_id()
     }

@@ -160,6 +160,9 @@ impl Process {
         } else if self.watches_whereabouts() && outcome.import_problem.is_none() {
             node.record(RunEvent::RoundEnded { node: node.name(), began });
         }
+        if outcome.runtime_problem.is_none() {
+            node.state().passed = began;
+        }
         node.with_boot(|boot| boot.clean = outcome.attachments.is_empty().then_some(began));
         for line in outcome.attachments.iter().chain(&outcome.records) {
             match line.verdict {

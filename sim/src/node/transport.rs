@@ -52,6 +52,7 @@ pub(super) async fn call<A, F: Future<Output = Result<A, Status>>>(
             Ok(Err(status)) => status,
             Err(_elapsed) => Status::deadline_exceeded("no answer in time"),
         });
+        failed.endpoint = address;
         match failed.effect {
             Effect::Refused => break,
             Effect::Unknown => is_unknown = true,

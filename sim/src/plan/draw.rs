@@ -54,6 +54,7 @@ impl Plan {
             splits_reports: false,
             runtimes_fail: false,
             deletes_nodes: false,
+            has_careless_operator: false,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -79,18 +80,26 @@ impl Plan {
         plan.splits_reports = rng.random_bool(0.3);
         // In a recovery, an agent would then report ended pods, and their conflicts would wait for an operator.
         plan.runtimes_fail = plan.disaster.is_none() && rng.random_bool(0.25);
+        plan.add_mistakes(rng);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
         plan
     }
 
-    /// The plan of a seed with one of [`FaultKind::OF_MACHINES`].
-    pub fn draw_with_machine_fault(seed: u64) -> Plan {
-        let (mut plan, rng) = (Plan::draw(seed), &mut SmallRng::seed_from_u64(!seed));
-        let kind = FaultKind::OF_MACHINES[rng.random_range(0..FaultKind::OF_MACHINES.len())];
-        plan.faults.push(fault(rng, kind, plan.load_ms));
-        plan.faults.sort_by_key(|fault| fault.at_ms);
-        plan
+    /// Adds a fault of a machine, and the careless operator.
+    fn add_mistakes(&mut self, rng: &mut SmallRng) {
+        // Below version 4, nothing protects from them.
+        if self.has(FaultKind::Upgrade) {
+            return;
+        }
+        if let Some(kind) = FaultKind::OF_MACHINES.choose(rng).filter(|_| rng.random_bool(0.4)) {
+            self.faults.push(fault(rng, *kind, self.load_ms));
+        }
+        // A takeover would wait for the agents of its machines, and after old volumes they could begin a second recovery.
+        self.has_careless_operator = self.whereabouts.is_none()
+            && !self.runtimes_fail
+            && !matches!(self.disaster, Some(Disaster::OldVolumes { .. }))
+            && rng.random_bool(0.4);
     }
 
     /// Adds what only some runs have. New draws go to the end, so that a seed keeps everything that it drew before they

@@ -166,6 +166,7 @@ pub(super) fn ledgers(survey: &Survey) -> Check {
     let stuck = kept(&[
         Keep::OtherMachine,
         Keep::OtherName,
+        Keep::OtherHardware,
         Keep::BootUnknown,
         Keep::NoRuntime,
         Keep::ListingFailed,

@@ -38,8 +38,8 @@ pub enum ClusterError {
     },
     /// All replicas that answer are empty.
     #[error(
-        "the cluster is not initialized: run `quoratectl cluster init --fresh`. If there was a cluster and its disks \
-         are lost, do not use --fresh, and see `quorate-server restore --help` first"
+        "the cluster is not initialized: run `quoratectl cluster init`. If there was a cluster and its disks are lost, \
+         see `quorate-server restore --help` first"
     )]
     Unborn,
     /// No replica answers.

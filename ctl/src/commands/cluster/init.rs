@@ -20,7 +20,7 @@ use crate::verb::Verb;
 ///
 /// Without --fresh, the cluster starts with a recovery: pods may still use addresses of an earlier
 /// cluster whose disks are lost, so no new address is assigned until every node has reported the
-/// addresses that it holds. See quoratectl recovery --help.
+/// addresses that it holds. See quoratectl recovery --help. --fresh is refused while nodes with such pods call.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl cluster init --fresh")]
 pub(crate) struct Init {

@@ -37,6 +37,9 @@ pub(crate) struct Accept {
     /// Id of the machine that the node is now, as /etc/machine-id has it
     #[arg(long, value_name = "ID", value_parser = parse::machine_id)]
     machine_id: String,
+    /// Accept it even if another machine of the node has just reported running pods
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     confirmed: Confirmed,
 }
@@ -44,7 +47,7 @@ pub(crate) struct Accept {
 impl Verb for Accept {
     async fn run(self, options: &Options) -> Result<()> {
         let session = &connect(options).await?;
-        let Accept { node, machine_id, confirmed } = self;
+        let Accept { node, machine_id, force, confirmed } = self;
         if !confirmed.yes {
             confirm::require_terminal()?;
         }
@@ -61,7 +64,7 @@ impl Verb for Accept {
             );
             confirm::ask(&statement, &full)?;
         }
-        accept(session, (cluster, name), machine_id, known).await
+        accept(session, (cluster, name), machine_id, force, known).await
     }
 }
 
@@ -69,12 +72,14 @@ async fn accept(
     session: &Session,
     (cluster, name): (String, String),
     machine_id: String,
+    force: bool,
     known: KnownMachine,
 ) -> Result<()> {
     let what = format!("node {cluster}/{name} was not accepted as machine {machine_id}");
     let request = v1::AcceptNodeRequest {
         node: Some(v1::Node { cluster: cluster.clone(), name: name.clone() }),
         machine_id: machine_id.clone(),
+        force,
     };
     let answer = session.client.accept_node(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;

@@ -19,10 +19,10 @@ use crate::verb::Verb;
 /// Confirm that a node is dead, and release all addresses that it holds
 ///
 /// Use this only for a node that is switched off, wiped or taken away, so that none of its containers
-/// runs or will ever run again. The cluster cannot check that. A node that is merely unreachable may have
-/// running pods, and their addresses would be assigned to other pods as well.
+/// runs or will ever run again. The cluster refuses if the node has reported running pods in the last five
+/// minutes. But a node that is merely unreachable may have some too, and other pods would get their addresses.
 ///
-/// If the node turns out to be alive, it gets no new address: end its pods, then run node accept.
+/// If the node turns out to be alive, its next report protects its pods. It gets no new address until node accept.
 /// Requests that it sent before and that arrive late are refused. Its labels are forgotten, and subnets
 /// that you have not declared for it become free.
 ///
@@ -38,7 +38,7 @@ pub(crate) struct Retire {
     // An empty value, as of an unset variable, must not mean all machines.
     #[arg(long, value_name = "ID", value_parser = parse::machine_id)]
     machine_id: Option<String>,
-    /// Retire the machine even if none of the node's allocations names it
+    /// Retire the machine even if it has just reported running pods, or no allocation names it
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -64,7 +64,7 @@ impl Verb for Retire {
             );
             confirm::ask(&statement, &name)?;
         }
-        retire(session, node, machine_id).await
+        retire(session, node, machine_id, force).await
     }
 }
 
@@ -118,11 +118,13 @@ async fn retire(
     session: &Session,
     (cluster, name): (String, String),
     machine_id: Option<String>,
+    force: bool,
 ) -> Result<()> {
     let what = format!("node {cluster}/{name} was not retired");
     let request = v1::RetireNodeRequest {
         node: Some(v1::Node { cluster: cluster.clone(), name: name.clone() }),
         machine_id: machine_id.clone().unwrap_or_default(),
+        force,
     };
     let answer = session.client.retire_node(request, session.budget()).await;
     let answer = answer.map_err(Error::call(what))?;

@@ -6,11 +6,12 @@ use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::query::{self, RECORDING_VERSION};
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::time;
 use quorate_ctl_core::view::node::Node;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
 use quorate_text::view::{Style, Value, View, grid};
-use quorate_text::words::or_dash;
+use quorate_text::words::{escape, or_dash};
 use serde::Serialize;
 
 use crate::filter::ClusterFilter;
@@ -42,7 +43,9 @@ impl Verb for Status {
 }
 
 pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
-    let (recovering, version) = query::standing(session).await?;
+    let v1::ListNodesResponse { header, recovering, lost_pools, survived_wall_ms, .. } =
+        query::first_node(session, cluster).await?;
+    let version = header.unwrap_or_default().cluster_version;
     if recovering && (1..RECORDING_VERSION).contains(&version) {
         print_note(&format!(
             "note: the cluster is at version {version}. Run `quoratectl cluster upgrade` before you skip or retire a node, or \
@@ -60,7 +63,14 @@ pub(super) async fn read(session: &Session, cluster: &str) -> Result<Recovery> {
             node.full_name()
         ));
     }
-    Ok(Recovery { recovering, nodes, is_filtered: !cluster.is_empty() })
+    Ok(Recovery {
+        recovering,
+        nodes,
+        lost_pools,
+        last_surviving_change: time::rfc3339(survived_wall_ms),
+        survived_wall_ms,
+        is_filtered: !cluster.is_empty(),
+    })
 }
 
 /// The nodes, and which of them have reported the addresses that they hold.
@@ -70,6 +80,12 @@ pub(crate) struct Recovery {
     /// Whether the cluster is recovering, and assigns no new address.
     pub(crate) recovering: bool,
     pub(crate) nodes: Vec<Node>,
+    /// During a recovery: the pools that reports name and the cluster lacks, as SPACE:NAME.
+    lost_pools: Vec<String>,
+    /// During a recovery: the time of the last change that the cluster still has; null if it has none.
+    last_surviving_change: Option<String>,
+    #[serde(skip)]
+    survived_wall_ms: u64,
     /// Whether these are the nodes of one Kubernetes cluster only.
     #[serde(skip)]
     is_filtered: bool,
@@ -81,6 +97,25 @@ impl Recovery {
         let gone = self.nodes.iter().filter(|node| node.is_gone(all));
         let names: Vec<String> = gone.map(Node::full_name).collect();
         names.join(", ")
+    }
+
+    /// What no report brings back.
+    fn lost_settings(&self) -> String {
+        let lost = match self.survived_wall_ms {
+            0 => "Nodes report only addresses. Pools and reservations that the cluster lacks are lost".to_owned(),
+            ms => format!(
+                "The last change that has survived is from {}. Pools and reservations that are newer are lost",
+                time::local(ms)
+            ),
+        };
+        let pools = match self.lost_pools.is_empty() {
+            true => String::new(),
+            false => format!(
+                "\nRunning pods use these lost pools: {}.",
+                escape(&self.lost_pools.join(", "))
+            ),
+        };
+        format!("{lost}: create them again before you finish the recovery.{pools}")
     }
 }
 
@@ -130,7 +165,8 @@ impl View for Recovery {
              recovery finish --nodes FILE`."
         };
         format!(
-            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{next}"
+            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{}\n\n{next}",
+            self.lost_settings()
         )
     }
 }

@@ -94,6 +94,15 @@ impl Handler for v1::InitClusterRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         let v1::InitClusterRequest { members: named, fresh } = self;
         parse::bounded("members", &named, MAX_MEMBERS)?;
+        if fresh
+            && edge.replica.log.is_empty()
+            && let Some(node) = edge.living.any(edge.uptime())
+        {
+            return Err(status::pods_running(&format_args!(
+                "pods on node {node} use addresses of an earlier cluster, and a fresh one would assign them again. Restore a \
+                 backup (`quorate-server restore --help`), or leave out --fresh"
+            )));
+        }
         let mut members = Vec::with_capacity(named.len());
         for member in named {
             let name = parse::name("members.name", &member.name)?;

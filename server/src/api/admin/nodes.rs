@@ -6,6 +6,7 @@ use quorate_proto::v1;
 use quorate_state::types::NodeKey;
 use quorate_state::{Done, NodeSummary};
 use quorate_tls::{Credential, Identity};
+use tonic::Status;
 
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
@@ -17,6 +18,8 @@ use crate::runtime::Runtime;
 const HEARD_MS: u64 = 300_000;
 /// Most nodes of a page. Fewer than in other lists, because the allocations of each node are counted.
 const MAX_NODES: usize = 250;
+/// Most lost pools in a response.
+const MAX_LOST_POOLS: usize = 100;
 
 impl Handler for v1::ListNodesRequest {
     fn route(&self) -> Route {
@@ -49,7 +52,17 @@ impl Handler for v1::ListNodesRequest {
             }
         };
         let nodes = nodes.into_iter().map(view).collect();
-        Ok(v1::ListNodesResponse { header, nodes, next_page_token, recovering })
+        let page = v1::ListNodesResponse { header, nodes, next_page_token, ..Default::default() };
+        if !recovering {
+            return Ok(page);
+        }
+        let machine = &edge.replica.machine;
+        let lost_pools = machine.read(|state| {
+            state.lost_pools().iter().take(MAX_LOST_POOLS).map(ToString::to_string).collect()
+        });
+        let survived_wall_ms =
+            machine.lost_times(0, u64::MAX).last().map_or(0, |it| it.from_wall_ms);
+        Ok(v1::ListNodesResponse { recovering, lost_pools, survived_wall_ms, ..page })
     }
 }
 
@@ -97,13 +110,47 @@ fn certificate<RT: Runtime>(edge: &Edge<RT>, node: &NodeKey) -> v1::CertificateK
 
 impl Handler for v1::RetireNodeRequest {
     fn route(&self) -> Route {
-        Route::change(|call| call.node(&self.node).field("machine-id", &self.machine_id))
+        Route::change(|call| {
+            call.node(&self.node).field("machine-id", &self.machine_id).flag("force", self.force)
+        })
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let v1::RetireNodeRequest { node, machine_id } = self;
+        let v1::RetireNodeRequest { node, machine_id, force } = self;
+        if !force {
+            check_no_pods_run(edge, &node, |id| machine_id.is_empty() || id == machine_id)?;
+        }
         retire(edge, RetireNode { node, machine_id, silent_at: None }, call).await
     }
+}
+
+/// Refuses if a machine that `would_lose` its addresses has lately reported running pods.
+fn check_no_pods_run<RT: Runtime>(
+    edge: &Edge<RT>,
+    node: &Option<v1::Node>,
+    would_lose: impl Fn(&str) -> bool,
+) -> Result<(), Status> {
+    let (node, now) = (parse::node("node", node)?, edge.uptime());
+    let has_addresses = |id: &str| {
+        edge.replica
+            .machine
+            .read(|state| state.allocations_of_node(&node, None).any(|it| it.machine_id == id))
+    };
+    let mut living = edge.living.of(&node, now).into_iter().rev();
+    let Some(boot) = living.find(|it| would_lose(&it.machine_id) && has_addresses(&it.machine_id))
+    else {
+        return Ok(());
+    };
+    let machine = if boot.machine_id.is_empty() {
+        "a machine".to_owned()
+    } else {
+        format!("machine {}", boot.machine_id)
+    };
+    Err(status::pods_running(&format_args!(
+        "{machine} of node {node} is alive: it reported running pods {} s ago, and other pods would get their addresses. \
+         Check the name. If you have switched that machine off since, add --force",
+        now.saturating_sub(boot.last_heard).as_secs()
+    )))
 }
 
 pub(super) async fn retire<RT: Runtime>(
@@ -121,11 +168,16 @@ pub(super) async fn retire<RT: Runtime>(
 
 impl Handler for v1::AcceptNodeRequest {
     fn route(&self) -> Route {
-        Route::change(|call| call.node(&self.node).field("machine-id", &self.machine_id))
+        Route::change(|call| {
+            call.node(&self.node).field("machine-id", &self.machine_id).flag("force", self.force)
+        })
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
-        let v1::AcceptNodeRequest { node, machine_id } = self;
+        let v1::AcceptNodeRequest { node, machine_id, force } = self;
+        if !force {
+            check_no_pods_run(edge, &node, |id| id != machine_id)?;
+        }
         let command = Command::AcceptNode(AcceptNode { node, machine_id });
         let (header, done) = edge.write(command, call).await?;
         let Done::Accepted(accepted) = done else { return Err(status::unexpected(&done)) };

@@ -17,7 +17,7 @@ use crate::raft::membership::identity::Identity;
 use crate::raft::replica::Replica;
 use crate::raft::transport::peer_progress::PeerProgress;
 use crate::runtime::Runtime;
-use crate::storage::{LogStore, StateMachine, StopReason};
+use crate::storage::{Disk, LogStore, StateMachine, StopReason};
 use crate::types::{Durable, TypeConfig};
 
 /// Passes a stream of appends to openraft, and returns its responses.
@@ -30,7 +30,7 @@ pub(super) fn append<RT: Runtime>(
     }
     let (identity, progress) = (replica.identity.clone(), replica.peer_progress.clone());
     let (log, machine) = (replica.log.clone(), replica.machine.clone());
-    let receiver = Receiver { identity, progress, log, machine };
+    let receiver = Receiver { identity, disk: replica.disk.clone(), progress, log, machine };
     // A malformed or misdirected message ends the stream, and the sender opens another.
     let requests = messages.scan(receiver, |receiver, message| {
         ready(message.ok().and_then(|message| receiver.admit::<RT>(message)))
@@ -45,6 +45,7 @@ pub(super) fn append<RT: Runtime>(
 /// The parts of a replica that a stream of appends needs.
 struct Receiver {
     identity: Arc<Identity>,
+    disk: Arc<Disk>,
     progress: PeerProgress,
     log: LogStore,
     machine: StateMachine,
@@ -56,10 +57,15 @@ impl Receiver {
         &self,
         message: pb::AppendRequest,
     ) -> Option<AppendEntriesRequest<TypeConfig<RT>>> {
-        let Receiver { identity, progress, log, machine } = self;
+        let Receiver { identity, disk, progress, log, machine } = self;
         if let Err(misdirected) = identity.accept(message.envelope.as_ref()) {
             // Frequent while a lost disk is replaced. The sender logs it once.
             tracing::debug!(%misdirected, "refused an append");
+            return None;
+        }
+        let shut_out = message.envelope.as_ref().map_or(&[][..], |it| &it.shut_out);
+        if let Err(error) = identity.shut_out(shut_out, |all| disk.shut_out(all)) {
+            tracing::warn!(%error, "refused an append");
             return None;
         }
         progress.count_append();

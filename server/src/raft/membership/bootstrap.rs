@@ -16,6 +16,7 @@ use quorate_proto::storage::v1::{Birth, Command, command};
 use quorate_state::Refusal;
 
 use super::join;
+use crate::incarnation;
 use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::{BadAddress, Purpose, causes, is_certificate};
 use crate::runtime::Runtime;
@@ -23,9 +24,9 @@ use crate::settings::PeerAddress;
 use crate::types::{Member, Moment};
 
 /// What an operator has to do where there is no cluster yet.
-pub const NOT_INITIALIZED: &str = "this replica belongs to no cluster yet. Run `quoratectl cluster init --fresh` once. \
+pub const NOT_INITIALIZED: &str = "this replica belongs to no cluster yet. Run `quoratectl cluster init` once. \
                                    If there was a cluster and its disks are lost, read `quorate-server restore --help` \
-                                   first, and leave --fresh out";
+                                   first";
 
 /// Why a cluster was not initialized.
 #[derive(Debug, thiserror::Error)]
@@ -243,7 +244,7 @@ pub async fn write_first_entry<RT: Runtime>(replica: Replica<RT>) {
             let on_disk = replica.disk.identity();
             let first = Birth {
                 cluster_id: on_disk.cluster_id,
-                incarnation: random_id::<RT>(),
+                incarnation: incarnation::after::<RT>(on_disk.version, &[]),
                 version: on_disk.version,
                 recovering: !on_disk.fresh,
             };
@@ -264,7 +265,7 @@ pub async fn write_first_entry<RT: Runtime>(replica: Replica<RT>) {
     }
 }
 
-/// 128 random bits in hex, for the id or the incarnation of a cluster.
+/// 128 random bits in hex, for the id of a cluster.
 pub(crate) fn random_id<RT: Runtime>() -> String {
     format!("{:032x}", RT::draw_bits())
 }

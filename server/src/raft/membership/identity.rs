@@ -4,9 +4,12 @@
 use parking_lot::RwLock;
 use quorate_proto::raft::v1::Envelope;
 
+/// Most replicas that are shut out. A later one takes the place of the first.
+const MAX_SHUT_OUT: usize = 64;
+
 /// Id, name, address and cluster of this replica.
 ///
-/// **Invariant:** the cluster id here is the one in the identity file on the disk.
+/// **Invariant:** the cluster id and the replicas that are shut out are those in the identity file on the disk.
 #[derive(Debug)]
 pub struct Identity {
     /// Raft node id, drawn at random when the disk was first used.
@@ -16,6 +19,7 @@ pub struct Identity {
     /// Address at which peers and clients reach it.
     pub address: String,
     cluster_id: RwLock<String>,
+    shut_out: RwLock<Vec<u64>>,
 }
 
 /// A message that is not for this replica.
@@ -37,6 +41,9 @@ pub enum Misdirected {
         /// Raft id in the message.
         given: u64,
     },
+    /// Its sender may have the log of a time that the cluster has lost.
+    #[error("replica {0} was away when the cluster went back in time, and has to join again")]
+    ShutOut(u64),
     /// It has no address at all.
     #[error("the message has no envelope")]
     Unaddressed,
@@ -45,7 +52,43 @@ pub enum Misdirected {
 impl Identity {
     /// `cluster_id` is empty as long as the replica belongs to no cluster.
     pub fn new(id: u64, name: String, address: String, cluster_id: String) -> Identity {
-        Identity { id, name, address, cluster_id: RwLock::new(cluster_id) }
+        Identity {
+            id,
+            name,
+            address,
+            cluster_id: RwLock::new(cluster_id),
+            shut_out: RwLock::default(),
+        }
+    }
+
+    /// The same identity, with the replicas that its disk has shut out.
+    pub(crate) fn with_shut_out(self, ids: Vec<u64>) -> Identity {
+        Identity { shut_out: RwLock::new(ids), ..self }
+    }
+
+    /// Whether this replica exchanges no messages with that one.
+    pub(crate) fn is_shut_out(&self, id: u64) -> bool {
+        self.shut_out.read().contains(&id)
+    }
+
+    /// Shuts out more replicas, after `persist` has written the whole list to the disk.
+    pub(crate) fn shut_out<E>(
+        &self,
+        ids: &[u64],
+        persist: impl FnOnce(&[u64]) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let is_new = |id: &u64| *id != self.id && !self.is_shut_out(*id);
+        let new = Vec::from_iter(ids.iter().copied().take(MAX_SHUT_OUT).filter(is_new));
+        if new.is_empty() {
+            return Ok(());
+        }
+        let mut own = self.shut_out.write();
+        let mut all = [&own[..], &new].concat();
+        all.drain(..all.len().saturating_sub(MAX_SHUT_OUT));
+        persist(&all)?;
+        tracing::warn!(ids = ?new, "these replicas were away when the cluster went back in time. They will join again with empty disks");
+        *own = all;
+        Ok(())
     }
 
     /// Id of its cluster; empty if it belongs to none yet.
@@ -72,11 +115,12 @@ impl Identity {
 
     /// The envelope of a message to that replica.
     pub fn envelope(&self, target: u64) -> Envelope {
-        Envelope { cluster_id: self.cluster_id(), source: self.id, target }
+        let shut_out = self.shut_out.read().clone();
+        Envelope { cluster_id: self.cluster_id(), source: self.id, target, shut_out }
     }
 
-    /// Checks that a message is for this replica. The sender is not checked here: Raft decides about it by comparing
-    /// logs, by its lease and by pre-votes.
+    /// Checks that a message is for this replica. Any sender will do that is not shut out: Raft decides about it by
+    /// comparing logs, by its lease and by pre-votes.
     pub fn accept(&self, envelope: Option<&Envelope>) -> Result<(), Misdirected> {
         let envelope = envelope.ok_or(Misdirected::Unaddressed)?;
         let own = self.cluster_id.read();
@@ -88,6 +132,9 @@ impl Identity {
         }
         if envelope.target != self.id {
             return Err(Misdirected::Target { own: self.id, given: envelope.target });
+        }
+        if self.is_shut_out(envelope.source) {
+            return Err(Misdirected::ShutOut(envelope.source));
         }
         Ok(())
     }
@@ -104,6 +151,7 @@ mod tests {
             cluster_id: cluster_id.into(),
             source: 1,
             target,
+            shut_out: Vec::new(),
         };
         assert!(matches!(us.accept(Some(&to("", 7))), Err(Misdirected::Cluster { .. })));
         assert_eq!(us.adopt("", "c1", || Ok::<(), ()>(())), Ok(true));
@@ -111,6 +159,11 @@ mod tests {
         assert!(matches!(us.accept(Some(&to("c2", 7))), Err(Misdirected::Cluster { .. })));
         assert!(matches!(us.accept(Some(&to("c1", 8))), Err(Misdirected::Target { .. })));
         assert_eq!(us.accept(None), Err(Misdirected::Unaddressed));
+        assert_eq!(us.shut_out(&[1], |_| Err("disk full")), Err("disk full"));
+        assert_eq!(us.accept(Some(&to("c1", 7))), Ok(()));
+        assert_eq!(us.shut_out(&[1, 7], |_| Ok::<(), ()>(())), Ok(()));
+        assert_eq!(us.accept(Some(&to("c1", 7))), Err(Misdirected::ShutOut(1)));
+        assert_eq!(us.envelope(2).shut_out, [1]);
     }
 
     #[test]

@@ -6,12 +6,14 @@
 //! - [`members`]: how the leader changes the members; [`upgrade`]: how it raises the version that all of them support.
 //! - [`startup_check`]: what a replica asks the others before it votes from its disk; [`trust`]: what it may do until
 //!   they have answered; [`sole_voter`]: the case in which its own vote would be enough.
+//! - `lost_time`: shuts out a replica whose log is newer than the old volumes of a majority.
 
 pub mod applicants;
 pub mod bootstrap;
 pub mod change_error;
 pub mod identity;
 pub mod join;
+pub(crate) mod lost_time;
 pub mod members;
 pub mod sole_voter;
 pub mod startup_check;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::Instant as _;
-use quorate_proto::raft::v1::{ConsultRequest, ConsultResponse, Standing};
+use quorate_proto::raft::v1::{ConsultRequest, ConsultResponse, IdentifyResponse, Standing};
 
 use super::identity::Identity;
 use super::sole_voter::{Objection, SoleVoter};
@@ -81,7 +81,20 @@ async fn ask_one<RT: Runtime>(
     let mut client = peers.raft(&peer.name, &peer.address, Purpose::Control).ok()?;
     let request =
         ConsultRequest { cluster_id: own.to_owned(), id: identity.id, name: identity.name.clone() };
-    Some(RT::timeout(RESPONSE_TIMEOUT, client.consult(request)).await.ok()?.ok()?.into_inner())
+    let answer =
+        RT::timeout(RESPONSE_TIMEOUT, client.consult(request)).await.ok()?.ok()?.into_inner();
+    let is_shut_out = answer.who.as_ref().is_some_and(|who| identity.is_shut_out(who.id));
+    Some(if is_shut_out { of_shut_out(answer) } else { answer })
+}
+
+/// A replica that is shut out counts like one with an empty disk. But if a majority follows it, this one is on the wrong side.
+fn of_shut_out(mut answer: ConsultResponse) -> ConsultResponse {
+    if answer.standing() != Standing::Unspecified {
+        answer.set_standing(Standing::Removed);
+        return answer;
+    }
+    let who = answer.who.map(|who| IdentifyResponse { has_data: false, ..who });
+    ConsultResponse { who, ..ConsultResponse::default() }
 }
 
 impl PeerAnswers {
@@ -229,7 +242,9 @@ pub async fn standing<RT: Runtime>(replica: &Replica<RT>, id: u64) -> Standing {
         return Standing::Unspecified;
     }
     // Uncommitted changes count too: a replica that is just being added has not been removed.
-    if replica.membership().get_node(&id).is_some() { Standing::Member } else { Standing::Removed }
+    let is_member =
+        replica.membership().get_node(&id).is_some() && !replica.identity.is_shut_out(id);
+    if is_member { Standing::Member } else { Standing::Removed }
 }
 
 /// Whether this replica is not a voter according to its own log.
@@ -239,8 +254,6 @@ pub fn cannot_lead<RT: Runtime>(replica: &Replica<RT>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use quorate_proto::raft::v1::IdentifyResponse;
-
     use super::*;
 
     fn of(cluster_id: &str, has_data: bool) -> ConsultResponse {

@@ -28,7 +28,7 @@ use super::peer_progress::PeerProgress;
 use super::peers::{BadAddress, Peers, Purpose, Wire};
 use super::snapshot;
 use crate::codec::{peer, raft as codec};
-use crate::raft::membership::identity::Identity;
+use crate::raft::membership::identity::{Identity, Misdirected};
 use crate::raft::upkeep::divergence::DISPUTED;
 use crate::runtime::Runtime;
 use crate::storage::{Disk, LogStore, Snapshot};
@@ -121,11 +121,23 @@ impl<RT: Runtime> Peer<RT> {
     }
 
     fn bulk(&self) -> Result<Client, RPCError<TypeConfig<RT>>> {
-        self.bulk.clone_client()
+        self.client(&self.bulk)
     }
 
     fn control(&self) -> Result<Client, RPCError<TypeConfig<RT>>> {
-        self.control.clone_client()
+        self.client(&self.control)
+    }
+
+    fn client(
+        &self,
+        made: &Result<Client, BadAddress>,
+    ) -> Result<Client, RPCError<TypeConfig<RT>>> {
+        if self.identity.is_shut_out(self.target) {
+            return Err(RPCError::Unreachable(Unreachable::new(&Misdirected::ShutOut(
+                self.target,
+            ))));
+        }
+        made.as_ref().cloned().map_err(|bad| RPCError::Unreachable(Unreachable::new(bad)))
     }
 
     /// Turns a failed call into an error after which openraft waits before it tries again, and logs when a peer becomes
@@ -138,19 +150,6 @@ impl<RT: Runtime> Peer<RT> {
         answer
             .map(tonic::Response::into_inner)
             .map_err(|status| RPCError::Unreachable(Unreachable::new(&status)))
-    }
-}
-
-trait CloneClient {
-    fn clone_client<RT: Runtime>(&self) -> Result<Client, RPCError<TypeConfig<RT>>>;
-}
-
-impl CloneClient for Result<Client, BadAddress> {
-    fn clone_client<RT: Runtime>(&self) -> Result<Client, RPCError<TypeConfig<RT>>> {
-        match self {
-            Ok(client) => Ok(client.clone()),
-            Err(bad) => Err(RPCError::Unreachable(Unreachable::new(bad))),
-        }
     }
 }
 
@@ -233,14 +232,14 @@ impl<RT: Runtime> Peer<RT> {
         first: Append<RT>,
         later: impl Stream<Item = Append<RT>> + Send + Unpin + 'static,
     ) -> Result<Answers<RT>, RPCError<TypeConfig<RT>>> {
-        let envelope = self.envelope();
+        let identity = self.identity.clone();
         let synced = self.log.synced();
         let (seen, target) = (self.progress.clone(), self.target);
         let (peers, sent_progress) = (self.peers.clone(), self.progress.clone());
         let term = first.vote.leader_id.term;
         let requests = futures::stream::iter([first]).chain(later).map(move |request| {
             let seen = sent_progress.of(target).unwrap_or_default();
-            peer::append_request(&request, envelope.clone(), *synced.borrow(), seen)
+            peer::append_request(&request, identity.envelope(target), *synced.borrow(), seen)
         });
         let answer = self.bulk()?.append(requests).await;
         let results = self.response(answer)?.map(move |answer| {
@@ -331,9 +330,8 @@ impl<RT: Runtime> NetSnapshot<TypeConfig<RT>> for Peer<RT> {
         if self.disk.is_disputed() {
             return Err(StreamingError::Unreachable(Unreachable::from_string(DISPUTED)));
         }
-        let mut client = self.bulk.clone_client::<RT>().map_err(|_bad_address| {
-            StreamingError::Unreachable(Unreachable::from_string("the peer address is malformed"))
-        })?;
+        let mut client =
+            self.bulk().map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         let head = pb::SnapshotHead {
             envelope: Some(self.envelope()),
             vote: Some(codec::vote(&vote)),

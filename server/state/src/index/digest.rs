@@ -255,6 +255,7 @@ impl Bytes {
             foreign_wall_ms,
             ranges,
             upper_halves,
+            stands_for,
         } = pool;
         self.pool_spec(spec).revision(*created).revision(*updated).flag(*inline);
         // A pool of cluster version 1 has none of these, and keeps its bytes.
@@ -272,6 +273,9 @@ impl Bytes {
         }
         for start in upper_halves {
             self.tag(4).address(*start);
+        }
+        if let Some(name) = stands_for {
+            self.tag(5).text(name);
         }
         self
     }

@@ -23,6 +23,14 @@ impl<'a> Division<'a> {
         Some(Division { spec, per_node: spec.placement.per_node.as_ref()? })
     }
 
+    /// Whether both have the settings that a subnet takes once, when it is created.
+    pub(crate) fn is_divided_like(self, other: Division<'_>) -> bool {
+        let taken_once = |it: Division<'_>| {
+            (it.per_node.prefix, it.per_node.gateway_index, it.spec.allocate_gateway)
+        };
+        taken_once(self) == taken_once(other)
+    }
+
     fn family(self) -> Family {
         Family::of(self.spec.cidr.addr())
     }

@@ -182,8 +182,8 @@ pub enum AccessRefusal {
     Revoked(String),
     /// A machine without an id was retired.
     #[error(
-        "node {0} was retired, and its addresses may be in use elsewhere: stop all containers on it. It has no \
-         machine id, so accept it with `quoratectl node invite {0}`"
+        "node {0} was retired, and gets no new address. It has no machine id, so accept it \
+         with `quoratectl node invite {0}`"
     )]
     Retired(NodeKey),
     /// The certificate is not the node's newest one.

@@ -343,6 +343,8 @@ pub struct ReportedAttachment {
     pub routers: Vec<IpAddr>,
     /// The gateway of each address, as far as it is known.
     pub gateways: Vec<Option<IpAddr>>,
+    /// The name of the pool of each address, as far as it is known.
+    pub pools: Vec<String>,
 }
 
 /// An address that a node reports.

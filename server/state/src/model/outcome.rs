@@ -273,8 +273,8 @@ pub enum Refusal {
     },
     /// The machine was retired.
     #[error(
-        "machine {machine_id} of node {node} was retired, and its addresses may be in use elsewhere: stop all \
-         containers on it, then run `quoratectl node accept {node} --machine-id {machine_id}`"
+        "machine {machine_id} of node {node} was retired, and gets no new address. If no other machine has taken \
+         its name, run `quoratectl node accept {node} --machine-id {machine_id}`"
     )]
     Retired {
         /// The node.

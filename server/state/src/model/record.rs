@@ -92,6 +92,8 @@ pub struct Pool {
     pub ranges: Vec<AskedRange>,
     /// Where the search for a free address or subnet begins while a node is unreported. Each range in the pool has its own.
     pub upper_halves: Vec<IpAddr>,
+    /// Set if a report has created it in place of a pool that the cluster lacks: the name of that pool, or empty if it is unknown.
+    pub stands_for: Option<String>,
 }
 
 /// The addresses of a pool from which one network takes, by the bounds and exclusions in its
@@ -109,6 +111,7 @@ impl Pool {
     pub(crate) fn of(spec: PoolSpec) -> Pool {
         let (created, updated) = Default::default();
         Pool {
+            stands_for: None,
             spec,
             created,
             updated,

@@ -49,11 +49,13 @@ impl AddressUser {
             .any(|one| one.origin == Origin::Imported || one.pod.uid.is_empty());
         let is_namesake = !ours.name.is_empty()
             && (&ours.namespace, &ours.name) == (&theirs.namespace, &theirs.name);
-        let is_same_pod = self.attachment.container_id == other.attachment.container_id
-            || (!ours.uid.is_empty() && ours.uid == theirs.uid)
-            || (is_guess && is_namesake);
+        let is_same_container = self.attachment.container_id == other.attachment.container_id;
+        let is_same_uid = !ours.uid.is_empty() && ours.uid == theirs.uid;
+        let is_same_pod = is_same_container || is_same_uid || (is_guess && is_namesake);
         let vm = Vm::of(&self.attachment, ours);
         (self.attachment.node == other.attachment.node && is_same_pod)
+            // Its node was renamed.
+            || (is_same_container && is_same_uid)
             || (vm.is_some() && vm == Vm::of(&other.attachment, theirs))
     }
 }

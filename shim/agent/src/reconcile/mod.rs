@@ -9,6 +9,7 @@
 //! - [`runtimes`], `pods`, `listings`, [`cluster`], [`records`], [`decisions`]: collect the data;
 //!   [`earlier_names`]: also for names that the node had before.
 //! - `imports`: finds the containers of addresses that another plugin gave, and notices their DELs.
+//! - `whole_ledger`: writes the records that a report would lack.
 //! - [`Reconciler`]: runs a pass; `release`: carries out its decisions; [`outcome`]: its result; `findings`: the part of it for the leader.
 //!
 //! Age alone never releases an address, and neither does missing information.
@@ -26,6 +27,7 @@ mod release;
 pub mod runtimes;
 pub mod sandbox;
 pub mod visibility;
+mod whole_ledger;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -134,6 +136,8 @@ pub struct Reconciler {
     listed: Listed,
     /// The sandboxes that ran before the last report.
     pub(crate) running: Running,
+    /// Whether one of them had a ledger record; `None` without a listing.
+    pub(crate) has_running_pods: Option<bool>,
     /// The last records that the cluster has agreed with, and its fingerprint then.
     pub(crate) agreed: Option<(Vec<v1::Claim>, Vec<u8>)>,
 }
@@ -154,6 +158,7 @@ impl Reconciler {
             logged: BTreeSet::new(),
             listed: Listed::default(),
             running: Running::default(),
+            has_running_pods: None,
             agreed: None,
         }
     }
@@ -186,6 +191,8 @@ impl Reconciler {
         let here = ThisNode::of(session, Vec::new());
         let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let listing = self.runtimes.list().await.ok().flatten();
+        let running = listing.as_ref().map(Listing::running).unwrap_or_default();
+        whole_ledger::restore_lost(session, &listed.allocations, &ledger, &running);
         let imports = self
             .confirm_imports(
                 session,
@@ -224,6 +231,7 @@ impl Reconciler {
         let stamp = if dry_run { None } else { Some(session.stamp(EpochPolicy::Required)?) };
         if !dry_run {
             session.dir.sweep();
+            session.dir.sweep_links();
         }
         // Read before the cluster's list: a record is written after its allocation is committed. So
         // if the list lacks a record, its allocation is gone, not still to come.
@@ -234,6 +242,9 @@ impl Reconciler {
         let all: Vec<_> = listed.allocations.iter().chain(&earlier.allocations).collect();
         let answers = self.list(&all, &ledger.records).await;
         let listing = answers.listing.as_ref();
+        if let Some(running) = listing.filter(|_| !dry_run).map(Listing::running) {
+            whole_ledger::restore_lost(session, &listed.allocations, &ledger.records, &running);
+        }
         let imports = self
             .confirm_imports(session, &here, stamp, listing, &mut listed, &mut ledger.records)
             .await?;
@@ -298,6 +309,8 @@ impl Reconciler {
             None
         });
         self.running = listing.as_ref().map(Listing::running).unwrap_or_default();
+        let runs = |record| self.running.has(record, &session.boot_id);
+        self.has_running_pods = listing.as_ref().map(|_| ledger.records.iter().any(runs));
         Ok(self.check_visibility(listing.as_ref(), &recorded, here.now_ns, session.left()).await)
     }
 

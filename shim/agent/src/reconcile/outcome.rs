@@ -200,6 +200,7 @@ impl Outcome {
             Keep::Guarded,
             Keep::OtherMachine,
             Keep::OtherName,
+            Keep::OtherHardware,
             Keep::BootUnknown,
         ];
         let doubts = doubts.into_iter().filter_map(|keep| {

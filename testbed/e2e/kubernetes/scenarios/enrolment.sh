@@ -37,7 +37,7 @@ k delete pod other --wait=false
 
 step "a retired node gets no address, and cannot enrol again with a new token"
 within 30 plugin 2 ADD before
-quoratectl --timeout 30s node retire kubernetes/node-2 --yes
+quoratectl --timeout 30s node retire kubernetes/node-2 --force --yes
 not plugin 2 ADD retired
 rm node-2/var/lib/cni/quorate/certificate
 k delete "$(agent_of 2)" --timeout 60s

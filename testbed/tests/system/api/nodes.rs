@@ -144,7 +144,8 @@ async fn a_retired_node_gets_addresses_again_once_it_is_accepted() -> Result<()>
     allocate(client, other).await?;
     ensure!(listed(client, 1).await? == ["node-1 1 2 m1=2", "node-2 1 1 m1=1"]);
 
-    let request = v1::RetireNodeRequest { node: node("node-1"), machine_id: String::new() };
+    let request =
+        v1::RetireNodeRequest { node: node("node-1"), machine_id: String::new(), force: false };
     let released = client.retire_node(request, BUDGET).await?.released;
     ensure!(released.len() == 2, "{released:?}");
     ensure!(listed(client, 0).await? == ["node-1 2 0 ", "node-2 1 1 m1=1"]);
@@ -158,7 +159,8 @@ async fn a_retired_node_gets_addresses_again_once_it_is_accepted() -> Result<()>
         bail!("a retired machine got an address")
     };
     ensure!(dead.reason == Some(Reason::NodeRetired), "{dead:?}");
-    let accept = v1::AcceptNodeRequest { node: node("node-1"), machine_id: "m1".into() };
+    let accept =
+        v1::AcceptNodeRequest { node: node("node-1"), machine_id: "m1".into(), force: false };
     client.accept_node(accept, BUDGET).await?;
     allocate(client, add("c", 3, 900, slots.clone())).await?;
 
@@ -166,7 +168,8 @@ async fn a_retired_node_gets_addresses_again_once_it_is_accepted() -> Result<()>
     let history = client.get_address(show, BUDGET).await?.history;
     ensure!(history.first().is_some_and(|e| e.kind() == v1::EventKind::Retired), "{history:?}");
 
-    let unknown = v1::RetireNodeRequest { node: node("node-9"), machine_id: String::new() };
+    let unknown =
+        v1::RetireNodeRequest { node: node("node-9"), machine_id: String::new(), force: false };
     let Err(error) = client.retire_node(unknown, BUDGET).await else { bail!("accepted") };
     ensure!(error.code == tonic::Code::NotFound, "{error:?}");
     Ok(())
@@ -177,7 +180,8 @@ async fn an_accepted_machine_takes_over_the_attachments_of_its_node() -> Result<
     let cluster = Cluster::single().await?;
     let client = cluster.client();
     allocate(client, add("a", 1, 1, vec![slot("10.2.0.0/24", "")])).await?;
-    let request = v1::AcceptNodeRequest { node: node("node-1"), machine_id: "m2".into() };
+    let request =
+        v1::AcceptNodeRequest { node: node("node-1"), machine_id: "m2".into(), force: false };
     let accepted = client.accept_node(request, BUDGET).await?;
     ensure!(accepted.accepted == 1, "{accepted:?}");
     let get = v1::GetAttachmentRequest {
@@ -191,7 +195,8 @@ async fn an_accepted_machine_takes_over_the_attachments_of_its_node() -> Result<
     let mut end = release(&attachment("node-1", "blue", "a"));
     end.stamp = Some(Stamp { epoch: 1, boot_ns: 2 });
     ensure!(client.release(end, BUDGET).await?.released == ["10.2.0.0"]);
-    let nobody = v1::AcceptNodeRequest { node: node("node-1"), machine_id: String::new() };
+    let nobody =
+        v1::AcceptNodeRequest { node: node("node-1"), machine_id: String::new(), force: false };
     ensure!(client.accept_node(nobody, BUDGET).await.is_err(), "accepted");
     Ok(())
 }

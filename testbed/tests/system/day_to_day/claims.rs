@@ -495,6 +495,8 @@ async fn an_earlier_address_from_old_volumes_starts_the_recovery_at_once() -> Re
     site.dranet.release(&device).await?;
     device.config["interface"]["addresses"] = json!(["10.6.0.9/24"]);
     site.dranet.prepare(&device).await?;
+    // With this file, the cluster would notice before it looks at the address.
+    std::fs::remove_file(site.worker.node.state().join("seen"))?;
     site.cluster.restore_disk(0, &copy)?;
     site.cluster.restart(0)?;
     site.cluster.ready().await?;

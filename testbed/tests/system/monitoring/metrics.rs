@@ -169,7 +169,11 @@ async fn only_the_leader_shows_a_node_until_it_is_retired() -> Result<()> {
 
     cluster.client().publish_status(status_of("w"), PATIENCE).await?;
     assert_eq!(sum(&cluster, &of_node("kept", "w,reason=young")).await?, 3.0);
-    let retire = v1::RetireNodeRequest { node: status_of("w").node, machine_id: String::new() };
+    let retire = v1::RetireNodeRequest {
+        node: status_of("w").node,
+        machine_id: String::new(),
+        force: false,
+    };
     cluster.client().retire_node(retire, PATIENCE).await?;
     ensure!(!shows_nodes(0).await?);
     Ok(())

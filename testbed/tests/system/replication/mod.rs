@@ -4,6 +4,7 @@ mod damaged_disks;
 mod dns;
 mod full_disks;
 mod members;
+mod mistakes;
 mod old_disks;
 mod recovery;
 mod restart;

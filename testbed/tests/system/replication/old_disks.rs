@@ -263,6 +263,7 @@ async fn a_running_replica_stops_if_the_leader_knows_more_of_its_disk() -> Resul
             cluster_id: header.cluster_id,
             source: leader.id,
             target: follower.id,
+            shut_out: Vec::new(),
         }),
         vote: Some(vote),
         seen_term: leader.term,

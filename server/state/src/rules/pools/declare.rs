@@ -25,6 +25,7 @@ impl Apply<'_> {
                 }
             }
         }
+        plan.pools.iter().filter_map(Change::before).for_each(|old| self.rehouse(old));
         // Only now: an address goes on cooling if one pool takes the place of another.
         for pool in networks {
             self.update_cool_downs(&pool.spec);

@@ -67,8 +67,16 @@ impl Apply<'_> {
     /// Checks an operator's definition, and stores it.
     fn set_pool(&mut self, spec: PoolSpec, inline: Option<bool>) -> Outcome {
         self.state.check_settings(&spec)?;
-        Layout::after(self.state, [(&spec.key, Some(&spec))]).check().map_err(|breach| breach.1)?;
-        let pool = self.put_pool(spec, inline);
+        let stand_ins = Vec::from_iter(self.state.stand_ins_for(&spec).cloned());
+        let changes =
+            stand_ins.iter().map(|old| (&old.spec.key, None)).chain([(&spec.key, Some(&spec))]);
+        Layout::after(self.state, changes).check().map_err(|breach| breach.1)?;
+        let pool = self.store_pool(spec, inline);
+        for old in &stand_ins {
+            self.remove_pool(&old.spec.key);
+            self.rehouse(old);
+        }
+        self.update_cool_downs(&pool.spec);
         self.settle_subnets(&pool.spec, false);
         Ok(Done::Pool(pool))
     }
@@ -126,7 +134,7 @@ impl Apply<'_> {
             self.note_widened();
         }
         let mut pool = match old {
-            Some(old) => Pool { spec, updated, ..Pool::clone(&old) },
+            Some(old) => Pool { spec, updated, stands_for: None, ..Pool::clone(&old) },
             None => Pool { created: updated, updated, ..Pool::of(spec) },
         };
         pool.inline = inline.unwrap_or(pool.inline);

@@ -63,13 +63,22 @@ impl State {
                 plan.unchanged += 1;
                 continue;
             }
-            self.check_network(&spec)?;
+            match old.filter(|old| {
+                self.may_be_replaced(&old.pool) && key.name != old.pool.spec.cidr.to_string()
+            }) {
+                Some(_) => self.check_own_spaces(&key.space, spec.cidr)?,
+                None => self.check_network(&spec)?,
+            }
             self.check_settings(&spec).map_err(|why| of_object(&format!("pool {key}"), why))?;
             plan.pools.push(match old {
                 Some(old) => Change::Update(Arc::clone(&old.pool), spec),
                 None => Change::Create(spec),
             });
         }
+        let replaced = self.in_the_way(plan.pools.iter().filter_map(Change::after), |key| {
+            wanted.contains_key(key)
+        });
+        plan.pools.splice(..0, replaced.into_iter().map(Change::Delete));
         if declared.prune {
             let groups =
                 specs.iter().map(|(key, spec)| key.beside(&spec.placement.group)).collect();
@@ -87,7 +96,13 @@ impl State {
         groups: &BTreeSet<PoolKey>,
         plan: &mut Plan,
     ) {
-        let others = || self.pools.ordered().iter().filter(|(key, _)| !wanted.contains_key(key));
+        let planned = BTreeSet::from_iter(plan.pools.iter().map(|change| change.key().clone()));
+        let others = || {
+            self.pools
+                .ordered()
+                .iter()
+                .filter(|(key, _)| !wanted.contains_key(key) && !planned.contains(key))
+        };
         let (mut deleted, mut spared) = (BTreeSet::new(), BTreeSet::new());
         let subnets_last =
             others().filter(|(_, it)| !it.is_subnet).chain(others().filter(|(_, it)| it.is_subnet));

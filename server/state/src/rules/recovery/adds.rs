@@ -51,8 +51,12 @@ pub(crate) fn check_undisputed(
     let is_unrelated = |owner: &Allocation| {
         let is_same_pod = !request.pod.uid.is_empty()
             && (&owner.attachment.node, &owner.pod.uid) == (&own.attachment.node, &request.pod.uid);
+        let is_under_earlier_name = !own.boot_id.is_empty()
+            && (&owner.boot_id, &owner.attachment.container_id, &owner.pod.uid)
+                == (&request.boot_id, &own.attachment.container_id, &request.pod.uid);
         owner.attachment != own.attachment
             && !is_same_pod
+            && !is_under_earlier_name
             && !state.is_same_vm(&own.attachment, &request.pod, owner)
     };
     let is_disputed = |held: &&Assigned| {

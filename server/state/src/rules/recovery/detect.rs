@@ -11,13 +11,16 @@ use crate::model::version::Rule;
 
 impl State {
     /// The first ledger record that [proves](State::has_forgotten) a loss. Each comes with the incarnation
-    /// that assigned it: one of another incarnation proves nothing.
+    /// that assigned it. One of another incarnation proves a loss only if the cluster knows of none, as after a wrong `--fresh`.
     pub fn first_forgotten<'a>(
         &self,
         records: impl IntoIterator<Item = (&'a str, &'a ReportedAttachment)>,
     ) -> Option<&'a ReportedAttachment> {
-        let ours = records.into_iter().filter(|(of, _)| *of == self.cluster.incarnation);
-        ours.map(|(_, record)| record).find(|record| self.has_forgotten(record))
+        let is_fresh = self.follows(Rule::RecordsReports) && self.cluster.last_loss.is_none();
+        let may_prove = |(of, record): &(&str, &ReportedAttachment)| {
+            *of == self.cluster.incarnation || is_fresh && record.running && !of.is_empty()
+        };
+        records.into_iter().filter(may_prove).map(|(_, it)| it).find(|it| self.has_forgotten(it))
     }
 
     /// Whether a ledger record proves that the cluster has lost an allocation: the container is alive, its

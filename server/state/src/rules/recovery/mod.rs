@@ -4,13 +4,14 @@
 //! replaced by older copies, and if it is initialized where another one may have been. It assigns no new address until every
 //! node has reported or was skipped.
 //!
-//! This file begins and ends a recovery. Read `report`, `status` and `unreported` next. `old` is only for clusters below version 4.
+//! This file begins and ends a recovery. Read `report`, `status`, `unreported` and `pools` next. `old` is only for clusters below version 4.
 
 pub(crate) mod adds;
 mod detect;
 mod guests;
 mod imports;
 mod old;
+mod pools;
 mod record;
 mod report;
 pub(crate) mod status;

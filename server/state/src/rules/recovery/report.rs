@@ -33,10 +33,24 @@ impl State {
 
     /// Whether all records of this machine count, also those that it does not know to be running. At other times such a record
     /// would bring a released address back for ever.
-    pub(crate) fn awaits(&self, report: &NodeReport) -> bool {
-        self.cluster.recovering.is_some()
-            || self.is_unreported(&report.node)
-            || self.is_first_since_retired(report)
+    pub fn awaits(&self, report: &NodeReport) -> bool {
+        self.follows(Rule::RecordsReports)
+            && (self.cluster.recovering.is_some()
+                || self.is_unreported(&report.node)
+                || self.is_first_since_retired(report))
+    }
+
+    /// Whether a machine's report counts for its node. Another machine may have the name if this one is retired, and has it if that
+    /// one has the node's certificate.
+    fn speaks_for_node(&self, report: &NodeReport) -> bool {
+        let is_replaced = self.enrolment(&report.node).is_some_and(|enrolled| {
+            enrolled.current.as_ref().is_some_and(|it| self.cluster.clock < it.until)
+                && !enrolled.retired
+                && !enrolled.machine_id.is_empty()
+                && !report.machine_id.is_empty()
+                && enrolled.machine_id != report.machine_id
+        });
+        !is_replaced && self.check_machine(&report.node, &report.machine_id).is_ok()
     }
 
     /// A retirement does not always know the id of its machine.
@@ -110,12 +124,12 @@ impl Apply<'_> {
         Done::Reported { waits: lacks_parts || self.state.has_widened_since(report.opened) }
     }
 
-    /// Notes that a node has reported. A retired machine does not count for it, because another machine may have its name.
+    /// Notes that a node has reported.
     fn end_report(&mut self, report: &NodeReport, is_complete: bool) {
         let (key, status) = (&report.node, self.state.report_status(&report.node));
         let mut node = self.state.nodes.get(key).cloned().unwrap_or_default();
         node.awaits_retired &= !self.state.is_first_since_retired(report);
-        let counts = self.state.check_machine(key, &report.machine_id).is_ok();
+        let counts = self.state.speaks_for_node(report);
         planted!(TrustsRetiredMachine => let is_complete = is_complete || report.records.is_empty());
         // An incomplete report does not undo a complete one, nor an operator's decision.
         if counts && (is_complete || status.is_some_and(|it| it != ReportStatus::Done)) {
@@ -211,7 +225,8 @@ impl Apply<'_> {
             }
             self.take_spare(space, address, &by.attachment, &by.pod);
         }
-        let choice = self.state.network_around(reported)?;
+        let pool = by.addresses.iter().zip(&by.pools).find(|(it, _)| *it == reported);
+        let choice = self.pool_of_reported(reported, pool.map_or("", |(_, name)| name))?;
         self.end_cool_down(space, address, Some((&by.attachment, &by.pod)));
         Some(self.assign(&Pick { choice: &choice, address }))
     }

@@ -5,8 +5,9 @@ use quorate_proto::limits::{MAX_CLUSTERS, MAX_REVOCATIONS};
 use quorate_state::access::{
     AccessCommand, AccessRefusal, CertificateId, Enrol, INVITATION_MS, Proof, Standing, TokenIssuer,
 };
+use quorate_state::command::NodeReport;
 use quorate_state::types::{ClusterTime, NodeKey};
-use quorate_state::{Command, Done, Outcome, Refusal, State};
+use quorate_state::{Command, Done, Outcome, Refusal, ReportStatus, State, VERSION};
 
 use crate::properties::config;
 use crate::recordings::{OnTape as _, Tape};
@@ -305,6 +306,22 @@ fn a_recovery_needs_nodes_of_every_registered_cluster() {
     assert_eq!(bench.apply(finish.clone()), Err(AccessRefusal::Unlisted("east".into()).into()));
     bench.apply(AccessCommand::Forget("east".into())).unwrap();
     assert_eq!(bench.apply(finish), Ok(Done::Recovered));
+}
+
+#[test]
+fn a_recovery_waits_for_the_machine_that_has_the_certificate() {
+    let mut bench = Bench::new();
+    bench.apply(Command::RaiseVersion(VERSION)).unwrap();
+    bench.enrol(token(), "k").unwrap();
+    bench.state.start_recovery("c", "another");
+    for (machine, has_reported) in [("m2", false), ("m1", true)] {
+        let (node, machine_id) = (node("east"), machine.into());
+        let report =
+            NodeReport { node: node.clone(), machine_id, last: true, ..Default::default() };
+        bench.apply(Command::Report(report)).unwrap();
+        let status = bench.state.report_status(&node);
+        assert_eq!(status == Some(ReportStatus::Done), has_reported, "{machine}: {status:?}");
+    }
 }
 
 #[test]

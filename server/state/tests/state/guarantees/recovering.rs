@@ -79,6 +79,7 @@ pub(crate) fn record(held: &Allocation) -> ReportedAttachment {
         netns: held.netns.clone(),
         gone: false,
         addresses: held.own().map(reported).collect(),
+        pools: held.own().map(|one| one.pool.name.clone()).collect(),
         gateways: held.own().map(|one| one.gateway).collect(),
         kept: held.addresses.iter().filter_map(|one| Some((reported(one), one.kept?))).collect(),
         ..Default::default()

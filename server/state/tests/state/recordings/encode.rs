@@ -311,6 +311,7 @@ fn record(one: &ReportedAttachment) -> v1::Claim {
         spaces: spaces,
         kept: kept,
         routers: texts(&one.routers),
+        pools: one.pools.clone(),
         gateways: each(&one.gateways, text)
     })
 }

@@ -247,7 +247,7 @@ impl Runner {
             &[
                 "pod", "identity", "uid", "boot", "more", "waits", "unclear", "gone", "running",
                 "begun", "imported", "foreign", "opened", "kept", "spare", "routers", "gateway",
-                "version", "began",
+                "version", "began", "pool",
             ],
         ]
         .concat();
@@ -277,6 +277,7 @@ impl Runner {
                     addresses: reported(container)?,
                     kept: kept.clone(),
                     routers: words.list("routers")?,
+                    pools: words.list("pool")?,
                     gateways: words.list("gateway")?.into_iter().map(Some).collect(),
                 })
             })

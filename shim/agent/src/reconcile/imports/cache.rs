@@ -1,4 +1,4 @@
-//! Finds the addresses of other plugins in the results that libcni caches.
+//! Finds the addresses of some plugins in the results that libcni caches.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -18,6 +18,7 @@ use quorate_text::bounded;
 use serde_json::Value;
 
 use super::Address;
+use crate::install::NAME;
 use crate::reconcile::runtimes::Listing;
 
 /// Most files of containers that no runtime lists. A sandbox that is starting has such files, but so
@@ -27,10 +28,10 @@ const MAX_UNLISTED: usize = 1_000;
 const MAX_CONFIGS: usize = 16;
 /// The plugin that can give addresses of a range at any time. host-local counts only in an import:
 /// its ranges belong to single nodes.
-const WHEREABOUTS: &str = "whereabouts";
-const HOST_LOCAL: &str = "host-local";
+pub(super) const WHEREABOUTS: &str = "whereabouts";
+pub(super) const HOST_LOCAL: &str = "host-local";
 
-/// An interface with addresses from another plugin. Its container may be gone.
+/// An interface with addresses from such a plugin. Its container may be gone.
 #[derive(Debug)]
 pub(super) struct CachedResult {
     /// Without a node.
@@ -57,7 +58,8 @@ pub(super) struct Cache {
     pub(super) exists: bool,
     /// Files of containers that no runtime lists were not read.
     pub(super) skipped: bool,
-    host_local: bool,
+    /// The IPAM plugins whose results count.
+    plugins: &'static [&'static str],
     configs: BTreeMap<String, Option<Config>>,
 }
 
@@ -70,10 +72,13 @@ struct Config {
 }
 
 impl Cache {
-    /// Reads the files of the listed sandboxes in the folders that exist. With `host_local`, results
-    /// of that plugin count too.
-    pub(super) fn read(folders: &[PathBuf], listing: &Listing, host_local: bool) -> Cache {
-        let mut cache = Cache { host_local, ..Cache::default() };
+    /// Reads the files of the listed sandboxes in the folders that exist, for the results of these plugins.
+    pub(super) fn read(
+        folders: &[PathBuf],
+        listing: &Listing,
+        plugins: &'static [&'static str],
+    ) -> Cache {
+        let mut cache = Cache { plugins, ..Cache::default() };
         for folder in folders {
             match cache.read_folder(folder, listing) {
                 Ok(()) => cache.exists = true,
@@ -138,7 +143,7 @@ impl Cache {
             if self.configs.len() == MAX_CONFIGS {
                 self.configs.clear();
             }
-            self.configs.insert(file.config.clone(), config(&file, self.host_local)?);
+            self.configs.insert(file.config.clone(), config(&file, self.plugins)?);
         }
         let Some(Some(Config { addressing, is_whereabouts })) = self.configs.get(&file.config)
         else {
@@ -177,21 +182,21 @@ fn container_ids(name: &str) -> impl Iterator<Item = &str> {
     dashes().flat_map(move |first| dashes().filter_map(move |last| name.get(first + 1..last)))
 }
 
-/// `Ok(None)` unless the configuration uses whereabouts, or host-local if that counts.
-fn config(file: &CacheFile, host_local: bool) -> Result<Option<Config>, Box<dyn Error>> {
+/// `Ok(None)` unless the configuration uses one of these plugins, and names no endpoints of its own.
+fn config(file: &CacheFile, wanted: &[&str]) -> Result<Option<Config>, Box<dyn Error>> {
     let config: Value = serde_json::from_str(&file.config()?)?;
     let with_kind = |plugin| {
         let kind = Fields::of("", Value::clone(plugin))
             .and_then(|mut top| top.object("ipam")?.string("type"));
-        let kind = kind
-            .ok()
-            .flatten()
-            .filter(|kind| kind == WHEREABOUTS || (host_local && kind == HOST_LOCAL))?;
+        let kind = kind.ok().flatten().filter(|kind| wanted.contains(&kind.as_str()))?;
         Some((plugin, kind))
     };
     let Some((plugin, kind)) = plugins(&config).find_map(with_kind) else { return Ok(None) };
     // The other plugin has accepted it, so our objections do not matter.
     let (mut network, _errors) = Network::read(Verb::Add, plugin.to_string().as_bytes())?;
+    if kind == NAME && !network.servers.endpoints.is_empty() {
+        return Ok(None);
+    }
     let (addressing, _errors) = Addressing::read(&mut network, &Args::default());
     Ok(Some(Config { addressing, is_whereabouts: kind == WHEREABOUTS }))
 }

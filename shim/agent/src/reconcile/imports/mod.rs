@@ -3,11 +3,12 @@
 //!
 //! `cache` and `containers` collect what the node knows, `served` what the cluster wants to know,
 //! `plan` compares the two, and this file writes the result to the cluster and the ledger.
-//! `deletions` notices the DELs of these containers.
+//! `deletions` notices the DELs of these containers, and `own` reads the same cache for a lost ledger.
 
 mod cache;
 mod containers;
 mod deletions;
+mod own;
 mod plan;
 mod served;
 
@@ -24,7 +25,7 @@ use quorate_shim::ledger::{self, End, Record};
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session};
 
-use self::cache::Cache;
+use self::cache::{Cache, HOST_LOCAL, WHEREABOUTS};
 use self::containers::Containers;
 pub use self::deletions::Deletions;
 pub(super) use self::deletions::Watched;
@@ -100,7 +101,8 @@ impl Reconciler {
         let Some(listing) = listing else { return Ok(Imports::default()) };
         let has_handovers = !listed.handovers.is_empty();
         let has_imports = has_handovers || listed.allocations.iter().any(is_foreign);
-        let mut cache = Cache::read(&self.settings.cache_dirs, listing, has_imports);
+        let plugins: &[_] = if has_imports { &[WHEREABOUTS, HOST_LOCAL] } else { &[WHEREABOUTS] };
+        let mut cache = Cache::read(&self.settings.cache_dirs, listing, plugins);
         let mut problem = cache.problem.take();
         if has_handovers && !cache.exists && listing.ready().next().is_some() {
             problem = Some(format!(
@@ -209,7 +211,7 @@ impl Reconciler {
         let listing = self.runtimes.list().await.ok().flatten();
         let is_listed = listing.is_some();
         let listing = listing.unwrap_or_default();
-        let cache = Cache::read(&self.settings.cache_dirs, &listing, false);
+        let cache = Cache::read(&self.settings.cache_dirs, &listing, &[WHEREABOUTS]);
         // Without a listing, nothing proves that a cached result is that of a dead container.
         let is_complete =
             cache.problem.is_none() && (is_listed || (cache.results.is_empty() && !cache.skipped));

@@ -51,6 +51,7 @@ pub(crate) fn ids(ids: &[&str]) -> BTreeSet<String> {
 pub(crate) fn world() -> Evidence {
     Evidence {
         here: ThisNode {
+            has_other_hardware: false,
             node: v1::Node { cluster: "c".into(), name: "n".into() },
             earlier: vec![v1::Node { cluster: "c".into(), name: "was".into() }],
             machine_id: "machine".into(),

@@ -13,9 +13,6 @@ impl<'a> Layout<'a> {
         parent.check()?;
         let key = &parent.spec.key;
         let old = self.state.pool(key).and_then(|old| Division::of(&old.spec));
-        let taken_once = |it: Division<'_>| {
-            (it.per_node.prefix, it.per_node.gateway_index, it.spec.allocate_gateway)
-        };
         let Some(member) = self.staying_in(key).next() else { return Ok(()) };
         let Some(old) = old else {
             let problem = format!(
@@ -24,7 +21,7 @@ impl<'a> Layout<'a> {
             );
             return Err(invalid("name", &key.name, &problem));
         };
-        if taken_once(old) != taken_once(parent) {
+        if !old.is_divided_like(parent) {
             let problem = "cannot get another prefix, gatewayIndex or allocateGateway while it has subnets: delete \
                            the pool with them, and create it again";
             return Err(invalid("pool", &key.name, problem));

@@ -92,7 +92,7 @@ async fn a_dry_run_shows_what_would_be_released_and_changes_nothing() {
     // A real pass then does what the dry run showed.
     let outcome = node.pass(&mut reconciler).await;
     assert_eq!((outcome.released, outcome.records_removed), (1, 2));
-    assert!(node.recorded().is_empty());
+    assert_eq!(node.recorded(), ["witness"], "a running pod gets its record back");
 }
 
 #[tokio::test]

@@ -162,8 +162,7 @@ async fn a_failed_pass_restarts_the_time_of_the_guard() {
     assert_eq!((outcome.released, guarded(&outcome)), (0, 10));
     // The ledger cannot be read, since it is not a folder.
     let ledger = node.session().dir.ledger();
-    assert!(!ledger.exists());
-    std::fs::create_dir_all(ledger.parent().unwrap()).unwrap();
+    std::fs::remove_dir_all(&ledger).unwrap();
     std::fs::write(&ledger, "").unwrap();
     reconciler.pass(&mut node.session(), false).await.unwrap_err();
     std::fs::remove_file(&ledger).unwrap();

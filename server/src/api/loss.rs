@@ -1,0 +1,83 @@
+//! Notices from the calls of nodes that the cluster has gone back in time, and begins a recovery
+//! (docs/develop/semantics.md#going-back-in-time).
+
+use quorate_bugs::planted;
+use quorate_proto::storage::v1::BeginRecovery;
+use quorate_proto::storage::v1::command::Command;
+use quorate_proto::v1;
+use quorate_state::command::NodeReport;
+use quorate_state::record::Cluster;
+use quorate_state::types::Revision;
+use tonic::Status;
+
+use super::edge::{Call, Edge};
+use crate::codec::parse;
+use crate::incarnation;
+use crate::raft::membership::lost_time;
+use crate::runtime::Runtime;
+
+/// Begins a recovery if the caller has seen a later time than this cluster.
+pub(super) async fn check_caller<RT: Runtime>(
+    edge: &Edge<RT>,
+    call: Call<'_, RT>,
+    caller: Option<&v1::Caller>,
+) -> Result<(), Status> {
+    planted!(IgnoresLaterTime => return Ok(()));
+    let Some(v1::Caller { incarnation: pinned, seen, .. }) = caller else { return Ok(()) };
+    let seen =
+        seen.as_ref().map_or(("", None), |it| (&it.incarnation, parse::revision(&it.revision)));
+    let known = [(pinned.as_str(), Revision::default()), (seen.0, seen.1.unwrap_or_default())];
+    let behind = || {
+        edge.replica.machine.read(|state| {
+            let is_later = |one| incarnation::is_later(one, state.cluster(), RT::wall_ms());
+            known.into_iter().any(is_later).then(|| state.cluster().clone())
+        })
+    };
+    if behind().is_none() {
+        return Ok(());
+    }
+    // A new leader may not have applied all entries yet.
+    Box::pin(edge.linearize(call)).await?;
+    let Some(cluster) = behind() else { return Ok(()) };
+    let proof = "a node has had an answer from a later time";
+    Box::pin(begin_recovery(edge, call, cluster, known.map(|(it, _)| it), proof)).await
+}
+
+/// Begins a recovery if the state has neither an allocation that a node reports, nor its end. That is still seen after the log has
+/// passed the node's revision again.
+pub(super) async fn check_report<RT: Runtime>(
+    edge: &Edge<RT>,
+    call: Call<'_, RT>,
+    request: &v1::ReportRequest,
+    report: &NodeReport,
+) -> Result<(), Status> {
+    let incarnations = request.claims.iter().map(|sent| sent.incarnation.as_str());
+    let lost = edge.replica.machine.read(|state| {
+        let lost = state.first_forgotten(incarnations.zip(&report.records))?;
+        Some((state.cluster().clone(), format!("it lacks {}", lost.attachment)))
+    });
+    let Some((cluster, proof)) = lost else { return Ok(()) };
+    begin_recovery(edge, call, cluster, ["", ""], &proof).await
+}
+
+/// `known` are the incarnations that the caller knows.
+async fn begin_recovery<RT: Runtime>(
+    edge: &Edge<RT>,
+    call: Call<'_, RT>,
+    cluster: Cluster,
+    known: [&str; 2],
+    proof: &str,
+) -> Result<(), Status> {
+    tracing::error!(
+        proof,
+        "this cluster has lost allocations it had committed (its disks were probably restored from old copies). No \
+         new addresses will be assigned until every node has reported the ones it holds; see `quoratectl recovery \
+         status`"
+    );
+    let incarnation =
+        incarnation::after::<RT>(cluster.version, &[&cluster.incarnation, known[0], known[1]]);
+    // In a task of its own, since the caller may give up.
+    drop(RT::spawn(lost_time::shut_out_silent(edge.replica.clone())));
+    let begin = BeginRecovery { of: cluster.incarnation, incarnation };
+    edge.write(Command::BeginRecovery(begin), call).await.map(drop)
+}

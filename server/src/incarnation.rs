@@ -1,0 +1,90 @@
+//! Makes incarnations, and orders them (docs/develop/semantics.md#going-back-in-time).
+//!
+//! From cluster version 4 on, an incarnation is `SERIAL-RANDOM`. The serial is the wall clock in milliseconds, or one more than
+//! that of an earlier incarnation if that is higher. So a wrong clock costs at most one more recovery.
+
+use quorate_state::record::Cluster;
+use quorate_state::types::Revision;
+
+use crate::codec::batch::FOURTH;
+use crate::raft::membership::bootstrap::random_id;
+use crate::runtime::Runtime;
+
+/// How far a serial may be ahead of the clock: a century. A made-up one must not use up all serials.
+const MAX_AHEAD_MS: u64 = 100 * 366 * 86_400_000;
+
+/// A new incarnation for a cluster of this version, later than all the `earlier` ones.
+pub(crate) fn after<RT: Runtime>(version: u32, earlier: &[&str]) -> String {
+    let now_ms = RT::wall_ms();
+    let highest = earlier.iter().filter_map(|it| serial(it, now_ms)).max();
+    // Older releases could follow it with an incarnation that has no order.
+    if version < FOURTH && highest.is_none() {
+        return random_id::<RT>();
+    }
+    let serial = highest.map_or(now_ms, |highest| now_ms.max(highest.saturating_add(1)));
+    format!("{serial}-{:016x}", RT::draw_id())
+}
+
+/// Whether a node that has seen this revision of this incarnation knows a later time than the cluster.
+pub(crate) fn is_later(
+    (incarnation, revision): (&str, Revision),
+    cluster: &Cluster,
+    now_ms: u64,
+) -> bool {
+    if incarnation == cluster.incarnation {
+        return revision > cluster.revision;
+    }
+    let (theirs, ours) = (serial(incarnation, now_ms), serial(&cluster.incarnation, now_ms));
+    theirs.is_some() && (theirs, incarnation) > (ours, &cluster.incarnation)
+}
+
+fn serial(incarnation: &str, now_ms: u64) -> Option<u64> {
+    let serial = incarnation.split_once('-')?.0.parse().ok();
+    serial.filter(|serial| *serial <= now_ms.saturating_add(MAX_AHEAD_MS))
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft_rt_tokio::TokioRuntime;
+
+    use super::*;
+
+    fn at(index: u64) -> Revision {
+        Revision { index, position: 0 }
+    }
+
+    fn is_behind(own: &str, seen: &str, index: u64) -> bool {
+        let cluster = Cluster { incarnation: own.into(), revision: at(5), ..Cluster::default() };
+        is_later((seen, at(index)), &cluster, TokioRuntime::wall_ms())
+    }
+
+    #[test]
+    fn a_cluster_is_behind_a_later_revision_or_incarnation() {
+        for (own, seen, index, expected) in [
+            ("9-a", "9-a", 5, false),
+            ("9-a", "9-a", 6, true),
+            ("9-a", "10-a", 0, true),
+            ("10-a", "9-a", 99, false),
+            ("9-a", "9-b", 0, true),
+            ("9-b", "9-a", 0, false),
+            ("abc", "abc", 6, true),
+            ("abc", "1-a", 0, true),
+            ("abc", "def", 99, false),
+            ("1-a", "def", 99, false),
+            ("1-a", "", 99, false),
+            ("1-a", "18446744073709551615-a", 0, false),
+        ] {
+            assert_eq!(is_behind(own, seen, index), expected, "{own} and {seen} at {index}");
+        }
+    }
+
+    #[test]
+    fn a_new_incarnation_is_later_even_if_the_clock_is_behind() {
+        let ahead = format!("{}-f", TokioRuntime::wall_ms() + 86_400_000);
+        for version in [3, 4] {
+            assert!(is_behind(&ahead, &after::<TokioRuntime>(version, &["abc", &ahead]), 0));
+        }
+        assert!(is_behind("abc", &after::<TokioRuntime>(4, &["abc"]), 0));
+        assert!(!is_behind("abc", &after::<TokioRuntime>(3, &["abc"]), 0));
+    }
+}

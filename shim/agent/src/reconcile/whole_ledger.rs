@@ -1,0 +1,110 @@
+//! Keeps the ledger whole, so that a report has every pod that runs on this machine.
+//!
+//! Records come from earlier names of the node, and from networks that reach this cluster by other endpoints. Lost ones are written again
+//! from the cluster's list, or in a recovery from the results that libcni caches.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use quorate_proto::v1;
+use quorate_shim::attachment::Stamp;
+use quorate_shim::ledger::{self, Record};
+use quorate_shim::session::Session;
+use quorate_shim::{clusters, spool};
+
+use super::runtimes::Running;
+use super::{Reconciler, records};
+
+/// The first cluster version that records a running pod under the new name of its node.
+const RECORDS_REPORTS: u32 = 4;
+
+impl Reconciler {
+    /// Before the ledger is read for a report, whose first answer this is. Returns false if running pods may still lack a record.
+    pub(crate) async fn complete_ledger(
+        &mut self,
+        session: &mut Session,
+        answer: &v1::ReportResponse,
+    ) -> bool {
+        let header = answer.header.clone().unwrap_or_default();
+        let mut done = take_from_other_endpoints(session, &header.incarnation);
+        if header.cluster_version >= RECORDS_REPORTS {
+            done = done.and(take_from_earlier_names(session, &self.running, answer.awaited));
+        }
+        if answer.awaited {
+            done = done
+                .and(self.cached_records(session).await.and_then(|all| write_lost(session, all)));
+        }
+        done.inspect_err(|error| tracing::warn!(%error, "the ledger may lack running pods")).is_ok()
+    }
+}
+
+/// Writes the records that the ledger has lost, from the cluster's list.
+pub(super) fn restore_lost(
+    session: &Session,
+    listed: &[v1::Allocation],
+    ledger: &[Record],
+    running: &Running,
+) {
+    let known: BTreeSet<String> = ledger.iter().map(|it| it.attachment.file_name()).collect();
+    let is_of_this_boot = |it: &&v1::Allocation| {
+        it.origin() == v1::Origin::Unspecified
+            && (&it.machine_id, &it.boot_id) == (&session.node.machine_id, &session.boot_id)
+    };
+    let record = |allocation: &v1::Allocation| {
+        let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
+        Record::of(allocation.clone(), Stamp { epoch, boot_ns }, session.node.incarnation.clone())
+    };
+    let lost = listed.iter().filter(is_of_this_boot).map(record);
+    let lost = lost.filter(|it| {
+        !known.contains(&it.attachment.file_name()) && running.has(it, &session.boot_id)
+    });
+    if let Err(error) = write_lost(session, lost) {
+        tracing::warn!(%error, "cannot write a lost ledger record again");
+    }
+}
+
+fn write_lost(session: &Session, records: impl IntoIterator<Item = Record>) -> io::Result<()> {
+    for record in records {
+        // A DEL removes the record when it spools the release.
+        let has_ended = || {
+            spool::pending(&session.dir)
+                .map(|all| !spool::first(all, &record.attachment).0.is_empty())
+        };
+        let is_missing = !session.dir.ledger().join(record.attachment.file_name()).exists();
+        if is_missing && !has_ended()? && ledger::write_if_missing(&session.dir, &record)? {
+            tracing::warn!(attachment = ?record.attachment, "the ledger had lost the record of a running pod, and has it again");
+        }
+    }
+    Ok(())
+}
+
+/// Moves the records of this boot to the node's present name, if the cluster will record them there. Their DELs then use it too.
+fn take_from_earlier_names(
+    session: &Session,
+    running: &Running,
+    is_awaited: bool,
+) -> io::Result<()> {
+    let node = session.node.identity();
+    for record in records::read(&session.dir)?.records {
+        let is_of_this_boot =
+            (&record.machine_id, &record.boot_id) == (&session.node.machine_id, &session.boot_id);
+        if !record.attachment.is_of(&node)
+            && is_of_this_boot
+            && (is_awaited || running.has(&record, &session.boot_id))
+        {
+            ledger::rename(&session.dir, &record, node.clone())?;
+        }
+    }
+    Ok(())
+}
+
+/// Moves the records whose incarnation shows that their endpoints lead to the node's own cluster.
+fn take_from_other_endpoints(session: &Session, answered: &str) -> io::Result<()> {
+    let is_own = |it: &str| !it.is_empty() && (it == answered || it == session.node.incarnation);
+    for dir in clusters::folders(&session.dir).iter().skip(1) {
+        for record in records::read(dir)?.records.iter().filter(|it| is_own(&it.incarnation)) {
+            ledger::move_to_node(dir, record)?;
+        }
+    }
+    Ok(())
+}
