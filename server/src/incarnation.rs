@@ -1,7 +1,10 @@
 //! Makes incarnations, and orders them (docs/develop/semantics.md#going-back-in-time).
 //!
-//! From cluster version 4 on, an incarnation is `SERIAL-RANDOM`. The serial is the wall clock in milliseconds, or one more than
-//! that of an earlier incarnation if that is higher. So a wrong clock costs at most one more recovery.
+//! From cluster version 4 on, an incarnation is `SERIAL-ORIGIN-RANDOM`. The serial is the wall clock in milliseconds, or one more than
+//! that of an earlier incarnation if that is higher. So a wrong clock costs at most one more recovery. The origin is the same for all
+//! incarnations that go back to one `cluster init`. Earlier versions have a random id, whose first letters count as its origin.
+
+use std::cmp::Ordering;
 
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
@@ -12,20 +15,24 @@ use crate::runtime::Runtime;
 
 /// How far a serial may be ahead of the clock: a century. A made-up one must not use up all serials.
 const MAX_AHEAD_MS: u64 = 100 * 366 * 86_400_000;
+/// Length of an origin.
+const ORIGIN: usize = 8;
 
-/// A new incarnation for a cluster of this version, later than all the `earlier` ones.
+/// A new incarnation for a cluster of this version, later than all the `earlier` ones. It has the origin of the first of them.
 pub(crate) fn after<RT: Runtime>(version: u32, earlier: &[&str]) -> String {
-    let now_ms = RT::wall_ms();
+    let (now_ms, random) = (RT::wall_ms(), random_id::<RT>());
     let highest = earlier.iter().filter_map(|it| serial(it, now_ms)).max();
     // Older releases could follow it with an incarnation that has no order.
     if version < FOURTH && highest.is_none() {
-        return random_id::<RT>();
+        return random;
     }
     let serial = highest.map_or(now_ms, |highest| now_ms.max(highest.saturating_add(1)));
-    format!("{serial}-{:016x}", RT::draw_id())
+    let origin = origin(earlier.first().copied().unwrap_or(&random));
+    format!("{serial}-{origin}-{:016x}", RT::draw_id())
 }
 
-/// Whether a node that has seen this revision of this incarnation knows a later time than the cluster.
+/// Whether a node that has seen this revision of this incarnation knows a later time than the cluster. A node that comes from another
+/// installation does not.
 pub(crate) fn is_later(
     (incarnation, revision): (&str, Revision),
     cluster: &Cluster,
@@ -35,12 +42,24 @@ pub(crate) fn is_later(
         return revision > cluster.revision;
     }
     let (theirs, ours) = (serial(incarnation, now_ms), serial(&cluster.incarnation, now_ms));
-    theirs.is_some() && (theirs, incarnation) > (ours, &cluster.incarnation)
+    theirs.is_some()
+        && origin(incarnation) == origin(&cluster.incarnation)
+        && (theirs, incarnation) > (ours, &cluster.incarnation)
+}
+
+/// Whether an incarnation of any origin began before or after the cluster's. `None` if the cluster's has no serial.
+pub(crate) fn order(incarnation: &str, cluster: &Cluster, now_ms: u64) -> Option<Ordering> {
+    let ours = serial(&cluster.incarnation, now_ms)?;
+    Some((serial(incarnation, now_ms), incarnation).cmp(&(Some(ours), &cluster.incarnation)))
 }
 
 fn serial(incarnation: &str, now_ms: u64) -> Option<u64> {
     let serial = incarnation.split_once('-')?.0.parse().ok();
     serial.filter(|serial| *serial <= now_ms.saturating_add(MAX_AHEAD_MS))
+}
+
+fn origin(incarnation: &str) -> &str {
+    incarnation.split('-').nth(1).or(incarnation.get(..ORIGIN)).unwrap_or(incarnation)
 }
 
 #[cfg(test)]
@@ -61,18 +80,20 @@ mod tests {
     #[test]
     fn a_cluster_is_behind_a_later_revision_or_incarnation() {
         for (own, seen, index, expected) in [
-            ("9-a", "9-a", 5, false),
-            ("9-a", "9-a", 6, true),
-            ("9-a", "10-a", 0, true),
-            ("10-a", "9-a", 99, false),
-            ("9-a", "9-b", 0, true),
-            ("9-b", "9-a", 0, false),
+            ("9-o-a", "9-o-a", 5, false),
+            ("9-o-a", "9-o-a", 6, true),
+            ("9-o-a", "10-o-a", 0, true),
+            ("9-o-a", "10-another-a", 0, false),
+            ("10-o-a", "9-o-a", 99, false),
+            ("9-o-a", "9-o-b", 0, true),
+            ("9-o-b", "9-o-a", 0, false),
             ("abc", "abc", 6, true),
-            ("abc", "1-a", 0, true),
+            ("0123456789", "1-01234567-a", 0, true),
+            ("abc", "1-another-a", 0, false),
             ("abc", "def", 99, false),
-            ("1-a", "def", 99, false),
-            ("1-a", "", 99, false),
-            ("1-a", "18446744073709551615-a", 0, false),
+            ("1-def-a", "def", 99, false),
+            ("1-o-a", "", 99, false),
+            ("1-o-a", "18446744073709551615-o-a", 0, false),
         ] {
             assert_eq!(is_behind(own, seen, index), expected, "{own} and {seen} at {index}");
         }
@@ -80,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_new_incarnation_is_later_even_if_the_clock_is_behind() {
-        let ahead = format!("{}-f", TokioRuntime::wall_ms() + 86_400_000);
+        let ahead = format!("{}-abc-f", TokioRuntime::wall_ms() + 86_400_000);
         for version in [3, 4] {
             assert!(is_behind(&ahead, &after::<TokioRuntime>(version, &["abc", &ahead]), 0));
         }

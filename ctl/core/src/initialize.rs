@@ -86,13 +86,12 @@ pub async fn run(session: &Session, named: &[Endpoint], fresh: bool) -> Result<(
     }
     output::write(session.output, &cluster)?;
     if cluster.recovering {
-        let fresh = if fresh {
-            "it was initialized without --fresh, which changes nothing now"
-        } else {
-            "--fresh would have skipped this"
+        let fresh = match fresh {
+            true => " (it was initialized without --fresh, which changes nothing now)",
+            false => "",
         };
         print_note(&format!(
-            "the cluster assigns no addresses until every node has reported the ones that it holds ({fresh}): see \
+            "the cluster assigns no addresses until every node has reported the ones that it holds{fresh}: see \
              `quoratectl recovery status`"
         ));
     }

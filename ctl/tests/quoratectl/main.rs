@@ -756,11 +756,11 @@ async fn nodes_are_listed_retired_and_accepted() {
     let retire = ["node", "retire", "east/worker-3", "--machine-id", others];
     against(&replica, &[&retire[..], &["--yes"]].concat()).await;
     let asked = replica.asked();
-    // Two pages of nodes before it.
-    assert_eq!(asked.len(), 3, "{asked:?}");
+    // Before it come two pages of nodes, and the question whether the cluster is recovering.
+    assert_eq!(asked.len(), 4, "{asked:?}");
     let machine = format!(r#"machine_id: "{others}""#);
     for part in [r#"name: "worker-3""#, r#"cluster: "east""#, &machine] {
-        assert!(asked[2].contains(part), "{asked:?}");
+        assert!(asked[3].contains(part), "{asked:?}");
     }
 
     // Without a terminal there is no confirmation, and no request.
@@ -768,7 +768,7 @@ async fn nodes_are_listed_retired_and_accepted() {
     for command in [&retire[..], &accept] {
         against(&replica, command).await.assert_refusal(2, &["add --yes"]);
     }
-    assert_eq!(replica.asked().len(), 3);
+    assert_eq!(replica.asked().len(), 4);
     let ended = against(&replica, &["node", "retire", "worker-3", "--yes"]).await;
     ended.assert_exit(2, &["CLUSTER/NODE"]);
 

@@ -53,11 +53,12 @@ pub(super) async fn check_report<RT: Runtime>(
 ) -> Result<(), Status> {
     let incarnations = request.claims.iter().map(|sent| sent.incarnation.as_str());
     let lost = edge.replica.machine.read(|state| {
-        let lost = state.first_forgotten(incarnations.zip(&report.records))?;
-        Some((state.cluster().clone(), format!("it lacks {}", lost.attachment)))
+        let order = |other: &str| incarnation::order(other, state.cluster(), RT::wall_ms());
+        let (of, lost) = state.first_forgotten(incarnations.zip(&report.records), order)?;
+        Some((state.cluster().clone(), of, format!("it lacks {}", lost.attachment)))
     });
-    let Some((cluster, proof)) = lost else { return Ok(()) };
-    begin_recovery(edge, call, cluster, ["", ""], &proof).await
+    let Some((cluster, of, proof)) = lost else { return Ok(()) };
+    begin_recovery(edge, call, cluster, [of, ""], &proof).await
 }
 
 /// `known` are the incarnations that the caller knows.

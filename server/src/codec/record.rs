@@ -192,7 +192,7 @@ fn encode_node(node: &Node) -> storage::NodeRecord {
         opened: node.opened.map(view::revision),
         skipped: node.skipped.map(view::revision),
         awaits_retired: node.awaits_retired,
-        retired_at: node.retired_at.map(view::revision),
+        reports_from: node.reports_from.map(view::revision),
     }
 }
 
@@ -210,7 +210,7 @@ fn decode_node(record: storage::NodeRecord) -> Node {
         opened: parse::revision(&record.opened),
         skipped: parse::revision(&record.skipped),
         awaits_retired: record.awaits_retired,
-        retired_at: parse::revision(&record.retired_at),
+        reports_from: parse::revision(&record.reports_from),
     }
 }
 

@@ -19,6 +19,8 @@ use finder::Finder;
 pub const WATCHING_VERSION: u32 = 3;
 /// The cluster version from which on the cluster records every running pod that a node reports.
 pub const RECORDING_VERSION: u32 = 4;
+/// An agent reports every minute, and 15 s after a failure. One that has not done so for this long is silent.
+pub const SILENT_AGENT_MS: u64 = 90_000;
 
 /// All nodes.
 pub async fn nodes(session: &Session) -> Result<Vec<Node>> {

@@ -38,8 +38,8 @@ pub enum ClusterError {
     },
     /// All replicas that answer are empty.
     #[error(
-        "the cluster is not initialized: run `quoratectl cluster init`. If there was a cluster and its disks are lost, \
-         see `quorate-server restore --help` first"
+        "the cluster is not initialized. If its disks are lost and you have a backup, see `quorate-server restore --help`. \
+         Otherwise run `quoratectl cluster init`"
     )]
     Unborn,
     /// No replica answers.

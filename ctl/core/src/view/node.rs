@@ -13,7 +13,8 @@ use crate::time::rfc3339;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Machine {
-    machine_id: String,
+    /// Empty if it has no id.
+    pub machine_id: String,
     attachments: u64,
 }
 
@@ -164,6 +165,11 @@ impl Node {
     /// Whether that machine of the node was retired.
     pub fn has_retired(&self, machine_id: &str) -> bool {
         self.retired_machines.iter().any(|id| id == machine_id)
+    }
+
+    /// Whether any machine of the node is retired.
+    pub fn was_retired(&self) -> bool {
+        !self.retired_machines.is_empty()
     }
 
     /// The machines that its allocations name, as a part of a sentence.

@@ -14,6 +14,7 @@ use quorate_text::view::{Style, View};
 use quorate_text::words::{counted, escape};
 use serde::Serialize;
 
+use super::first_report;
 use crate::verb::Verb;
 
 /// Confirm that a node was reinstalled or replaced by another machine
@@ -75,6 +76,9 @@ async fn accept(
     force: bool,
     known: KnownMachine,
 ) -> Result<()> {
+    if !force && known.machines().iter().any(|it| it.machine_id != machine_id) {
+        first_report::wait_for(session, &cluster, &name).await?;
+    }
     let what = format!("node {cluster}/{name} was not accepted as machine {machine_id}");
     let request = v1::AcceptNodeRequest {
         node: Some(v1::Node { cluster: cluster.clone(), name: name.clone() }),
@@ -174,12 +178,14 @@ pub(crate) struct NodeAccepted {
 
 impl View for NodeAccepted {
     fn table(&self, _style: Style) -> String {
-        let mut text = format!(
-            "node {} is now machine {}; its agent will release {} of earlier machines, which can take 11 minutes",
-            full_name(&self.cluster, &self.name),
-            escape(&self.machine_id),
-            counted(self.accepted, "attachment")
-        );
+        let node = full_name(&self.cluster, &self.name);
+        let mut text = format!("node {node} is now machine {}", escape(&self.machine_id));
+        if self.accepted > 0 {
+            let count = counted(self.accepted, "attachment");
+            text += &format!(
+                "; its agent will release {count} of earlier machines, which can take 11 minutes"
+            );
+        }
         if !self.machines_before.is_empty() {
             text.push_str("\nbefore this command:");
             text.extend(self.machines_before.iter().map(Machine::line));

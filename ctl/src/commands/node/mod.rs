@@ -1,6 +1,7 @@
 //! `quoratectl node …`
 
 mod accept;
+mod first_report;
 mod invite;
 mod label;
 mod list;

@@ -14,6 +14,7 @@ use quorate_text::view::{Style, Value, View, grid};
 use quorate_text::words::{counted, escape, or_dash};
 use serde::Serialize;
 
+use super::first_report;
 use crate::verb::Verb;
 
 /// Confirm that a node is dead, and release all addresses that it holds
@@ -120,6 +121,9 @@ async fn retire(
     machine_id: Option<String>,
     force: bool,
 ) -> Result<()> {
+    if !force {
+        first_report::wait_for(session, &cluster, &name).await?;
+    }
     let what = format!("node {cluster}/{name} was not retired");
     let request = v1::RetireNodeRequest {
         node: Some(v1::Node { cluster: cluster.clone(), name: name.clone() }),

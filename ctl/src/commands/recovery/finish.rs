@@ -63,6 +63,11 @@ impl Verb for Finish {
                 "note: these nodes hold no addresses and are not in the list, so they count as gone: {gone}"
             ));
         }
+        if let Some(pools) = recovery.lost_pools() {
+            print_note(&format!(
+                "warning: running pods use these lost pools: {pools}. Their networks get no address until you create them again"
+            ));
+        }
         if !confirmed.yes {
             let statement = "You confirm that every node whose pods may have addresses of this cluster is in the \
                                  list, or has reported.";

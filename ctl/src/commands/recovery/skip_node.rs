@@ -40,12 +40,14 @@ impl Verb for SkipNode {
         let SkipNode { node: (cluster, name), confirmed } = self;
         let full = format!("{cluster}/{name}");
         let known = read(session, "").await?;
-        // Not an error: the cluster may have lost what it knew of the node.
-        if !known.nodes.iter().any(|node| node.full_name() == full) {
+        if !known.recovering {
+            print_note("note: the cluster is not recovering, so this changes nothing");
+        } else if !known.nodes.iter().any(|node| node.full_name() == full) {
+            // Not an error: the cluster may have lost what it knew of the node.
             print_note(&format!(
                 "note: the cluster does not know node {full}. If the name is mistyped, run this again with the right \
-                     one; if there is a node {full} that runs, do not finish the recovery before `quoratectl recovery \
-                     status` shows its last contact"
+                 one, and remove the wrong one with `quoratectl node retire`. If there is a node {full} that runs, do not \
+                 finish the recovery before `quoratectl recovery status` shows its last contact"
             ));
         }
         if !confirmed.yes {

@@ -99,6 +99,20 @@ impl Recovery {
         names.join(", ")
     }
 
+    /// Advice for the nodes whose reports may not count because of a retirement. Empty if there are none.
+    fn about_retired(&self) -> String {
+        let silent = self.nodes.iter().filter(|node| node.is_awaited() || node.is_skipped());
+        let names = Vec::from_iter(silent.filter(|node| node.was_retired()).map(Node::full_name));
+        if names.is_empty() {
+            return String::new();
+        }
+        format!(
+            "\n\nThese nodes have a retired machine, whose report does not count: {}. If that machine is in use again, and no \
+             other has its name, run `quoratectl node accept`.",
+            names.join(", ")
+        )
+    }
+
     /// What no report brings back.
     fn lost_settings(&self) -> String {
         let lost = match self.survived_wall_ms {
@@ -108,14 +122,17 @@ impl Recovery {
                 time::local(ms)
             ),
         };
-        let pools = match self.lost_pools.is_empty() {
-            true => String::new(),
-            false => format!(
-                "\nRunning pods use these lost pools: {}.",
-                escape(&self.lost_pools.join(", "))
-            ),
-        };
-        format!("{lost}: create them again before you finish the recovery.{pools}")
+        let pools =
+            self.lost_pools().map(|it| format!("\nRunning pods use these lost pools: {it}."));
+        format!(
+            "{lost}: create them again before you finish the recovery.{}",
+            pools.unwrap_or_default()
+        )
+    }
+
+    /// The names of the pools that pods use and the cluster lacks, if there are any.
+    pub(super) fn lost_pools(&self) -> Option<String> {
+        (!self.lost_pools.is_empty()).then(|| escape(&self.lost_pools.join(", ")).to_string())
     }
 }
 
@@ -130,8 +147,9 @@ impl View for Recovery {
             }
             return format!(
                 "{over}\n\nThese nodes were skipped, and may use addresses that the cluster does not know: {}. Start their \
-                 agents, or run `quoratectl node retire` for those that are dead.",
-                skipped.join(", ")
+                 agents, or run `quoratectl node retire` for those that are dead.{}",
+                skipped.join(", "),
+                self.about_retired()
             );
         }
         let row = |node: &Node| -> [Value; 4] {
@@ -152,8 +170,8 @@ impl View for Recovery {
              FILE."
         } else if self.nodes.iter().any(Node::is_awaited) {
             "Wait for the nodes that are missing or waiting. For a node that cannot report, run `quoratectl recovery \
-             skip-node`; for one that is dead, `quoratectl node retire`. Do neither if a new machine has taken its name: \
-             a node also waits if only its retired machine has reported."
+             skip-node`; for one that is dead, `quoratectl node retire`. If a new machine has taken its name, wait for \
+             that one instead."
         } else if self.nodes.iter().any(Node::is_retired) {
             "Only retired nodes have not reported. If a new machine has taken such a name, wait for it. If there are no \
              other nodes, end the recovery with `quoratectl recovery finish --nodes FILE`."
@@ -165,8 +183,9 @@ impl View for Recovery {
              recovery finish --nodes FILE`."
         };
         format!(
-            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{}\n\n{next}",
-            self.lost_settings()
+            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{}\n\n{next}{}",
+            self.lost_settings(),
+            self.about_retired()
         )
     }
 }

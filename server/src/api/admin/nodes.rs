@@ -132,9 +132,10 @@ fn check_no_pods_run<RT: Runtime>(
 ) -> Result<(), Status> {
     let (node, now) = (parse::node("node", node)?, edge.uptime());
     let has_addresses = |id: &str| {
-        edge.replica
-            .machine
-            .read(|state| state.allocations_of_node(&node, None).any(|it| it.machine_id == id))
+        edge.replica.machine.read(|state| {
+            let mut all = state.allocations_of_node(&node, None);
+            all.any(|it| it.machine_id == id && !state.is_under_two_names(&it))
+        })
     };
     let mut living = edge.living.of(&node, now).into_iter().rev();
     let Some(boot) = living.find(|it| would_lose(&it.machine_id) && has_addresses(&it.machine_id))
@@ -148,7 +149,7 @@ fn check_no_pods_run<RT: Runtime>(
     };
     Err(status::pods_running(&format_args!(
         "{machine} of node {node} is alive: it reported running pods {} s ago, and other pods would get their addresses. \
-         Check the name. If you have switched that machine off since, add --force",
+         Check what you have typed. If you have switched that machine off since, add --force (with quoratectl 0.4.0 or later)",
         now.saturating_sub(boot.last_heard).as_secs()
     )))
 }

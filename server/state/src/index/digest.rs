@@ -365,7 +365,7 @@ impl Bytes {
             opened,
             skipped,
             awaits_retired,
-            retired_at,
+            reports_from,
         } = node;
         self.number(*epoch).stamp(*floor).text(boot_id).number(*boot_epoch).number(*retired);
         self.texts(dead_machines).revision(*reported).flag(*waits);
@@ -379,8 +379,8 @@ impl Bytes {
         if let Some(skipped) = skipped {
             self.revision(*skipped);
         }
-        if let Some(retired_at) = retired_at {
-            self.tag(4).revision(*retired_at).flag(*awaits_retired);
+        if let Some(reports_from) = reports_from {
+            self.tag(4).revision(*reports_from).flag(*awaits_retired);
         }
         self
     }

@@ -291,9 +291,8 @@ pub enum Refusal {
     /// Some nodes have not reported.
     #[error(
         "{} not finished reporting ({names}): wait for their agents. For a node that cannot report, run `quoratectl \
-         node retire` if it is dead, or `quoratectl recovery skip-node` if you do not \
-         know. A retired node that is in use again needs `quoratectl node accept`. Leave nodes that no longer exist \
-         out of --nodes",
+         recovery skip-node`, or `quoratectl node retire` if you know that it is dead. A retired node that is in use again \
+         needs `quoratectl node accept`. If you have listed a node that no longer exists, leave it out of --nodes",
         counted(.count, "node has", "nodes have")
     )]
     NodesSilent {

@@ -265,8 +265,9 @@ pub struct Node {
     pub skipped: Option<Revision>,
     /// A machine was retired, and has not reported since. Set from cluster version 4 on.
     pub awaits_retired: bool,
-    /// When a machine was last retired, from cluster version 4 on. A report that began earlier is out of date.
-    pub retired_at: Option<Revision>,
+    /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date. Set from
+    /// cluster version 4 on.
+    pub reports_from: Option<Revision>,
 }
 
 /// A released address that is cooling down.

@@ -4,6 +4,7 @@
 //! report can name one that the cluster had lost or released.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::index::packed::Packed;
 use crate::index::state::State;
@@ -28,6 +29,21 @@ pub struct AddressUser {
     pub origin: Origin,
     /// Its node has not named it since the cluster lost data, so it may have ended.
     pub is_only_in_backup: bool,
+}
+
+impl State {
+    /// Whether all addresses of a container are also recorded for it under another name of its node.
+    pub fn is_under_two_names(&self, allocation: &Allocation) -> bool {
+        let is_itself = |other: Arc<Allocation>| {
+            other.attachment.node != allocation.attachment.node
+                && (&other.attachment.container_id, &other.boot_id)
+                    == (&allocation.attachment.container_id, &allocation.boot_id)
+        };
+        allocation.addresses.iter().all(|held| {
+            let owners = self.owners_of(&held.pool.space, held.address.addr());
+            owners.take(LOOKED_AT).map(Packed::unpack).any(is_itself)
+        })
+    }
 }
 
 impl AddressUser {

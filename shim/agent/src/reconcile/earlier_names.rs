@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use quorate_client::CallError;
+use quorate_proto::reason::Reason;
 use quorate_proto::v1;
 use quorate_shim::attachment::Attachment;
 use quorate_shim::ledger::Record;
@@ -74,7 +75,12 @@ pub async fn list(session: &mut Session, here: &ThisNode) -> EarlierAllocations 
 impl EarlierAllocations {
     /// Notes that the cluster refused a call for this name.
     pub fn refuse(&mut self, name: &v1::Node, error: &CallError) {
-        self.refused.insert(text(name), error.to_string());
+        // The servers' advice, to use another certificate, is not meant for an agent.
+        let why = match error.reason {
+            Some(Reason::PermissionDenied) => "its certificate is for the new name".to_owned(),
+            _ => error.to_string(),
+        };
+        self.refused.insert(text(name), why);
     }
 
     /// True if the cluster refused to list the attachment's node name.
@@ -87,8 +93,8 @@ impl EarlierAllocations {
         let (name, why) = self.refused.first_key_value()?;
         Some(format!(
             "this node was called {name} before, and the cluster does not let it release the addresses it holds under \
-             that name: {why}. Once all containers from that \
-             time have ended, run `quoratectl node retire {name}`"
+             that name: {why}. Run `quoratectl node retire {name}` once the pods from that time have ended, or \
+             `quoratectl node show` lists them under the new name"
         ))
     }
 }

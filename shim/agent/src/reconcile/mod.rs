@@ -192,7 +192,12 @@ impl Reconciler {
         let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let listing = self.runtimes.list().await.ok().flatten();
         let running = listing.as_ref().map(Listing::running).unwrap_or_default();
-        whole_ledger::restore_lost(session, &listed.allocations, &ledger, &running);
+        whole_ledger::restore_lost(
+            session,
+            &Vec::from_iter(&listed.allocations),
+            &ledger,
+            &running,
+        );
         let imports = self
             .confirm_imports(
                 session,
@@ -243,7 +248,7 @@ impl Reconciler {
         let answers = self.list(&all, &ledger.records).await;
         let listing = answers.listing.as_ref();
         if let Some(running) = listing.filter(|_| !dry_run).map(Listing::running) {
-            whole_ledger::restore_lost(session, &listed.allocations, &ledger.records, &running);
+            whole_ledger::restore_lost(session, &all, &ledger.records, &running);
         }
         let imports = self
             .confirm_imports(session, &here, stamp, listing, &mut listed, &mut ledger.records)

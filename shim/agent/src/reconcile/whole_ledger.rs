@@ -38,10 +38,10 @@ impl Reconciler {
     }
 }
 
-/// Writes the records that the ledger has lost, from the cluster's list.
+/// Writes the records that the ledger has lost, from the cluster's lists for all names of the node.
 pub(super) fn restore_lost(
     session: &Session,
-    listed: &[v1::Allocation],
+    listed: &[&v1::Allocation],
     ledger: &[Record],
     running: &Running,
 ) {
@@ -54,7 +54,7 @@ pub(super) fn restore_lost(
         let v1::Stamp { epoch, boot_ns } = allocation.latest.unwrap_or_default();
         Record::of(allocation.clone(), Stamp { epoch, boot_ns }, session.node.incarnation.clone())
     };
-    let lost = listed.iter().filter(is_of_this_boot).map(record);
+    let lost = listed.iter().copied().filter(is_of_this_boot).map(record);
     let lost = lost.filter(|it| {
         !known.contains(&it.attachment.file_name()) && running.has(it, &session.boot_id)
     });

@@ -7,10 +7,11 @@ use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use quorate_cri::v1::PodSandboxMetadata;
 use quorate_proto::v1;
+use quorate_testbed::binaries::{Binaries, Release};
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::cri::Runtime;
 use quorate_testbed::plugin::{Call, Outcome};
-use quorate_testbed::process::output_of;
+use quorate_testbed::process::{Process, output_of};
 use quorate_testbed::wait::{until, until_contains, until_true};
 use quorate_testbed::worker::{Namespace, Worker};
 use quorate_testbed::{allocated, requests};
@@ -103,6 +104,29 @@ async fn a_machine_with_running_pods_loses_its_addresses_only_by_force_and_until
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_retirement_waits_until_a_new_leader_knows_whether_pods_run() -> Result<()> {
+    let mut cluster = Cluster::single().await?;
+    let mut node = Node::start(&cluster).await?;
+    until_true("the agent's first check", async || {
+        let listed = cluster.client().list_agents(Default::default(), PATIENCE).await?;
+        Ok(listed.agents.iter().any(|it| it.handovers_checked.is_some()))
+    })
+    .await?;
+    node.worker.agent.kill()?;
+    cluster.kill(0)?;
+    cluster.restart_and_wait(0).await?;
+    cluster.ready().await?;
+    let mut command = cluster.ctl_command();
+    command.args(["node", "retire", "local/a", "--yes"]);
+    let mut retire = Process::start(command, &cluster.folder().join("retire.log"))?;
+    until_contains("the leader is new", async || Ok(retire.tail(5))).await?;
+    node.restart_agent(&cluster).await?;
+    assert_eq!(retire.wait_for_exit(PATIENCE).await?.code(), Some(1));
+    assert!(retire.tail(5).contains("of node local/a is alive"), "{}", retire.tail(5));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_plugin_prints_no_address_that_another_pod_of_its_node_has() -> Result<()> {
     let cluster = Cluster::single().await?;
     let mut node = Node::start(&cluster).await?;
@@ -157,6 +181,49 @@ async fn a_wrongly_fresh_cluster_begins_a_recovery_with_the_first_report() -> Re
     cluster.ctl_line("cluster init --fresh")?;
     node.restart_agent(&cluster).await?;
     until_recovering(&cluster).await?;
+    until_recorded(&cluster, "web").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_from_a_newer_installation_begins_no_recovery() -> Result<()> {
+    let (older, newer) = (Cluster::single().await?, Cluster::single().await?);
+    let header = newer.client().list_nodes(Default::default(), CALL).await?.header;
+    let v1::Header { incarnation, revision, .. } = header.context("a header")?;
+    let caller =
+        v1::Caller { seen: Some(v1::Seen { incarnation, revision }), ..Default::default() };
+    let node = requests::attachment("moved", "blue", "web").node;
+    let report = v1::ReportRequest { node, caller: Some(caller), ..Default::default() };
+    older.client().report(report, CALL).await?;
+    assert!(older.ctl_line("recovery status")?.contains("is not recovering"));
+    Ok(())
+}
+
+/// A recovery below version 4 can leave a running pod unrecorded, and leaves no mark of itself.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn an_upgrade_records_the_pods_of_earlier_incarnations_without_a_recovery() -> Result<()> {
+    let binaries = Some(Release::V0_3.binaries()?);
+    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
+    cluster.use_binaries(&Binaries::find()?);
+    cluster.terminate(0).await?;
+    cluster.restart(0)?;
+    cluster.ready().await?;
+    cluster.ctl_line("cluster upgrade --yes")?;
+    let attachment = requests::attachment("skipped", "blue", "web");
+    let record = v1::Claim {
+        attachment: Some(attachment.clone()),
+        addresses: vec![format!("{FIRST}/24")],
+        spaces: vec!["default".into()],
+        stamp: Some(v1::Stamp { epoch: 1, boot_ns: 1 }),
+        pod: Some(requests::pod("shop", "web")),
+        incarnation: "0123456789abcdef".into(),
+        running: true,
+        ..Default::default()
+    };
+    let report =
+        v1::ReportRequest { node: attachment.node, claims: vec![record], ..Default::default() };
+    cluster.client().report(report, CALL).await?;
+    assert!(cluster.ctl_line("recovery status")?.contains("is not recovering"));
     until_recorded(&cluster, "web").await
 }
 
@@ -226,14 +293,9 @@ async fn a_replica_of_the_lost_time_joins_as_a_new_one() -> Result<()> {
 
     (0..2).try_for_each(|i| cluster.kill(i))?;
     cluster.restart_all().await?;
-    until("the third replica to join again", PATIENCE, async || {
-        if cluster.exit_status(2)?.is_some() {
-            cluster.restart(2)?;
-        }
-        ensure!(cluster.voter_id(2).await? != old_id);
-        anyhow::Ok(())
-    })
-    .await?;
+    until_true("the third replica to stop", async || Ok(cluster.exit_status(2)?.is_some())).await?;
+    cluster.restart(2)?;
+    assert_ne!(cluster.voter_id(2).await?, old_id);
     cluster.agreement().await?;
     assert!(cluster.ctl_line("pool list")?.contains("later"));
     Ok(())

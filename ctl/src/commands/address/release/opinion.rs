@@ -1,12 +1,11 @@
 //! What the agent of its node knows of an allocation that an operator wants to release.
 
+use quorate_ctl_core::query::SILENT_AGENT_MS;
 use quorate_ctl_core::view::findings::{OUTDATED_MS, because, findings_of};
 use quorate_proto::v1;
 use quorate_shim::reclaim::Keep;
 use quorate_text::duration::roughly;
 
-/// An agent reports every minute, and 15 s after a failure. One that has not done so for this long is silent.
-const SILENT_MS: u64 = 90_000;
 /// The age of findings is rounded down to seconds.
 const ROUNDING_MS: u64 = 1_000;
 
@@ -43,7 +42,7 @@ impl Opinion {
             text: format!("{why}, so the container may be running"),
         };
         let Some(agent) = agent else { return unknown(Conclusion::Silent, "is silent") };
-        let is_silent = agent.age_ms >= SILENT_MS;
+        let is_silent = agent.age_ms >= SILENT_AGENT_MS;
         let Some((findings, age_ms)) = findings_of(agent).filter(|(_, age)| *age < OUTDATED_MS)
         else {
             return match (is_silent, &agent.status) {

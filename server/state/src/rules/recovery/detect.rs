@@ -1,5 +1,7 @@
 //! Notices by a report that the cluster has lost an allocation, as after old copies of all disks were put back.
 
+use std::cmp::Ordering;
+
 use quorate_bugs::planted;
 
 use crate::index::packed::Packed;
@@ -11,16 +13,24 @@ use crate::model::version::Rule;
 
 impl State {
     /// The first ledger record that [proves](State::has_forgotten) a loss. Each comes with the incarnation
-    /// that assigned it. One of another incarnation proves a loss only if the cluster knows of none, as after a wrong `--fresh`.
+    /// that assigned it, and `order` compares that with the cluster's, if it can.
+    ///
+    /// Of other incarnations, only running containers count: those of a later one, and after a wrong `--fresh` those of an earlier one.
+    /// The state has no mark of recoveries below version 4, so `order` must not compare an incarnation of that time.
     pub fn first_forgotten<'a>(
         &self,
         records: impl IntoIterator<Item = (&'a str, &'a ReportedAttachment)>,
-    ) -> Option<&'a ReportedAttachment> {
-        let is_fresh = self.follows(Rule::RecordsReports) && self.cluster.last_loss.is_none();
-        let may_prove = |(of, record): &(&str, &ReportedAttachment)| {
-            *of == self.cluster.incarnation || is_fresh && record.running && !of.is_empty()
+        order: impl Fn(&str) -> Option<Ordering>,
+    ) -> Option<(&'a str, &'a ReportedAttachment)> {
+        let counts = |order: Ordering| {
+            self.follows(Rule::RecordsReports)
+                && (order.is_gt() || self.cluster.last_loss.is_none())
         };
-        records.into_iter().filter(may_prove).map(|(_, it)| it).find(|it| self.has_forgotten(it))
+        let may_prove = |(of, record): &(&str, &ReportedAttachment)| {
+            *of == self.cluster.incarnation
+                || record.running && !of.is_empty() && order(of).is_some_and(counts)
+        };
+        records.into_iter().filter(may_prove).find(|(_, it)| self.has_forgotten(it))
     }
 
     /// Whether a ledger record proves that the cluster has lost an allocation: the container is alive, its

@@ -102,9 +102,9 @@ impl Apply<'_> {
         // If the first part went to another incarnation, this one has not seen it.
         let lacks_parts =
             !report.begun.is_empty() && report.begun != self.state.cluster.incarnation;
-        // The last report of a dead machine can arrive after its retirement. Nothing would ever release those addresses.
-        let retired_at = self.state.nodes.get(&report.node).and_then(|node| node.retired_at);
-        if retired_at.is_some_and(|at| lacks_parts || report.began.is_some_and(|it| it < at)) {
+        // The last report of a machine can arrive after its retirement or its next boot. No fence shows that its pods have ended.
+        let reports_from = self.state.nodes.get(&report.node).and_then(|node| node.reports_from);
+        if reports_from.is_some_and(|at| lacks_parts || report.began.is_some_and(|it| it < at)) {
             return Done::Reported { waits: true };
         }
         let is_awaited = self.state.awaits(report);

@@ -91,7 +91,9 @@ impl Apply<'_> {
         }
         if stamp.epoch > known.epoch || !boot_id.is_empty() {
             let (epoch, boot_id) = (stamp.epoch, boot_id.to_owned());
-            let seen = Node { epoch, boot_id, boot_epoch: epoch, ..known };
+            let ends_a_boot = known.epoch > 0 && self.state.follows(Rule::RecordsReports);
+            let reports_from = ends_a_boot.then_some(self.at.revision).or(known.reports_from);
+            let seen = Node { epoch, boot_id, boot_epoch: epoch, reports_from, ..known };
             self.write(Write::Node(node.clone(), Some(seen)));
         }
         Ok(stamp)

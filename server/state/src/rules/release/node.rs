@@ -65,7 +65,7 @@ impl Apply<'_> {
             (ended.checked, ended.opened) = (None, None);
         }
         if self.state.follows(Rule::RecordsReports) {
-            (ended.awaits_retired, ended.retired_at) = (true, Some(self.at.revision));
+            (ended.awaits_retired, ended.reports_from) = (true, Some(self.at.revision));
             ended.skipped.take_if(|_| machine_id.is_none());
         }
         self.write(Write::Node(node.clone(), Some(ended)));

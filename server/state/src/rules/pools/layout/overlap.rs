@@ -112,7 +112,8 @@ impl<'a> Layout<'a> {
                     return Ok(());
                 }
                 let problem = format!(
-                    "would have {} as a subnet, but pods of several nodes use that: end them, or exclude it",
+                    "would have {} as a subnet, but pods of several nodes use that, and a subnet belongs to one node. \
+                     Delete the pods of the other nodes (see `quoratectl address list`), or exclude the subnet",
                     open.cidr
                 );
                 return Err(Box::new((

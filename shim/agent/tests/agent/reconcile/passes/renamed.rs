@@ -42,6 +42,18 @@ async fn attachments_under_an_earlier_name_are_released_under_that_name() {
 }
 
 #[tokio::test]
+async fn a_lost_record_of_an_earlier_name_is_written_again() {
+    let node = Node::new();
+    let (lost, kept) = (node.netns.alive("lost"), node.netns.alive("kept"));
+    hold(&node, "lost", &lost);
+    std::fs::remove_dir_all(node.session().dir.ledger()).unwrap();
+    hold(&node, "kept", &kept);
+    let runtime = node.runtime(&[ready("lost", &lost.path), ready("kept", &kept.path)]);
+    node.pass(&mut node.reconciler_of(&runtime)).await;
+    assert_eq!(node.recorded(), ["kept", "lost"]);
+}
+
+#[tokio::test]
 async fn an_earlier_name_that_the_cluster_refuses_is_reported_and_keeps_its_records() {
     let node = Node::new();
     hold(&node, "dead", &node.netns.gone("dead"));
