@@ -321,7 +321,7 @@ impl Site {
         }
     }
 
-    /// Starts a machine's agent anew, and waits for its report. Returns the pods that ran before.
+    /// Starts a machine's agent anew, and waits for its report. Returns the pods that ran before, if it has come.
     async fn report(&self, machine: usize) -> Vec<String> {
         let (node, began) = (&self.nodes[machine], world::now());
         let pods = Vec::from_iter(
@@ -334,7 +334,10 @@ impl Site {
         node.kill_agent();
         node.start_agent();
         world::until(POLL, || node.has_reported(began) || self.cluster.is_winding_down()).await;
-        if !pods.is_empty() && node.has_reported(began) {
+        if !node.has_reported(began) {
+            return Vec::new();
+        }
+        if !pods.is_empty() {
             self.record(Careless::Reported { pods: pods.clone(), began });
             self.cluster.record_step(PROTECTED);
         }

@@ -166,6 +166,12 @@ impl Cluster {
         for (seat, copy) in self.0.seats.iter().zip(copies) {
             seat.disk.restore(copy);
         }
+        // Nodes can lose this file, and earlier releases have none. Then only their records show the loss.
+        if world::chance(50) {
+            for node in self.nodes() {
+                node.files().remove("state/seen");
+            }
+        }
         self.0.holds_adds.store(true, Relaxed);
         self.start_all();
         let since = world::now();

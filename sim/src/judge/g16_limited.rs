@@ -13,6 +13,7 @@ use super::history::{Call, RunHistory, name};
 use crate::event::{
     Action, Answer, Attachment, CallId, Event, Limit, LimitedPool, Moment, RunEvent,
 };
+use crate::node::RENAMED;
 
 /// What the judge remembers for this check.
 #[derive(Debug, Default)]
@@ -167,7 +168,9 @@ fn in_use_otherwise(
         })
     };
     let (pod, address) = all.find(|(pod, address)| {
+        // A machine may keep its subnet under a new name, or get another one.
         parent.contains(*address)
+            && given.owner.node.strip_suffix(RENAMED) != Some(&pod.node)
             && (pod.node == given.owner.node) != subnet.contains(*address)
             && asks_for_subnet(pod)
     })?;

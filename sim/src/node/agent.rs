@@ -9,6 +9,7 @@ use std::time::Duration;
 use std::{future, io};
 
 use clap::{Args as _, FromArgMatches as _};
+use futures::FutureExt as _;
 use futures::future::{OptionFuture, join4};
 use quorate_agent::agent::Agent;
 use quorate_agent::dra::Provider;
@@ -59,6 +60,11 @@ pub(super) struct RunningAgent {
     provider: Option<Arc<Provider>>,
 }
 
+/// Writes the node's files before the agent's task runs. They name the hardware, so that needs the simulated machine too.
+fn check_files(process: Arc<Process>, agent: &Agent) {
+    host::run_on(process, async { upkeep::check_files(agent) }).now_or_never();
+}
+
 impl Node {
     fn agent_settings(&self) -> Run {
         let (files, plan, state) = (self.files(), self.cluster().plan(), self.state());
@@ -100,7 +106,7 @@ impl Node {
 
     /// Only writes the node file, as `quorate-agent install` does.
     pub(crate) fn install(&self) {
-        upkeep::check_files(&Agent::new(&self.agent_settings()));
+        check_files(Process::new(self, None), &Agent::new(&self.agent_settings()));
     }
 
     /// Starts the agent, unless it runs or the node is down.
@@ -116,7 +122,7 @@ impl Node {
         let provider =
             Provider::new(&agent, &settings, Path::new("quorate"), reconciler.requests());
         agent.health.note(Part::Plugin, Ok("simulated".to_owned()));
-        upkeep::check_files(&agent);
+        check_files(process.clone(), &agent);
         if let Some(provider) = &provider {
             provider.read_profiles();
             provider.allow_plugin();

@@ -45,6 +45,10 @@ pub(super) async fn answer(
     pod: &ClaimPod,
     patience: Duration,
 ) -> Option<BTreeSet<IpAddr>> {
+    // Kubernetes takes a new name for a new node, which does not have the claims of the old one.
+    if pod.attachment.node != node.name() {
+        return None;
+    }
     let (body, leaves) = (body(node, pod), world::after(patience));
     let (own, claim) = (node.clone(), pod.attachment.clone());
     let call = node.call_provider(async move |provider| {
