@@ -780,7 +780,7 @@ async fn nodes_are_listed_retired_and_accepted() {
         let unset = ["node", verb, "east/worker-3", "--machine-id", id, "--yes"];
         against(&replica, &unset).await.assert_exit(2, &["--machine-id"]);
     }
-    assert_eq!(replica.asked().len(), 3);
+    assert_eq!(replica.asked().len(), 4);
 }
 
 #[tokio::test]

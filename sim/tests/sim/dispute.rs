@@ -45,7 +45,12 @@ async fn begin(cluster: &Cluster, writes: usize) -> Result<()> {
     for _ in 0..writes {
         ensure!(answers(cluster).await? == ANSWERED);
     }
-    lose_a_pool(&cluster.replica(1).context("the replica has ended")?, cluster.pools()[0]).await?;
+    let replica = cluster.replica(1).context("the replica has ended")?;
+    let pools = || replica.machine.read(|state| state.pools(None, None).count());
+    until("the replica to have its pools", || pools() == cluster.pools().len()).await?;
+    lose_a_pool(&replica, cluster.pools()[0]).await?;
+    ensure!(pools() < cluster.pools().len(), "the pool was not deleted");
+    drop(replica);
     until("both replicas to notice that their states differ", || {
         is_disputed(cluster, 0) && is_disputed(cluster, 1)
     })

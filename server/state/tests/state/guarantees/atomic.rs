@@ -24,6 +24,7 @@ fn records(state: &State) -> BTreeMap<Key, Record> {
                 node.epoch = 0;
                 node.boot_epoch = 0;
                 node.boot_id.clear();
+                node.reports_from = None;
                 (node != Default::default()).then_some((key, Record::Node(node)))
             }
             record => Some((key, record)),
