@@ -75,6 +75,12 @@ impl LivingMachines {
         self.of(node, now).into_iter().filter(is_beside).collect()
     }
 
+    /// Whether a boot of this node has since been heard under another name.
+    pub(crate) fn is_renamed(&self, node: &NodeKey, boot: &Boot) -> bool {
+        let is_later = |it: &Boot| it.id == boot.id && it.last_heard > boot.last_heard;
+        self.boots.lock().iter().any(|(name, boots)| name != node && boots.iter().any(is_later))
+    }
+
     /// Any node that runs pods.
     pub(crate) fn any(&self, now: Duration) -> Option<NodeKey> {
         let all = self.boots.lock();
@@ -108,6 +114,15 @@ mod tests {
         assert_eq!((living.any(at(309)), living.any(at(310))), (Some(node()), None));
         living.hear(&node(), ("m", "one"), false, at(20));
         assert_eq!(living.of(&node(), at(21)), []);
+    }
+
+    #[test]
+    fn only_the_earlier_name_of_a_boot_is_renamed() {
+        let (living, new) = (LivingMachines::new(at(300)), NodeKey { name: "b".into(), ..node() });
+        living.hear(&node(), ("m", "one"), true, at(10));
+        living.hear(&new, ("m", "one"), true, at(20));
+        let is_renamed = |name: &NodeKey| living.is_renamed(name, &living.of(name, at(21))[0]);
+        assert!(is_renamed(&node()) && !is_renamed(&new));
     }
 
     #[test]

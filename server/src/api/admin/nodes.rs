@@ -12,6 +12,7 @@ use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
 use crate::codec::{pages, parse, view};
+use crate::nodes::living::Boot;
 use crate::runtime::Runtime;
 
 /// How long a call of a node counts as a sign of life: five rounds of an agent.
@@ -131,15 +132,17 @@ fn check_no_pods_run<RT: Runtime>(
     would_lose: impl Fn(&str) -> bool,
 ) -> Result<(), Status> {
     let (node, now) = (parse::node("node", node)?, edge.uptime());
-    let has_addresses = |id: &str| {
+    let has_addresses = |boot: &Boot| {
+        let is_renamed = edge.living.is_renamed(&node, boot);
         edge.replica.machine.read(|state| {
-            let mut all = state.allocations_of_node(&node, None);
-            all.any(|it| it.machine_id == id && !state.is_under_two_names(&it))
+            let mut own = state
+                .allocations_of_node(&node, None)
+                .filter(|it| it.machine_id == boot.machine_id);
+            own.any(|it| !(is_renamed && state.is_under_two_names(&it)))
         })
     };
     let mut living = edge.living.of(&node, now).into_iter().rev();
-    let Some(boot) = living.find(|it| would_lose(&it.machine_id) && has_addresses(&it.machine_id))
-    else {
+    let Some(boot) = living.find(|it| would_lose(&it.machine_id) && has_addresses(it)) else {
         return Ok(());
     };
     let machine = if boot.machine_id.is_empty() {
