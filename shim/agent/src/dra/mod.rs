@@ -41,7 +41,7 @@ use crate::reconcile::{PodRequests, records};
 use crate::settings::Run;
 
 /// When a plugin is killed, counted from the start of the call. DRANET gives up after 10 s.
-const LAST_MOMENT: Duration = Duration::from_millis(9_500);
+pub(crate) const LAST_MOMENT: Duration = Duration::from_millis(9_500);
 /// Least time for which a plugin is started.
 const LEAST_BUDGET: Duration = Duration::from_millis(500);
 

@@ -43,6 +43,7 @@ use quorate_shim::kernel::{self, NetnsLocation, NetnsState};
 use quorate_shim::ledger::Record;
 use quorate_shim::reclaim::cluster::Listed;
 use quorate_shim::session::{EpochPolicy, Session, StampedError};
+use quorate_shim::spool;
 
 pub use self::imports::Deletions;
 pub use self::outcome::{Line, Outcome};
@@ -58,6 +59,7 @@ use self::listings::Answers;
 use self::rules::{Candidate, Evidence, Pods, ThisNode};
 use self::runtimes::{Listing, Running, Runtimes};
 use self::visibility::{Observations, VisibilityError};
+use self::whole_ledger::is_prepared_claim;
 
 /// Where container runtimes and Multus cache the results of ADDs.
 pub const CACHE_DIRS: [&str; 2] = ["/var/lib/cni/results", "/var/lib/cni/multus/results"];
@@ -192,11 +194,12 @@ impl Reconciler {
         let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let listing = self.runtimes.list().await.ok().flatten();
         let running = listing.as_ref().map(Listing::running).unwrap_or_default();
+        let runs = |record: &Record| running.has(record, &session.boot_id);
         whole_ledger::restore_lost(
             session,
             &Vec::from_iter(&listed.allocations),
-            &ledger,
-            &running,
+            &mut ledger,
+            runs,
         );
         let imports = self
             .confirm_imports(
@@ -242,13 +245,20 @@ impl Reconciler {
         // if the list lacks a record, its allocation is gone, not still to come.
         let mut ledger = records::read(&session.dir).map_err(Error::Ledger)?;
         let here = ThisNode::of(session, earlier_names::before(&session.node, &ledger.records));
+        let spooled = spool::pending(&session.dir).ok();
         let mut listed = cluster::list_again(session, &here.node, &mut self.listed).await?;
         let mut earlier = earlier_names::list(session, &here).await;
         let all: Vec<_> = listed.allocations.iter().chain(&earlier.allocations).collect();
         let answers = self.list(&all, &ledger.records).await;
         let listing = answers.listing.as_ref();
-        if let Some(running) = listing.filter(|_| !dry_run).map(Listing::running) {
-            whole_ledger::restore_lost(session, &all, &ledger.records, &running);
+        if !dry_run {
+            let running = listing.map(Listing::running).unwrap_or_default();
+            whole_ledger::restore_lost(session, &all, &mut ledger.records, |record| {
+                running.has(record, &here.boot_id)
+                    || spooled
+                        .as_ref()
+                        .is_some_and(|all| is_prepared_claim(record, all, here.now_ns))
+            });
         }
         let imports = self
             .confirm_imports(session, &here, stamp, listing, &mut listed, &mut ledger.records)

@@ -6,14 +6,16 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use quorate_proto::v1;
+use quorate_proto::{resource_claim, v1};
 use quorate_shim::attachment::Stamp;
 use quorate_shim::ledger::{self, Record};
 use quorate_shim::session::Session;
 use quorate_shim::{clusters, spool};
 
+use super::rules::pod_of_claim;
 use super::runtimes::Running;
-use super::{Reconciler, records};
+use super::{Reconciler, nanoseconds, records};
+use crate::dra::LAST_MOMENT;
 
 /// The first cluster version that records a running pod under the new name of its node.
 const RECORDS_REPORTS: u32 = 4;
@@ -31,19 +33,32 @@ impl Reconciler {
             done = done.and(take_from_earlier_names(session, &self.running, answer.awaited));
         }
         if answer.awaited {
-            done = done
-                .and(self.cached_records(session).await.and_then(|all| write_lost(session, all)));
+            let cached = self.cached_records(session).await;
+            done = done.and(cached.and_then(|all| write_lost(session, all)).map(drop));
         }
         done.inspect_err(|error| tracing::warn!(%error, "the ledger may lack running pods")).is_ok()
     }
 }
 
-/// Writes the records that the ledger has lost, from the cluster's lists for all names of the node.
+/// Whether this is a claim without a pod that DRANET has not released. No sandbox can show that such a claim is in use.
+///
+/// `spooled` must be read after the ledger and before the cluster's list, since a release is spooled before its record goes.
+pub(super) fn is_prepared_claim(record: &Record, spooled: &[String], now_ns: u64) -> bool {
+    let netns = record.network_namespace();
+    // Until then, the ADD itself may still write the record, or be aborted.
+    let has_add_ended = now_ns.saturating_sub(record.stamp.boot_ns) > nanoseconds(LAST_MOMENT);
+    resource_claim::name(&netns).is_some()
+        && pod_of_claim(&netns, Some(&record.pod())).is_none()
+        && has_add_ended
+        && spool::first(spooled.to_vec(), &record.attachment).0.is_empty()
+}
+
+/// Writes the records that the ledger has lost, from the cluster's lists for all names of the node, and adds them to `ledger`.
 pub(super) fn restore_lost(
     session: &Session,
     listed: &[&v1::Allocation],
-    ledger: &[Record],
-    running: &Running,
+    ledger: &mut Vec<Record>,
+    is_in_use: impl Fn(&Record) -> bool,
 ) {
     let known: BTreeSet<String> = ledger.iter().map(|it| it.attachment.file_name()).collect();
     let is_of_this_boot = |it: &&v1::Allocation| {
@@ -55,15 +70,19 @@ pub(super) fn restore_lost(
         Record::of(allocation.clone(), Stamp { epoch, boot_ns }, session.node.incarnation.clone())
     };
     let lost = listed.iter().copied().filter(is_of_this_boot).map(record);
-    let lost = lost.filter(|it| {
-        !known.contains(&it.attachment.file_name()) && running.has(it, &session.boot_id)
-    });
-    if let Err(error) = write_lost(session, lost) {
-        tracing::warn!(%error, "cannot write a lost ledger record again");
+    let lost = lost.filter(|it| !known.contains(&it.attachment.file_name()) && is_in_use(it));
+    match write_lost(session, lost) {
+        Ok(written) => ledger.extend(written),
+        Err(error) => tracing::warn!(%error, "cannot write a lost ledger record again"),
     }
 }
 
-fn write_lost(session: &Session, records: impl IntoIterator<Item = Record>) -> io::Result<()> {
+/// Returns the records that it has written.
+fn write_lost(
+    session: &Session,
+    records: impl IntoIterator<Item = Record>,
+) -> io::Result<Vec<Record>> {
+    let mut written = Vec::new();
     for record in records {
         // A DEL removes the record when it spools the release.
         let has_ended = || {
@@ -73,9 +92,10 @@ fn write_lost(session: &Session, records: impl IntoIterator<Item = Record>) -> i
         let is_missing = !session.dir.ledger().join(record.attachment.file_name()).exists();
         if is_missing && !has_ended()? && ledger::write_if_missing(&session.dir, &record)? {
             tracing::warn!(attachment = ?record.attachment, "the ledger had lost the record of a running pod, and has it again");
+            written.push(record);
         }
     }
-    Ok(())
+    Ok(written)
 }
 
 /// Moves the records of this boot to the node's present name, if the cluster will record them there. Their DELs then use it too.

@@ -138,6 +138,17 @@ async fn the_record_of_a_claim_goes_before_its_release() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_claim_without_a_pod_gets_its_lost_record_back_once_its_add_has_ended() {
+    let node = Node::new();
+    node.cluster.hold(v1::Allocation { pod: None, ..claim(&node, "prepared") });
+    let latest = Some(v1::Stamp { epoch: 1, boot_ns: kernel::boot_ns() });
+    node.cluster.hold(v1::Allocation { pod: None, latest, ..claim(&node, "being-prepared") });
+    let runtime = node.runtime(&[node.witness()]);
+    node.pass(&mut node.reconciler_of(&runtime)).await;
+    assert_eq!(node.recorded(), ["prepared"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_slow_add_for_the_next_pod_keeps_its_record() {
     let node = Node::new();
     let first = record_of(&claim(&node, "passed-on"));
