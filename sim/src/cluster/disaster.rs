@@ -29,7 +29,7 @@ use super::operator::{GaveUp, timed};
 use super::{Cluster, Crash};
 use crate::disk::DiskSnapshot;
 use crate::event::{Moment, ReplicaChange, RunEvent};
-use crate::node::Node;
+use crate::node::RENAMED;
 use crate::plan::Disaster;
 use crate::pods::controller::LAUNCHER;
 use crate::runtime::{SimRuntime, world};
@@ -256,9 +256,11 @@ impl Cluster {
                 false => self.retire(&node).await?,
             }
         }
-        // The agents report their pods under the new names.
-        for name in self.nodes().iter().flat_map(Node::earlier_names) {
-            self.retire(&name).await?;
+        // The agents report their pods under the new names. An earlier retirement of an old name may be lost.
+        for node in self.nodes() {
+            if let Some(name) = node.name().strip_suffix(RENAMED) {
+                self.retire(name).await?;
+            }
         }
         Ok(())
     }

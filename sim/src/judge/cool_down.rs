@@ -23,9 +23,11 @@ fn reused_too_early(history: &RunHistory, change: &OwnerChange) -> Option<Findin
         Some(before) => (before, None),
         None => previous.map(|(owned, call)| (owned, *call))?,
     };
-    let same_pod =
-        || history.pods_of(owner).any(|pod| history.pods_of(&owned.owner).any(|p| p == pod));
-    let same_name = history.namesakes_of(owner).contains(&&owned.owner);
+    let previous = history.under_earlier_name(&owned.owner).unwrap_or(&owned.owner);
+    let same_pod = || {
+        history.pods_of(owner).any(|pod| history.pods_of(previous).any(|it| it.is_same_pod(pod)))
+    };
+    let same_name = history.namesakes_of(owner).contains(&previous);
     if owned.owner == *owner || same_pod() || same_name || is_reclaimed(history, owned, change) {
         return None;
     }

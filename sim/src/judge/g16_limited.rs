@@ -168,11 +168,12 @@ fn in_use_otherwise(
         })
     };
     let (pod, address) = all.find(|(pod, address)| {
-        // A machine may keep its subnet under a new name, or get another one.
-        parent.contains(*address)
-            && given.owner.node.strip_suffix(RENAMED) != Some(&pod.node)
-            && (pod.node == given.owner.node) != subnet.contains(*address)
-            && asks_for_subnet(pod)
+        // A renamed machine can have pods in the subnets of both its names, and a recovery leaves it either one.
+        let is_wrong = match given.owner.node.strip_suffix(RENAMED) {
+            Some(old) if pod.node == old || pod.node == given.owner.node => false,
+            _ => (pod.node == given.owner.node) != subnet.contains(*address),
+        };
+        parent.contains(*address) && is_wrong && asks_for_subnet(pod)
     })?;
     Some(format!("has also given {address} to {}, which still runs", name(pod)))
 }

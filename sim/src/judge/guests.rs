@@ -174,6 +174,14 @@ impl Guests {
         }
     }
 
+    /// A backup may have these addresses for a node that never reports. A machine then loses them, unless its guest uses them.
+    pub(super) fn skipped_node_may_keep(&mut self, addresses: &BTreeSet<IpAddr>) {
+        for (vm, Guest { had, .. }) in &mut self.running {
+            let is_first = |it: &IpAddr| self.first.get(vm).is_some_and(|first| first.contains(it));
+            had.retain(|address, _| is_first(address) || !addresses.contains(address));
+        }
+    }
+
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
     pub(super) fn cluster_is_lost(&mut self) {
         for guest in self.running.values_mut() {

@@ -42,6 +42,13 @@ pub(super) struct PodInterface {
     ifname: String,
 }
 
+impl PodInterface {
+    /// Whether both are one interface, also if its node was renamed in between.
+    pub(super) fn is_same_pod(&self, other: &PodInterface) -> bool {
+        (&self.uid, &self.network, &self.ifname) == (&other.uid, &other.network, &other.ifname)
+    }
+}
+
 /// Part of the cluster's state at a revision, as an answer or a replica showed it.
 #[derive(Clone, Debug)]
 pub(super) struct Observation {
@@ -304,6 +311,9 @@ impl RunHistory {
         for vm in replugged.filter_map(|pod| self.vm_of(pod)).collect::<Vec<_>>() {
             self.guests.backup_may_keep(&vm);
         }
+        let of_dead = self.adds.keys().filter(|pod| self.dead.contains(&pod.node));
+        let of_dead = of_dead.flat_map(|pod| self.addresses_given_to(pod)).collect();
+        self.guests.skipped_node_may_keep(&of_dead);
         let next = RunHistory {
             range: self.range.clone(),
             guests: self.guests.clone(),
@@ -336,12 +346,16 @@ impl RunHistory {
     }
 
     fn addresses_of_claims(&self) -> BTreeMap<Attachment, BTreeSet<IpAddr>> {
+        let claims = self.adds.keys().filter(|owner| owner.is_claim());
+        claims.map(|claim| (claim.clone(), self.addresses_given_to(claim))).collect()
+    }
+
+    fn addresses_given_to(&self, attachment: &Attachment) -> BTreeSet<IpAddr> {
         let given = |call: &Call| match call.answer() {
             Some(Answer::Allocated { addresses, .. }) => addresses.clone(),
             _ => Vec::new(),
         };
-        let claims = self.adds.keys().filter(|owner| owner.is_claim());
-        claims.map(|claim| (claim.clone(), self.adds_of(claim).flat_map(given).collect())).collect()
+        self.adds_of(attachment).flat_map(given).collect()
     }
 
     fn begin(&mut self, id: CallId, action: &Action, at: Moment, within: Moment) {

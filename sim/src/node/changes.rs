@@ -12,6 +12,8 @@ use crate::wire::from_wire;
 
 /// How often an operator looks whether the time for the next step has come.
 const POLL: Duration = Duration::from_millis(50);
+/// Longer than the ADD of a claim can last.
+const ADD_OF_CLAIM: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Cuts the node's power, and boots it again after `away`.
@@ -60,12 +62,21 @@ impl Node {
     }
 
     /// Deletes the whole state folder while pods run. The agent notices that its mount is gone, and restarts. The fault lasts
-    /// until the agent has written the ledger again: a claim is lost for good if the cluster loses it meanwhile.
+    /// until the agent has written the ledger again: a claim is lost for good if the cluster loses it meanwhile. That takes
+    /// until its pod runs, so no guarantee covers the claims of pods without a sandbox.
     pub async fn lose_state_folder(&self) -> bool {
         let is_lost = self.files().remove("state");
         self.restart_agent().await;
-        let since = world::now();
+        let plan = self.cluster().plan();
+        let names_pods = plan.claims.is_none_or(|claims| claims.names_pods);
+        let since = if names_pods { world::now() } else { world::after(ADD_OF_CLAIM) };
         world::until(POLL, || self.is_dead() || self.state().passed >= since).await;
+        let bound = Vec::from_iter(self.claim_pods().bound.values().cloned());
+        for pod in bound.iter().filter(|_| names_pods && plan.disaster.is_some()) {
+            if self.files().record(&pod.attachment).is_none() {
+                self.take_down(&pod.attachment);
+            }
+        }
         is_lost
     }
 

@@ -207,10 +207,12 @@ async fn is_in_old_volumes(node: &Node, claim: &Attachment) -> bool {
 
 /// Whether no abort is lost or undone, and no refused ADD takes effect as a copy.
 fn aborts_are_enough(node: &Node) -> bool {
-    use FaultKind::{LinkDuplicating, NodeFiles, NodeInThePast};
+    use FaultKind::{LinkDuplicating, NodeFiles, NodeInThePast, NodeStateLost};
     let plan = node.cluster().plan();
     plan.disaster.is_none()
-        && ![LinkDuplicating, NodeFiles, NodeInThePast].into_iter().any(|kind| plan.has(kind))
+        && ![LinkDuplicating, NodeFiles, NodeInThePast, NodeStateLost]
+            .into_iter()
+            .any(|kind| plan.has(kind))
 }
 
 /// A new pod. It may have the name of the last one, or its claim.

@@ -119,6 +119,10 @@ async fn follow(
                 node.take_down(attachment);
                 node.make_netns(&attachment.container);
                 node.del(attachment, false).await;
+                // The judges know an interface by the name that its node had at first.
+                if node.name() != attachment.node {
+                    return;
+                }
                 let Some(addresses) = add(node, attachment, pod).await else { return };
                 node.up(attachment, addresses);
                 true
