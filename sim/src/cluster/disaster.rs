@@ -166,8 +166,9 @@ impl Cluster {
         for (seat, copy) in self.0.seats.iter().zip(copies) {
             seat.disk.restore(copy);
         }
-        // Nodes can lose this file, and earlier releases have none. Then only their records show the loss.
-        if world::chance(50) {
+        // Nodes can lose this file, and earlier releases have none. Then only their records show the loss, and only then can old
+        // volumes answer the ADD of a claim.
+        if self.plan().claims.is_some() || world::chance(50) {
             for node in self.nodes() {
                 node.files().remove("state/seen");
             }
