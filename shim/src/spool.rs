@@ -157,6 +157,11 @@ pub fn first(names: Vec<String>, attachment: &Attachment) -> (Vec<String>, Vec<S
     names.into_iter().partition(|name| name.contains(&tag))
 }
 
+/// Whether one of these entries is the release of an attachment. An abort is not: it may be that of a repeated ADD.
+pub fn has_release(names: Vec<String>, attachment: &Attachment) -> bool {
+    first(names, attachment).0.iter().any(|name| name.ends_with(".release"))
+}
+
 /// Reads an entry. `Ok(None)` if another run has delivered it meanwhile.
 ///
 /// # Errors

@@ -85,10 +85,8 @@ fn write_lost(
     let mut written = Vec::new();
     for record in records {
         // A DEL removes the record when it spools the release.
-        let has_ended = || {
-            spool::pending(&session.dir)
-                .map(|all| !spool::first(all, &record.attachment).0.is_empty())
-        };
+        let has_ended =
+            || spool::pending(&session.dir).map(|all| spool::has_release(all, &record.attachment));
         let is_missing = !session.dir.ledger().join(record.attachment.file_name()).exists();
         if is_missing && !has_ended()? && ledger::write_if_missing(&session.dir, &record)? {
             tracing::warn!(attachment = ?record.attachment, "the ledger had lost the record of a running pod, and has it again");

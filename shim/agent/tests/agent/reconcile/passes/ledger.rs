@@ -5,9 +5,28 @@ use std::time::{Duration, SystemTime};
 
 use quorate_proto::v1;
 use quorate_shim::clock::Instant;
+use quorate_shim::spool::{self, Entry, PendingCall};
 
 use crate::reconcile::support::{Node, ready};
 use crate::support::Server;
+
+/// An abort may be that of a repeated ADD, and then the pod keeps its address.
+#[tokio::test]
+async fn only_a_spooled_release_keeps_a_lost_record_from_being_written_again() {
+    let (node, mut sandboxes) = (Node::new(), Vec::new());
+    for (name, call) in [("deleted", PendingCall::Release), ("repeated", PendingCall::Abort)] {
+        let netns = node.netns.alive(name);
+        let record = node.record(name, &netns);
+        let (attachment, stamp, boot_id) = (record.attachment, record.stamp, record.boot_id);
+        let entry = Entry { call, attachment, stamp, boot_id, previous: Vec::new() };
+        spool::put(&node.session().dir, &entry).unwrap();
+        sandboxes.push(ready(name, &netns.path));
+        node.hold(name, netns);
+    }
+    let runtime = node.runtime(&sandboxes);
+    node.pass(&mut node.reconciler_of(&runtime)).await;
+    assert_eq!(node.recorded(), ["repeated"]);
+}
 
 #[tokio::test]
 async fn ledger_records_of_gone_containers_are_removed() {
