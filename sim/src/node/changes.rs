@@ -72,8 +72,9 @@ impl Node {
         let since = if names_pods { world::now() } else { world::after(ADD_OF_CLAIM) };
         world::until(POLL, || self.is_dead() || self.state().passed >= since).await;
         let bound = Vec::from_iter(self.claim_pods().bound.values().cloned());
-        for pod in bound.iter().filter(|_| names_pods && plan.disaster.is_some()) {
-            if self.files().record(&pod.attachment).is_none() {
+        for pod in bound.iter().filter(|_| plan.disaster.is_some()) {
+            let must_wait = names_pods || self.files().has_spooled(&pod.attachment);
+            if must_wait && self.files().record(&pod.attachment).is_none() {
                 self.take_down(&pod.attachment);
             }
         }

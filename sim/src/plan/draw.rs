@@ -93,7 +93,10 @@ impl Plan {
             return;
         }
         if let Some(kind) = FaultKind::OF_MACHINES.choose(rng).filter(|_| rng.random_bool(0.4)) {
-            self.faults.push(fault(rng, *kind, self.load_ms));
+            let fault = fault(rng, *kind, self.load_ms);
+            // In a takeover, a copy can answer for its original.
+            let is_covered = *kind != FaultKind::NodeCopied || self.whereabouts.is_none();
+            self.faults.extend(is_covered.then_some(fault));
         }
         // A takeover would wait for the agents of its machines, and after old volumes they could begin a second recovery.
         self.has_careless_operator = self.whereabouts.is_none()
