@@ -188,6 +188,10 @@ impl Apply<'_> {
     pub(crate) fn bequeath(&mut self, ended: &Allocation, held: &Assigned) -> bool {
         let state = &*self.state;
         let mut heirs = state.launchers_around(&ended.attachment, &ended.pod).others;
+        // Most pods are no launcher pods, and every DEL comes here.
+        if heirs.is_empty() {
+            return false;
+        }
         // The pod's next sandbox may have inherited the address, although it is not a launcher pod.
         let next = state.allocations.of_pod(&ended.attachment, &ended.pod.uid);
         let is_in_use =
