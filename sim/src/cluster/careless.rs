@@ -321,7 +321,7 @@ impl Site {
         }
     }
 
-    /// Starts a machine's agent anew, and waits for its report. Returns the pods that ran before, if it has come.
+    /// Restarts a machine's agent, and waits for its report. Returns the pods that ran before, if it has come.
     async fn report(&self, machine: usize) -> Vec<String> {
         let (node, began) = (&self.nodes[machine], world::now());
         let pods = Vec::from_iter(
