@@ -29,6 +29,16 @@ pub enum PendingCall {
     Abort,
 }
 
+impl PendingCall {
+    /// File extension of its entries.
+    const fn extension(self) -> &'static str {
+        match self {
+            PendingCall::Release => "release",
+            PendingCall::Abort => "abort",
+        }
+    }
+}
+
 /// One spooled call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -81,10 +91,7 @@ pub fn put(dir: &StateDir, entry: &Entry) -> Result<String, Error> {
         entry.stamp.boot_ns,
         entry.attachment.tag(),
         std::process::id(),
-        match entry.call {
-            PendingCall::Release => "release",
-            PendingCall::Abort => "abort",
-        }
+        entry.call.extension()
     );
     durable::write(&folder, &name, Kind::Spool, entry).map_err(io)?;
     Ok(name)
@@ -159,7 +166,7 @@ pub fn first(names: Vec<String>, attachment: &Attachment) -> (Vec<String>, Vec<S
 
 /// Whether one of these entries is the release of an attachment. An abort is not: it may be that of a repeated ADD.
 pub fn has_release(names: Vec<String>, attachment: &Attachment) -> bool {
-    first(names, attachment).0.iter().any(|name| name.ends_with(".release"))
+    first(names, attachment).0.iter().any(|name| name.ends_with(PendingCall::Release.extension()))
 }
 
 /// Reads an entry. `Ok(None)` if another run has delivered it meanwhile.
