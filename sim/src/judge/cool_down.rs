@@ -4,6 +4,7 @@ use super::Finding;
 use super::causes::{first_cause, is_reclaimed};
 use super::history::{RunHistory, name};
 use super::ownership::OwnerChange;
+use crate::event::Attachment;
 
 /// A pool that has no other free address gives out a resting one after this time, however long its cool-down is.
 pub(super) const FORCED_MS: u64 = 5_000;
@@ -27,7 +28,12 @@ fn reused_too_early(history: &RunHistory, change: &OwnerChange) -> Option<Findin
     let same_pod = || {
         history.pods_of(owner).any(|pod| history.pods_of(previous).any(|it| it.is_same_pod(pod)))
     };
-    let same_name = history.namesakes_of(owner).contains(&previous);
+    // A report may have brought back another pod of that name, which no listing has shown.
+    let was_last = |one: &Attachment| {
+        history.may_return(one) && history.addresses_given_to(one).contains(&change.address)
+    };
+    let same_name =
+        history.namesakes_of(owner).into_iter().any(|one| one == previous || was_last(one));
     if owned.owner == *owner || same_pod() || same_name || is_reclaimed(history, owned, change) {
         return None;
     }

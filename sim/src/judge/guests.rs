@@ -28,6 +28,8 @@ pub(super) struct Guests {
     first: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The addresses that whereabouts has given to a machine.
     foreign: BTreeSet<IpAddr>,
+    /// The addresses that an operator has released.
+    released: BTreeSet<IpAddr>,
 }
 
 /// An address that a running virtual machine has had.
@@ -182,6 +184,12 @@ impl Guests {
         }
     }
 
+    /// An operator releases these addresses, and a delayed report can undo that. A machine that has got one meanwhile then
+    /// loses it, unless its guest uses it.
+    pub(super) fn report_may_take(&mut self, addresses: BTreeSet<IpAddr>) {
+        self.released.extend(addresses);
+    }
+
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
     pub(super) fn cluster_is_lost(&mut self) {
         for guest in self.running.values_mut() {
@@ -196,7 +204,11 @@ impl Guests {
                 Some(Had { address, since, vm, launcher: guest.launchers.keys().next()? })
             })
         });
-        all.filter(|had| !self.is_of_two(had.address))
+        let may_be_taken = |had: &Had<'_>| {
+            self.released.contains(&had.address)
+                && !self.first.get(had.vm).is_some_and(|first| first.contains(&had.address))
+        };
+        all.filter(move |had| !self.is_of_two(had.address) && !may_be_taken(had))
     }
 }
 

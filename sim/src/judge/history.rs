@@ -128,6 +128,8 @@ pub(super) struct RunHistory {
     pub has_version_3: bool,
     /// It was once seen with a lower one.
     pub was_older: bool,
+    /// It was once seen below version 4, where a reported address can wait for another report.
+    pub had_waiting_claims: bool,
     /// It was last seen in a recovery.
     is_recovering: bool,
     /// When it was last seen in one.
@@ -143,7 +145,10 @@ impl RunHistory {
         match &event.kind {
             RunEvent::CallBegan { call, action, within, by } => {
                 if let ("operator", Action::Collect { victims, .. }) = (by.as_str(), action) {
-                    self.released_by_operator.extend(victims.iter().map(|(it, _)| it.clone()));
+                    for (victim, _) in victims {
+                        self.guests.report_may_take(self.addresses_given_to(victim));
+                        self.released_by_operator.insert(victim.clone());
+                    }
                 }
                 self.begin(*call, action, event.at, *within);
             }
@@ -319,6 +324,7 @@ impl RunHistory {
             guests: self.guests.clone(),
             outage: self.outage.take(),
             was_older: self.was_older,
+            had_waiting_claims: self.had_waiting_claims,
             kept: self.kept.clone(),
             replugged: self.replugged.clone(),
             nameless: self.nameless.clone(),
@@ -350,7 +356,7 @@ impl RunHistory {
         claims.map(|claim| (claim.clone(), self.addresses_given_to(claim))).collect()
     }
 
-    fn addresses_given_to(&self, attachment: &Attachment) -> BTreeSet<IpAddr> {
+    pub(super) fn addresses_given_to(&self, attachment: &Attachment) -> BTreeSet<IpAddr> {
         let given = |call: &Call| match call.answer() {
             Some(Answer::Allocated { addresses, .. }) => addresses.clone(),
             _ => Vec::new(),
@@ -438,6 +444,7 @@ impl RunHistory {
         if std::mem::replace(&mut self.is_recovering, state.is_recovering) {
             self.recovered = (!state.is_recovering).then_some((state.applied, at));
         }
+        self.had_waiting_claims |= state.version < 4;
         self.has_version_3 = state.has_version_3();
         if !self.has_version_3 {
             self.was_older = true;
