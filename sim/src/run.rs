@@ -192,6 +192,7 @@ async fn recover(cluster: &Cluster) {
             world::sleep(CHECK_EVERY).await;
         }
         cluster.record(RunEvent::Settled);
+        cluster.finish_late_recovery().await;
         cluster.abandon_takeover().await;
         refill(cluster).await;
         for seat in 0..cluster.size() {

@@ -167,9 +167,9 @@ impl Cluster {
             seat.disk.restore(copy);
         }
         // Nodes can lose this file, and earlier releases have none. Then only their records show the loss, and only then can old
-        // volumes answer the ADD of a claim.
+        // volumes answer the ADD of a claim. A renamed node keeps it, since its older records show nothing.
         if self.plan().claims.is_some() || world::chance(50) {
-            for node in self.nodes() {
+            for node in self.nodes().iter().filter(|node| !node.name().ends_with(RENAMED)) {
                 node.files().remove("state/seen");
             }
         }
@@ -345,6 +345,16 @@ impl Cluster {
             world::sleep(RETRY_EVERY).await;
         }
         Err(GaveUp { doing: "finish the recovery", tries: TRIES, last })
+    }
+
+    /// After old volumes, a delayed call can start a recovery when the operator has already looked. If that does not end,
+    /// the judge finds out.
+    pub async fn finish_late_recovery(&self) {
+        if matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. }))
+            && self.leader_state().is_none_or(|state| state.is_recovering)
+        {
+            self.finish_recovery().await.unwrap_or_default();
+        }
     }
 
     pub(super) fn leader_version(&self) -> Option<u32> {

@@ -13,7 +13,7 @@ use super::operator::{NAME, revision};
 use super::{Cluster, takeover};
 use crate::event::{Action, Answer, HandoverStep, Pool, RunEvent};
 use crate::node::Node;
-use crate::plan::{Disaster, Whereabouts};
+use crate::plan::Whereabouts;
 use crate::runtime::world::{self, chance, pause};
 use crate::whereabouts::{CIDR, Definition};
 use crate::wire;
@@ -141,11 +141,6 @@ impl Cluster {
     pub async fn abandon_takeover(&self) {
         if self.plan().whereabouts.is_none() {
             return;
-        }
-        if matches!(self.plan().disaster, Some(Disaster::OldVolumes { .. })) {
-            // A delayed report can start a recovery after the operator has looked. If that does not end, the judge
-            // finds out.
-            self.finish_recovery().await.unwrap_or_default();
         }
         loop {
             let left = self.gone(|node, _| node.is_dead()).await;

@@ -11,7 +11,7 @@ pub(super) async fn inject(injection: &Injection) {
         FaultKind::NodeFiles => node.lose_files(injection.fault.pick),
         FaultKind::NodeInThePast => node.return_to_snapshot(injection.lasts()).await,
         FaultKind::NodeClone => node.clone_disk().await,
-        FaultKind::NodeRenamed => node.rename(),
+        FaultKind::NodeRenamed => node.rename().await,
         FaultKind::NodeReinstalled => node.reinstall(injection.lasts()).await,
         FaultKind::NodeCopied => node.run_copy(injection.lasts()).await,
         FaultKind::NodeReplaced => node.replace(injection.lasts()).await,

@@ -150,7 +150,9 @@ impl Node {
     }
 
     /// Restarts the agent under another name while the pods run on. Once they have ended, an operator retires the old name.
-    pub fn rename(&self) -> bool {
+    pub async fn rename(&self) -> bool {
+        // The judges know the pod of a plugin that is starting under the old name.
+        world::until(POLL, || self.state().plugin_starts < world::now()).await;
         let (node, old) = (self.clone(), self.name());
         if !self.lives() {
             return false;

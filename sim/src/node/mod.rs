@@ -63,6 +63,8 @@ struct State {
     name: v1::Node,
     /// The names that it has had, until an operator has retired them.
     earlier_names: Vec<String>,
+    /// When the last run of the plugin reads the node file.
+    plugin_starts: Moment,
     machine_id: String,
     hardware_id: String,
     claim_pods: ClaimPods,

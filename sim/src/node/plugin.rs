@@ -100,6 +100,7 @@ impl PluginRun {
 
     /// Does what `quorate_shim::verbs::run` does after it has read its input.
     async fn main(&self, node: &Node) -> Result<Option<Value>, Failure> {
+        node.state().plugin_starts = world::after(START);
         world::sleep(START).await;
         let Some(env) = Env::read(|name| self.env.get(name).map(Into::into))? else {
             return Ok(None);

@@ -176,7 +176,9 @@ async fn meet_old_volumes(node: &Node, place: usize, copy_ms: u64) {
     if last.is_some() {
         node.claim_pods().awaits_old_volumes = true;
         wait_until(node, || node.cluster().holds_adds()).await;
-        let is_in_old_volumes = is_in_old_volumes(node, &pod.attachment).await;
+        // Without its record, nothing on the node shows that the addresses of the old volumes are outdated.
+        let is_in_old_volumes = is_in_old_volumes(node, &pod.attachment).await
+            && node.files().record(&pod.attachment).is_some();
         node.take_down(&pod.attachment);
         node.claim_pods().in_old_volumes = Some(pod.attachment.clone());
         let is_prepared = is_in_old_volumes && try_prepare(node, &pod).await;
