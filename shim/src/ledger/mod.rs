@@ -73,8 +73,11 @@ pub fn write(dir: &StateDir, record: &Record) -> io::Result<()> {
 pub fn write_if_missing(dir: &StateDir, record: &Record) -> io::Result<bool> {
     durable::make_folder(&dir.ledger())?;
     let Some(begun) = begin(dir, &record.attachment)? else { return Ok(false) };
-    users::add(dir, record);
-    begun.finish(Kind::Ledger, record)
+    let is_written = begun.finish(Kind::Ledger, record)?;
+    if is_written {
+        users::add(dir, record);
+    }
+    Ok(is_written)
 }
 
 /// Gives a record the present name of its node, unless an ADD or DEL has changed it since it was read. It loses its
