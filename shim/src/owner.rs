@@ -50,6 +50,11 @@ pub fn of(dir: &StateDir, attachment: Attachment, node: v1::Node, machine_id: &s
     own.on(node)
 }
 
+/// Whether the agent has moved the attachment's record to the node's new name in this boot.
+pub fn is_renamed(dir: &StateDir, attachment: &Attachment, boot_id: &str) -> bool {
+    record_by_name(dir, attachment).is_some_and(|it| it.is_renamed && it.boot_id == boot_id)
+}
+
 fn is_of_another_machine(record: &Record, machine_id: &str) -> bool {
     let ids = machine_id::known(&record.machine_id).zip(machine_id::known(machine_id));
     ids.is_some_and(|(then, now)| then != now)
@@ -63,8 +68,7 @@ pub fn other_netns(
     attachment: &Attachment,
     given: &v1::Netns,
 ) -> Option<v1::Netns> {
-    let read = |dir: &StateDir| ledger::read(&dir.ledger().join(attachment.file_name())).ok()?;
-    let record = read(dir).or_else(|| read(&dir.of_node()))?;
+    let record = record_by_name(dir, attachment)?;
     let recorded = record.network_namespace();
     // No namespace outlives a boot, but another one may have its number now.
     let is_of_this_boot = kernel::boot_id().is_ok_and(|boot| boot == record.boot_id);
@@ -79,6 +83,11 @@ pub fn other_netns(
         given.path != recorded.path && kernel::netns_state(&absent) == NetnsState::Gone
     };
     is_other.then_some(recorded)
+}
+
+fn record_by_name(dir: &StateDir, attachment: &Attachment) -> Option<Record> {
+    let read = |dir: &StateDir| ledger::read(&dir.ledger().join(attachment.file_name())).ok()?;
+    read(dir).or_else(|| read(&dir.of_node()))
 }
 
 /// The record of this attachment, or of the same interface if the network was renamed as well. Unreadable records are

@@ -87,7 +87,7 @@ pub fn write_if_missing(dir: &StateDir, record: &Record) -> io::Result<bool> {
 /// If it cannot be written.
 pub fn rename(dir: &StateDir, old: &Record, node: v1::Node) -> io::Result<()> {
     let attachment = old.attachment.clone().on(node);
-    let new = Record { attachment, incarnation: String::new(), ..old.clone() };
+    let new = Record { attachment, incarnation: String::new(), is_renamed: true, ..old.clone() };
     durable::replace_if_unchanged(
         &dir.ledger(),
         &old.attachment.file_name(),

@@ -64,6 +64,9 @@ pub struct Record {
     /// Only for a claim: whether the ADD of `stamp` has assigned the addresses, and has found no earlier record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_first: bool,
+    /// Whether the agent has given it the new name of its node since the last ADD. The cluster may not have it there yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_renamed: bool,
 }
 
 impl Record {
@@ -82,6 +85,7 @@ impl Record {
             cluster_version: None,
             result: None,
             is_first: false,
+            is_renamed: false,
             kept: allocation.kept.into_iter().map(kept).collect(),
             attachment: allocation.attachment.unwrap_or_default().into(),
             addresses: allocation.addresses.iter().map(Into::into).collect(),

@@ -163,6 +163,7 @@ impl Call {
         } else {
             deliver::for_attachment(session, &self.attachment, DELIVERY).await;
         }
+        self.check_rename(session).await?;
         let request = request(session, &self.attachment, &self.addressing, args, netns);
         let beginning = self.begin(session);
         if let Some(pod) = &request.pod {
@@ -347,6 +348,21 @@ impl Call {
         }
         let is_cut_short = self.is_cut_short && session::reached(error) == Reached::NoMajority;
         failure::of_add(error, &self.pools, is_cut_short.then(|| session.breaker.closes_in()))
+    }
+
+    /// Fails while the cluster lacks an attachment that has moved to the node's new name: a repeated ADD would get other
+    /// addresses. This comes before the ADD, because its abort would make the agent's report look outdated.
+    async fn check_rename(&self, session: &mut Session) -> Result<(), Failure> {
+        if !owner::is_renamed(&session.dir, &self.attachment, &session.boot_id) {
+            return Ok(());
+        }
+        let held = rewind::held(session, &self.attachment, self.deadline).await;
+        if held.map_err(|error| self.call_failure(session, &error))?.is_some() {
+            return Ok(());
+        }
+        let remedy = "retry after the next report of the node's agent";
+        let text = "the cluster does not know this container under the node's new name yet";
+        Err(failure::of_node("NODE_RENAMED", &self.pools, remedy, &text))
     }
 
     /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses. The

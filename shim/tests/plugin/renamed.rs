@@ -2,6 +2,9 @@
 
 use quorate_proto::reason::Reason;
 use quorate_proto::v1;
+use quorate_shim::ledger;
+use quorate_shim::reclaim::records;
+use quorate_shim::statedir::StateDir;
 use serde_json::json;
 use tonic::Code;
 
@@ -137,6 +140,30 @@ fn a_repeated_add_keeps_its_addresses_and_a_check_finds_them() {
     let held = server.allocations();
     assert_eq!(held.len(), 1);
     assert_eq!(of(held[0].attachment.as_ref()), "prod/worker-7");
+}
+
+#[test]
+fn a_repeated_add_waits_until_the_cluster_has_a_record_that_the_agent_has_renamed() {
+    let server = Server::healthy();
+    let node = Node::of(&server);
+    let first = node.add_one();
+    rename(&node, &server.address, "prod", "worker-8");
+    let dir = StateDir::new(node.state());
+    let name = v1::Node { cluster: "prod".into(), name: "worker-8".into() };
+    ledger::rename(&dir, &records::read(&dir).unwrap().records[0], name.clone()).unwrap();
+    let moved = records::read(&dir).unwrap().records;
+
+    let early = node.add_one();
+    assert!(early.stdout.contains("NODE_RENAMED"), "{early:?}");
+    assert_eq!(records::read(&dir).unwrap().records, moved);
+    assert!(node.names("spool").is_empty());
+    let [mut reported] = server.allocations().try_into().unwrap();
+
+    reported.attachment.as_mut().unwrap().node = Some(name);
+    server.insert(reported);
+    let late = node.add_one();
+    late.assert_ok();
+    assert_eq!(late.stdout, first.stdout);
 }
 
 #[test]

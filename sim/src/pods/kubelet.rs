@@ -154,14 +154,7 @@ async fn pod(node: &Node, name: &str) {
     while !node.is_winding_down() && (stays || world::now() < until) {
         pause(5, 100).await;
         if chance(REPEATED) && chance(REPEATED) {
-            let addresses = || node.files().record(&attachment).map(|it| it.addresses);
-            let before = addresses();
             add(node, &attachment, &pod).await;
-            // Between a rename and its report, the ADD gets new addresses. The pod cannot go on with the old ones.
-            let has_changed = before.zip(addresses()).is_some_and(|(old, new)| old != new);
-            if has_changed && attachment.node != node.name() {
-                break;
-            }
         }
     }
     tear_down(node, &attachment).await;
