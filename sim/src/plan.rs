@@ -17,6 +17,9 @@ pub struct Plan {
     /// Only in the saved plan of a known fault: a part of the finding that its run must have, such as `G1: `.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fails_with: Option<String>,
+    /// Only in such a plan: the run does not avoid the known limits of old volumes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub meets_limits: bool,
     /// Seed of everything that is drawn during the run.
     pub seed: u64,
     /// How long clients call while faults come and go, in milliseconds.

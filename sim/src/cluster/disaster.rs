@@ -169,8 +169,10 @@ impl Cluster {
         // Nodes can lose this file, and earlier releases have none. Then only their records show the loss, and only then can old
         // volumes answer the ADD of a claim. A renamed node keeps it, since its older records show nothing.
         if self.plan().claims.is_some() || world::chance(50) {
-            for node in self.nodes().iter().filter(|node| !node.name().ends_with(RENAMED)) {
-                node.files().remove("state/seen");
+            for node in self.nodes() {
+                if self.plan().meets_limits || !node.name().ends_with(RENAMED) {
+                    node.files().remove("state/seen");
+                }
             }
         }
         self.0.holds_adds.store(true, Relaxed);

@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::event::{Attachment, Moment};
+use crate::network::wire::LATE;
+use crate::runtime::world;
 
 /// A virtual machine, from its first launcher pod until none is left.
 #[derive(Clone, Debug, Default)]
@@ -28,8 +30,8 @@ pub(super) struct Guests {
     first: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The addresses that whereabouts has given to a machine.
     foreign: BTreeSet<IpAddr>,
-    /// The addresses that an operator has released.
-    released: BTreeSet<IpAddr>,
+    /// The addresses that an operator has released, and when.
+    released: BTreeSet<(IpAddr, Moment)>,
 }
 
 /// An address that a running virtual machine has had.
@@ -186,8 +188,8 @@ impl Guests {
 
     /// An operator releases these addresses, and a delayed report can undo that. A machine that has got one meanwhile then
     /// loses it, unless its guest uses it.
-    pub(super) fn report_may_take(&mut self, addresses: BTreeSet<IpAddr>) {
-        self.released.extend(addresses);
+    pub(super) fn report_may_take(&mut self, addresses: BTreeSet<IpAddr>, at: Moment) {
+        self.released.extend(addresses.into_iter().map(|address| (address, at)));
     }
 
     /// A ledger lacks the address of a later launcher pod that has ended, which the guest never used.
@@ -205,7 +207,8 @@ impl Guests {
             })
         });
         let may_be_taken = |had: &Had<'_>| {
-            self.released.contains(&had.address)
+            let earliest = had.since.saturating_sub(world::nanos(LATE));
+            self.released.range((had.address, earliest)..=(had.address, had.since)).next().is_some()
                 && !self.first.get(had.vm).is_some_and(|first| first.contains(&had.address))
         };
         all.filter(move |had| !self.is_of_two(had.address) && !may_be_taken(had))

@@ -146,7 +146,7 @@ impl RunHistory {
             RunEvent::CallBegan { call, action, within, by } => {
                 if let ("operator", Action::Collect { victims, .. }) = (by.as_str(), action) {
                     for (victim, _) in victims {
-                        self.guests.report_may_take(self.addresses_given_to(victim));
+                        self.guests.report_may_take(self.addresses_given_to(victim), event.at);
                         self.released_by_operator.insert(victim.clone());
                     }
                 }

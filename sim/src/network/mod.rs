@@ -22,7 +22,7 @@ use crate::runtime::{ProcessId, world};
 mod link;
 #[cfg(test)]
 mod tests;
-mod wire;
+pub(crate) mod wire;
 
 pub use quorate_server::raft::transport::peers::Wire;
 

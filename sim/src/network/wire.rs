@@ -25,7 +25,7 @@ use crate::runtime::{ProcessId, world};
 /// Time limit for opening a connection.
 const CONNECT: Duration = Duration::from_millis(200);
 /// Longest delay of the second copy of a request.
-const LATE: Duration = Duration::from_secs(3);
+pub(crate) const LATE: Duration = Duration::from_secs(3);
 /// Longest delay of a request that others may overtake.
 const OVERTAKEN: Duration = Duration::from_millis(150);
 /// Largest number of frames in transit on a stream.

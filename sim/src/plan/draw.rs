@@ -35,6 +35,7 @@ impl Plan {
         let mut plan = Plan {
             reaches: Vec::new(),
             fails_with: None,
+            meets_limits: false,
             seed,
             load_ms,
             replicas,

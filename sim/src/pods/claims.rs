@@ -178,7 +178,8 @@ async fn meet_old_volumes(node: &Node, place: usize, copy_ms: u64) {
         wait_until(node, || node.cluster().holds_adds()).await;
         // Without its record, nothing on the node shows that the addresses of the old volumes are outdated.
         let is_in_old_volumes = is_in_old_volumes(node, &pod.attachment).await
-            && node.files().record(&pod.attachment).is_some();
+            && (node.cluster().plan().meets_limits
+                || node.files().record(&pod.attachment).is_some());
         node.take_down(&pod.attachment);
         node.claim_pods().in_old_volumes = Some(pod.attachment.clone());
         let is_prepared = is_in_old_volumes && try_prepare(node, &pod).await;
