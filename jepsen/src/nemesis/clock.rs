@@ -21,8 +21,11 @@ use crate::lab::world::World;
 
 /// The group of these faults.
 pub const GROUP: &str = "clock";
-/// The largest jump, forwards or backwards, in seconds.
+/// The largest jump, in seconds. A clock that is ahead jumps back as far when the fault ends.
 const FARTHEST_S: f64 = 6.0 * 3_600.0;
+/// How far a clock may be behind, in seconds. New certificates are valid from one hour ago, and a replica that rejects them
+/// rightly accepts no connection.
+const MOST_BEHIND_S: f64 = 3_000.0;
 /// The highest rate of a clock. The lowest is its reciprocal.
 const FASTEST: f64 = 2.0;
 /// The smallest wrong rate, which can still be measured in half a second.
@@ -181,7 +184,10 @@ impl Error {
             Manner::Jump => {
                 // Exponential, so that jumps by seconds are as frequent as jumps by hours.
                 let far = FARTHEST_S.powf(rng.random_range(0.1..=1.0)).round();
-                Error { ahead_s: if rng.random() { far } else { -far }, rate: 1.0 }
+                Error {
+                    ahead_s: if rng.random() { far } else { -far.min(MOST_BEHIND_S) },
+                    rate: 1.0,
+                }
             }
             Manner::Drift => {
                 let rate = rng.random_range(SLIGHTEST..=FASTEST);
@@ -269,7 +275,8 @@ mod tests {
             |manner| -> Vec<Error> { (0..100).map(|_| Error::draw(manner, &mut rng)).collect() };
         let jumps = draw(Manner::Jump);
         assert!(jumps.iter().any(|jump| jump.ahead_s > 3_600.0));
-        assert!(jumps.iter().any(|jump| jump.ahead_s < -3_600.0));
+        assert!(jumps.iter().any(|jump| jump.ahead_s < -1_800.0));
+        assert!(jumps.iter().all(|jump| jump.ahead_s > -3_600.0), "certificates are not valid yet");
         assert!(jumps.iter().all(|jump| (1.0..=FARTHEST_S).contains(&jump.ahead_s.abs())));
         let drifts = draw(Manner::Drift);
         assert!(drifts.iter().any(|drift| drift.rate > 1.0));
