@@ -43,7 +43,7 @@ pub fn kinds() -> Vec<Kind> {
     let kind =
         |name, about, new| Kind { name, groups: &[GROUP], about, lasts_ms: (1_000, 8_000), new };
     vec![
-        kind("clock-jump", "The wall clocks of some hosts jump by up to six hours.", || {
+        kind("clock-jump", "Wall clocks jump up to six hours ahead or 50 minutes back.", || {
             Box::new(Clocks::of(Manner::Jump))
         }),
         kind(
