@@ -60,8 +60,12 @@ fn got_others(history: &RunHistory, add: &Observation) -> Option<Finding> {
     }
     let mut earlier = history.namesakes_of(owner);
     earlier.retain(|other| history.adds_of(other).any(|call| call.began <= add.at));
-    // The last release is then that of the pod itself, or of one for which nothing waits.
-    let is_changed = |pod| history.replugged.contains(pod) || history.nameless.contains(pod);
+    // The last release is then that of the pod itself, of one for which nothing waits, or of one under its node's new name.
+    let is_changed = |pod| {
+        history.replugged.contains(pod)
+            || history.nameless.contains(pod)
+            || history.ended_under_earlier_name.contains(pod)
+    };
     if is_changed(owner) || earlier.iter().copied().any(is_changed) {
         return None;
     }

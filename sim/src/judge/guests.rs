@@ -178,8 +178,8 @@ impl Guests {
         }
     }
 
-    /// A backup may have these addresses for a node that never reports. A machine then loses them, unless its guest uses them.
-    pub(super) fn skipped_node_may_keep(&mut self, addresses: &BTreeSet<IpAddr>) {
+    /// A backup may have these addresses for owners that are not known to be gone. A machine then loses them, unless its guest uses them.
+    pub(super) fn others_may_keep(&mut self, addresses: &BTreeSet<IpAddr>) {
         for (vm, Guest { had, .. }) in &mut self.running {
             let is_first = |it: &IpAddr| self.first.get(vm).is_some_and(|first| first.contains(it));
             had.retain(|address, _| is_first(address) || !addresses.contains(address));
@@ -218,5 +218,33 @@ impl Guests {
 impl Guest {
     fn keep_only_ledgers(&mut self) {
         self.had.retain(|address, _| self.launchers.values().any(|has| has.contains(address)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_may_take_only_a_spare_address_that_was_assigned_soon_after_its_release() {
+        let (address, late) = (IpAddr::from([10, 0, 0, 5]), world::nanos(LATE));
+        let pod = Attachment {
+            node: "node".into(),
+            network: "net".into(),
+            container: "launcher".into(),
+            ifname: "net1".into(),
+        };
+        let is_protected = |assigned: Moment, is_spare: bool| {
+            let mut guests = Guests::default();
+            guests.report_may_take([address].into(), 10);
+            if !is_spare {
+                guests.note_if_first("vm", &[address].into());
+            }
+            guests.launcher_is_found(("vm", &pod), Some(address), assigned);
+            guests.addresses().any(|had| had.address == address)
+        };
+        assert!(!is_protected(10, true) && !is_protected(10 + late, true));
+        assert!(is_protected(9, true) && is_protected(11 + late, true));
+        assert!(is_protected(10, false));
     }
 }

@@ -98,6 +98,8 @@ pub(super) struct RunHistory {
     pub nameless: BTreeSet<Attachment>,
     /// Those whose address an operator has released by name.
     released_by_operator: BTreeSet<Attachment>,
+    /// Those whose DEL still had their node's earlier name. A report that was under way can store them under the new one.
+    pub ended_under_earlier_name: BTreeSet<Attachment>,
     /// Periods in which interfaces were up that are down now.
     were_up: BTreeMap<Attachment, Vec<(Moment, Moment)>>,
     pub pools: Vec<Pool>,
@@ -144,12 +146,7 @@ impl RunHistory {
         self.now = event.at;
         match &event.kind {
             RunEvent::CallBegan { call, action, within, by } => {
-                if let ("operator", Action::Collect { victims, .. }) = (by.as_str(), action) {
-                    for (victim, _) in victims {
-                        self.guests.report_may_take(self.addresses_given_to(victim), event.at);
-                        self.released_by_operator.insert(victim.clone());
-                    }
-                }
+                self.note_if_undoable(by, action);
                 self.begin(*call, action, event.at, *within);
             }
             RunEvent::CallEnded { call, answer } => {
@@ -317,8 +314,10 @@ impl RunHistory {
             self.guests.backup_may_keep(&vm);
         }
         let of_dead = self.adds.keys().filter(|pod| self.dead.contains(&pod.node));
-        let of_dead = of_dead.flat_map(|pod| self.addresses_given_to(pod)).collect();
-        self.guests.skipped_node_may_keep(&of_dead);
+        // Nothing shows that a claim without a pod has ended, so its agent reports what the backup has for it.
+        let podless = self.adds.keys().filter(|it| it.is_claim() && !self.pods.contains_key(it));
+        let returning = of_dead.chain(podless).flat_map(|pod| self.addresses_given_to(pod));
+        self.guests.others_may_keep(&returning.collect());
         let next = RunHistory {
             range: self.range.clone(),
             guests: self.guests.clone(),
@@ -362,6 +361,24 @@ impl RunHistory {
             _ => Vec::new(),
         };
         self.adds_of(attachment).flat_map(given).collect()
+    }
+
+    /// Notes the releases that a report can undo.
+    fn note_if_undoable(&mut self, by: &str, action: &Action) {
+        match action {
+            Action::Collect { victims, .. } if by == "operator" => {
+                for (victim, _) in victims {
+                    self.guests.report_may_take(self.addresses_given_to(victim), self.now);
+                    self.released_by_operator.insert(victim.clone());
+                }
+            }
+            Action::Del { attachment, .. }
+                if by.strip_suffix(RENAMED) == Some(&attachment.node) =>
+            {
+                self.ended_under_earlier_name.insert(attachment.clone());
+            }
+            _ => {}
+        }
     }
 
     fn begin(&mut self, id: CallId, action: &Action, at: Moment, within: Moment) {
