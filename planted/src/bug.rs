@@ -87,8 +87,8 @@ pub enum Bug {
     RunsAbandonedRelease,
     /// The plugin prints the addresses that old volumes have for a claim, although its ledger has later ones.
     PrintsOutdatedAddress,
-    /// The plugin prints the rest of a claim's addresses after a recovery has taken one.
-    PrintsSomeAddresses,
+    /// The plugin repeats an ADD under the node's new name before the agent has reported the container under it.
+    RepeatsAddAfterRename,
     /// A claim's ADD is sent while the abort of an earlier one is still in the spool.
     OvertakesAbort,
     /// A DEL that outlives its agent reads the clock itself.

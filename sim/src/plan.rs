@@ -17,7 +17,7 @@ pub struct Plan {
     /// Only in the saved plan of a known fault: a part of the finding that its run must have, such as `G1: `.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fails_with: Option<String>,
-    /// Only in such a plan: the run does not avoid the known limits of old volumes.
+    /// Only in such a plan: the run neither avoids nor excuses the known limits of old volumes and renamed nodes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub meets_limits: bool,
     /// Seed of everything that is drawn during the run.
@@ -258,8 +258,8 @@ impl Plan {
         if self.retires_late && !self.no_live_migration { 3 } else { 0 }
     }
 
-    /// Whether a recovery can take one of a claim's two addresses. Sandboxes have only one then, so that the other stays.
-    pub(crate) fn splits_claims(&self) -> bool {
+    /// Whether just one of a claim's two addresses can get a second owner in a recovery. Sandboxes have only one address then.
+    pub(crate) fn disputes_claims(&self) -> bool {
         self.claims.is_some() && self.skips_dead_nodes
     }
 }

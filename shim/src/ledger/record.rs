@@ -147,10 +147,9 @@ impl Record {
             && !allocation.addresses.iter().all(is_recorded)
     }
 
-    /// Whether the allocation has only some of its addresses, as after a conflict in a recovery. The number of the
-    /// request's `slots` alone proves nothing: the configuration may have gained one.
+    /// Whether the allocation has only some of its addresses, as after a conflict in a recovery below cluster version 4.
+    /// The number of the request's `slots` alone proves nothing: the configuration may have gained one.
     pub fn has_more_than(&self, allocation: &v1::Allocation, slots: usize) -> bool {
-        planted!(PrintsSomeAddresses => return false);
         (1..slots.min(self.addresses.len())).contains(&allocation.addresses.len())
     }
 

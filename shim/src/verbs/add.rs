@@ -1,5 +1,7 @@
 //! ADD: gets addresses that a majority has committed, records them on the node, then prints them.
 
+mod checks;
+
 use std::fs::File;
 use std::io;
 use std::thread::{self, JoinHandle};
@@ -19,15 +21,15 @@ use serde_json::Value;
 use super::add_result::result_of;
 use super::call_summary::CallSummary;
 use super::{Invocation, repeated, tables};
-use crate::attachment::{Attachment, Stamp};
-use crate::clock::{Instant, sleep};
+use crate::attachment::Attachment;
+use crate::clock::Instant;
 use crate::deliver::{self, Bounds};
 use crate::durable::Begun;
 use crate::ledger::{self, End, Record};
 use crate::machine::{self, Changed};
 use crate::session::{self, EpochPolicy, Reached, Session, StampedError};
 use crate::spool::{self, Entry, PendingCall};
-use crate::{breaker, clusters, epoch, failure, host, imported, kernel, log, owner, rewind, users};
+use crate::{breaker, clusters, epoch, failure, host, imported, kernel, log, owner, rewind};
 
 /// How many spooled calls an ADD delivers: few enough not to delay a pod's start.
 const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) };
@@ -35,8 +37,6 @@ const DELIVERY: Bounds = Bounds { entries: 4, time: Duration::from_millis(200) }
 const MAX_EPOCHS: u32 = 2;
 /// Most older sandboxes that one ADD names. More than one is needed if a late ADD of another one comes in between.
 const MAX_REPLACED_SANDBOXES: u32 = 3;
-/// How long a DEL may take between its release and the removal of its ledger record.
-const DEL_ENDS_WITHIN: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(
     invocation: &mut Invocation,
@@ -348,64 +348,6 @@ impl Call {
         }
         let is_cut_short = self.is_cut_short && session::reached(error) == Reached::NoMajority;
         failure::of_add(error, &self.pools, is_cut_short.then(|| session.breaker.closes_in()))
-    }
-
-    /// Fails while the cluster lacks an attachment that has moved to the node's new name: a repeated ADD would get other
-    /// addresses. This comes before the ADD, because its abort would make the agent's report look outdated.
-    async fn check_rename(&self, session: &mut Session) -> Result<(), Failure> {
-        if !owner::is_renamed(&session.dir, &self.attachment, &session.boot_id) {
-            return Ok(());
-        }
-        let held = rewind::held(session, &self.attachment, self.deadline).await;
-        if held.map_err(|error| self.call_failure(session, &error))?.is_some() {
-            return Ok(());
-        }
-        let remedy = "retry after the next report of the node's agent";
-        let text = "the cluster does not know this container under the node's new name yet";
-        Err(failure::of_node("NODE_RENAMED", &self.pools, remedy, &text))
-    }
-
-    /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses. The
-    /// record stays then: the agent's next report starts a recovery with it, or shows the duplicate.
-    fn check_with_ledger(
-        &self,
-        earlier: &Record,
-        boot_id: &str,
-        allocation: &v1::Allocation,
-    ) -> Result<(), Failure> {
-        if self.is_claim() && earlier.supersedes(allocation, boot_id) {
-            let remedy = "read \"Problems with claims\" in the manual";
-            return Err(failure::of_node("RECOVERING", &self.pools, remedy, &failure::LOST_DATA));
-        }
-        if earlier.has_more_than(allocation, self.addressing.slots.len()) {
-            let text =
-                "after a loss of data, the cluster has only some of this interface's addresses";
-            return Err(failure::of_node("ADDRESS_TAKEN", &self.pools, "delete the pod", &text));
-        }
-        Ok(())
-    }
-
-    /// Fails if another pod of this node uses an address that the cluster has just assigned, as after a forced release.
-    async fn check_unused(
-        &self,
-        session: &Session,
-        allocation: &v1::Allocation,
-    ) -> Result<(), Failure> {
-        let new = Record::of(allocation.clone(), Stamp { epoch: 0, boot_ns: 0 }, String::new());
-        let given_up = self.deadline.min(Instant::now() + DEL_ENDS_WITHIN);
-        while let Some((other, address)) = users::other_than(&session.dir, &new) {
-            if Instant::now() >= given_up {
-                let Record { pod_namespace, pod_name, attachment, .. } = other;
-                let text = format!(
-                    "the cluster has assigned {address}, but container {} of pod {pod_namespace}/{pod_name} on this node uses it",
-                    attachment.container_id
-                );
-                let remedy = "the node's agent reports that, and the ADD is retried";
-                return Err(failure::of_node(failure::ADDRESS_IN_USE, &self.pools, remedy, &text));
-            }
-            sleep(DEL_ENDS_WITHIN / 10).await;
-        }
-        Ok(())
     }
 
     /// The result by the present configuration. That of a claim can come with the lock of [`tables::separate`].

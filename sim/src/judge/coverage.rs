@@ -12,7 +12,7 @@ use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEve
 use crate::faults::FaultKind;
 use crate::node::{calls, plugin, rounds};
 use crate::pods::racks::BRIDGED;
-use crate::pods::{blue, claims, controller, dranet};
+use crate::pods::{blue, claims, controller, dranet, kubelet};
 
 /// Answers and events that a campaign must have seen: if one of them never happened, its handling was not tested.
 const REQUIRED: [&str; 23] = [
@@ -142,7 +142,7 @@ impl Coverage {
             .chain(skipped::STEPS)
             .chain(careless::STEPS)
             .chain(members::STEPS)
-            .chain([BRIDGED, POD_AT_GATEWAY])
+            .chain([BRIDGED, POD_AT_GATEWAY, kubelet::RETRIED_AFTER_RENAME])
             .chain([successor::HEARD])
             .chain([blue::DELETED_BY_FORCE])
             .chain(disaster::STEPS)

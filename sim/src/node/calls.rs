@@ -386,8 +386,11 @@ impl Replicas for Connection {
         Box::pin(async move {
             let node = self.node();
             let waits = |one: &Node| !one.is_dead() && one.claim_pods().awaits_old_volumes;
-            let is_held =
-                || node.cluster().holds_adds() && node.cluster().nodes().iter().any(waits);
+            let is_lost =
+                || !request.claims.is_empty() && world::now() < node.state().loses_reports_until;
+            let is_held = || {
+                is_lost() || node.cluster().holds_adds() && node.cluster().nodes().iter().any(waits)
+            };
             self.process.sends_part(&request);
             let answer =
                 send!(self.report(pinned request, budget) unless is_held()).map_err(of_read)?;

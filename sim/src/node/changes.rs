@@ -158,6 +158,10 @@ impl Node {
             return false;
         }
         self.state().earlier_names.push(old.clone());
+        if world::chance(50) {
+            // The ledger then has the new name well before the cluster.
+            self.state().loses_reports_until = world::after(Duration::from_millis(500));
+        }
         self.take_new_name();
         world::spawn(0, async move {
             world::until(POLL, || node.is_dead() || node.is_winding_down() && node.is_quiet())

@@ -63,6 +63,8 @@ struct State {
     name: v1::Node,
     /// The names that it has had, until an operator has retired them.
     earlier_names: Vec<String>,
+    /// Until then, no part of a report that has records reaches the cluster.
+    loses_reports_until: Moment,
     /// When the last run of the plugin reads the node file.
     plugin_starts: Moment,
     machine_id: String,

@@ -46,7 +46,7 @@ pub(super) fn start(node: &Node, places: usize) {
     if aborts_are_enough(node) {
         node.add_place(leave_twice(node.clone()));
     }
-    if plan.splits_claims() {
+    if plan.disputes_claims() {
         node.add_place(meet_skipped_node(node.clone(), places));
     }
     if let Some(disaster) = plan.disaster {

@@ -20,12 +20,11 @@ pub(super) const IMPATIENT: Duration = Duration::from_micros(10);
 
 const ABORTED: &str = "claim: the agent aborts an ADD whose answer is lost";
 const OUTDATED: &str = "claim: the plugin refuses an earlier address from old volumes";
-const INCOMPLETE: &str = "claim: the plugin refuses to print only some addresses";
 const IN_USE: &str = "claim: its next pod is refused while the last one runs";
 const POSTPONED: &str = "claim: a release waits until its pod has stopped";
 const ABANDONED: &str = "claim: a release is dropped because DRANET has left";
 /// What a campaign must have seen of these calls.
-pub(crate) const STEPS: [&str; 6] = [ABORTED, OUTDATED, INCOMPLETE, IN_USE, POSTPONED, ABANDONED];
+pub(crate) const STEPS: [&str; 5] = [ABORTED, OUTDATED, IN_USE, POSTPONED, ABANDONED];
 
 /// `GetProfileConfig`. Returns the addresses if they come within `patience`.
 pub(super) async fn prepare(
@@ -56,7 +55,6 @@ pub(super) async fn answer(
         match &answer {
             Ok(_) if own.files().has_spooled(&claim) => own.note(ABORTED),
             Err(failure) if failure.message.contains(LOST_DATA) => own.note(OUTDATED),
-            Err(failure) if failure.message.contains("only some") => own.note(INCOMPLETE),
             Err(failure) if failure.message.contains("an earlier pod") => own.note(IN_USE),
             _ => {}
         }

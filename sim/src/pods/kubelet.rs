@@ -15,6 +15,7 @@ use rand::Rng;
 use super::networks::{Network, Pod};
 use super::{NETWORK, blue};
 use crate::event::Attachment;
+use crate::faults::FaultKind;
 use crate::node::Node;
 use crate::node::plugin::CniCall;
 use crate::runtime::world::{self, chance, pause};
@@ -31,10 +32,15 @@ const CHAINED_FAILS: u32 = 10;
 pub(super) const DEL_DROPPED: u32 = 15;
 /// Percentage that decides, drawn twice, whether an ADD is repeated while its pod runs.
 const REPEATED: u32 = 15;
+/// Percentage that decides the same after the pod's node was renamed.
+const REPEATED_AFTER_RENAME: u32 = 30;
 /// Percentage of pods whose runtime passes no pod uid.
 const NO_UID: u32 = 20;
 /// Percentage of pods that run until the end of the load.
 const STAYS: u32 = 25;
+
+/// A campaign must have seen this step.
+pub(crate) const RETRIED_AFTER_RENAME: &str = "ADD: refused after a rename, until the next report";
 
 /// What happens to the interface of a running pod.
 #[derive(Clone, Copy)]
@@ -149,15 +155,43 @@ async fn pod(node: &Node, name: &str) {
     let uid = if chance(NO_UID) { String::new() } else { format!("uid-{name}") };
     let pod = Pod { names: v1::Pod { uid, ..v1::Pod::default() }, ..Pod::default() };
     let Some(attachment) = set_up(node, &pod).await else { return };
-    let stays = chance(STAYS);
+    let recorded = || node.files().record(&attachment).map(|it| it.addresses);
+    let (stays, first) = (chance(STAYS), recorded());
     let until = world::now() + world::rng(|rng| rng.random_range(10_000_000..1_500_000_000));
     while !node.is_winding_down() && (stays || world::now() < until) {
         pause(5, 100).await;
         if chance(REPEATED) && chance(REPEATED) {
             add(node, &attachment, &pod).await;
+        } else if attachment.node != node.name() && chance(REPEATED_AFTER_RENAME) {
+            repeat_after_rename(node, &attachment, &pod).await;
+            // The judges take the two names for two attachments.
+            let has_changed = first.clone().zip(recorded()).is_some_and(|(old, new)| old != new);
+            assert!(
+                !has_changed || may_lose_records(node),
+                "G3: {} has got other addresses after its node was renamed",
+                attachment.container
+            );
         }
     }
     tear_down(node, &attachment).await;
+}
+
+/// Repeats the ADD of a pod that is older than its node's name. A refusal says to retry after the next report.
+async fn repeat_after_rename(node: &Node, attachment: &Attachment, pod: &Pod) {
+    if node.add(attachment, pod.call(node)).await != Err("NODE_RENAMED") {
+        return;
+    }
+    let refused = world::now();
+    wait_until(node, || node.has_reported(refused)).await;
+    if node.has_reported(refused) && node.add(attachment, pod.call(node)).await.is_ok() {
+        node.note(RETRIED_AFTER_RENAME);
+    }
+}
+
+/// Whether the plan has faults after which only the cluster knows a pod, under its node's earlier name. That is a known limit.
+fn may_lose_records(node: &Node) -> bool {
+    let plan = node.cluster().plan();
+    !plan.meets_limits && (plan.has(FaultKind::NodeFiles) || plan.has(FaultKind::NodeInThePast))
 }
 
 /// Waits while a pod runs: for a while, or if it `stays`, until its node winds down.

@@ -68,7 +68,9 @@ impl Pod {
     fn pools(&self, node: &Node) -> Vec<String> {
         let of_plan = node.cluster().pools().iter().map(ToString::to_string);
         match self.network {
-            Network::Storage if node.cluster().plan().splits_claims() => of_plan.take(1).collect(),
+            Network::Storage if node.cluster().plan().disputes_claims() => {
+                of_plan.take(1).collect()
+            }
             Network::Storage => of_plan.collect(),
             Network::Blue => vec![whereabouts::CIDR.to_owned()],
             Network::Racks => self.slots.clone(),

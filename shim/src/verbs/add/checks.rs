@@ -1,0 +1,78 @@
+//! Where the node's ledger knows better than the cluster, an ADD fails.
+
+use std::time::Duration;
+
+use quorate_bugs::planted;
+use quorate_netconf::cni::Failure;
+use quorate_proto::v1;
+
+use super::Call;
+use crate::attachment::Stamp;
+use crate::clock::{Instant, sleep};
+use crate::ledger::Record;
+use crate::session::Session;
+use crate::{failure, owner, rewind, users};
+
+/// How long a DEL may take between its release and the removal of its ledger record.
+const DEL_ENDS_WITHIN: Duration = Duration::from_millis(200);
+
+impl Call {
+    /// Fails while the cluster lacks an attachment that has moved to the node's new name: a repeated ADD would get other
+    /// addresses. This comes before the ADD, because its abort would make the agent's report look outdated.
+    pub(super) async fn check_rename(&self, session: &mut Session) -> Result<(), Failure> {
+        planted!(RepeatsAddAfterRename => return Ok(()));
+        if !owner::is_renamed(&session.dir, &self.attachment, &session.boot_id) {
+            return Ok(());
+        }
+        let held = rewind::held(session, &self.attachment, self.deadline).await;
+        if held.map_err(|error| self.call_failure(session, &error))?.is_some() {
+            return Ok(());
+        }
+        let remedy = "retry after the next report of the node's agent";
+        let text = "the cluster does not know this container under the node's new name yet";
+        Err(failure::of_node("NODE_RENAMED", &self.pools, remedy, &text))
+    }
+
+    /// Fails if a claim would get addresses that it has released since, or any attachment only some of its addresses. The
+    /// record stays then: the agent's next report starts a recovery with it, or shows the duplicate.
+    pub(super) fn check_with_ledger(
+        &self,
+        earlier: &Record,
+        boot_id: &str,
+        allocation: &v1::Allocation,
+    ) -> Result<(), Failure> {
+        if self.is_claim() && earlier.supersedes(allocation, boot_id) {
+            let remedy = "read \"Problems with claims\" in the manual";
+            return Err(failure::of_node("RECOVERING", &self.pools, remedy, &failure::LOST_DATA));
+        }
+        if earlier.has_more_than(allocation, self.addressing.slots.len()) {
+            let text =
+                "after a loss of data, the cluster has only some of this interface's addresses";
+            return Err(failure::of_node("ADDRESS_TAKEN", &self.pools, "delete the pod", &text));
+        }
+        Ok(())
+    }
+
+    /// Fails if another pod of this node uses an address that the cluster has just assigned, as after a forced release.
+    pub(super) async fn check_unused(
+        &self,
+        session: &Session,
+        allocation: &v1::Allocation,
+    ) -> Result<(), Failure> {
+        let new = Record::of(allocation.clone(), Stamp { epoch: 0, boot_ns: 0 }, String::new());
+        let given_up = self.deadline.min(Instant::now() + DEL_ENDS_WITHIN);
+        while let Some((other, address)) = users::other_than(&session.dir, &new) {
+            if Instant::now() >= given_up {
+                let Record { pod_namespace, pod_name, attachment, .. } = other;
+                let text = format!(
+                    "the cluster has assigned {address}, but container {} of pod {pod_namespace}/{pod_name} on this node uses it",
+                    attachment.container_id
+                );
+                let remedy = "the node's agent reports that, and the ADD is retried";
+                return Err(failure::of_node(failure::ADDRESS_IN_USE, &self.pools, remedy, &text));
+            }
+            sleep(DEL_ENDS_WITHIN / 10).await;
+        }
+        Ok(())
+    }
+}
