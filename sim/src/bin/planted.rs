@@ -1,12 +1,14 @@
 //! `quorate-sim-planted`: the simulation with planted bugs, each of which it must find.
 //!
 //! Without `QUORATE_PLANTED_BUG` it looks for all of them, one after the other. Each gets a process of its own, since
-//! a planted bug cannot be removed from a running process.
+//! a planted bug cannot be removed from a running process. A seed that finds a bug must pass without it.
 
 use std::io::Write;
 use std::process::{Command, ExitCode, Stdio};
 
 use quorate_bugs::Bug;
+use quorate_sim::plan::Plan;
+use quorate_sim::run;
 
 /// Names the bug of this process.
 const VARIABLE: &str = "QUORATE_PLANTED_BUG";
@@ -68,9 +70,17 @@ fn find(bug: Bug) -> Result<String, String> {
     command.env(VARIABLE, bug.name()).stderr(Stdio::null());
     let ran = command.output().map_err(|error| error.to_string())?;
     let output = String::from_utf8_lossy(&ran.stdout).into_owned();
-    let line_with = |part: &str| output.lines().find(|line| line.contains(part));
-    let finding = line_with(": FAILED, ").unwrap_or("no seed failed");
-    let runs = line_with(" runs in ").unwrap_or_default();
-    let text = format!("{finding}\n{:<28} {runs}", "");
-    if ran.status.code() == Some(FOUND) { Ok(text) } else { Err(text) }
+    let mut failed = output.lines().filter(|line| line.contains(": FAILED, "));
+    let finding = failed.find(|line| !line.contains(": FAILED, aborted: "));
+    let runs = output.lines().find(|line| line.contains(" runs in ")).unwrap_or_default();
+    let text = format!("{}\n{:<28} {runs}", finding.unwrap_or("no seed broke a guarantee"), "");
+    let seed = finding.and_then(|line| line.strip_prefix("seed ")?.split_once(':')?.0.parse().ok());
+    let Some(seed) = seed.filter(|_| ran.status.code() == Some(FOUND)) else { return Err(text) };
+    // This process has no bug.
+    match run::run(&Plan::draw(seed)).failure() {
+        None => Ok(text),
+        Some((kind, message)) => Err(format!(
+            "seed {seed} also fails without the bug, {kind}: {message}. See it with: make sim SEED={seed}"
+        )),
+    }
 }
