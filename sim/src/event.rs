@@ -68,6 +68,20 @@ pub enum RunEvent {
         /// Owner of the addresses.
         attachment: Attachment,
     },
+    /// A running pod has repeated its ADD after its node was renamed. The calls do not show that: they have two attachments.
+    RepeatedAfterRename {
+        /// Its interface, under the node's earlier name.
+        attachment: Attachment,
+        /// What the plugin has printed.
+        addresses: BTreeSet<IpAddr>,
+    },
+    /// Such an ADD has failed with `NODE_RENAMED` again, although it has waited for a report, as the error advises.
+    RefusedAfterReport {
+        /// The interface, under the node's earlier name.
+        attachment: Attachment,
+        /// When it was first refused.
+        since: Moment,
+    },
     /// The answer to the ADD of a launcher pod names addresses that it keeps for its guest.
     LauncherKeeps {
         /// Its interface.
@@ -184,6 +198,11 @@ pub enum RunEvent {
         name: String,
         /// What happens, for people and for coverage.
         step: &'static str,
+    },
+    /// The operator has the backup, or the copies of all volumes, from which the next cluster will start.
+    StateSaved {
+        /// When the operator began to make them.
+        began: Moment,
     },
     /// All replicas have ended, and the next cluster will begin with a recovery.
     OutageBegan {

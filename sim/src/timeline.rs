@@ -99,17 +99,20 @@ fn describe<'a>(
             (by, format!("#{call} {verb}: {}", result(answer)))
         }
         RunEvent::InterfaceUp { attachment, addresses } => {
-            (&attachment.node, format!("{} is up with {addresses:?}", short(attachment)))
+            at_interface(attachment, &format!("is up with {addresses:?}"))
         }
-        RunEvent::InterfaceDown { attachment } => {
-            (&attachment.node, format!("{} is down", short(attachment)))
+        RunEvent::InterfaceDown { attachment } => at_interface(attachment, "is down"),
+        RunEvent::ForeignUp { attachment, address, .. } => {
+            at_interface(attachment, &format!("is up with {address} from whereabouts"))
         }
-        RunEvent::ForeignUp { attachment, address, .. } => (
-            &attachment.node,
-            format!("{} is up with {address} from whereabouts", short(attachment)),
-        ),
+        RunEvent::RepeatedAfterRename { attachment, addresses } => {
+            at_interface(attachment, &format!("repeats its ADD, and gets {addresses:?}"))
+        }
+        RunEvent::RefusedAfterReport { attachment, .. } => {
+            at_interface(attachment, "is refused again")
+        }
         RunEvent::LauncherKeeps { attachment, addresses } => {
-            (&attachment.node, format!("{} keeps {addresses:?}", short(attachment)))
+            at_interface(attachment, &format!("keeps {addresses:?}"))
         }
         RunEvent::RangeDefined(pool) => ("== PHASE", format!("ADDs can name {}", pool.name)),
         RunEvent::DefinitionChanged => ("** FAULT", "somebody changes the definition".to_owned()),
@@ -144,6 +147,7 @@ fn describe<'a>(
         }
         RunEvent::AssignedOnBridge(address) => ("leader", format!("assigns {address} on a bridge")),
         RunEvent::PodUses { pod, address } => (pod, format!("uses {address:?}")),
+        RunEvent::StateSaved { .. } => ("operator", "has saved the state".to_owned()),
         RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {
             ("** FAULT", "all disks are lost, or go back to old copies".to_owned())
@@ -155,6 +159,11 @@ fn describe<'a>(
         }
         RunEvent::ReplicaHolds(holding) => (&holding.replica, replica(holding)),
     }
+}
+
+/// What happens to an interface, with its node.
+fn at_interface<'a>(attachment: &'a Attachment, what: &str) -> (&'a str, String) {
+    (&attachment.node, format!("{} {what}", short(attachment)))
 }
 
 fn fault(kind: &str, stage: FaultStage, detail: &str) -> String {

@@ -73,12 +73,16 @@ impl Cluster {
             Disaster::Initialized => None,
             Disaster::Restored { backup_ms } => {
                 world::sleep(Duration::from_millis(backup_ms)).await;
-                self.take_backup().await.map(Saved::Backup)
+                let began = world::now();
+                let file = self.take_backup().await?;
+                self.record(RunEvent::StateSaved { began });
+                Some(Saved::Backup(file))
             }
             Disaster::OldVolumes { copy_ms } => {
                 world::sleep(Duration::from_millis(copy_ms)).await;
                 for _ in 0..TRIES {
                     if self.lock_membership().is_some() {
+                        self.record(RunEvent::StateSaved { began: world::now() });
                         let all = self.0.seats.iter().map(|seat| seat.disk.snapshot());
                         return Some(Saved::Volumes(all.collect()));
                     }

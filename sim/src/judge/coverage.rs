@@ -110,6 +110,8 @@ impl Coverage {
             rounds::GUARDED,
             members::SNAPSHOT_INTERRUPTED,
             LATE_LISTING,
+            kubelet::RETRIED_WITH_NEW_LEADER,
+            kubelet::RETRIED_AFTER_LOSS,
             FaultKind::NodeReplaced.name(),
         ];
         optional.contains(&name) || Coverage::default().missing().iter().any(|it| it == name)

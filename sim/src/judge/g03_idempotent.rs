@@ -10,15 +10,31 @@ use crate::event::{Action, Answer, Event, RunEvent};
 /// with a higher epoch.
 const STALE_EPOCH: &str = "STALE_EPOCH";
 
-/// Finds DELs that are refused.
+/// Finds DELs that are refused, and ADDs after a rename that get other addresses or stay refused.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
-    let RunEvent::CallEnded { call, answer: Answer::Refused { reason } } = &event.kind else {
-        return Vec::new();
-    };
-    match history.calls.get(call).map(|call| &call.action) {
-        Some(Action::Del { attachment, .. }) if reason != STALE_EPOCH => {
-            let message = format!("the DEL of {} was refused with {reason}", name(attachment));
-            vec![Finding { guarantee: "G3", at: event.at, calls: vec![*call], message }]
+    let finding = |calls, message| vec![Finding { guarantee: "G3", at: event.at, calls, message }];
+    match &event.kind {
+        RunEvent::CallEnded { call, answer: Answer::Refused { reason } } => {
+            match history.calls.get(call).map(|call| &call.action) {
+                Some(Action::Del { attachment, .. }) if reason != STALE_EPOCH => finding(
+                    vec![*call],
+                    format!("the DEL of {} was refused with {reason}", name(attachment)),
+                ),
+                _ => Vec::new(),
+            }
+        }
+        RunEvent::RepeatedAfterRename { attachment, addresses }
+            if history.up.get(attachment).is_some_and(|(_, has)| has != addresses) =>
+        {
+            let message =
+                format!("{} has got other addresses after its node was renamed", name(attachment));
+            finding(history.adds_of(attachment).map(|call| call.id).collect(), message)
+        }
+        // A loss of data can have taken that report.
+        RunEvent::RefusedAfterReport { attachment, since } if history.cluster_began < *since => {
+            let message =
+                format!("{} is still refused after its node has reported", name(attachment));
+            finding(Vec::new(), message)
         }
         _ => Vec::new(),
     }

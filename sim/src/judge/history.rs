@@ -1,6 +1,8 @@
 //! What the checks know of a run: calls with their answers, interfaces, pools and replicas. It judges nothing.
 
 mod launchers;
+mod loss;
+mod returns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,7 +14,6 @@ use crate::event::{
     Action, Answer, Attachment, CallId, Event, FaultStage, HandoverStep, Identity, LeaderState,
     Moment, Pool, RangeService, ReplicaChange, ReplicaState, Revision, RunEvent, Stamp,
 };
-use crate::node::RENAMED;
 
 /// A call, with its answer if it has one.
 #[derive(Clone, Debug)]
@@ -120,6 +121,8 @@ pub(super) struct RunHistory {
     pub dead: BTreeSet<String>,
     /// The network has duplicated requests: one copy may be refused and the other one carried out.
     pub duplicated: bool,
+    /// When the backup or the copy of all volumes began, and when it ended.
+    saved: Option<(Moment, Moment)>,
     /// When this cluster began: at 0, or when the previous one lost all disks.
     pub cluster_began: Moment,
     pub now: Moment,
@@ -168,6 +171,7 @@ impl RunHistory {
             RunEvent::AddressesListed { began, of_guests, of_others, .. } => {
                 self.find_launchers(*began, &(of_guests - of_others));
             }
+            RunEvent::StateSaved { began } => self.saved = Some((*began, event.at)),
             RunEvent::OutageBegan { of_others } => self.outage_begins(of_others),
             RunEvent::RangeDefined(pool) => self.pools.push(pool.clone()),
             RunEvent::DefinitionChanged => self.range.is_disturbed = true,
@@ -200,6 +204,8 @@ impl RunHistory {
             | RunEvent::SuccessorReports
             | RunEvent::DeletedNodeHeard { .. }
             | RunEvent::DeletedNodeRetired { .. }
+            | RunEvent::RepeatedAfterRename { .. }
+            | RunEvent::RefusedAfterReport { .. }
             | RunEvent::PodUses { .. }
             | RunEvent::Careless(_)
             | RunEvent::AnsweredFromThePast { .. }
@@ -210,12 +216,6 @@ impl RunHistory {
         // The range was given back.
         let running = &self.range.running;
         self.guests.forget(|pod| running.get(pod).is_some_and(|one| one.known.is_none()));
-    }
-
-    fn outage_begins(&mut self, of_others: &BTreeSet<IpAddr>) {
-        let others = self.running().filter(|(pod, _)| self.vm_of(pod).is_none());
-        let all = others.map(|(_, address)| address).chain(of_others.iter().copied());
-        self.outage = Some(Outage::new(all.collect()));
     }
 
     fn vm_of(&self, pod: &Attachment) -> Option<String> {
@@ -259,126 +259,12 @@ impl RunHistory {
         self.were_up.entry(attachment.clone()).or_default().push((since, at));
     }
 
-    /// The pod still counts as running.
-    fn pod_ends_in_outage(&mut self, pod: &Attachment) {
-        let Some(vm) = self.vm_of(pod) else { return };
-        let goes_on = self.running().any(|(other, _)| self.may_share(pod, other));
-        let Some(outage) = &mut self.outage else { return };
-        if !goes_on {
-            outage.vm_stops(&vm);
-        } else if self.range.running.contains_key(pod) {
-            outage.launcher_ends(&vm, self.guests.ledger_of(&vm, pod));
-        }
-    }
-
-    /// Before the first listing after a recovery is judged: the launcher pods that the recovery had to know own what the
-    /// ended ones have left.
-    pub(super) fn end_outage(&mut self, listed: Moment) {
-        let is_over = self.recovered.is_some_and(|(_, at)| at <= listed);
-        let Some(outage) = self.outage.take_if(|_| is_over && self.last_recovering > 0) else {
-            return;
-        };
-        for (pod, sandbox) in &self.range.running {
-            if let Some(vm) = self.vm_of(pod)
-                && sandbox.known.is_some_and(|at| at <= self.last_recovering)
-            {
-                outage.passed_to(&vm).for_each(|it| self.guests.launcher_inherits((&vm, pod), it));
-            }
-        }
-    }
-
-    /// Has the cluster lost no data, or had it recovered before that time?
-    pub(super) fn is_whole_since(&self, time: Moment) -> bool {
-        self.cluster_began == 0 || self.recovered.is_some_and(|(_, at)| at <= time)
-    }
-
-    /// Was a recovery seen that had not ended before that time? Old disks can be noticed long after their start.
-    pub(super) fn was_recovering_since(&self, time: Moment) -> bool {
-        self.is_recovering || self.recovered.is_some_and(|(_, at)| at > time)
-    }
-
-    /// Splits the history when a cluster loses all disks. Returns the part of the lost cluster. Nodes, containers and
-    /// calls go on under the next cluster, whose revisions start again at 0.
-    pub(super) fn end_of_cluster(&mut self) -> RunHistory {
-        let mut calls = self.calls.clone();
-        for call in calls.values_mut() {
-            call.known_before = Revision::default();
-        }
-        let open = |ids: &Vec<CallId>| -> Vec<CallId> {
-            ids.iter().copied().filter(|id| calls[id].ended.is_none()).collect()
-        };
-        self.range.cluster_is_lost();
-        self.guests.cluster_is_lost();
-        let replugged = self.replugged.iter().filter(|pod| self.up.contains_key(pod));
-        for vm in replugged.filter_map(|pod| self.vm_of(pod)).collect::<Vec<_>>() {
-            self.guests.backup_may_keep(&vm);
-        }
-        let of_dead = self.adds.keys().filter(|pod| self.dead.contains(&pod.node));
-        // Nothing shows that a claim without a pod has ended, so its agent reports what the backup has for it.
-        let podless = self.adds.keys().filter(|it| it.is_claim() && !self.pods.contains_key(it));
-        let returning = of_dead.chain(podless).flat_map(|pod| self.addresses_given_to(pod));
-        self.guests.others_may_keep(&returning.collect());
-        let next = RunHistory {
-            range: self.range.clone(),
-            guests: self.guests.clone(),
-            outage: self.outage.take(),
-            was_older: self.was_older,
-            had_waiting_claims: self.had_waiting_claims,
-            kept: self.kept.clone(),
-            replugged: self.replugged.clone(),
-            nameless: self.nameless.clone(),
-            adds: self.adds.clone(),
-            releases: self.releases.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
-            retirements: self.retirements.iter().map(|(of, ids)| (of.clone(), open(ids))).collect(),
-            sandboxes: self.sandboxes.clone(),
-            pods: self.pods.clone(),
-            identities: self.identities.clone(),
-            up: self.up.clone(),
-            survivors: self.up.iter().map(|(who, (_, has))| (who.clone(), has.clone())).collect(),
-            of_claims: self.addresses_of_claims(),
-            users: self.users.clone(),
-            were_up: self.were_up.clone(),
-            pools: self.pools.clone(),
-            replicas: self.replicas.clone(),
-            dead: self.dead.clone(),
-            duplicated: self.duplicated,
-            cluster_began: self.now,
-            now: self.now,
-            calls,
-            ..RunHistory::default()
-        };
-        std::mem::replace(self, next)
-    }
-
-    fn addresses_of_claims(&self) -> BTreeMap<Attachment, BTreeSet<IpAddr>> {
-        let claims = self.adds.keys().filter(|owner| owner.is_claim());
-        claims.map(|claim| (claim.clone(), self.addresses_given_to(claim))).collect()
-    }
-
     pub(super) fn addresses_given_to(&self, attachment: &Attachment) -> BTreeSet<IpAddr> {
         let given = |call: &Call| match call.answer() {
             Some(Answer::Allocated { addresses, .. }) => addresses.clone(),
             _ => Vec::new(),
         };
         self.adds_of(attachment).flat_map(given).collect()
-    }
-
-    /// Notes the releases that a report can undo.
-    fn note_if_undoable(&mut self, by: &str, action: &Action) {
-        match action {
-            Action::Collect { victims, .. } if by == "operator" => {
-                for (victim, _) in victims {
-                    self.guests.report_may_take(self.addresses_given_to(victim), self.now);
-                    self.released_by_operator.insert(victim.clone());
-                }
-            }
-            Action::Del { attachment, .. }
-                if by.strip_suffix(RENAMED) == Some(&attachment.node) =>
-            {
-                self.ended_under_earlier_name.insert(attachment.clone());
-            }
-            _ => {}
-        }
     }
 
     fn begin(&mut self, id: CallId, action: &Action, at: Moment, within: Moment) {
@@ -538,32 +424,6 @@ impl RunHistory {
             self.may_share(other, attachment)
                 || self.pods_of(other).any(|pod| self.pods_of(attachment).any(|own| own == pod))
         })
-    }
-
-    /// May a listing show both as owners of one address? A report adds its owner beside any other.
-    pub(super) fn may_be_listed_together(&self, one: &Attachment, other: &Attachment) -> bool {
-        self.may_share(one, other)
-            || one != other && (self.may_return(one) || self.may_return(other))
-    }
-
-    /// May it become an owner without an ADD: by a backup, or by a report after an operator has released it or its node was renamed?
-    pub(super) fn may_return(&self, attachment: &Attachment) -> bool {
-        self.is_of_lost_cluster(attachment)
-            || self.released_by_operator.contains(attachment)
-            || self.under_earlier_name(attachment).is_some()
-    }
-
-    /// The same attachment under the name that its node had at its first ADD, if that was another one.
-    pub(super) fn under_earlier_name(&self, attachment: &Attachment) -> Option<&Attachment> {
-        let node = attachment.node.strip_suffix(RENAMED)?.to_owned();
-        self.adds
-            .get_key_value(&Attachment { node, ..attachment.clone() })
-            .map(|(earlier, _)| earlier)
-    }
-
-    /// Did its first ADD begin before all disks were lost?
-    pub(super) fn is_of_lost_cluster(&self, attachment: &Attachment) -> bool {
-        self.adds_of(attachment).next().is_some_and(|add| add.began < self.cluster_began)
     }
 
     /// Is it a launcher pod in a network with `liveMigration`?

@@ -56,15 +56,29 @@ impl Node {
 
     /// Deletes some of epoch, spool and ledger, chosen by `pick`.
     pub fn lose_files(&self, pick: u64) -> bool {
+        if pick & 4 == 0 {
+            self.note_loss_of_ledger();
+        }
         let all = [(1, "state/epoch"), (2, "state/spool"), (4, "state/ledger")];
         all.into_iter().filter(|(bit, name)| pick & bit == 0 && self.files().remove(name)).count()
             > 0
+    }
+
+    fn note_loss_of_ledger(&self) {
+        let lost = self.files().ledger().into_iter().map(|record| record.attachment.container_id);
+        self.state().lost_records.extend(lost);
+    }
+
+    /// Whether a fault has deleted the ledger while it had this attachment.
+    pub(crate) fn has_lost_record_of(&self, attachment: &Attachment) -> bool {
+        self.state().lost_records.contains(&attachment.container)
     }
 
     /// Deletes the whole state folder while pods run. The agent notices that its mount is gone, and restarts. The fault lasts
     /// until the agent has written the ledger again: a claim is lost for good if the cluster loses it meanwhile. That takes
     /// until its pod runs, so no guarantee covers the claims of pods without a sandbox.
     pub async fn lose_state_folder(&self) -> bool {
+        self.note_loss_of_ledger();
         let is_lost = self.files().remove("state");
         self.restart_agent().await;
         let plan = self.cluster().plan();

@@ -65,6 +65,8 @@ struct State {
     earlier_names: Vec<String>,
     /// Until then, no part of a report that has records reaches the cluster.
     loses_reports_until: Moment,
+    /// The containers whose ledger records a fault has deleted.
+    lost_records: BTreeSet<String>,
     /// When the last run of the plugin reads the node file.
     plugin_starts: Moment,
     machine_id: String,

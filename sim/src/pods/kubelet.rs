@@ -14,8 +14,7 @@ use rand::Rng;
 
 use super::networks::{Network, Pod};
 use super::{NETWORK, blue};
-use crate::event::Attachment;
-use crate::faults::FaultKind;
+use crate::event::{Attachment, RunEvent};
 use crate::node::Node;
 use crate::node::plugin::CniCall;
 use crate::runtime::world::{self, chance, pause};
@@ -39,8 +38,14 @@ const NO_UID: u32 = 20;
 /// Percentage of pods that run until the end of the load.
 const STAYS: u32 = 25;
 
+const NODE_RENAMED: &str = "NODE_RENAMED";
+
 /// A campaign must have seen this step.
 pub(crate) const RETRIED_AFTER_RENAME: &str = "ADD: refused after a rename, until the next report";
+/// The same with other faults. These are too rare for a campaign, so saved plans reach them.
+pub(crate) const RETRIED_WITH_NEW_LEADER: &str =
+    "ADD: refused after a rename, and another leader answers the next";
+pub(crate) const RETRIED_AFTER_LOSS: &str = "ADD: refused after a rename and a loss of data";
 
 /// What happens to the interface of a running pod.
 #[derive(Clone, Copy)]
@@ -155,43 +160,58 @@ async fn pod(node: &Node, name: &str) {
     let uid = if chance(NO_UID) { String::new() } else { format!("uid-{name}") };
     let pod = Pod { names: v1::Pod { uid, ..v1::Pod::default() }, ..Pod::default() };
     let Some(attachment) = set_up(node, &pod).await else { return };
-    let recorded = || node.files().record(&attachment).map(|it| it.addresses);
-    let (stays, first) = (chance(STAYS), recorded());
+    let stays = chance(STAYS);
     let until = world::now() + world::rng(|rng| rng.random_range(10_000_000..1_500_000_000));
     while !node.is_winding_down() && (stays || world::now() < until) {
         pause(5, 100).await;
         if chance(REPEATED) && chance(REPEATED) {
-            add(node, &attachment, &pod).await;
+            show_if_renamed(node, &attachment, add(node, &attachment, &pod).await);
         } else if attachment.node != node.name() && chance(REPEATED_AFTER_RENAME) {
-            repeat_after_rename(node, &attachment, &pod).await;
-            // The judges take the two names for two attachments.
-            let has_changed = first.clone().zip(recorded()).is_some_and(|(old, new)| old != new);
-            assert!(
-                !has_changed || may_lose_records(node),
-                "G3: {} has got other addresses after its node was renamed",
-                attachment.container
-            );
+            let printed = repeat_after_rename(node, &attachment, &pod).await;
+            show_if_renamed(node, &attachment, printed);
         }
     }
     tear_down(node, &attachment).await;
 }
 
 /// Repeats the ADD of a pod that is older than its node's name. A refusal says to retry after the next report.
-async fn repeat_after_rename(node: &Node, attachment: &Attachment, pod: &Pod) {
-    if node.add(attachment, pod.call(node)).await != Err("NODE_RENAMED") {
-        return;
+async fn repeat_after_rename(
+    node: &Node,
+    attachment: &Attachment,
+    pod: &Pod,
+) -> Option<BTreeSet<IpAddr>> {
+    let first = node.add(attachment, pod.call(node)).await;
+    if first != Err(NODE_RENAMED) {
+        return first.ok();
     }
-    let refused = world::now();
-    wait_until(node, || node.has_reported(refused)).await;
-    if node.has_reported(refused) && node.add(attachment, pod.call(node)).await.is_ok() {
+    let (since, name, leader) = (world::now(), node.name(), node.cluster().leader());
+    wait_until(node, || node.has_reported(since)).await;
+    if !node.has_reported(since) {
+        return None;
+    }
+    let second = node.add(attachment, pod.call(node)).await;
+    if second.is_ok() {
         node.note(RETRIED_AFTER_RENAME);
+        if node.cluster().has_lost_disks() {
+            node.note(RETRIED_AFTER_LOSS);
+        } else if leader.zip(node.cluster().leader()).is_some_and(|(old, new)| old != new) {
+            node.note(RETRIED_WITH_NEW_LEADER);
+        }
+    } else if second == Err(NODE_RENAMED) && node.name() == name {
+        node.record(RunEvent::RefusedAfterReport { attachment: attachment.clone(), since });
     }
+    second.ok()
 }
 
-/// Whether the plan has faults after which only the cluster knows a pod, under its node's earlier name. That is a known limit.
-fn may_lose_records(node: &Node) -> bool {
-    let plan = node.cluster().plan();
-    !plan.meets_limits && (plan.has(FaultKind::NodeFiles) || plan.has(FaultKind::NodeInThePast))
+/// Shows the judges what a repeated ADD has printed, if the node has another name by now. If the pod's record was lost, only
+/// the cluster knows the pod, under the earlier name. That is a known limit.
+fn show_if_renamed(node: &Node, attachment: &Attachment, printed: Option<BTreeSet<IpAddr>>) {
+    if let Some(addresses) = printed
+        && attachment.node != node.name()
+        && (node.cluster().plan().meets_limits || !node.has_lost_record_of(attachment))
+    {
+        node.record(RunEvent::RepeatedAfterRename { attachment: attachment.clone(), addresses });
+    }
 }
 
 /// Waits while a pod runs: for a while, or if it `stays`, until its node winds down.

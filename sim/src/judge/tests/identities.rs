@@ -116,6 +116,34 @@ fn a_backup_can_take_a_spare_address_for_another_machine_but_not_that_of_a_guest
 }
 
 #[test]
+fn a_claim_without_a_pod_can_take_a_spare_address_only_if_the_saved_state_has_it() {
+    let (web, claim) = (Identity::Vm("web".into()), container("claim-a"));
+    let is_protected = |saved_after: usize| {
+        let mut run = ScriptedRun::new();
+        run.leader_holds(3, RangeService::Unserved, false);
+        for step in 0..3 {
+            match step {
+                1 => run.add(&claim, 1, 101, 3, true),
+                2 => run.del(&claim, 2, &[101], 4),
+                _ => {}
+            }
+            if step == saved_after {
+                run.record(RunEvent::StateSaved { began: run.now + 1 });
+            }
+        }
+        start_in(&mut run, ("c", &web), false, 102, 6);
+        start_in(&mut run, ("d", &web), false, 101, 7);
+        start_in(&mut run, ("e", &web), false, 103, 8);
+        run.down(&container("d"));
+        run.record(RunEvent::AllDisksLost);
+        run.leader_holds(3, RangeService::Unserved, false);
+        run.up(&container("f"), &[101]);
+        run.findings().iter().any(|one| one.guarantee == "G14")
+    };
+    assert_eq!([0, 1, 2].map(is_protected), [true, false, true]);
+}
+
+#[test]
 fn a_guest_under_whereabouts_is_safe_while_the_cluster_knows_one_of_its_launcher_pods() {
     let look = |run: &mut ScriptedRun, of_guests: &[u8]| {
         run.record(RunEvent::RoundEnded { node: "n".to_owned(), began: run.now });

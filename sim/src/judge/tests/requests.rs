@@ -40,6 +40,35 @@ fn g3_a_repeated_add_gets_the_same_address() {
 }
 
 #[test]
+fn g3_a_pod_keeps_its_addresses_when_its_node_is_renamed() {
+    let attachment = container("a");
+    let gets = |address| {
+        let mut run = ScriptedRun::new();
+        run.add_and_up(&attachment, 5, 1, 3);
+        let (attachment, addresses) = (attachment.clone(), [ip(address)].into());
+        run.record(RunEvent::RepeatedAfterRename { attachment, addresses });
+        run
+    };
+    gets(1).is_fine();
+    gets(2).breaks("G3", "has got other addresses after its node was renamed");
+}
+
+#[test]
+fn g3_a_report_ends_the_refusal_after_a_rename_unless_the_cluster_loses_it() {
+    let refused = |loses_data: bool| {
+        let mut run = ScriptedRun::new();
+        let since = run.now;
+        if loses_data {
+            run.record(RunEvent::AllDisksLost);
+        }
+        run.record(RunEvent::RefusedAfterReport { attachment: container("a"), since });
+        run
+    };
+    refused(true).is_fine();
+    refused(false).breaks("G3", "is still refused after its node has reported");
+}
+
+#[test]
 fn g3_a_del_is_refused_only_for_a_stale_epoch() {
     let a = container("a");
     let refused = |reason: &str| {
