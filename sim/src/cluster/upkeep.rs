@@ -11,8 +11,8 @@ use rand::seq::IndexedRandom;
 
 use super::operator::{NAME, revision};
 use super::{Cluster, takeover};
-use crate::event::{Action, Answer, HandoverStep, Pool, RunEvent};
-use crate::node::Node;
+use crate::event::{Action, Answer, Attachment, HandoverStep, Pool, RunEvent};
+use crate::node::{Node, RENAMED};
 use crate::plan::Whereabouts;
 use crate::runtime::world::{self, chance, pause};
 use crate::whereabouts::{CIDR, Definition};
@@ -75,7 +75,9 @@ impl Cluster {
             if world::now() >= apply_from && chance(60) {
                 self.apply_pool().await;
             }
-            let gone = self.gone(|node, container| !node.has_netns(container)).await;
+            let gone = self
+                .gone(|node, owner| node.name() == owner.node && !node.has_netns(&owner.container))
+                .await;
             if let Some(one) = world::rng(|rng| gone.unwrap_or_default().choose(rng).cloned()) {
                 self.release_address(one).await;
             }
@@ -100,15 +102,15 @@ impl Cluster {
     }
 
     /// The addresses of the containers that are gone by this test. `None` without an answer.
-    async fn gone(&self, is_gone: impl Fn(&Node, &str) -> bool) -> Option<Vec<v1::AddressInfo>> {
+    async fn gone(
+        &self,
+        is_gone: impl Fn(&Node, &Attachment) -> bool,
+    ) -> Option<Vec<v1::AddressInfo>> {
         let (mut all, nodes) = (self.addresses("").await?, self.nodes());
         all.retain(|one| {
             let key = one.allocation.as_ref().and_then(|owner| owner.attachment.as_ref());
-            key.map(wire::from_wire).is_some_and(|owner| {
-                nodes
-                    .iter()
-                    .any(|node| node.name() == owner.node && is_gone(node, &owner.container))
-            })
+            key.map(wire::from_wire)
+                .is_some_and(|owner| nodes.iter().any(|node| is_gone(node, &owner)))
         });
         Some(all)
     }
@@ -136,14 +138,14 @@ impl Cluster {
         self.record(RunEvent::CallEnded { call, answer });
     }
 
-    /// Gives the whole range to Quorate when all pods have ended. Only what an import has recorded for a dead node is
-    /// released by hand: the agents must have released the rest.
+    /// Gives the whole range to Quorate when all pods have ended. Only what an import has recorded for a name without
+    /// an agent is released by hand: the agents must have released the rest.
     pub async fn abandon_takeover(&self) {
         if self.plan().whereabouts.is_none() {
             return;
         }
         loop {
-            let left = self.gone(|node, _| node.is_dead()).await;
+            let left = self.gone(|node, owner| has_left(node, &owner.node)).await;
             let is_import = |one: &v1::AddressInfo| {
                 one.allocation.as_ref().is_some_and(|owner| owner.origin() == v1::Origin::Imported)
             };
@@ -161,5 +163,14 @@ impl Cluster {
             }
             world::sleep(Duration::from_millis(50)).await;
         }
+    }
+}
+
+/// Whether a node has died under this name, or has given it up. A late copy of an import can come after its retirement.
+fn has_left(node: &Node, name: &str) -> bool {
+    match node.name().strip_prefix(name) {
+        Some("") => node.is_dead(),
+        Some(rest) => rest.starts_with(RENAMED),
+        None => false,
     }
 }
