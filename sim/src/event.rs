@@ -216,6 +216,11 @@ pub enum RunEvent {
         /// Its address from now on.
         address: Option<String>,
     },
+    /// In that address space, the plugin has refused an address because another pod of its node uses it.
+    AssignedInUse {
+        /// The pod to which the cluster has assigned it.
+        pod: String,
+    },
     /// Something happens on the machines of the careless operator.
     Careless(Careless),
     /// A node has got an answer with an earlier revision than one that its call had named.

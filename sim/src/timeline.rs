@@ -147,6 +147,7 @@ fn describe<'a>(
         }
         RunEvent::AssignedOnBridge(address) => ("leader", format!("assigns {address} on a bridge")),
         RunEvent::PodUses { pod, address } => (pod, format!("uses {address:?}")),
+        RunEvent::AssignedInUse { pod } => (pod, "is refused an address in use".to_owned()),
         RunEvent::StateSaved { .. } => ("operator", "has saved the state".to_owned()),
         RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
         RunEvent::AllDisksLost => {

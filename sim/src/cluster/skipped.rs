@@ -13,6 +13,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::admin_client::AdminClient;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::batch::VERSION;
+use quorate_shim::failure::ADDRESS_IN_USE;
 use serde_json::json;
 use tonic::Status;
 
@@ -280,6 +281,9 @@ impl Pod {
                 // No other pod has the address of one that has run all the time.
                 Err("ADDRESS_TAKEN") if self.is_back && self.address.is_none() => {
                     cluster.record_step(DISPUTED)
+                }
+                Err(ADDRESS_IN_USE) => {
+                    cluster.record(RunEvent::AssignedInUse { pod: self.name.clone() });
                 }
                 Err(reason) => return Err(Status::unknown(reason)),
             }

@@ -11,6 +11,11 @@ pub(super) struct Users(BTreeMap<String, String>);
 
 impl Users {
     pub(super) fn observe(&mut self, event: &Event) -> Option<Finding> {
+        // The plugin has stopped this duplicate, but could not have done so on another node.
+        if let RunEvent::AssignedInUse { pod } = &event.kind {
+            let message = format!("{pod} was assigned an address that a pod on its node uses");
+            return Some(Finding { guarantee: "G1", at: event.at, calls: Vec::new(), message });
+        }
         let RunEvent::PodUses { pod, address } = &event.kind else { return None };
         let before = self.0.remove(pod);
         let address = address.as_ref()?;

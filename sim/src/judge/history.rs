@@ -98,7 +98,7 @@ pub(super) struct RunHistory {
     /// Launcher pods whose ADD was repeated without their identity.
     pub nameless: BTreeSet<Attachment>,
     /// Those whose address an operator has released by name.
-    released_by_operator: BTreeSet<Attachment>,
+    pub released_by_operator: BTreeSet<Attachment>,
     /// Those whose DEL still had their node's earlier name. A report that was under way can store them under the new one.
     pub ended_under_earlier_name: BTreeSet<Attachment>,
     /// Periods in which interfaces were up that are down now.
@@ -207,6 +207,7 @@ impl RunHistory {
             | RunEvent::RepeatedAfterRename { .. }
             | RunEvent::RefusedAfterReport { .. }
             | RunEvent::PodUses { .. }
+            | RunEvent::AssignedInUse { .. }
             | RunEvent::Careless(_)
             | RunEvent::AnsweredFromThePast { .. }
             | RunEvent::PodOnBridge { .. }

@@ -28,6 +28,26 @@ fn g5_an_add_has_no_effect_after_a_later_del_or_abort() {
 }
 
 #[test]
+fn g5_a_report_undoes_an_operators_release_although_a_repeated_add_was_aborted() {
+    let a = container("a");
+    let released_by = |by: &str| {
+        let mut run = ScriptedRun::new();
+        let nothing = |index| Answer::Released { addresses: Vec::new(), revision: revision(index) };
+        run.add(&a, 5, 1, 3, true);
+        run.call(add(&a, "", 6), unknown());
+        run.call(abort(&a, 6), nothing(4));
+        let action = Action::Collect { node: "n".into(), victims: vec![(a.clone(), revision(3))] };
+        run.record(RunEvent::CallBegan { call: 100, by: by.into(), action, within: 1_000 * MS });
+        run.end(100, nothing(5));
+        run.list(&[], 5);
+        run.list(&[(1, &a)], 6);
+        run
+    };
+    released_by("operator").is_fine();
+    released_by("n").breaks("G5", "took effect");
+}
+
+#[test]
 fn g6_only_addresses_of_a_dead_node_wait_for_an_operator() {
     let a = container("a");
     let run = |dead: bool, retired: bool| {
