@@ -44,6 +44,10 @@ impl Node {
     }
 
     fn run(&mut self, pod: &str) -> Result<Outcome> {
+        self.run_with(pod, "")
+    }
+
+    fn run_with(&mut self, pod: &str, more_args: &str) -> Result<Outcome> {
         let namespace = Namespace::create()?;
         let netns = namespace.path();
         self.namespaces.push(namespace);
@@ -54,7 +58,8 @@ impl Node {
             attempt: 0,
         };
         self.runtime.add_for(Some(about), pod, netns.as_ref());
-        let args = &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={pod};K8S_POD_UID={pod}");
+        let args =
+            &format!("K8S_POD_NAMESPACE=shop;K8S_POD_NAME={pod};K8S_POD_UID={pod}{more_args}");
         self.worker.plugin.run(Call {
             args,
             netns: &netns,
@@ -126,10 +131,9 @@ async fn a_retirement_waits_until_a_new_leader_knows_whether_pods_run() -> Resul
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_plugin_prints_no_address_that_another_pod_of_its_node_has() -> Result<()> {
-    let cluster = Cluster::single().await?;
-    let mut node = Node::start(&cluster).await?;
+/// A node without an agent, whose plugin has just refused the address of `web` to another pod.
+async fn node_after_address_in_use(cluster: &Cluster) -> Result<Node> {
+    let mut node = Node::start(cluster).await?;
     node.worker.agent.kill()?;
     cluster.ctl_line(&format!("address release {FIRST} --owner shop/web --force"))?;
     let refused = node.run("next")?;
@@ -140,9 +144,42 @@ async fn the_plugin_prints_no_address_that_another_pod_of_its_node_has() -> Resu
         refused.stdout
     );
     assert!(allocated::addresses(cluster.client()).await?.is_empty(), "the ADD is undone");
+    Ok(node)
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_plugin_prints_the_address_of_another_pod_only_when_that_pod_is_gone() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let mut node = node_after_address_in_use(&cluster).await?;
     node.namespaces.clear();
     assert_eq!(node.run("last")?.addresses()?, [FIRST]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleting_the_pod_that_address_in_use_names_lets_the_next_pod_start() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let mut node = node_after_address_in_use(&cluster).await?;
+    let netns = &node.namespaces[0].path();
+    let del = Call { netns, ifname: "net1", ..Call::new("DEL", "web") };
+    node.worker.plugin.run(del)?.succeeded()?;
+    assert_eq!(node.run_with("last", &format!(";IP={FIRST}"))?.addresses()?, [FIRST]);
+
+    // A repeated DEL of the deleted pod does not release the address of the new one.
+    node.worker.plugin.run(del)?.succeeded()?;
+    assert!(cluster.ctl_line("address list")?.contains("shop/last"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_the_report_of_an_address_in_use_no_other_pod_gets_it() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let mut node = node_after_address_in_use(&cluster).await?;
+    node.restart_agent(&cluster).await?;
+    until_recorded(&cluster, "web").await?;
+    let refused = node.run_with("rival", &format!(";IP={FIRST}"))?;
+    assert!(refused.stdout.contains("ADDRESS_TAKEN"), "{}", refused.stdout);
+    assert_eq!(node.run("last")?.addresses()?, ["10.20.0.2"]);
     Ok(())
 }
 
