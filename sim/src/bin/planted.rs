@@ -56,8 +56,8 @@ fn find_all() -> ExitCode {
     }
     drop(writeln!(
         out,
-        "FAILED: the judge did not notice {}. A planted bug breaks a guarantee, so real bugs of this kind would be \
-         missed too. To run the simulation with one of them: {VARIABLE}=NAME make sim-planted",
+        "FAILED: no seed shows that the judge notices {}. The lines with MISSED say why. \
+         To run the simulation with one of them: {VARIABLE}=NAME make sim-planted",
         missed.join(", ")
     ));
     ExitCode::FAILURE
