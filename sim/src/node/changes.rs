@@ -56,11 +56,12 @@ impl Node {
 
     /// Deletes some of epoch, spool and ledger, chosen by `pick`.
     pub fn lose_files(&self, pick: u64) -> bool {
-        if pick & 4 == 0 {
+        let [epoch, spool, ledger] = [1, 2, 4].map(|bit| pick & bit == 0);
+        if ledger {
             self.note_loss_of_ledger();
         }
-        let all = [(1, "state/epoch"), (2, "state/spool"), (4, "state/ledger")];
-        all.into_iter().filter(|(bit, name)| pick & bit == 0 && self.files().remove(name)).count()
+        let all = [(epoch, "state/epoch"), (spool, "state/spool"), (ledger, "state/ledger")];
+        all.into_iter().filter(|(is_picked, name)| *is_picked && self.files().remove(name)).count()
             > 0
     }
 
