@@ -54,6 +54,9 @@ pub(crate) struct Plan {
     /// The plugin to measure, instead of the one beside the other binaries.
     #[arg(long, value_name = "FILE")]
     plugin: Option<PathBuf>,
+    /// The plugin of another build, to compare with at the last level.
+    #[arg(long, value_name = "FILE")]
+    before: Option<PathBuf>,
 }
 
 /// The results of `make bench-shim`.
@@ -67,6 +70,8 @@ pub(crate) struct Report {
     pub(crate) floor_host_local: Summary,
     /// The results of ADDs at each level.
     pub(crate) levels: Vec<Level>,
+    /// The median of an ADD, divided by that of the plugin in `--before`.
+    pub(crate) compared: Option<f64>,
     /// The peak memory of an ADD; `None` if GNU time is not installed.
     pub(crate) peak_rss_kib: Option<u64>,
     /// The processor time of an ADD, including the start of the process.
@@ -117,6 +122,7 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
             .as_ref()
             .map_or(Ok(Summary::default()), |peer| floor(&peer.plugin))?,
         levels: Vec::new(),
+        compared: None,
         peak_rss_kib: None,
         cpu_ms: 0.0,
         cpu_ms_host_local: None,
@@ -131,6 +137,9 @@ pub(crate) async fn run(plan: &Plan) -> Result<Report> {
         }
         taken = *level;
         report.levels.push(measure(plan.calls, taken, &ours, peer.as_ref())?);
+    }
+    if let Some(other) = &plan.before {
+        report.compared = Some(compare(plan.calls, &cluster, [&binary, other])?);
     }
     let ratio =
         report.levels.iter().find(|level| level.taken == 100).and_then(|level| level.p50_ratio);
@@ -178,6 +187,23 @@ fn measure(calls: usize, taken: usize, ours: &Plugin, peer: Option<&HostLocal>) 
     let ratio = |of: fn(&Summary) -> f64| peer.map(|_| of(&quorate) / of(&host_local));
     let (p50_ratio, p99_ratio) = (ratio(|s| s.p50_ms), ratio(|s| s.p99_ms));
     Ok(Level { taken, quorate, host_local, p50_ratio, p99_ratio })
+}
+
+/// The median ADD of one build, divided by that of another. The ratios to host-local of two runs differ too much to tell
+/// that. Each build gets a new node, and goes first in every other pair of calls.
+fn compare(calls: usize, cluster: &Cluster, binaries: [&Path; 2]) -> Result<f64> {
+    let on_new_node = |build: usize| {
+        let node = cluster.node(&format!("compared-{build}"))?;
+        node.plugin(install(binaries[build], node.folder())?, NETWORK, RANGE)
+    };
+    let plugins = [on_new_node(0)?, on_new_node(1)?];
+    let mut outcomes = [Vec::new(), Vec::new()];
+    for call in 0..calls {
+        for build in [call % 2, 1 - call % 2] {
+            outcomes[build].push(add_and_delete(&plugins[build], &format!("compared-{call}"))?);
+        }
+    }
+    Ok(timed(&outcomes[0])?.p50_ms / timed(&outcomes[1])?.p50_ms)
 }
 
 fn add_and_delete(plugin: &Plugin, container: &str) -> Result<Outcome> {
@@ -290,6 +316,9 @@ impl Report {
             let name = format!("ADD, {} taken", level.taken);
             let (p50, p99) = (ratio(level.p50_ratio), ratio(level.p99_ratio));
             text += &row([&name, &cells[0], &cells[1], &cells[2], &cells[3], &p50, &p99]);
+        }
+        if let Some(ratio) = self.compared {
+            text += &format!("an ADD, p50 as a multiple of the other build's: {ratio:.3}\n");
         }
         let peer = self.cpu_ms_host_local.map_or("-".to_owned(), ms);
         text += &format!("processor time an ADD: {} ms, host-local {peer} ms\n", ms(self.cpu_ms));

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use quorate_testbed::binaries::Binaries;
 use serde_json::{Value, json};
 
 fn report(arguments: &str) -> Value {
@@ -39,8 +40,11 @@ fn a_fleet_goes_through_all_phases_without_a_failed_add() {
 }
 
 #[test]
-fn the_plugin_is_compared_with_host_local() {
-    let report = report("plugin --taken=100 --calls=10 --confined=1");
+fn the_plugin_is_compared_with_host_local_and_another_build() {
+    let other = Binaries::find().unwrap().plugin();
+    let report =
+        report(&format!("plugin --taken=100 --calls=10 --confined=1 --before={}", other.display()));
+    assert!(report["compared"].as_f64() > Some(0.0), "{report}");
     let level = &report["levels"][0];
     assert_eq!([&level["quorate"]["count"], &level["host_local"]["count"]], [10, 10]);
     assert_eq!(report["goals"][0]["measured"]["median"], level["p50_ratio"]);
