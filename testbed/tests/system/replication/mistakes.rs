@@ -83,6 +83,17 @@ async fn until_recovering(cluster: &Cluster) -> Result<()> {
     until_contains("is recovering", async || cluster.ctl_line("recovery status")).await.map(drop)
 }
 
+/// A cluster of this build that has not been upgraded.
+async fn cluster_of_version_3() -> Result<Cluster> {
+    let binaries = Some(Release::V0_3.binaries()?);
+    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
+    cluster.use_binaries(&Binaries::find()?);
+    cluster.terminate(0).await?;
+    cluster.restart(0)?;
+    cluster.ready().await?;
+    Ok(cluster)
+}
+
 async fn lose_all_disks(cluster: &mut Cluster) -> Result<()> {
     cluster.for_all(Cluster::wipe)?;
     cluster.restart_all().await
@@ -135,6 +146,11 @@ async fn a_retirement_waits_until_a_new_leader_knows_whether_pods_run() -> Resul
 async fn node_after_address_in_use(cluster: &Cluster) -> Result<Node> {
     let mut node = Node::start(cluster).await?;
     node.worker.agent.kill()?;
+    cause_address_in_use(cluster, &mut node).await?;
+    Ok(node)
+}
+
+async fn cause_address_in_use(cluster: &Cluster, node: &mut Node) -> Result<()> {
     cluster.ctl_line(&format!("address release {FIRST} --owner shop/web --force"))?;
     let refused = node.run("next")?;
     assert_eq!(refused.error_code()?, 11);
@@ -144,7 +160,7 @@ async fn node_after_address_in_use(cluster: &Cluster) -> Result<Node> {
         refused.stdout
     );
     assert!(allocated::addresses(cluster.client()).await?.is_empty(), "the ADD is undone");
-    Ok(node)
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -156,10 +172,8 @@ async fn the_plugin_prints_the_address_of_another_pod_only_when_that_pod_is_gone
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn deleting_the_pod_that_address_in_use_names_lets_the_next_pod_start() -> Result<()> {
-    let cluster = Cluster::single().await?;
-    let mut node = node_after_address_in_use(&cluster).await?;
+/// Follows the manual after `ADDRESS_IN_USE`, and checks that the next pod gets the address and keeps it.
+fn delete_the_pod_that_the_error_names(cluster: &Cluster, node: &mut Node) -> Result<()> {
     let netns = &node.namespaces[0].path();
     let del = Call { netns, ifname: "net1", ..Call::new("DEL", "web") };
     node.worker.plugin.run(del)?.succeeded()?;
@@ -169,6 +183,23 @@ async fn deleting_the_pod_that_address_in_use_names_lets_the_next_pod_start() ->
     node.worker.plugin.run(del)?.succeeded()?;
     assert!(cluster.ctl_line("address list")?.contains("shop/last"));
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deleting_the_pod_that_address_in_use_names_lets_the_next_pod_start() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    let mut node = node_after_address_in_use(&cluster).await?;
+    delete_the_pod_that_the_error_names(&cluster, &mut node)
+}
+
+/// The agent runs here, since an older cluster does not record what it reports.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn deleting_the_pod_that_address_in_use_names_also_helps_below_version_4() -> Result<()> {
+    let cluster = cluster_of_version_3().await?;
+    let mut node = Node::start(&cluster).await?;
+    cause_address_in_use(&cluster, &mut node).await?;
+    delete_the_pod_that_the_error_names(&cluster, &mut node)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -239,12 +270,7 @@ async fn a_node_from_a_newer_installation_begins_no_recovery() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released binaries"]
 async fn an_upgrade_records_the_pods_of_earlier_incarnations_without_a_recovery() -> Result<()> {
-    let binaries = Some(Release::V0_3.binaries()?);
-    let mut cluster = Cluster::start(Config { replicas: 1, binaries, ..Config::default() }).await?;
-    cluster.use_binaries(&Binaries::find()?);
-    cluster.terminate(0).await?;
-    cluster.restart(0)?;
-    cluster.ready().await?;
+    let cluster = cluster_of_version_3().await?;
     cluster.ctl_line("cluster upgrade --yes")?;
     let attachment = requests::attachment("skipped", "blue", "web");
     let record = v1::Claim {
