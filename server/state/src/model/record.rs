@@ -265,8 +265,8 @@ pub struct Node {
     pub skipped: Option<Revision>,
     /// A machine was retired, and has not reported since. Set from cluster version 4 on.
     pub awaits_retired: bool,
-    /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date. Set from
-    /// cluster version 4 on.
+    /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date. If that was
+    /// below cluster version 4, this is the revision of the upgrade.
     pub reports_from: Option<Revision>,
 }
 

@@ -101,6 +101,7 @@ impl Apply<'_> {
         }
         if begins(Rule::RecordsReports) {
             self.clear_old_skips();
+            self.outdate_reports_in_flight();
         }
         Done::Version(self.state.cluster.version)
     }

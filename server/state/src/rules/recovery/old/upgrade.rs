@@ -49,4 +49,17 @@ impl Apply<'_> {
             .collect();
         cleared.into_iter().for_each(|write| self.write(write));
     }
+
+    /// Earlier versions do not store when a node was retired or booted again, so a report in flight may be from before that.
+    /// The upgrade counts as that time. An agent that is alive is told to report again.
+    pub(crate) fn outdate_reports_in_flight(&mut self) {
+        let reports_from = Some(self.at.revision);
+        let nodes = self.state.nodes.iter();
+        let marked: Vec<_> = (nodes.filter(|(_, node)| node.retired > 0 || node.boot_epoch > 1))
+            .map(|(key, node)| {
+                Write::Node(key.clone(), Some(Node { reports_from, ..node.clone() }))
+            })
+            .collect();
+        marked.into_iter().for_each(|write| self.write(write));
+    }
 }
