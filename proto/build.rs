@@ -13,13 +13,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         "quorate/v1/certificates.proto",
         "quorate/v1/labels.proto",
         "quorate/v1/controller.proto",
+        "quorate/v1/recovery.proto",
         "quorate/raft/v1/raft.proto",
         "quorate/storage/v1/storage.proto",
     ];
     let descriptors = protox::compile(files, ["proto"])?;
     let out = PathBuf::from(env::var("OUT_DIR")?);
     // Reflection shows only the public services.
-    let public = protox::compile(&files[..6], ["proto"])?;
+    let public = protox::compile(&files[..7], ["proto"])?;
     fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&public))?;
     fs::write(out.join("every.bin"), prost::Message::encode_to_vec(&descriptors))?;
     fs::write(

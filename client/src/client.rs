@@ -110,6 +110,18 @@ impl Client {
         call::any(&self.shared, v1::BackupRequest {}, budget).await
     }
 
+    /// The same for a backup of the settings alone. It has no parts if they have the fingerprint in the request.
+    ///
+    /// # Errors
+    /// [`CallError`], if no replica starts to send in time.
+    pub async fn backup_settings(
+        &self,
+        request: v1::BackupSettingsRequest,
+        budget: Duration,
+    ) -> Result<Streaming<v1::BackupPart>, CallError> {
+        call::any(&self.shared, request, budget).await
+    }
+
     /// Follows the log of changes. `budget` limits the time until the stream begins. When it ends,
     /// call again with the revision of its last header.
     ///

@@ -15,6 +15,7 @@ use quorate_proto::v1::certificates_server::CertificatesServer;
 use quorate_proto::v1::controller_server::ControllerServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use quorate_proto::v1::labels_server::LabelsServer;
+use quorate_proto::v1::recovery_server::RecoveryServer;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -263,6 +264,7 @@ async fn serve_grpc(
         .add_service(LabelsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(ControllerServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(BackupsServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
+        .add_service(RecoveryServer::new(edge.clone()).max_decoding_message_size(MAX_REQUEST))
         .add_service(
             CertificatesServer::new(edge.clone()).max_decoding_message_size(MAX_SMALL_REQUEST),
         )

@@ -193,6 +193,7 @@ fn encode_node(node: &Node) -> storage::NodeRecord {
         skipped: node.skipped.map(view::revision),
         awaits_retired: node.awaits_retired,
         reports_from: node.reports_from.map(view::revision),
+        had_addresses: node.had_addresses,
     }
 }
 
@@ -211,6 +212,7 @@ fn decode_node(record: storage::NodeRecord) -> Node {
         skipped: parse::revision(&record.skipped),
         awaits_retired: record.awaits_retired,
         reports_from: parse::revision(&record.reports_from),
+        had_addresses: record.had_addresses,
     }
 }
 

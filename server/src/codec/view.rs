@@ -243,6 +243,7 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         imported: summary.imported,
         retired: !summary.is_active,
         unreported: summary.is_unreported,
+        had_addresses: summary.had_addresses,
         retired_machines: summary.dead_machines.clone(),
         standing: match summary.report_status {
             None => v1::ReportStanding::Unspecified,

@@ -32,6 +32,7 @@ pub use query::duplicates::AddressUser;
 pub use query::fingerprint::Difference;
 pub use query::invariants::Broken;
 pub use query::lists::NodeSummary;
+pub use query::settings::Settings;
 pub use query::shortage::Shortage;
 pub use query::subnets::SubnetCounts;
 pub use query::usage::{PoolUsage, RangeUsage};

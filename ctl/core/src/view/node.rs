@@ -53,6 +53,9 @@ pub struct Node {
     pub certificate: Option<&'static str>,
     #[serde(skip)]
     last_contact_ms: u64,
+    /// It had addresses at the time of a restored settings backup, and has not reported them.
+    #[serde(skip)]
+    had_addresses: bool,
 }
 
 impl From<v1::NodeInfo> for Node {
@@ -92,6 +95,7 @@ impl From<v1::NodeInfo> for Node {
             version: some(info.version),
             last_contact: rfc3339(info.last_contact_wall_ms),
             last_contact_ms: info.last_contact_wall_ms,
+            had_addresses: info.had_addresses,
         }
     }
 }
@@ -147,6 +151,7 @@ impl Node {
         let mut of_its_cluster = all.iter().filter(|one| one.cluster == self.cluster).peekable();
         self.report == Some("missing")
             && self.attachments == 0
+            && !self.had_addresses
             && of_its_cluster.peek().is_some()
             && of_its_cluster.all(|one| one.name != self.name)
     }
@@ -154,7 +159,16 @@ impl Node {
     /// What it holds, for an operator who has to confirm a command.
     pub fn summary(&self) -> String {
         let machines: String = self.machines.iter().map(Machine::line).collect();
-        format!("{} holds {}{machines}", self.full_name(), counted(self.attachments, "attachment"))
+        let lost = if self.had_addresses {
+            ", and has not reported those that it had before the restore"
+        } else {
+            ""
+        };
+        format!(
+            "{} holds {}{lost}{machines}",
+            self.full_name(),
+            counted(self.attachments, "attachment")
+        )
     }
 
     /// Whether one of its allocations names that machine.

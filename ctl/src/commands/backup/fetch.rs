@@ -26,11 +26,14 @@ pub(crate) struct Fetch {
     /// Its name in the list [default: the newest]
     #[arg(long)]
     name: Option<String>,
+    /// Take the newest backup of the settings, and not the newest whole one
+    #[arg(long, conflicts_with = "name")]
+    settings: bool,
 }
 
 impl Verb for Fetch {
     async fn run(self, options: &Options) -> Result<()> {
-        let backup = fetch(&self.place, self.name.as_deref(), &self.file).await?;
+        let backup = fetch(&self.place, self.name.as_deref(), self.settings, &self.file).await?;
         output::write(options.output(), &backup)
     }
 }
@@ -41,6 +44,10 @@ enum FetchError {
     Exists(PathBuf),
     #[error("{0} has no backups of `quoratectl backup rotate`: check the place")]
     Empty(Place),
+    #[error("{0} has no backup of the settings alone: leave out --settings")]
+    OnlyWhole(Place),
+    #[error("{0} has only backups of the settings: add --settings")]
+    OnlySettings(Place),
     #[error("{0} has no backup {1:?}: `quoratectl backup list` shows the names")]
     Unknown(Place, String),
     #[error(
@@ -52,7 +59,7 @@ enum FetchError {
 
 impl PartError for FetchError {}
 
-async fn fetch(place: &Place, name: Option<&str>, file: &Path) -> Result<Backup> {
+async fn fetch(place: &Place, name: Option<&str>, settings: bool, file: &Path) -> Result<Backup> {
     if file.is_file() {
         return Err(FetchError::Exists(file.to_owned()).into());
     }
@@ -60,8 +67,11 @@ async fn fetch(place: &Place, name: Option<&str>, file: &Path) -> Result<Backup>
     let (place, name) = named.as_ref().map_or((place, name), |(place, name)| (place, Some(*name)));
     let (partial, store) = (Partial::beside(file, false)?, Store::open(place)?);
     let all = list(&store).await?;
-    let chosen = match (name.and_then(|path| path.trim().rsplit('/').next()), all.first()) {
-        (_, None) => Err(FetchError::Empty(place.clone())),
+    let newest = all.iter().find(|one| one.settings_only == settings);
+    let chosen = match (name.and_then(|path| path.trim().rsplit('/').next()), newest) {
+        _ if all.is_empty() => Err(FetchError::Empty(place.clone())),
+        (None, None) if settings => Err(FetchError::OnlyWhole(place.clone())),
+        (None, None) => Err(FetchError::OnlySettings(place.clone())),
         (Some(name), _) => all
             .iter()
             .find(|one| one.name == name)

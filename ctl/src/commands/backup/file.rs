@@ -9,6 +9,7 @@ use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::session::Session;
 use quorate_proto::backup::{self, BackupError, Reader};
+use quorate_proto::v1;
 use quorate_proto::v1::backup_part::Part;
 use tonic::Streaming;
 
@@ -16,6 +17,8 @@ use super::view::Backup;
 
 /// Pause between two lines about the progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// Longest time between two parts of a backup.
+const SILENCE: Duration = Duration::from_secs(120);
 
 /// Why there is no good backup in a file.
 #[derive(Debug, thiserror::Error)]
@@ -38,9 +41,41 @@ impl PartError for BackupFileError {
     }
 }
 
-pub(super) async fn download(session: &Session, path: &Path) -> Result<()> {
-    let parts = session.client.backup(session.budget()).await;
-    receive(parts.map_err(Error::call("no backup was made"))?, path).await
+/// What a backup is to have.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Content<'a> {
+    Everything,
+    /// The settings, unless they still have this fingerprint.
+    Settings {
+        known: &'a str,
+    },
+}
+
+impl Content<'_> {
+    pub(super) fn of(settings_only: bool) -> Content<'static> {
+        if settings_only { Content::Settings { known: "" } } else { Content::Everything }
+    }
+}
+
+/// Returns false, and writes no file, if the settings have not changed.
+pub(super) async fn download(session: &Session, content: Content<'_>, path: &Path) -> Result<bool> {
+    let parts = match content {
+        Content::Everything => session.client.backup(session.budget()).await,
+        Content::Settings { known } => {
+            let request = v1::BackupSettingsRequest { known_fingerprint: known.to_owned() };
+            session.client.backup_settings(request, session.budget()).await
+        }
+    };
+    let mut parts = parts.map_err(Error::call("no backup was made"))?;
+    let Some(first) = next_part(&mut parts).await? else { return Ok(false) };
+    receive(first, parts, path).await.map(|()| true)
+}
+
+/// Without a limit, a leader that has lost its power would end all further backups of `rotate --follow`.
+async fn next_part(parts: &mut Streaming<v1::BackupPart>) -> Result<Option<v1::BackupPart>> {
+    let silent = |_| Err(tonic::Status::deadline_exceeded("the replica has stopped sending"));
+    let part = tokio::time::timeout(SILENCE, parts.message()).await.unwrap_or_else(silent);
+    Ok(part.map_err(BackupFileError::CutOff)?)
 }
 
 /// The file of an incomplete backup. It is deleted unless it was renamed.
@@ -87,12 +122,17 @@ fn folder_of(file: &Path) -> &Path {
     file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-async fn receive(mut parts: Streaming<quorate_proto::v1::BackupPart>, path: &Path) -> Result<()> {
+async fn receive(
+    first: v1::BackupPart,
+    mut parts: Streaming<v1::BackupPart>,
+    path: &Path,
+) -> Result<()> {
     let mut file = BufWriter::new(File::create(path).map_err(failed(path))?);
     file.write_all(&backup::opening()).map_err(failed(path))?;
     let (mut bytes, mut expected, mut printed) = (0, 0, Instant::now());
     let watched = io::stderr().is_terminal();
-    while let Some(part) = parts.message().await.map_err(BackupFileError::CutOff)? {
+    let mut next = Some(first);
+    while let Some(part) = next {
         if let Some(Part::Head(head)) = &part.part {
             expected = head.bytes;
         }
@@ -103,6 +143,7 @@ async fn receive(mut parts: Streaming<quorate_proto::v1::BackupPart>, path: &Pat
             printed = Instant::now();
             print_note(&format!("{} of about {} MB", bytes >> 20, expected >> 20));
         }
+        next = next_part(&mut parts).await?;
     }
     file.flush().map_err(failed(path))
 }

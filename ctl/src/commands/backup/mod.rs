@@ -20,7 +20,7 @@ use quorate_ctl_core::output;
 use quorate_ctl_kube::connect;
 
 use crate::verb::{self, Verb, verbs};
-use file::{Partial, download};
+use file::{Content, Partial, download};
 
 /// Write a backup to a file, or keep backups in a folder or in S3
 ///
@@ -42,6 +42,9 @@ pub(crate) struct Backup {
     /// Replace the file if it exists
     #[arg(long)]
     force: bool,
+    /// Leave out allocations and history. Nodes report their addresses after a restore
+    #[arg(long)]
+    settings: bool,
 }
 
 verbs! {
@@ -70,7 +73,7 @@ impl Verb for Backup {
         }
         let session = &connect(options).await?;
         let partial = Partial::beside(&file, self.force)?;
-        download(session, &partial.0).await?;
+        download(session, Content::of(self.settings), &partial.0).await?;
         output::write(options.output(), &partial.complete(&file)?)
     }
 }

@@ -1,5 +1,7 @@
 //! `quoratectl backup rotate`
 
+use std::time::Duration;
+
 use clap::{Args, value_parser};
 use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, Result};
@@ -8,13 +10,18 @@ use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
 use quorate_proto::v1;
+use quorate_text::words::escape;
 use tonic::Code;
 
-use super::file::{download, verified};
+use super::file::{Content, download, verified};
 use super::place::Place;
 use super::store::Store;
 use super::stored::{is_in_future, list, name_of};
+use super::view::{Backup, StoredBackup};
 use crate::verb::Verb;
+
+/// Pause between two looks at the settings.
+const FOLLOW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Store a new backup in a folder or in S3, and delete the oldest
 ///
@@ -24,7 +31,10 @@ use crate::verb::Verb;
 /// For S3, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. A service other than Amazon's also needs
 /// AWS_ENDPOINT_URL. The backup passes through TMPDIR.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  quoratectl backup rotate s3://backups/quorate --keep 28")]
+#[command(after_help = "\
+Example:
+  quoratectl backup rotate s3://backups/quorate --keep 28
+  quoratectl backup rotate backups --settings --follow")]
 pub(crate) struct Rotate {
     /// A folder, or s3://BUCKET/PREFIX
     #[arg(value_parser = Place::parse)]
@@ -32,35 +42,118 @@ pub(crate) struct Rotate {
     /// How many backups of this cluster stay
     #[arg(long, value_name = "COUNT", default_value_t = 28, value_parser = value_parser!(u16).range(1..=10_000))]
     keep: u16,
+    /// Leave out allocations and history. Such backups are counted apart from whole ones
+    #[arg(long)]
+    settings: bool,
+    /// Keep running, and store the settings within seconds after each change
+    #[arg(long, requires = "settings")]
+    follow: bool,
 }
 
 impl Verb for Rotate {
     async fn run(self, options: &Options) -> Result<()> {
+        if self.follow {
+            return self.follow(options).await;
+        }
         let session = &connect(options).await?;
-        let (place, keep) = (&self.place, usize::from(self.keep));
-        let store = Store::open(place)?;
+        let store = Store::open(&self.place)?;
         // First, so that a wrong place costs the cluster nothing.
         let older = list(&store).await?;
-        let partial = store.partial()?;
-        download(session, &partial.0).await?;
-        let mut backup = verified(&partial.0, &partial.0)?;
-        let name = name_of(&backup);
-        backup.file = format!("{place}/{name}");
-        store.put(partial, &name).await?;
-        let recorded = record(session, &backup.file).await;
-        // The new one stays even if a clock went back.
-        let ours = older
-            .iter()
-            .filter(|old| backup.cluster_id.starts_with(&old.cluster) && old.name != name);
-        // These must not push out a good one. People decide about them.
-        let ours = ours.filter(|old| old.bytes > 0 && !is_in_future(old));
-        for old in ours.skip(keep.saturating_sub(1)) {
-            store.delete(&old.name).await?;
-            print_note(&format!("deleted {}", old.name));
-        }
+        let backup = self.store_new(session, &store, Content::of(self.settings)).await?;
+        let backup = backup.ok_or(Error::Incomplete("backup"))?;
+        // The alert is about whole backups.
+        let recorded = if self.settings { Ok(()) } else { record(session, &backup.file).await };
+        self.delete_oldest(&store, &older, &backup).await?;
         output::write(session.output, &backup)?;
         recorded
     }
+}
+
+impl Rotate {
+    /// `None` if the settings have not changed.
+    async fn store_new(
+        &self,
+        session: &Session,
+        store: &Store,
+        content: Content<'_>,
+    ) -> Result<Option<Backup>> {
+        let partial = store.partial()?;
+        if !download(session, content, &partial.0).await? {
+            return Ok(None);
+        }
+        let mut backup = verified(&partial.0, &partial.0)?;
+        let name = name_of(&backup);
+        backup.file = format!("{}/{name}", self.place);
+        store.put(partial, &name).await?;
+        Ok(Some(backup))
+    }
+
+    /// Deletes the oldest backups of the same cluster and kind. The new one stays even if a clock went back.
+    async fn delete_oldest(&self, store: &Store, all: &[StoredBackup], new: &Backup) -> Result<()> {
+        let name = name_of(new);
+        let ours = all.iter().filter(|old| {
+            new.cluster_id.starts_with(&old.cluster)
+                && old.settings_only == new.settings_only
+                && old.name != name
+        });
+        // These must not push out a good one. People decide about them.
+        let ours = ours.filter(|old| old.bytes > 0 && !is_in_future(old));
+        for old in ours.skip(usize::from(self.keep).saturating_sub(1)) {
+            store.delete(&old.name).await?;
+            print_note(&format!("deleted {}", old.name));
+        }
+        Ok(())
+    }
+
+    /// Stores the settings after each change. Once it has stored them, no error ends it.
+    async fn follow(&self, options: &Options) -> Result<()> {
+        let store = Store::open(&self.place)?;
+        list(&store).await?;
+        let (mut session, mut known, mut last_problem) = (None, String::new(), None);
+        loop {
+            let problem = match self.store_change(options, &mut session, &store, &mut known).await {
+                Ok(()) => None,
+                Err(error) if known.is_empty() && !may_pass(&error) => return Err(error),
+                Err(error) => {
+                    Some(format!("warning: {}. Trying again", escape(&error.to_string())))
+                }
+            };
+            if problem != last_problem {
+                print_note(
+                    problem.as_deref().unwrap_or("the stored settings are up to date again"),
+                );
+                last_problem = problem;
+            }
+            tokio::time::sleep(FOLLOW_INTERVAL).await;
+        }
+    }
+
+    /// Stores the settings unless they have the `known` fingerprint. After an error it connects anew, with renewed certificates.
+    async fn store_change(
+        &self,
+        options: &Options,
+        last_session: &mut Option<Session>,
+        store: &Store,
+        known: &mut String,
+    ) -> Result<()> {
+        let session = match last_session.take() {
+            Some(session) => session,
+            None => connect(options).await?,
+        };
+        if let Some(backup) = self.store_new(&session, store, Content::Settings { known }).await? {
+            print_note(&format!("stored {}", name_of(&backup)));
+            known.clone_from(&backup.fingerprint);
+            self.delete_oldest(store, &list(store).await?, &backup).await?;
+        }
+        *last_session = Some(session);
+        Ok(())
+    }
+}
+
+/// Whether an error ends with an outage or a recovery of the cluster.
+fn may_pass(error: &Error) -> bool {
+    error.is_unreachable()
+        || matches!(error, Error::Call { source, .. } if source.reason == Some(Reason::Recovering))
 }
 
 async fn record(session: &Session, place: &str) -> Result<()> {

@@ -14,6 +14,8 @@ use super::view::{Backup, StoredBackup};
 const TIME: &str = "%Y%m%dT%H%M%S%.3fZ";
 /// How much of a cluster's id is in a name.
 const ID_CHARS: usize = 8;
+/// Follows the id in the name of a settings backup. Earlier releases ignore such a file.
+const SETTINGS: &str = ".settings";
 /// How far the clock of a replica may be ahead of ours.
 const CLOCKS_DIFFER_MS: u64 = 3_600_000;
 
@@ -21,16 +23,18 @@ pub(super) fn name_of(backup: &Backup) -> String {
     let time = Timestamp::from_millisecond(backup.made_ms.cast_signed()).unwrap_or_default();
     let id: String =
         backup.cluster_id.chars().filter(char::is_ascii_alphanumeric).take(ID_CHARS).collect();
-    format!("quorate-{}-{id}.backup", time.strftime(TIME))
+    let kind = if backup.settings_only { SETTINGS } else { "" };
+    format!("quorate-{}-{id}{kind}.backup", time.strftime(TIME))
 }
 
 /// `None` for a file that `rotate` has not written.
 fn parse((name, bytes): (String, u64)) -> Option<StoredBackup> {
     let (time, id) = name.strip_prefix("quorate-")?.strip_suffix(".backup")?.split_once('-')?;
+    let (id, settings_only) = id.strip_suffix(SETTINGS).map_or((id, false), |id| (id, true));
     let time = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
     let made_ms = time.timestamp().as_millisecond().try_into().ok()?;
     let is_id = id.len() == ID_CHARS && id.bytes().all(|byte| byte.is_ascii_alphanumeric());
-    is_id.then(|| StoredBackup::new(&name, id, made_ms, bytes))
+    is_id.then(|| StoredBackup::new(&name, id, made_ms, bytes, settings_only))
 }
 
 pub(super) fn is_in_future(backup: &StoredBackup) -> bool {

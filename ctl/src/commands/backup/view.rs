@@ -25,6 +25,11 @@ pub(crate) struct Backup {
     pub(crate) made_ms: u64,
     allocations: u64,
     records: u64,
+    /// It has no allocations and no history.
+    pub(crate) settings_only: bool,
+    /// That of its settings, if it has nothing else.
+    #[serde(skip)]
+    pub(crate) fingerprint: String,
 }
 
 impl Backup {
@@ -40,6 +45,8 @@ impl Backup {
             made_ms: head.made_wall_ms,
             allocations: end.allocations,
             records: end.records,
+            settings_only: head.settings.is_some(),
+            fingerprint: head.settings.unwrap_or_default().fingerprint,
         }
     }
 }
@@ -47,6 +54,10 @@ impl Backup {
 impl View for Backup {
     fn table(&self, style: Style) -> String {
         let made = self.made_at.as_deref().unwrap_or("-");
+        let attachments = match self.settings_only {
+            true => "none: it has only the settings".into(),
+            false => self.allocations.into(),
+        };
         fields(
             style,
             [
@@ -54,7 +65,7 @@ impl View for Backup {
                 ("Check", Value::Good("the whole file was read; it is undamaged".to_owned())),
                 ("Made", made.into()),
                 ("Cluster", escape(&self.cluster_id).into()),
-                ("Attachments", self.allocations.into()),
+                ("Attachments", attachments),
                 ("Log index", self.log_index.into()),
                 ("Version", self.version.into()),
                 ("Bytes", self.bytes.into()),
@@ -74,12 +85,19 @@ pub(crate) struct StoredBackup {
     #[serde(skip)]
     pub(crate) made_ms: u64,
     pub(crate) bytes: u64,
+    pub(crate) settings_only: bool,
 }
 
 impl StoredBackup {
-    pub(crate) fn new(name: &str, cluster: &str, made_ms: u64, bytes: u64) -> StoredBackup {
+    pub(crate) fn new(
+        name: &str,
+        cluster: &str,
+        made_ms: u64,
+        bytes: u64,
+        settings_only: bool,
+    ) -> StoredBackup {
         let (name, cluster) = (name.to_owned(), cluster.to_owned());
-        StoredBackup { name, cluster, made_at: rfc3339(made_ms), made_ms, bytes }
+        StoredBackup { name, cluster, made_at: rfc3339(made_ms), made_ms, bytes, settings_only }
     }
 }
 

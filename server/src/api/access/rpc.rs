@@ -109,7 +109,7 @@ impl Rpc {
             | Rpc::Revoke
             | Rpc::ForgetCluster
             | Rpc::UpgradeCluster => &[Admin],
-            Rpc::Backup | Rpc::RecordBackup => &[Admin, Role::Backup],
+            Rpc::Backup | Rpc::BackupSettings | Rpc::RecordBackup => &[Admin, Role::Backup],
             // The token counts, so callers without a certificate may call it too.
             Rpc::Enrol => &Role::ALL,
             Rpc::CheckCertificate | Rpc::RenewCertificate => &[Node],
@@ -169,7 +169,7 @@ mod tests {
             "Certificates" if method == "RegisterCluster" => &[Admin, Role::Cluster],
             "Admin" | "Certificates" if reads => &[Viewer, Admin],
             "Admin" | "Certificates" => &[Admin],
-            "Backups" => &[Admin, Backup],
+            "Backups" | "Recovery" => &[Admin, Backup],
             "Raft" => &[Peer],
             "Health" => &[Node, Viewer, Admin, Peer],
             "ServerReflection" => &[Viewer, Admin],

@@ -1,13 +1,15 @@
 //! Backups: their data, and the note that one was stored.
 
+use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
-use tonic::Status;
+use quorate_state::record::Cluster;
+use tonic::{Code, Status};
 
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
 use crate::api::status;
-use crate::codec::batch::THIRD;
+use crate::codec::batch::{FOURTH, THIRD};
 use crate::runtime::Runtime;
 use crate::storage::state::Export;
 
@@ -45,6 +47,37 @@ async fn next_part<RT: Runtime>(
         Ok((Err(error), _)) => (failed(&error), None),
         Err(error) => (failed(&error), None),
     }
+}
+
+impl Handler for v1::BackupSettingsRequest {
+    // Not recorded, since it is called every few seconds.
+    fn route(&self) -> Route {
+        Route::Read
+    }
+
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
+        let machine = edge.replica.machine.clone();
+        let parts = RT::spawn_blocking(move || {
+            let export = machine.export_settings();
+            check_settings_of(export.settings().cluster())?;
+            Ok::<_, Status>(export.into_parts(&self.known_fingerprint, RT::wall_ms()))
+        });
+        let parts = parts.await.map_err(status::storage_failed)??;
+        Ok(Box::pin(futures::stream::iter(parts.into_iter().map(Ok))))
+    }
+}
+
+/// Refuses settings that must not take the place of an earlier backup.
+fn check_settings_of(cluster: &Cluster) -> Result<(), Status> {
+    if cluster.version < FOURTH {
+        return Err(status::version_too_low(FOURTH, cluster.version));
+    }
+    if cluster.recovering.is_some() {
+        let message = "the cluster is recovering, and may lack settings that the last backup has. Finish the recovery \
+                       first: see `quoratectl recovery status`";
+        return Err(status::refused(Code::FailedPrecondition, Reason::Recovering, &message));
+    }
+    Ok(())
 }
 
 impl Handler for v1::RecordBackupRequest {

@@ -1,4 +1,4 @@
-//! `quorate.v1.Admin` and `quorate.v1.Backups`: the services for people and tools, with one module for each kind of object.
+//! The services of `quorate.v1` for people and tools, with one module for each kind of object.
 
 mod addresses;
 mod backups;

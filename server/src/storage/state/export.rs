@@ -4,6 +4,7 @@
 
 use quorate_proto::v1::backup_part::Part;
 use quorate_proto::v1::{BackupEnd, BackupHead, BackupPart, BackupRecord, BackupRecords};
+use quorate_state::record::Cluster;
 
 use super::super::keys;
 use super::super::volume::Database;
@@ -13,7 +14,20 @@ use super::snapshot::Snapshot;
 use crate::codec::view;
 
 /// Size at which a part ends, in bytes. It must be below gRPC's default limit.
-const PART: usize = 1 << 20;
+pub(super) const PART: usize = 1 << 20;
+
+/// The head of a backup of this cluster that is made at that time, without its size.
+pub(super) fn head_of(cluster: &Cluster, wall_ms: u64) -> BackupHead {
+    BackupHead {
+        cluster_id: cluster.cluster_id.clone(),
+        incarnation: cluster.incarnation.clone(),
+        version: cluster.version,
+        format: keys::FORMAT,
+        revision: Some(view::revision(cluster.revision)),
+        made_wall_ms: wall_ms,
+        ..BackupHead::default()
+    }
+}
 
 /// Reads the parts of a backup one by one.
 pub struct Export {
@@ -31,16 +45,8 @@ impl Export {
     /// Exports a snapshot that was made now.
     pub(super) fn of(snapshot: Snapshot, wall_ms: u64) -> Result<Export, LoadError> {
         let db = snapshot.open()?;
-        let cluster = database::cluster(&*db)?;
-        let head = BackupHead {
-            cluster_id: cluster.cluster_id,
-            incarnation: cluster.incarnation,
-            version: cluster.version,
-            format: keys::FORMAT,
-            revision: Some(view::revision(cluster.revision)),
-            made_wall_ms: wall_ms,
-            bytes: snapshot.length(),
-        };
+        let head =
+            BackupHead { bytes: snapshot.length(), ..head_of(&database::cluster(&*db)?, wall_ms) };
         Ok(Export {
             snapshot,
             db,

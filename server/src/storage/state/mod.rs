@@ -10,7 +10,7 @@
 //! - `checkpointer`: writes the one into the other.
 //! - `folders`: which database is in use.
 //! - `snapshot`, `receive`: send the state to another replica, and receive it.
-//! - `export`, `restore`: write the state to a backup, and read it back.
+//! - `export`, `settings`, `restore`: write the state or only its settings to a backup, and read that back.
 //! - `machine`: openraft's storage traits.
 //! - `planted`: a planted bug.
 
@@ -44,6 +44,7 @@ mod memory;
 mod planted;
 mod receive;
 mod restore;
+mod settings;
 mod snapshot;
 
 pub use database::LoadError;
@@ -51,6 +52,7 @@ pub use export::Export;
 pub use memory::Mark;
 pub use receive::{Incoming, ReceiveError};
 pub use restore::{RestoreError, RestoreTarget};
+pub use settings::SettingsExport;
 pub use snapshot::{Reader, Snapshot};
 
 use checkpointer::{Answer, Checkpointer, Request};

@@ -366,6 +366,7 @@ impl Bytes {
             skipped,
             awaits_retired,
             reports_from,
+            had_addresses,
         } = node;
         self.number(*epoch).stamp(*floor).text(boot_id).number(*boot_epoch).number(*retired);
         self.texts(dead_machines).revision(*reported).flag(*waits);
@@ -381,6 +382,9 @@ impl Bytes {
         }
         if let Some(reports_from) = reports_from {
             self.tag(4).revision(*reports_from).flag(*awaits_retired);
+        }
+        if *had_addresses {
+            self.tag(5);
         }
         self
     }

@@ -297,6 +297,11 @@ impl State {
         self.allocations_of_node(node, None).next().is_some()
     }
 
+    /// Whether a node has an address in this state, or had one that it has not reported again.
+    pub fn may_hold_any(&self, node: &NodeKey) -> bool {
+        self.holds_any(node) || self.nodes.get(node).is_some_and(|known| known.had_addresses)
+    }
+
     /// Whether a pod of a range's network has one of its addresses. If not, the network may be gone.
     pub(crate) fn is_used(&self, key: &PoolKey, range: &AskedRange) -> bool {
         let owners = range.parts.iter().flat_map(|(first, last)| {

@@ -268,6 +268,9 @@ pub struct Node {
     /// When a machine was last retired, or a boot was followed by another. A report that began earlier is out of date. If that was
     /// below cluster version 4, this is the revision of the upgrade.
     pub reports_from: Option<Revision>,
+    /// It had addresses that this state lacks, because that comes from a settings backup. Its next complete report or its
+    /// retirement clears this.
+    pub had_addresses: bool,
 }
 
 /// A released address that is cooling down.

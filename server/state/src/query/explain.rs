@@ -93,7 +93,7 @@ impl State {
     /// The retired machines of a node, if it may be one of them. A node with addresses has a machine
     /// that is not retired.
     pub fn retired_machines(&self, key: &NodeKey) -> Vec<String> {
-        let node = self.node(key).filter(|_| !self.holds_any(key));
+        let node = self.node(key).filter(|_| !self.may_hold_any(key));
         node.map(|node| node.dead_machines.clone()).unwrap_or_default()
     }
 

@@ -37,6 +37,8 @@ pub struct NodeSummary {
     pub report_status: Option<ReportStatus>,
     /// See [`State::is_unreported`].
     pub is_unreported: bool,
+    /// See [`Node::had_addresses`].
+    pub had_addresses: bool,
 }
 
 impl State {
@@ -190,10 +192,12 @@ impl State {
                 }
             }
         }
-        let Node { epoch, dead_machines, .. } = self.node(&key).cloned().unwrap_or_default();
+        let Node { epoch, dead_machines, had_addresses, .. } =
+            self.node(&key).cloned().unwrap_or_default();
         NodeSummary {
             epoch,
             dead_machines,
+            had_addresses,
             is_active: self.is_active(&key),
             report_status: self.report_status(&key),
             is_unreported: self.is_unreported(&key),

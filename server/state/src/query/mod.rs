@@ -7,6 +7,7 @@ pub(crate) mod fingerprint;
 pub mod invariants;
 pub(crate) mod lists;
 pub mod search;
+pub(crate) mod settings;
 pub(crate) mod shortage;
 pub(crate) mod subnets;
 pub mod usage;

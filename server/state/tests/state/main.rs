@@ -15,10 +15,15 @@ mod scenarios;
 mod sequence;
 mod site;
 
-use quorate_state::At;
 use quorate_state::types::{ClusterTime, Revision};
+use quorate_state::{At, State};
 
 /// The first command of a log entry.
 fn at(index: u64, clock: ClusterTime) -> At {
     At { revision: Revision { index, position: 0 }, clock, wall_ms: 0 }
+}
+
+/// The state in a settings backup.
+fn settings_of(state: &State) -> State {
+    State::from_records(state.settings().into_records()).expect("settings are a valid state")
 }

@@ -92,6 +92,35 @@ async fn a_backup_is_kept_also_if_the_cluster_cannot_note_it_yet() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn backups_of_the_settings_are_counted_and_fetched_apart() {
+    let site = site("--backup-max-age-s=3600").await;
+    site.start("web").unwrap();
+    site.expect("backup rotate kept --follow", 2, "--settings");
+    site.expect("backup rotate missing --settings --follow", 1, "missing: no such folder");
+    site.expect("backup rotate kept --settings", 0, "");
+    assert_eq!(check(&site)["summary"], "none is stored yet");
+    site.expect("backup fetch kept file", 1, "add --settings");
+    let first = names(&site).remove(0);
+    site.expect("backup rotate kept --keep 1", 0, "");
+    site.expect("backup rotate kept --keep 1 --settings", 0, &format!("deleted {first}"));
+    assert_eq!(names(&site).len(), 2);
+    let whole = site.expect("backup fetch kept whole -o json", 0, "");
+    assert_eq!((&whole["allocations"], &whole["settingsOnly"]), (&1.into(), &false.into()));
+    let settings = site.expect("backup fetch kept settings --settings -o json", 0, "");
+    assert_eq!((&settings["allocations"], &settings["settingsOnly"]), (&0.into(), &true.into()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_of_the_settings_needs_cluster_version_4() {
+    let site = site(&format!("--rehearse-upgrade=-{}", quorate_state::VERSION - 3)).await;
+    for line in ["backup file --settings", "backup rotate kept --settings --follow"] {
+        site.expect(line, 1, "quoratectl cluster upgrade");
+    }
+    site.expect("backup rotate kept", 0, "");
+    site.expect("backup fetch kept file --settings", 1, "leave out --settings");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn doctor_warns_of_an_overdue_backup() {
     let site = site("--backup-max-age-s=1").await;
     site.expect("backup rotate kept", 0, "");

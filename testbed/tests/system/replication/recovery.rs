@@ -13,6 +13,7 @@ use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::http;
 use quorate_testbed::plugin::Call;
+use quorate_testbed::process::Process;
 use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_contains};
 use quorate_testbed::worker::{Namespace, Worker};
@@ -148,6 +149,74 @@ async fn a_restored_cluster_assigns_no_address_that_was_assigned_after_the_backu
     let owners = held.iter().filter(|info| info.address == address);
     let mut owners = owners.filter_map(|info| info.allocation.as_ref()?.attachment.as_ref());
     ensure!(owners.any(|owner| owner.container_id.contains("moved")), "{held:?}");
+    Ok(())
+}
+
+/// Waits until the newest backup in the folder `kept` has this text.
+async fn until_stored(cluster: &Cluster, text: &str) -> Result<()> {
+    let file = cluster.folder().join("newest");
+    until_contains(text, async || {
+        drop(std::fs::remove_file(&file));
+        cluster.ctl_line("backup fetch kept newest --settings")?;
+        Ok(String::from_utf8_lossy(&std::fs::read(&file)?).into_owned())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_settings_are_stored_after_each_change_and_are_enough_for_a_restore() -> Result<()> {
+    let (mut cluster, one, two) = with_two_nodes().await?;
+    let running = [Container::start(&one, "a")?, Container::start(&two, "b")?];
+    let (kept, mut follow) = (cluster.folder().join("kept"), cluster.ctl_command());
+    std::fs::create_dir(&kept)?;
+    follow.args(["backup", "rotate", "kept", "--settings", "--follow"]);
+    let follow = Process::start(follow, &cluster.folder().join("follow.log"))?;
+    until_stored(&cluster, "blue").await?;
+
+    cluster.kill(cluster.leader().await?)?;
+    cluster.leader().await?;
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+    until_stored(&cluster, "green").await?;
+    cluster.for_all(Cluster::wipe)?;
+    let stored = std::fs::read_dir(&kept)?.count();
+    let newest = cluster.folder().join("newest").display().to_string();
+    cluster.run_subcommand(0, &["restore", "--from", &newest])?;
+    grow(&mut cluster).await?;
+
+    until_contains("the cluster is recovering", async || Ok(follow.tail(5))).await?;
+    ensure!(
+        std::fs::read_dir(&kept)?.count() == stored,
+        "a recovering cluster has stored its settings"
+    );
+    ensure!(cluster.ctl_line("pool list")?.contains("green"));
+    let status = cluster.ctl_line("recovery status")?;
+    ensure!(status.contains("The last change that has survived is from"), "{status}");
+    finish(&cluster, [&one, &two], &running.iter().collect::<Vec<_>>()).await?;
+    until_contains("up to date again", async || Ok(follow.tail(5))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pods_do_not_change_the_settings() -> Result<()> {
+    let cluster = Cluster::single().await?;
+    pool(&cluster).await?;
+    let ask = async |known: &str| {
+        let request = v1::BackupSettingsRequest { known_fingerprint: known.to_owned() };
+        let first = cluster.client().backup_settings(request, CALL).await?.message().await?;
+        anyhow::Ok(match first.and_then(|it| it.part) {
+            Some(v1::backup_part::Part::Head(head)) => head.settings.map(|it| it.fingerprint),
+            _ => None,
+        })
+    };
+    let start = async |container| {
+        let request = requests::allocate(&requests::attachment("n", "blue", container), "blue");
+        cluster.client().allocate(request, CALL).await
+    };
+    start("first").await?;
+    let known = ask("").await?.context("no fingerprint")?;
+    start("second").await?;
+    ensure!(ask(&known).await?.is_none());
+    cluster.ctl_line("reservation create 10.20.0.6")?;
+    ensure!(ask(&known).await?.is_some());
     Ok(())
 }
 

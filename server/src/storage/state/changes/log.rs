@@ -131,7 +131,9 @@ impl ChangeLog {
     }
 
     fn last_event_ms(&self) -> u64 {
-        self.chunks().next_back().map_or(0, |chunk| chunk.summary.latest_wall_ms)
+        self.chunks()
+            .next_back()
+            .map_or(self.head.dropped_wall_ms, |chunk| chunk.summary.latest_wall_ms)
     }
 
     fn close(&mut self) {

@@ -67,7 +67,7 @@ impl Apply<'_> {
         let silent = |node: &&NodeKey| match self.state.report_status(node) {
             Some(ReportStatus::Waiting) => true,
             // Only the list can tell whether a node without addresses still exists.
-            Some(ReportStatus::Missing) => is_listed(node) || self.state.holds_any(node),
+            Some(ReportStatus::Missing) => is_listed(node) || self.state.may_hold_any(node),
             Some(ReportStatus::NotNeeded) => is_listed(node),
             Some(ReportStatus::Done) | None => false,
         };
@@ -76,7 +76,7 @@ impl Apply<'_> {
             return Err(Refusal::NodesSilent { count: silent.len(), names: names(&silent) });
         }
         // A list without these nodes probably lacks others too, which the cluster does not know.
-        let is_unlisted = |node: &&NodeKey| !listed.contains(node) && self.state.holds_any(node);
+        let is_unlisted = |node: &&NodeKey| !listed.contains(node) && self.state.may_hold_any(node);
         let unlisted: Vec<&NodeKey> = all.iter().filter(is_unlisted).collect();
         if !unlisted.is_empty() {
             return Err(Refusal::NodesUnlisted { count: unlisted.len(), names: names(&unlisted) });

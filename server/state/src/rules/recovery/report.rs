@@ -136,6 +136,7 @@ impl Apply<'_> {
             (node.reported, node.waits, node.opened) =
                 (self.at.revision, !is_complete, report.opened);
         }
+        node.had_addresses &= !(counts && is_complete);
         let has_returned = counts && is_complete && node.skipped.take().is_some();
         if has_returned && status.is_none() {
             self.settle_all_subnets();

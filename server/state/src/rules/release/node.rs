@@ -62,7 +62,7 @@ impl Apply<'_> {
         let mut ended =
             Node { epoch, floor, retired: epoch, dead_machines, reported, waits, ..known };
         if machine_id.is_none() {
-            (ended.checked, ended.opened) = (None, None);
+            (ended.checked, ended.opened, ended.had_addresses) = (None, None, false);
         }
         if self.state.follows(Rule::RecordsReports) {
             (ended.awaits_retired, ended.reports_from) = (true, Some(self.at.revision));
@@ -168,7 +168,7 @@ impl State {
 
     /// Whether a node was retired, has no addresses, and has not called since.
     pub(crate) fn is_retired(&self, key: &NodeKey) -> bool {
-        self.nodes.get(key).is_some_and(is_unseen_since_retired) && !self.holds_any(key)
+        self.nodes.get(key).is_some_and(is_unseen_since_retired) && !self.may_hold_any(key)
     }
 }
 

@@ -19,7 +19,7 @@ use super::{CASES, allocations, judge_each, watch};
 use crate::properties::config;
 use crate::recordings::OnTape as _;
 use crate::sequence::names::{self, NETWORKS, SPACES};
-use crate::sequence::{Step, judged, sequences};
+use crate::sequence::{Step, judged, placed, sequences};
 
 /// A recovering cluster that receives one command after the other.
 struct Restored {
@@ -117,8 +117,8 @@ fn report(
     })
 }
 
-/// Makes a backup after `stored_after` commands, applies the others, and restores the backup.
-fn judge(steps: &[Step], stored_after: usize, order: &[u8]) {
+/// Makes a backup after `stored_after` commands, and applies the others. Returns the backup and the last state.
+fn backup_and_end(steps: &[Step], stored_after: usize, settings_only: bool) -> (State, State) {
     let (mut stored, mut count) = (State::new(), 0);
     let reality = watch(steps, |scene| {
         count += 1;
@@ -126,6 +126,14 @@ fn judge(steps: &[Step], stored_after: usize, order: &[u8]) {
             stored = scene.after.clone();
         }
     });
+    if settings_only && stored.cluster().version >= 4 {
+        stored = crate::settings_of(&stored);
+    }
+    (stored, reality)
+}
+
+/// Restores the backup, and lets the nodes report what lives in reality.
+fn judge((stored, reality): (State, State), order: &[u8]) {
     let mut living: Vec<ReportedAttachment> =
         allocations(&reality).iter().map(|(_, held)| record(held)).collect();
     if stored.cluster().version < 3 {
@@ -191,7 +199,35 @@ proptest! {
         stored_after in 5..60_usize,
         order in vec(any::<u8>(), 0..4),
     ) {
-        judged(|| judge(&steps, stored_after, &order))?;
+        judged(|| judge(backup_and_end(&steps, stored_after, false), &order))?;
+    }
+
+    #[test]
+    fn g1_what_lives_is_never_given_again_after_a_restore_of_the_settings(
+        steps in prop_oneof![sequences(60..120_usize).boxed(), placed(60..120_usize).boxed()],
+        stored_after in 5..60_usize,
+        order in vec(any::<u8>(), 0..4),
+    ) {
+        judged(|| judge(backup_and_end(&steps, stored_after, true), &order))?;
+    }
+
+    /// Even if the operator leaves it out of the list.
+    #[test]
+    fn restored_settings_wait_for_each_node_that_had_addresses(steps in placed(20..80_usize)) {
+        judged(|| {
+            let state = watch(&steps, |_| ());
+            let all = Vec::from_iter(state.nodes(None).map(|node| node.key));
+            for left_out in all.iter().filter(|node| state.holds_any(node)) {
+                let mut restored = Restored::of(&crate::settings_of(&state));
+                let mut nodes = Vec::from_iter(all.iter().filter(|node| *node != left_out).cloned());
+                nodes.push(NodeKey { name: "new".into(), ..left_out.clone() });
+                for node in &nodes {
+                    assert_eq!(restored.say(&Command::SkipNode(node.clone())), Ok(Done::Skipped));
+                }
+                let finished = restored.say(&Command::FinishRecovery { nodes });
+                assert!(matches!(finished, Err(Refusal::NodesSilent { count: 1, .. })), "{finished:?}");
+            }
+        })?;
     }
 
     /// A node's ledger may be older than the cluster's state.

@@ -35,6 +35,9 @@ struct Step {
     /// The state is then restored, under this cluster id and incarnation.
     #[prost(message, optional, tag = "2")]
     restore: Option<storage::Birth>,
+    /// The backup of that restore has only the settings.
+    #[prost(bool, tag = "7")]
+    settings_only: bool,
     /// Index and clocks are differences to the last step, which compress well.
     #[prost(sint64, tag = "3")]
     index: i64,

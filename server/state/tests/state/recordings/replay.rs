@@ -27,6 +27,9 @@ pub(super) fn run(Sequence { steps }: &Sequence, version: u32) -> String {
         if let Some(earlier) = step.back_to {
             state = State::from_records(copies[&earlier].clone()).expect("its own records");
         }
+        if step.settings_only && state.cluster().version >= batch::FOURTH {
+            state = crate::settings_of(&state);
+        }
         if let Some(restore) = &step.restore {
             state.start_recovery(&restore.cluster_id, &restore.incarnation);
         }

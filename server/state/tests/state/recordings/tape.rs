@@ -79,7 +79,7 @@ impl Recording {
     }
 
     fn add(&mut self, before: &State, command: &Command, at: At) {
-        let (origin, restore) = self.origin_of(before);
+        let (origin, restore, settings_only) = self.origin_of(before);
         let back_to = (origin != self.length() || restore.is_some()).then_some(origin);
         let mut entry = encode::command(command);
         // Generators also make commands that no leader would accept, such as one without a network.
@@ -94,6 +94,7 @@ impl Recording {
         self.steps.push(Step {
             back_to,
             restore,
+            settings_only,
             index: difference(at.revision.index, last.revision.index),
             clock_ns: difference(at.clock.0, last.clock.0),
             wall_ms: difference(at.wall_ms, last.wall_ms),
@@ -101,18 +102,26 @@ impl Recording {
         });
     }
 
-    /// The number of steps after which the generator had this state, and the restore if it has made one since.
-    fn origin_of(&self, state: &State) -> (u32, Option<Birth>) {
+    /// The number of steps after which the generator had this state, the restore if it has made one since, and whether
+    /// that was of the settings alone.
+    fn origin_of(&self, state: &State) -> (u32, Option<Birth>, bool) {
         let (cluster_id, incarnation) =
             (state.cluster().cluster_id.clone(), state.cluster().incarnation.clone());
         for (steps, earlier) in self.states.iter().rev() {
             if earlier.digest() == state.digest() {
-                return (*steps, None);
+                return (*steps, None, false);
             }
-            let mut restored = earlier.clone();
-            restored.start_recovery(&cluster_id, &incarnation);
-            if restored.digest() == state.digest() {
-                return (*steps, Some(Birth { cluster_id, incarnation, ..Birth::default() }));
+            for (mut restored, settings_only) in
+                [(earlier.clone(), false), (crate::settings_of(earlier), true)]
+            {
+                restored.start_recovery(&cluster_id, &incarnation);
+                if restored.digest() == state.digest() {
+                    return (
+                        *steps,
+                        Some(Birth { cluster_id, incarnation, ..Birth::default() }),
+                        settings_only,
+                    );
+                }
             }
         }
         panic!("the generator has changed its state without `apply_on_tape`");

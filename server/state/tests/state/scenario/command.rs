@@ -16,7 +16,7 @@
 //!   if-revision= disabled=BOOL`. An update keeps the settings that it does not name.
 //!   `placement.rs` has the words for groups, limits and subnets, and the commands `label`, `subnets`
 //!   and `explain`.
-//! - `initialize ID recovering`, `restore ID`, `recover OLD NEW`: start a recovery. `report
+//! - `initialize ID recovering`, `restore ID [settings]`, `recover OLD NEW`: start a recovery. `report
 //!   [node=N] [more] [gone] [running] CONTAINER=ADDRESS/LENGTH …`: the ledger of a node. `skip NODE`:
 //!   skip the report of a node. `finish [NODE …]`: end the recovery; without names, with all known
 //!   nodes. The records of a report can be `imported`, or `foreign` (not in the ledger; the report
@@ -85,6 +85,9 @@ impl Runner {
             "initialize" => self.apply(initialize(&words)?),
             "restore" => {
                 let id = words.plain(0)?;
+                if words.has("settings") {
+                    self.state = crate::settings_of(&self.state);
+                }
                 self.state.start_recovery(id, id);
                 Ok(String::new())
             }

@@ -31,7 +31,7 @@ fn group(service: &str, method: &str) -> &'static str {
         (_, "CheckCertificate" | "RenewCertificate") => "renew",
         (_, "RegisterCluster") => "register",
         (_, "ListNodes") => "nodes",
-        (_, "Backup" | "RecordBackup") => "backup",
+        (_, "Backup" | "BackupSettings" | "RecordBackup") => "backup",
         (_, "ListPools") => "pools",
         (_, "ListLabels") => "labels",
         (_, "ListAddresses" | "ListReservations") => "holders",
