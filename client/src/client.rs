@@ -101,6 +101,12 @@ impl Client {
             .map(|(_, status)| status)
     }
 
+    /// A client with the same connections that calls only this replica, for the RPCs that each replica answers for itself.
+    #[must_use]
+    pub fn only(&self, endpoint: &Endpoint) -> OneReplica {
+        OneReplica { shared: self.shared.clone(), endpoint: endpoint.clone() }
+    }
+
     /// Receives a backup, part by part. `budget` limits the time until the first part; the others
     /// may take longer.
     ///
@@ -134,6 +140,35 @@ impl Client {
     ) -> Result<Streaming<v1::WatchResponse>, CallError> {
         call::any(&self.shared, request, budget).await
     }
+}
+
+/// Calls one replica, with a single attempt for each call.
+#[derive(Clone, Debug)]
+pub struct OneReplica {
+    shared: Arc<Shared>,
+    endpoint: Endpoint,
+}
+
+macro_rules! methods_of_one {
+    ($($method:ident($request:ident) -> $response:ident)*) => {
+        impl OneReplica {
+            $(#[doc = concat!("See [`Client::", stringify!($method), "`].")]
+            ///
+            /// # Errors
+            /// [`CallError`], at the latest when `budget` has passed.
+            pub async fn $method(&self, request: v1::$request, budget: Duration) -> Result<v1::$response, CallError> {
+                let policy = call::Policy { max_attempts: Some(1), hedge_after: None };
+                call::run(&self.shared, request, budget, Route::only(self.endpoint.clone()), policy).await.map(|(_, it)| it)
+            })*
+        }
+    };
+}
+
+methods_of_one! {
+    inspect(InspectRequest) -> InspectResponse
+    set_data_aside(SetDataAsideRequest) -> SetDataAsideResponse
+    upload_backup(UploadBackupRequest) -> UploadBackupResponse
+    form_cluster(FormClusterRequest) -> FormClusterResponse
 }
 
 macro_rules! methods {

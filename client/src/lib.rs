@@ -32,7 +32,7 @@ mod route;
 mod rpc;
 mod transport;
 
-pub use client::Client;
+pub use client::{Client, OneReplica};
 pub use endpoint::{Endpoint, ParseError};
 pub use error::CallError;
 pub use options::{Options, OptionsError};

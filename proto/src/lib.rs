@@ -3,7 +3,7 @@
 //! - [`v1`]: the public services: `Ipam` for nodes, `Admin` for operators.
 //! - [`raft`]: the service between replicas.
 //! - [`storage`]: data on a replica's disk.
-//! - [`backup`]: the file format of backups.
+//! - [`backup`]: the file format of backups; [`sources`]: which of several is the newest.
 //! - [`reason`]: the reason codes in `google.rpc.ErrorInfo`.
 //! - [`limits`]: how large the fields of a request may be.
 //! - [`space`]: names of address spaces that both ends must build alike.
@@ -17,6 +17,7 @@ pub mod identity;
 pub mod limits;
 pub mod reason;
 pub mod resource_claim;
+pub mod sources;
 pub mod space;
 
 /// The module of a package of the `.proto` files.

@@ -54,8 +54,8 @@ pub(crate) fn order(incarnation: &str, cluster: &Cluster, now_ms: u64) -> Option
 }
 
 fn serial(incarnation: &str, now_ms: u64) -> Option<u64> {
-    let serial = incarnation.split_once('-')?.0.parse().ok();
-    serial.filter(|serial| *serial <= now_ms.saturating_add(MAX_AHEAD_MS))
+    quorate_proto::sources::serial(incarnation)
+        .filter(|serial| *serial <= now_ms.saturating_add(MAX_AHEAD_MS))
 }
 
 fn origin(incarnation: &str) -> &str {

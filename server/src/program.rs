@@ -68,6 +68,12 @@ pub fn main() -> ExitCode {
     // `exit_at_once` resets the handler of SIGPIPE. A task that still writes to a closed connection would then kill the
     // process, so end all tasks first.
     runtime.shutdown_timeout(CLOSE_TIMEOUT);
+    if result
+        .as_ref()
+        .is_err_and(|error| error.downcast_ref().is_some_and(ServeError::needs_restart))
+    {
+        start_again();
+    }
     exit_at_once(match result {
         Ok(()) => 0,
         Err(error) => {
@@ -87,6 +93,20 @@ fn exit_at_once(code: u8) -> ExitCode {
     let error = Command::new("/proc/self/exe").arg(EXIT_WITH).arg(code.to_string()).exec();
     tracing::debug!(%error, "cannot replace the process; exiting normally");
     ExitCode::from(code)
+}
+
+/// Replaces the process by a new one with the same arguments, so that a recovery needs no supervisor. Returns if that fails.
+fn start_again() {
+    let mut arguments = std::env::args_os();
+    let name = arguments.next().unwrap_or_default();
+    // By its path, since the kernel names the process after that. But an upgrade may have replaced the file.
+    let program = std::env::current_exe()
+        .ok()
+        .filter(|path| path.exists())
+        .unwrap_or("/proc/self/exe".into());
+    tracing::info!("starting again");
+    let error = Command::new(program).arg0(name).args(arguments).exec();
+    tracing::error!(%error, "cannot start again: start this replica by hand");
 }
 
 async fn run_replica(settings: Settings) -> anyhow::Result<()> {

@@ -1,23 +1,19 @@
 //! Creates a new cluster from the only replica that still has its disk, after the majority is lost.
 //!
 //! The state of the survivor is written to a file like a backup, its old data is set aside, and the file is then restored
-//! as in [`crate::restore`]. An interrupted recovery has to be finished by running it again: the state
+//! as in [`crate::restore`]. After an interruption the disk cannot return to its cluster: the state
 //! may by then contain entries that were never committed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::fmt;
-use std::fs::File;
-use std::io::{BufWriter, Write};
-use std::path::Path;
 
 use openraft::EntryPayload;
-use openraft::storage::RaftLogReader;
 use openraft_rt_tokio::TokioRuntime;
-use quorate_proto::backup;
 
 use crate::codec::raft::Membership;
 use crate::raft::membership::identity::Identity;
+use crate::raft::membership::lost_cluster::{entries, replay};
 use crate::raft::membership::startup_check;
 use crate::raft::transport::peers::Peers;
 use crate::restore::{
@@ -25,9 +21,9 @@ use crate::restore::{
 };
 use crate::runtime::Runtime;
 use crate::settings::{PeerAddress, Settings};
-use crate::storage::{self, Disk, Export, LogDamage, LogStore, OpenError, StateMachine};
+use crate::storage::sources::Sources;
+use crate::storage::{self, Disk, LogDamage, LogStore, OpenError, StateMachine};
 use crate::tls;
-use crate::types::{Entry, TypeConfig};
 
 /// What a survivor has, for the operator who decides whether it is the right one to recover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,14 +76,20 @@ pub async fn recover(
         false => Err(NewClusterError::NotConfirmed(settings.name.clone())),
     };
     let disk = open_disk(settings)?;
-    let kept = disk.recovery_file();
+    let sources = Sources::of(&disk);
+    let kept = sources.kept_file();
+    let save = |state| {
+        sources
+            .keep(state)
+            .map_err(|source| NewClusterError::File { path: kept.to_owned(), source })
+    };
     if disk.identity().cluster_id.is_empty() {
-        if !kept.exists() {
+        if sources.kept().is_none() {
             return Err(NewClusterError::Empty { folder: settings.data_dir.clone() });
         }
         // The file is complete, or it would not have its final name.
         confirm(Survivor::Saved)?;
-        return create_cluster_from(settings, &disk, &kept).await;
+        return create_cluster_from(settings, &disk, kept).await;
     }
     let now = TokioRuntime::wall_ms();
     match storage::open::<TokioRuntime>(&disk, storage_options(settings)) {
@@ -98,8 +100,8 @@ pub async fn recover(
             let (term, index) = last.map_or((0, 0), |last| (last.leader_id.term, last.index));
             confirm(Survivor::Log { term, index })?;
             disk.begin_recovery()?;
-            replay(&log, &machine).await?;
-            save(machine.export(now).await.map_err(NewClusterError::Failed)?, &kept)?;
+            replay(&log, &machine).await.map_err(NewClusterError::Log)?;
+            save(machine.export(now).await.map_err(NewClusterError::Failed)?)?;
         }
         Err(damage @ (OpenError::Log { .. } | OpenError::Mismatch { .. }))
             if !is_of_another_replica(&damage) =>
@@ -113,7 +115,7 @@ pub async fn recover(
             );
             confirm(Survivor::State { index: damage.state_index() })?;
             disk.begin_recovery()?;
-            save(state, &kept)?;
+            save(state)?;
         }
         Err(error) => return Err(error.into()),
     }
@@ -121,7 +123,7 @@ pub async fn recover(
     drop(disk);
     let mut disk = open_disk(settings)?;
     disk.set_aside(TokioRuntime::draw_id())?;
-    create_cluster_from(settings, &disk, &kept).await
+    create_cluster_from(settings, &disk, kept).await
 }
 
 /// Whether the log belongs to another replica. Then the state may be too.
@@ -177,7 +179,7 @@ async fn latest_membership(
 ) -> Result<Membership, NewClusterError> {
     let mut membership = machine.membership().membership().clone();
     let mut next = machine.applied().map_or(0, |applied| applied.index + 1);
-    while let Some(entries) = entries(log, next).await? {
+    while let Some(entries) = entries(log, next).await.map_err(NewClusterError::Log)? {
         for entry in entries {
             next = entry.log_id.index + 1;
             if let EntryPayload::Membership(newer) = entry.payload {
@@ -186,40 +188,4 @@ async fn latest_membership(
         }
     }
     Ok(membership)
-}
-
-/// Applies the rest of the log, committed or not: an entry may have been acknowledged by this replica and one that is
-/// lost.
-async fn replay(log: &LogStore, machine: &StateMachine) -> Result<(), NewClusterError> {
-    let next = || machine.applied().map_or(0, |applied| applied.index + 1);
-    while let Some(entries) = entries(log, next()).await? {
-        for entry in entries {
-            machine.replay(entry).map_err(NewClusterError::Log)?;
-        }
-    }
-    Ok(())
-}
-
-/// The next entries of the log; `None` at its end.
-async fn entries(log: &LogStore, from: u64) -> Result<Option<Vec<Entry>>, NewClusterError> {
-    let mut reader = log.clone();
-    let entries = RaftLogReader::<TypeConfig>::limited_get_log_entries(&mut reader, from, u64::MAX);
-    let entries = entries.await.map_err(NewClusterError::Log)?;
-    Ok((!entries.is_empty()).then_some(entries))
-}
-
-/// Writes the state to a file, which gets its final name when it is complete.
-fn save(mut state: Export, path: &Path) -> Result<(), NewClusterError> {
-    let failed = |source| NewClusterError::File { path: path.to_owned(), source };
-    let partial = path.with_extension("partial");
-    let mut file = BufWriter::new(File::create(&partial).map_err(failed)?);
-    file.write_all(&backup::opening()).map_err(failed)?;
-    while let Some(part) = state.next_part()? {
-        file.write_all(&backup::frame(&part)).map_err(failed)?;
-    }
-    let file = file.into_inner().map_err(|error| failed(error.into_error()))?;
-    file.sync_all().map_err(failed)?;
-    std::fs::rename(&partial, path).map_err(failed)?;
-    let folder = path.parent().unwrap_or(Path::new("."));
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)
 }

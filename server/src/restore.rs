@@ -27,7 +27,7 @@ use crate::storage::state::{LoadError, RestoreError, RestoreTarget};
 use crate::storage::volume::real::LocalDisk;
 use crate::storage::{self, Disk, DiskError, LogStore, OpenError, StopReason};
 use crate::tls::TlsError;
-use crate::types::{LogId, Member, StoredMembership, TypeConfig, Vote};
+use crate::types::{LogId, Member, TypeConfig, Vote};
 
 /// Why no new cluster was created. Nothing was changed, unless the message says otherwise.
 #[derive(Debug, thiserror::Error)]
@@ -161,9 +161,9 @@ pub(crate) async fn create_cluster_from(
 ) -> Result<NewCluster, NewClusterError> {
     let path = || from.to_owned();
     let file = File::open(from).map_err(|source| NewClusterError::File { path: path(), source })?;
-    let mut backup = Reader::open(BufReader::new(file))
+    let backup = Reader::open(BufReader::new(file))
         .map_err(|source| NewClusterError::Backup { path: path(), source })?;
-    let created = create_cluster::<TokioRuntime>(settings, disk, &mut backup).await;
+    let created = create_cluster::<TokioRuntime>(settings, disk, backup).await;
     created.map_err(|error| match error {
         NewClusterError::Restore { source, .. } => {
             NewClusterError::Restore { path: path(), source }
@@ -176,7 +176,7 @@ pub(crate) async fn create_cluster_from(
 pub async fn create_cluster<RT: Runtime>(
     settings: &Settings,
     disk: &Disk,
-    backup: &mut Reader<impl Read>,
+    backup: Reader<impl Read>,
 ) -> Result<NewCluster, NewClusterError> {
     disk.begin_founding()?;
     let (mut log, machine) = storage::open::<RT>(disk, storage_options(settings))?;
@@ -187,10 +187,13 @@ pub async fn create_cluster<RT: Runtime>(
     let target = RestoreTarget {
         cluster_id: cluster_id.clone(),
         incarnation: incarnation::after::<RT>(backup.head().version, &[&backup.head().incarnation]),
-        membership: StoredMembership::new(None, membership),
+        membership,
+        version: backup.head().version,
     };
-    let at = machine.restore(backup, target).await;
-    let at = at.map_err(|source| NewClusterError::Restore { path: PathBuf::new(), source })?;
+    let failed = |source| NewClusterError::Restore { path: PathBuf::new(), source };
+    let snapshot = machine.first_state(vec![backup], target).map_err(failed)?;
+    let at = snapshot.meta().last_log_id.ok_or_else(|| failed(RestoreError::NotInitialized))?;
+    machine.install(snapshot).await.map_err(failed)?;
     start_log_after::<RT>(&mut log, at, id).await.map_err(NewClusterError::Log)?;
     disk.adopt(&cluster_id, InitOptions::default())?;
     let allocations = machine.read(quorate_state::State::allocation_count);

@@ -91,6 +91,16 @@ pub enum ServeError {
     Stop(#[source] Arc<StopReason>),
 }
 
+impl ServeError {
+    /// Whether the program has to start again by itself: the replica is leaving a lost cluster.
+    pub fn needs_restart(&self) -> bool {
+        match self {
+            ServeError::Failed(reason) => matches!(**reason, StopReason::ClusterLost),
+            other => matches!(other, ServeError::Start(StartError::Again)),
+        }
+    }
+}
+
 /// Checks the settings and the files of the certificate.
 pub fn check(settings: &Settings) -> Result<(), ServeError> {
     settings.check()?;

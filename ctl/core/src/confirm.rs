@@ -24,17 +24,37 @@ pub fn ask(statement: &str, name: &str) -> Result<()> {
     ask_on(&mut io::stdin().lock(), &mut io::stderr(), statement, name)
 }
 
+/// Asks a question, and returns the answer without blanks around it. The end of the input is no answer.
+pub fn question(text: &str) -> Result<String> {
+    read_answer(&mut io::stdin().lock(), &mut io::stderr(), text)
+}
+
+fn read_answer(
+    answers: &mut impl BufRead,
+    questions: &mut impl Write,
+    text: &str,
+) -> Result<String> {
+    write!(questions, "{text}")?;
+    questions.flush()?;
+    let mut answer = String::new();
+    match io::Read::take(answers, MAX_ANSWER).read_line(&mut answer)? {
+        0 => Err(Error::NotConfirmed),
+        _ => Ok(answer.trim().to_owned()),
+    }
+}
+
 fn ask_on(
     answers: &mut impl BufRead,
     questions: &mut impl Write,
     statement: &str,
     name: &str,
 ) -> Result<()> {
-    write!(questions, "{statement}\nType {} to confirm: ", escape(name))?;
-    questions.flush()?;
-    let mut answer = String::new();
-    io::Read::take(answers, MAX_ANSWER).read_line(&mut answer)?;
-    if answer.trim() == name { Ok(()) } else { Err(Error::NotConfirmed) }
+    let answer = read_answer(
+        answers,
+        questions,
+        &format!("{statement}\nType {} to confirm: ", escape(name)),
+    )?;
+    if answer == name { Ok(()) } else { Err(Error::NotConfirmed) }
 }
 
 /// Whether the operator has confirmed the command already.

@@ -20,6 +20,7 @@ mod migrate;
 mod names;
 mod node;
 mod pool;
+mod recover;
 mod recovery;
 mod reservation;
 mod support_bundle;
@@ -76,6 +77,7 @@ verbs! {
         Audit(audit::Audit),
         SupportBundle(support_bundle::SupportBundle),
         Backup(backup::Backup),
+        Recover(recover::Recover),
         #[command(subcommand)]
         Recovery(recovery::Recovery),
         AuditWhereabouts(quorate_ctl_migrate::audit::WhereaboutsArgs),

@@ -869,7 +869,7 @@ fn backup(parts: usize) -> Vec<Result<v1::BackupPart, tonic::Status>> {
         revision: revision(99),
         made_wall_ms: 1_772_323_200_123,
         bytes: 1 << 20,
-        settings: None,
+        ..v1::BackupHead::default()
     };
     let record = |key: u8| v1::BackupRecord { key: vec![key], value: vec![7; 50] };
     let records = v1::BackupRecords { records: vec![record(1), record(2), record(3)] };

@@ -77,6 +77,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             of: parse::name("of", &begin.of)?,
             incarnation: parse::name("incarnation", &begin.incarnation)?,
         },
+        Message::CloseRecovery(of) => Command::CloseRecovery(parse::name("incarnation", of)?),
         Message::ExcuseNode(node) => Command::SkipNode(parse::node("node", &Some(node.clone()))?),
         Message::FinishRecovery(request) => finish_recovery(request)?,
         Message::RaiseVersion(version) => Command::RaiseVersion(*version),

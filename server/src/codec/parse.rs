@@ -7,6 +7,7 @@ use ipnet::IpNet;
 use quorate_proto::limits::{MAX_EPOCH, MAX_NAME_BYTES, MAX_SPACE_BYTES, MAX_TEXT_BYTES};
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
+use quorate_state::record::{Basis, Point};
 use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
 
 /// A malformed field of a message.
@@ -187,6 +188,19 @@ pub fn attachment(
         ifname: name(format_args!("{field}.ifname"), &attachment.ifname)?,
         network: name(format_args!("{field}.network"), &attachment.network)?,
     })
+}
+
+/// How old the data of a recovering cluster is.
+pub fn basis(basis: v1::Basis) -> Basis {
+    let point = |it: v1::Point| Point {
+        revision: revision(&it.revision).unwrap_or_default(),
+        incarnation: it.incarnation,
+    };
+    Basis {
+        settings: basis.settings.map(point),
+        addresses: basis.addresses.map(point),
+        settings_wall_ms: basis.settings_wall_ms,
+    }
 }
 
 /// An optional revision.

@@ -37,6 +37,8 @@ pub fn encode(record: &Record) -> Vec<u8> {
             recovering: cluster.recovering.map(view::revision),
             widened: cluster.widened.map(view::revision),
             last_loss: cluster.last_loss.map(view::revision),
+            basis: cluster.basis.as_deref().map(view::basis),
+            closed: cluster.is_closed,
         }
         .encode_to_vec(),
         Record::Pool(pool) => storage::PoolRecord {
@@ -115,6 +117,8 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
                 recovering: parse::revision(&record.recovering),
                 widened: parse::revision(&record.widened),
                 last_loss: parse::revision(&record.last_loss),
+                basis: record.basis.map(parse::basis).map(Arc::new),
+                is_closed: record.closed,
             })
         }
         Key::Pool(_) => Record::Pool(Arc::new(decode_pool(bytes)?)),

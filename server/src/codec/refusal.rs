@@ -26,6 +26,7 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)
         | Refusal::NodeInUse(_)
+        | Refusal::NotClosable
         | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
         Refusal::AddressTaken { .. } | Refusal::AddressDisputed(_) => {
             (Code::AlreadyExists, Reason::AddressTaken)
@@ -38,6 +39,8 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         }
         Refusal::StaleEpoch { .. } => (Code::FailedPrecondition, Reason::StaleEpoch),
         Refusal::Retired { .. } => (Code::FailedPrecondition, Reason::NodeRetired),
+        // Callers of all releases try again, or spool their release.
+        Refusal::Closed => (Code::Unavailable, Reason::NoLeader),
         Refusal::Recovering => (Code::FailedPrecondition, Reason::Recovering),
         Refusal::NodesSilent { .. } | Refusal::NodesUnchecked { .. } => {
             (Code::FailedPrecondition, Reason::NodesSilent)
@@ -129,6 +132,8 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         }
         Refusal::Access(_)
         | Refusal::Recovering
+        | Refusal::Closed
+        | Refusal::NotClosable
         | Refusal::RevisionMismatch { .. }
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)

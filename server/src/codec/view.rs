@@ -5,7 +5,9 @@ use std::net::IpAddr;
 use quorate_proto::v1;
 use quorate_state::command::{PoolSpec, ReservationSpec};
 use quorate_state::outcome::{Event, EventKind};
-use quorate_state::record::{Allocation, Assigned, Cooling, Origin, Pool, Reservation};
+use quorate_state::record::{
+    Allocation, Assigned, Basis, Cooling, Origin, Point, Pool, Reservation,
+};
 use quorate_state::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, Kept, Netns, NodeKey, Order, Pod, Revision, Route,
     Stamp,
@@ -254,6 +256,20 @@ pub fn node_info(summary: &NodeSummary) -> v1::NodeInfo {
         }
         .into(),
         ..v1::NodeInfo::default()
+    }
+}
+
+/// How old the data of a recovering cluster is.
+pub fn basis(basis: &Basis) -> v1::Basis {
+    let point = |it: &Point| v1::Point {
+        incarnation: it.incarnation.clone(),
+        revision: Some(revision(it.revision)),
+        term: 0,
+    };
+    v1::Basis {
+        settings: basis.settings.as_ref().map(point),
+        addresses: basis.addresses.as_ref().map(point),
+        settings_wall_ms: basis.settings_wall_ms,
     }
 }
 

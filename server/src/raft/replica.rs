@@ -27,6 +27,7 @@ use super::upkeep::leadership::Elections;
 use super::upkeep::pulse::Pulse;
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
+use crate::storage::sources::Sources;
 use crate::storage::{Disk, LogStore, StateMachine, StopReason};
 use crate::types::{Member, Moment, StoredMembership, TypeConfig};
 
@@ -39,6 +40,8 @@ pub struct Replica<RT: Runtime = TokioRuntime> {
     pub identity: Arc<Identity>,
     /// Its disk.
     pub disk: Arc<Disk>,
+    /// The backup files on it.
+    pub sources: Sources,
     /// Its log.
     pub log: LogStore,
     /// Its state machine.
@@ -80,6 +83,7 @@ impl<RT: Runtime> Clone for Replica<RT> {
         Replica {
             identity: self.identity.clone(),
             disk: self.disk.clone(),
+            sources: self.sources.clone(),
             log: self.log.clone(),
             machine: self.machine.clone(),
             raft: self.raft.clone(),

@@ -1,7 +1,6 @@
 //! How a replica starts: it opens its disk, asks the other replicas about it, and then starts Raft.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,9 +12,9 @@ use super::departure::Departure;
 use super::membership::identity::Identity;
 use super::membership::join::Joining;
 use super::membership::members::Changes;
-use super::membership::sole_voter;
 use super::membership::startup_check::{self, PeerAnswers};
 use super::membership::trust::{DiskTrust, Known, OwnLog, Trust, Voters};
+use super::membership::{lost_cluster, sole_voter};
 use super::replica::Replica;
 use super::transport::network::Network;
 use super::transport::peer_progress::PeerProgress;
@@ -24,8 +23,9 @@ use super::upkeep::disk_space::DiskSpace;
 use super::upkeep::pulse::Pulse;
 use crate::runtime::Runtime;
 use crate::settings::Settings;
+use crate::storage::sources::Sources;
 use crate::storage::volume::Volume;
-use crate::storage::{self, Disk, DiskError, LogStore, OpenError};
+use crate::storage::{self, Disk, DiskError, LogStore, OpenError, StateMachine};
 use crate::types::Durable;
 
 /// Why a replica does not start.
@@ -34,19 +34,16 @@ pub enum StartError {
     /// The disk belongs to another replica, is in use, or is damaged.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// `quorate-server recover` was interrupted.
+    /// It has kept the state of its lost cluster. The program starts again by itself.
     #[error(
-        "the recovery of {} was interrupted: run `quorate-server recover` again. If a majority of the other replicas is \
-         back by now, wipe the folder instead and start this replica; it will rejoin",
-        folder.display()
+        "this replica has kept the state of its lost cluster, and starts again as an empty one"
     )]
-    UnfinishedRecovery {
-        /// The data folder.
-        folder: PathBuf,
-    },
-    /// The file of a finished recovery cannot be removed.
-    #[error("cannot remove an old file from the data folder; check its permissions")]
-    CleanUp(#[source] io::Error),
+    Again,
+    /// It cannot keep that state.
+    #[error(
+        "cannot keep the state of the lost cluster; free space on the disk, and start the replica again"
+    )]
+    KeepState(#[source] io::Error),
     /// The log or the state is damaged.
     #[error(transparent)]
     Storage(#[from] OpenError),
@@ -70,9 +67,6 @@ impl<RT: Runtime> Replica<RT> {
         let peers = peers.with_configured(&settings.peers);
         let mut disk =
             Disk::open(volume, &settings.data_dir, &settings.name, fresh_id::<RT>(settings))?;
-        if disk.has_unfinished_recovery().map_err(StartError::CleanUp)? {
-            return Err(StartError::UnfinishedRecovery { folder: settings.data_dir.clone() });
-        }
         peers.remember_on(&disk);
         let mut identity = identity_on(&disk, &address);
         // Before the log is opened, because the data may have to be set aside.
@@ -87,6 +81,9 @@ impl<RT: Runtime> Replica<RT> {
             answers = PeerAnswers::default();
         }
         let (log, machine) = storage::open::<RT>(&disk, storage_options(settings))?;
+        if disk.identity().recovering || !log.is_empty() && answers.is_replaced(&settings.peers) {
+            return Err(leave_lost_cluster::<RT>(&disk, &log, &machine).await);
+        }
         check(&answers, &identity, &log, settings)?;
         let peer_progress = PeerProgress::default();
         let disk = Arc::new(disk);
@@ -113,6 +110,7 @@ impl<RT: Runtime> Replica<RT> {
         let joining = Joining::at_start(!trust.may_follow() || sole_voter.is_some());
         let batcher = Batcher::spawn(raft.clone(), machine.clone(), limits(settings));
         Ok(Replica {
+            sources: Sources::of(&disk),
             identity,
             disk,
             log,
@@ -135,6 +133,20 @@ impl<RT: Runtime> Replica<RT> {
             election_max: settings.election_max(),
         })
     }
+}
+
+/// Keeps the state, and lets the next start set the data aside: this one has opened it.
+async fn leave_lost_cluster<RT: Runtime>(
+    disk: &Disk,
+    log: &LogStore,
+    machine: &StateMachine,
+) -> StartError {
+    let left = async {
+        disk.begin_recovery()?;
+        lost_cluster::keep_state::<RT>(disk, log, machine).await.map_err(StartError::KeepState)?;
+        Ok(disk.set_aside_at_next_start()?)
+    };
+    left.await.err().unwrap_or(StartError::Again)
 }
 
 fn identity_on(disk: &Disk, address: &str) -> Arc<Identity> {

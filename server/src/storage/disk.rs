@@ -38,12 +38,16 @@ impl fmt::Debug for Disk {
 }
 
 /// How a cluster is initialized. The default is for a replica that joins an existing cluster.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InitOptions {
     /// The operator has confirmed that no node holds an address.
     pub fresh: bool,
     /// The cluster version that all members support; 0 for a replica that joins.
     pub version: u32,
+    /// The cluster begins with a snapshot, and not with an empty log.
+    pub formed: bool,
+    /// Ids of the lost clusters whose place it takes.
+    pub replaced: Vec<String>,
 }
 
 /// Why a data folder cannot be used.
@@ -244,11 +248,12 @@ impl Disk {
                 given: cluster_id.to_owned(),
             });
         }
-        let InitOptions { fresh, version } = options;
+        let InitOptions { fresh, version, formed, replaced } = options;
         // If `cluster init` is repeated, the cluster counts as fresh only if every attempt said so.
         let fresh = fresh && (!known || identity.fresh);
         let (cluster_id, founding) = (cluster_id.to_owned(), false);
-        let adopted = Identity { cluster_id, fresh, version, founding, ..identity.clone() };
+        let adopted =
+            Identity { cluster_id, fresh, version, founding, formed, replaced, ..identity.clone() };
         write(&*self.volume, &self.folder.join("identity"), &adopted)?;
         *identity = adopted;
         Ok(())
@@ -270,28 +275,14 @@ impl Disk {
         self.mark(|identity| identity.founding = true)
     }
 
-    /// Durably records that uncommitted entries are being applied, so that this disk never returns to its old cluster.
+    /// Durably records that this disk never returns to its cluster. Uncommitted entries may be applied from now on.
     pub fn begin_recovery(&self) -> Result<(), DiskError> {
         self.mark(|identity| identity.recovering = true)
     }
 
-    /// The file that holds the state during a recovery, until the new cluster exists.
-    pub fn recovery_file(&self) -> PathBuf {
-        self.folder().join("survived.backup")
-    }
-
-    /// Whether a recovery was interrupted and has to be run again. After a recovery that finished, removes the file that
-    /// it left: a later recovery would take it for its own.
-    pub fn has_unfinished_recovery(&self) -> io::Result<bool> {
-        let identity = self.identity();
-        if identity.recovering {
-            return Ok(true);
-        }
-        if identity.cluster_id.is_empty() {
-            return Ok(self.volume().exists(&self.recovery_file()));
-        }
-        self.volume().remove(&self.recovery_file())?;
-        Ok(false)
+    /// Durably records that the next start has to set the data aside.
+    pub(crate) fn set_aside_at_next_start(&self) -> Result<(), DiskError> {
+        self.mark(|identity| identity.set_aside = true)
     }
 
     /// Durably records that the state on this disk is wrong and must not be used again.

@@ -91,7 +91,7 @@ async fn a_repeated_initialization_is_fresh_only_if_every_attempt_was() {
     let disk = Disk::open(Arc::new(LocalDisk), folder.path(), "quorate-1", 1).unwrap();
     drop(open::<TokioRuntime>(&disk, Options::default()).unwrap());
     for (fresh, is) in [(true, true), (true, true), (false, false), (true, false)] {
-        disk.adopt("c", InitOptions { fresh, version: 1 }).unwrap();
+        disk.adopt("c", InitOptions { fresh, version: 1, ..InitOptions::default() }).unwrap();
         assert_eq!(disk.identity().fresh, is);
     }
 }

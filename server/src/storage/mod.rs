@@ -8,10 +8,11 @@
 //! identity       the replica and cluster that it belongs to         [disk]
 //! acknowledged   how far the log was acknowledged, and the vote     [ack_file]
 //! peers          where the other replicas last answered             [peer_file]
+//! survived.backup   the state of a lost cluster, until another runs [sources]
 //! log/           the log database, with a synced WAL                [log]
 //! state/CURRENT  names the state database in use                    [state]
 //! state/db-N/    the state database, without WAL
-//! state/snapshots/, state/incoming/   emptied at each start
+//! state/snapshots/, state/incoming/, state/uploads/   emptied at each start
 //! ```
 //!
 //! Reading order: [`volume`], [`disk`], `keys`, `ack_file`, [`log`], [`state`].
@@ -26,6 +27,7 @@ mod keys;
 pub mod log;
 mod options;
 pub mod peer_file;
+pub mod sources;
 pub mod state;
 pub mod stop_reason;
 pub mod volume;

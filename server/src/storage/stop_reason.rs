@@ -108,6 +108,11 @@ pub enum StopReason {
          new replica"
     )]
     Removed,
+    /// Its cluster is lost or was replaced. The program starts again by itself.
+    #[error(
+        "the cluster of this replica is lost or was replaced. It starts again, and sets its data aside"
+    )]
+    ClusterLost,
     /// Other replicas have committed entries that can only have come from this one, and its disk lacks them.
     #[error(
         "other replicas have committed entries that this disk lacks: it is an older copy of the volume. If a majority of \
@@ -167,7 +172,9 @@ impl Health {
                 return false;
             }
             match *failure {
-                StopReason::Removed => tracing::warn!(%failure, "this replica has to stop"),
+                StopReason::Removed | StopReason::ClusterLost => {
+                    tracing::warn!(%failure, "this replica has to stop")
+                }
                 _ => tracing::error!(%failure, "this replica has to stop"),
             }
             *first = Some(failure.clone());

@@ -38,6 +38,7 @@ pub use query::subnets::SubnetCounts;
 pub use query::usage::{PoolUsage, RangeUsage};
 pub use query::{explain, invariants, search, usage};
 pub use rules::imports::handover::Service;
+pub use rules::recovery::sources::OtherSources;
 pub use rules::recovery::status::ReportStatus;
 pub use rules::release::cooling::{FORCED_REUSE_AFTER_MS, MAX_COOLING, WAIT_MS};
 pub use rules::release::fences::{FENCE_LIFE_MS, MAX_FENCES_OF_NODE};

@@ -239,9 +239,8 @@ impl Cluster {
                 let id = SimRuntime::draw_id();
                 let disk = Disk::open(Arc::new(disk), &settings.data_dir, &settings.name, id)
                     .map_err(|error| error.to_string())?;
-                let mut backup = Reader::open(&file[..]).map_err(|error| error.to_string())?;
-                let created =
-                    restore::create_cluster::<SimRuntime>(&settings, &disk, &mut backup).await;
+                let backup = Reader::open(&file[..]).map_err(|error| error.to_string())?;
+                let created = restore::create_cluster::<SimRuntime>(&settings, &disk, backup).await;
                 created.map(drop).map_err(|error| error.to_string())
             };
             done.send(restored.await).unwrap_or_default();

@@ -15,7 +15,7 @@ pub(crate) enum Place {
 }
 
 impl Place {
-    pub(super) fn parse(text: &str) -> Result<Place, &'static str> {
+    pub(crate) fn parse(text: &str) -> Result<Place, &'static str> {
         const FORM: &str = "write a folder, or s3://BUCKET/PREFIX. The address of the service belongs in AWS_ENDPOINT_URL";
         match text.trim().split_once("://") {
             None if text.trim().is_empty() || text.starts_with("s3:") => Err(FORM),

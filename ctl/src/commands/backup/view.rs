@@ -30,11 +30,14 @@ pub(crate) struct Backup {
     /// That of its settings, if it has nothing else.
     #[serde(skip)]
     pub(crate) fingerprint: String,
+    #[serde(skip)]
+    pub(crate) head: v1::BackupHead,
 }
 
 impl Backup {
     pub(crate) fn new(file: &Path, bytes: u64, head: v1::BackupHead, end: v1::BackupEnd) -> Backup {
         Backup {
+            head: head.clone(),
             file: file.display().to_string(),
             bytes,
             cluster_id: head.cluster_id,

@@ -97,7 +97,7 @@ impl PartError for ListError {
 }
 
 /// Reads a list with one node on each line. `#` begins a comment.
-fn read_list(path: &Path) -> Result<Vec<v1::Node>> {
+pub(crate) fn read_list(path: &Path) -> Result<Vec<v1::Node>> {
     let failed = |source| Error::File { path: path.to_owned(), source };
     let text = file::open(path, MAX_LIST_MIB).and_then(Limited::into_text).map_err(failed)?;
     let lines = text.lines().enumerate();

@@ -1,6 +1,6 @@
 //! `quoratectl recovery …`
 
-mod finish;
+pub(super) mod finish;
 mod skip_node;
 mod status;
 

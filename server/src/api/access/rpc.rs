@@ -105,6 +105,11 @@ impl Rpc {
             | Rpc::TransferLeader
             | Rpc::ExcuseNode
             | Rpc::FinishRecovery
+            | Rpc::Inspect
+            | Rpc::CloseRecovery
+            | Rpc::SetDataAside
+            | Rpc::UploadBackup
+            | Rpc::FormCluster
             | Rpc::InviteNode
             | Rpc::Revoke
             | Rpc::ForgetCluster
@@ -169,7 +174,9 @@ mod tests {
             "Certificates" if method == "RegisterCluster" => &[Admin, Role::Cluster],
             "Admin" | "Certificates" if reads => &[Viewer, Admin],
             "Admin" | "Certificates" => &[Admin],
-            "Backups" | "Recovery" => &[Admin, Backup],
+            "Backups" => &[Admin, Backup],
+            "Recovery" if method == "BackupSettings" => &[Admin, Backup],
+            "Recovery" => &[Admin],
             "Raft" => &[Peer],
             "Health" => &[Node, Viewer, Admin, Peer],
             "ServerReflection" => &[Viewer, Admin],

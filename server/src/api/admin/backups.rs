@@ -21,7 +21,9 @@ impl Handler for v1::BackupRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         edge.linearize(call).await?;
         let export = edge.replica.machine.export(RT::wall_ms()).await;
-        let export = export.map_err(status::storage_failed)?;
+        let export = export
+            .map_err(status::storage_failed)?
+            .with_past(edge.replica.disk.identity().replaced, 0);
         Ok(Box::pin(futures::stream::unfold(Some(export), |export| async {
             let (part, export) = next_part::<RT>(export?).await;
             part.map(|part| (part, export))
@@ -56,11 +58,12 @@ impl Handler for v1::BackupSettingsRequest {
     }
 
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
-        let machine = edge.replica.machine.clone();
+        let (machine, replaced) =
+            (edge.replica.machine.clone(), edge.replica.disk.identity().replaced);
         let parts = RT::spawn_blocking(move || {
             let export = machine.export_settings();
             check_settings_of(export.settings().cluster())?;
-            Ok::<_, Status>(export.into_parts(&self.known_fingerprint, RT::wall_ms()))
+            Ok::<_, Status>(export.into_parts(&self.known_fingerprint, replaced, RT::wall_ms()))
         });
         let parts = parts.await.map_err(status::storage_failed)??;
         Ok(Box::pin(futures::stream::iter(parts.into_iter().map(Ok))))

@@ -115,7 +115,7 @@ impl Handler for v1::InitClusterRequest {
     }
 }
 
-fn bootstrap_failed(error: BootstrapError) -> Status {
+pub(super) fn bootstrap_failed(error: BootstrapError) -> Status {
     match &error {
         BootstrapError::AlreadyInitialized { .. } => {
             status::refused(Code::AlreadyExists, Reason::AlreadyInitialized, &error)
@@ -131,7 +131,7 @@ fn bootstrap_failed(error: BootstrapError) -> Status {
         BootstrapError::Address(_) => {
             Malformed::new("members.address", "", error.to_string()).into()
         }
-        BootstrapError::Unreachable { .. } => {
+        BootstrapError::Unreachable { .. } | BootstrapError::KeptState(_) => {
             status::refused(Code::Unavailable, Reason::NotInitialized, &error)
         }
         BootstrapError::Raft(_) | BootstrapError::NoLeader => {

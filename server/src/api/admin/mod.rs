@@ -11,4 +11,5 @@ mod labels;
 mod members;
 mod nodes;
 mod pools;
+mod recovery;
 mod reservations;

@@ -8,6 +8,7 @@ use super::check::wrong_replica;
 use crate::api::status;
 use crate::codec::{Malformed, parse, raft as codec};
 use crate::raft::membership::applicants::{self, Applicant, Step};
+use crate::raft::membership::form::MAX_REPLACED;
 use crate::raft::membership::identity::Misdirected;
 use crate::raft::membership::startup_check;
 use crate::raft::replica::{Leading, Replica};
@@ -21,6 +22,7 @@ const MAX_ADDRESS: usize = 300;
 
 /// Who this replica is.
 pub(super) fn identify<RT: Runtime>(replica: &Replica<RT>) -> pb::IdentifyResponse {
+    let (on_disk, is_learnt) = (replica.disk.identity(), replica.disk.is_learnt());
     pb::IdentifyResponse {
         id: replica.identity.id,
         name: replica.identity.name.clone(),
@@ -29,7 +31,10 @@ pub(super) fn identify<RT: Runtime>(replica: &Replica<RT>) -> pb::IdentifyRespon
         has_data: !replica.log.is_empty(),
         short_of_room: replica.disk_space.is_short(),
         supports: replica.supports,
-        learnt: replica.disk.is_learnt(),
+        learnt: is_learnt || on_disk.formed,
+        founder: !is_learnt,
+        replaced: on_disk.replaced,
+        has_kept_state: replica.sources.kept().is_some(),
         duty: replica.duty().into(),
         answering: replica.answering(),
     }
@@ -116,7 +121,15 @@ pub(super) fn adopt<RT: Runtime>(
             &format!("replica {} already has data of a cluster", replica.identity.name),
         ));
     }
-    let options = InitOptions { fresh: message.fresh, version: message.version };
+    parse::bounded("replaced", &message.replaced, MAX_REPLACED)?;
+    let replaced =
+        message.replaced.iter().map(|id| parse::name("replaced", id)).collect::<Result<_, _>>()?;
+    let options = InitOptions {
+        fresh: message.fresh,
+        version: message.version,
+        formed: message.formed,
+        replaced,
+    };
     let persist = || replica.disk.adopt(&message.cluster_id, options);
     let taken = replica
         .identity

@@ -38,6 +38,9 @@ pub enum BootstrapError {
         /// Id of its cluster.
         cluster_id: String,
     },
+    /// A new cluster has to begin with that state.
+    #[error("replica {0} has kept the state of a lost cluster: run `quoratectl recover`")]
+    KeptState(String),
     /// No members were named.
     #[error("no members given: name them with --member, or start the replicas with --peer")]
     NoMembers,
@@ -122,6 +125,9 @@ pub async fn init<RT: Runtime>(
         if found.has_data {
             return Err(already_initialized(found));
         }
+        if found.has_kept_state {
+            return Err(BootstrapError::KeptState(found.name));
+        }
         let founder = Member { name: member.name.clone(), address: member.address.clone() };
         if founders.insert(found.id, founder).is_some() {
             return Err(BootstrapError::Duplicate(member.name.clone()));
@@ -136,7 +142,14 @@ pub async fn init<RT: Runtime>(
     for (id, member) in &founders {
         let (replaces, _) = present_ids.get(id).cloned().unwrap_or_default();
         let cluster_id = cluster_id.clone();
-        let request = AdoptRequest { cluster_id, target: *id, replaces, fresh, version };
+        let request = AdoptRequest {
+            cluster_id,
+            target: *id,
+            replaces,
+            fresh,
+            version,
+            ..AdoptRequest::default()
+        };
         adopt(replica, member, request, deadline).await?;
     }
     tracing::info!(cluster_id, members = founders.len(), "initializing the cluster");
@@ -205,7 +218,7 @@ async fn identify<RT: Runtime>(
     Ok(response.map_err(unreachable(&member.name, &member.address))?.into_inner())
 }
 
-async fn adopt<RT: Runtime>(
+pub(super) async fn adopt<RT: Runtime>(
     replica: &Replica<RT>,
     member: &Member,
     request: AdoptRequest,

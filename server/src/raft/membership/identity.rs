@@ -1,6 +1,8 @@
 //! The identity of this replica, and which messages are addressed to it
 //! (docs/develop/replication.md#identity).
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use parking_lot::RwLock;
 use quorate_proto::raft::v1::Envelope;
 
@@ -19,6 +21,8 @@ pub struct Identity {
     /// Address at which peers and clients reach it.
     pub address: String,
     cluster_id: RwLock<String>,
+    /// The cluster id must not change any more. Set only while that is locked.
+    is_pinned: AtomicBool,
     shut_out: RwLock<Vec<u64>>,
 }
 
@@ -57,6 +61,7 @@ impl Identity {
             name,
             address,
             cluster_id: RwLock::new(cluster_id),
+            is_pinned: AtomicBool::new(false),
             shut_out: RwLock::default(),
         }
     }
@@ -105,12 +110,19 @@ impl Identity {
         persist: impl FnOnce() -> Result<(), E>,
     ) -> Result<bool, E> {
         let mut own = self.cluster_id.write();
-        if *own != cluster_id && *own != replaces {
+        if *own != cluster_id && (*own != replaces || self.is_pinned.load(Relaxed)) {
             return Ok(false);
         }
         persist()?;
         cluster_id.clone_into(&mut own);
         Ok(true)
+    }
+
+    /// Keeps the cluster id from changing again, if it is this one. Returns whether it is.
+    pub(crate) fn pin(&self, cluster_id: &str) -> bool {
+        let own = self.cluster_id.write();
+        self.is_pinned.fetch_or(*own == cluster_id, Relaxed);
+        *own == cluster_id
     }
 
     /// The envelope of a message to that replica.
@@ -175,5 +187,7 @@ mod tests {
         assert_eq!(us.adopt("", "c1", persist), Ok(true));
         assert_eq!(us.adopt("c1", "c2", || Err("disk full")), Err("disk full"));
         assert_eq!(us.cluster_id(), "c1");
+        assert!(!us.pin("c2") && us.pin("c1"));
+        assert_eq!(us.adopt("c1", "c2", persist), Ok(false));
     }
 }

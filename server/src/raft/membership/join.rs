@@ -15,7 +15,7 @@ use quorate_bugs::planted;
 use quorate_proto::raft::v1::{IdentifyRequest, IdentifyResponse, JoinRequest, JoinResponse};
 
 use super::trust::Trust;
-use super::{sole_voter, startup_check};
+use super::{lost_cluster, sole_voter, startup_check};
 use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::{Purpose, causes};
 use crate::runtime::Runtime;
@@ -76,9 +76,12 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) {
         }
         if replica.is_settled() {
             replica.joining.set(None);
-        } else if !replica.log.is_empty() && is_removed(&replica).await {
+            lost_cluster::forget_kept_state(&replica);
+        } else if !replica.log.is_empty()
+            && let Some(reason) = reason_to_leave(&replica).await
+        {
             // It has to start again with a new id: the old one may not come back.
-            replica.log.fail(StopReason::Removed);
+            replica.log.fail(reason);
             return;
         } else {
             let waits_for = ask_to_join(&replica).await;
@@ -91,8 +94,8 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) {
         appends = now;
         if silent >= SILENT_CHECKS {
             silent = 0;
-            if is_removed(&replica).await {
-                replica.log.fail(StopReason::Removed);
+            if let Some(reason) = reason_to_leave(&replica).await {
+                replica.log.fail(reason);
                 return;
             }
         }
@@ -113,9 +116,11 @@ fn warn_of_old_address<RT: Runtime>(replica: &Replica<RT>) {
     }
 }
 
-async fn is_removed<RT: Runtime>(replica: &Replica<RT>) -> bool {
+async fn reason_to_leave<RT: Runtime>(replica: &Replica<RT>) -> Option<StopReason> {
     let (identity, configured) = (&replica.identity, &replica.configured);
-    startup_check::ask_peers::<RT>(identity, configured, &replica.peers).await.is_removed()
+    startup_check::ask_peers::<RT>(identity, configured, &replica.peers)
+        .await
+        .reason_to_leave(configured)
 }
 
 /// Asks the configured replicas to let this one in. Returns what it has to wait for before it asks again.
@@ -170,7 +175,9 @@ async fn ask<RT: Runtime>(
 /// Takes over the cluster id of the other replicas. The error says what to wait for, or nothing if there is no cluster
 /// yet.
 async fn adopt<RT: Runtime>(replica: &Replica<RT>) -> Result<(), Option<String>> {
-    let with_data = others_with_data(replica).await;
+    let mut with_data = others_with_data(replica).await;
+    let replaced = Vec::from_iter(with_data.iter().flat_map(|who| who.replaced.clone()));
+    with_data.retain(|who| !replaced.contains(&who.cluster_id));
     let clusters: BTreeSet<&str> = with_data.iter().map(|who| who.cluster_id.as_str()).collect();
     let mut clusters = clusters.into_iter();
     let cluster_id = match (clusters.next(), clusters.next()) {
@@ -193,7 +200,10 @@ async fn adopt<RT: Runtime>(replica: &Replica<RT>) -> Result<(), Option<String>>
     if may_be_copy {
         replica.trust.set(Trust::Unknown);
     }
-    let persist = || replica.disk.adopt(cluster_id, InitOptions::default());
+    let persist = || {
+        let replaced = with_data.iter().map(|who| who.replaced.clone()).max().unwrap_or_default();
+        replica.disk.adopt(cluster_id, InitOptions { replaced, ..InitOptions::default() })
+    };
     match replica.identity.adopt(&own, cluster_id, persist) {
         Ok(true) => Ok(()),
         // `cluster init` has just given it another id; the next check sees the result.

@@ -1,7 +1,7 @@
 //! Who is in the cluster, and what a replica must do before it may vote.
 //!
 //! - [`identity`]: id, name and cluster of this replica.
-//! - [`bootstrap`]: initializes a cluster.
+//! - [`bootstrap`]: initializes a cluster; [`form`]: makes one from backups; `lost_cluster`: leaves one that cannot run again.
 //! - [`join`]: how a replica becomes a member; [`applicants`]: the replicas that ask the leader for it.
 //! - [`members`]: how the leader changes the members; [`upgrade`]: how it raises the version that all of them support.
 //! - [`startup_check`]: what a replica asks the others before it votes from its disk; [`trust`]: what it may do until
@@ -11,8 +11,10 @@
 pub mod applicants;
 pub mod bootstrap;
 pub mod change_error;
+pub mod form;
 pub mod identity;
 pub mod join;
+pub(crate) mod lost_cluster;
 pub(crate) mod lost_time;
 pub mod members;
 pub mod sole_voter;

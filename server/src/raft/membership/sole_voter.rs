@@ -75,6 +75,10 @@ pub(super) async fn wait_for_peers<RT: Runtime>(replica: &Replica<RT>) {
     loop {
         let (identity, configured) = (&replica.identity, &replica.configured);
         let answers = startup_check::ask_peers::<RT>(identity, configured, &replica.peers).await;
+        if answers.is_replaced(configured) {
+            replica.log.fail(StopReason::ClusterLost);
+            return;
+        }
         match answers.check_sole_voter(sole_voter, configured) {
             Ok(()) => break,
             Err(Objection::WaitFor(reason)) => replica.joining.set(Some(reason)),

@@ -21,7 +21,8 @@ use crate::raft::replica::{Leading, Replica};
 use crate::raft::transport::peers::{Peers, Purpose};
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
-use crate::types::{Durable, LogId, Moment, Vote};
+use crate::storage::StopReason;
+use crate::types::{Durable, LogId, Moment, StoredMembership, Vote};
 
 /// How long the other replicas may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -119,9 +120,52 @@ impl PeerAnswers {
         if theirs.len() > ours { theirs.pop() } else { None }
     }
 
+    /// Whether a majority of the `configured` replicas has data of a cluster that has taken the place of this one.
+    pub fn is_replaced(&self, configured: &[PeerAddress]) -> bool {
+        let who = self.answers.iter().filter_map(|answer| answer.who.as_ref());
+        let successors = who.filter(|who| who.has_data && who.replaced.contains(&self.own));
+        let others = configured.iter().filter(|peer| peer.name != self.name).count();
+        2 * successors.count() > others + 1
+    }
+
+    /// Whether so many of these voters have lost their disks that the rest is no majority. A voter that does not answer has
+    /// not. `id` is that of the replica that asked.
+    pub(super) fn lack_majority(&self, id: u64, members: &StoredMembership) -> bool {
+        // Its voters may have been replaced one by one.
+        if self.latest_membership() > *members.log_id() {
+            return false;
+        }
+        let is_gone = |voter: &&u64| {
+            let Some(member) = members.membership().get_node(voter) else { return false };
+            let who = self
+                .answers
+                .iter()
+                .filter_map(|answer| answer.who.as_ref())
+                .find(|who| who.name == member.name);
+            let is_there = |who: &IdentifyResponse| {
+                who.id == **voter && who.cluster_id == self.own && (who.has_data || who.founder)
+            };
+            if member.name == self.name {
+                id != **voter
+            } else {
+                who.is_some_and(|who| !is_there(who))
+            }
+        };
+        let sets = members.membership().get_joint_config();
+        // Without members it has only a vote, and no other replica has more.
+        sets.is_empty()
+            || sets.iter().any(|voters| 2 * voters.iter().filter(is_gone).count() >= voters.len())
+    }
+
     /// Whether the leader of its cluster says that this replica is no longer a member.
     pub fn is_removed(&self) -> bool {
         self.of_the_cluster().any(|answer| answer.standing() == Standing::Removed)
+    }
+
+    /// Why a running replica has to start again with an empty disk, if it has to.
+    pub(super) fn reason_to_leave(&self, configured: &[PeerAddress]) -> Option<StopReason> {
+        let removed = self.is_removed().then_some(StopReason::Removed);
+        removed.or_else(|| self.is_replaced(configured).then_some(StopReason::ClusterLost))
     }
 
     /// What the others have seen on the disk of the replica with that id, if it is more than the given vote and log end.

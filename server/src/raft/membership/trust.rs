@@ -255,8 +255,8 @@ async fn settle<RT: Runtime>(replica: &Replica<RT>) -> Result<(), StopReason> {
         let all = everybody(&replica.configured, &stored);
         let answers = startup_check::ask_peers::<RT>(&replica.identity, &all, &replica.peers).await;
         let (own, own_log) = (replica.log.position(), OwnLog::of(&replica.log, &replica.disk));
-        if !own_log.is_empty() && answers.is_removed() {
-            return Err(StopReason::Removed);
+        if let Some(reason) = answers.reason_to_leave(&all).filter(|_| !own_log.is_empty()) {
+            return Err(reason);
         }
         if let Some(seen) = answers.newer_than(replica.identity.id, own) {
             return Err(StopReason::Older { seen, held: Durable::of(own.0, own.1) });
@@ -313,7 +313,7 @@ async fn settle<RT: Runtime>(replica: &Replica<RT>) -> Result<(), StopReason> {
 }
 
 /// The configured replicas, and members that are not configured.
-fn everybody(configured: &[PeerAddress], stored: &StoredMembership) -> Vec<PeerAddress> {
+pub(super) fn everybody(configured: &[PeerAddress], stored: &StoredMembership) -> Vec<PeerAddress> {
     let mut all = configured.to_vec();
     for (_, member) in stored.membership().nodes() {
         if all.iter().all(|peer| peer.name != member.name) {

@@ -17,7 +17,7 @@ use crate::codec::view;
 pub(super) const PART: usize = 1 << 20;
 
 /// The head of a backup of this cluster that is made at that time, without its size.
-pub(super) fn head_of(cluster: &Cluster, wall_ms: u64) -> BackupHead {
+pub fn head_of(cluster: &Cluster, wall_ms: u64) -> BackupHead {
     BackupHead {
         cluster_id: cluster.cluster_id.clone(),
         incarnation: cluster.incarnation.clone(),
@@ -25,6 +25,7 @@ pub(super) fn head_of(cluster: &Cluster, wall_ms: u64) -> BackupHead {
         format: keys::FORMAT,
         revision: Some(view::revision(cluster.revision)),
         made_wall_ms: wall_ms,
+        basis: cluster.basis.as_deref().map(view::basis),
         ..BackupHead::default()
     }
 }
@@ -55,6 +56,13 @@ impl Export {
             records: 0,
             allocations: 0,
         })
+    }
+
+    /// The same with the clusters that this one has replaced, and with the term of a survivor's log or 0.
+    #[must_use]
+    pub fn with_past(mut self, replaced: Vec<String>, term: u64) -> Export {
+        self.head = self.head.map(|head| BackupHead { replaced, term, ..head });
+        self
     }
 
     /// The next part; `None` after the last one. Blocks.

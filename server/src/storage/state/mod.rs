@@ -48,7 +48,7 @@ mod settings;
 mod snapshot;
 
 pub use database::LoadError;
-pub use export::Export;
+pub use export::{Export, head_of};
 pub use memory::Mark;
 pub use receive::{Incoming, ReceiveError};
 pub use restore::{RestoreError, RestoreTarget};

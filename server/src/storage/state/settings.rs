@@ -41,12 +41,12 @@ impl SettingsExport {
     }
 
     /// The parts of a backup that is made at that time. There are none if the settings have the `known` fingerprint.
-    pub fn into_parts(self, known: &str, wall_ms: u64) -> Vec<BackupPart> {
+    pub fn into_parts(self, known: &str, replaced: Vec<String>, wall_ms: u64) -> Vec<BackupPart> {
         let fingerprint = format!("{:032x}", self.settings.fingerprint());
         if fingerprint == known {
             return Vec::new();
         }
-        let head = head_of(self.settings.cluster(), wall_ms);
+        let head = BackupHead { replaced, ..head_of(self.settings.cluster(), wall_ms) };
         let records = self.into_records(&head);
         let size = |record: &BackupRecord| record.key.len() + record.value.len();
         let bytes = records.iter().map(size).sum::<usize>() as u64;

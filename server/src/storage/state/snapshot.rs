@@ -98,6 +98,13 @@ impl Snapshot {
         }
     }
 
+    /// Loads its state now, so that its installation cannot fail on that.
+    pub(super) fn checked(self, options: &Options) -> Result<Snapshot, LoadError> {
+        let loaded = self.load(options)?;
+        *self.loaded.lock() = Some(Box::new(loaded));
+        Ok(self)
+    }
+
     /// Durably creates a folder with its files. Tables are linked. Other files are copied, because the new database will
     /// change them.
     pub(super) fn link_into(&self, folder: &Path) -> io::Result<()> {

@@ -16,7 +16,9 @@ use crate::model::access::{Enrolment, Grant, Invitation, Registration, Revocatio
 use crate::model::command::{HandoverSpec, PoolSpec, ReservationSpec};
 use crate::model::placement::{Labels, PerNode, Placement};
 use crate::model::plan::Plan;
-use crate::model::record::{Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation};
+use crate::model::record::{
+    Basis, Cluster, Cooling, Fence, Handover, Node, Pool, Rank, Reservation,
+};
 use crate::model::types::{
     AddressKey, AttachmentKey, ClusterTime, Dns, NodeKey, Order, PoolKey, Revision, Route, Stamp,
 };
@@ -75,6 +77,8 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
         recovering,
         widened,
         last_loss,
+        basis,
+        is_closed,
     } = cluster;
     let mut bytes = Bytes(Vec::with_capacity(128));
     bytes.tag(0).text(cluster_id).text(incarnation).time(*clock).revision(*revision);
@@ -87,6 +91,14 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
     }
     if let Some(last_loss) = last_loss {
         bytes.tag(4).revision(*last_loss);
+    }
+    if let Some(Basis { settings, addresses, settings_wall_ms }) = basis.as_deref() {
+        bytes.tag(5).number(*settings_wall_ms).flag(*is_closed);
+        for point in [settings, addresses] {
+            bytes.option(point.as_ref(), |bytes, point| {
+                bytes.text(&point.incarnation).revision(point.revision);
+            });
+        }
     }
     xxh3_128(&bytes.0)
 }

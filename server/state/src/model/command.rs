@@ -125,6 +125,8 @@ pub enum Command {
         /// The new incarnation.
         incarnation: String,
     },
+    /// Give up the recovery of this incarnation, so that a cluster with newer data can take its place.
+    CloseRecovery(String),
     /// An operator lets the recovery go on without a node's report.
     SkipNode(NodeKey),
     /// An operator confirms that the list of nodes is complete. If all of them have reported, the

@@ -288,6 +288,17 @@ pub enum Refusal {
          `quoratectl recovery status`"
     )]
     Recovering,
+    /// The cluster was closed, and another one is about to take its place.
+    #[error(
+        "the cluster is being replaced by one with newer data, which takes a few seconds. If that has stopped, run \
+         `quoratectl recover`"
+    )]
+    Closed,
+    /// The recovery that was to be closed has ended, is another one by now, or began below cluster version 4.
+    #[error(
+        "the cluster is not in that recovery, or cannot load other data in it: run `quoratectl recover` again"
+    )]
+    NotClosable,
     /// Some nodes have not reported.
     #[error(
         "{} not finished reporting ({names}): wait for their agents. For a node that cannot report, run `quoratectl \

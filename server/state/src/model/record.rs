@@ -4,6 +4,7 @@
 //! [`Changes`](crate::Changes). It can be written to disk without a lock on the state.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 
@@ -68,6 +69,30 @@ pub struct Cluster {
     /// When the last finished recovery began, from cluster version 4 on. An allocation that has not changed since may have
     /// ended in the time that the cluster has lost.
     pub last_loss: Option<Revision>,
+    /// During a recovery that began at cluster version 4 or later: how old the state was when it began.
+    pub basis: Option<Arc<Basis>>,
+    /// The recovery has been given up for newer data, from which another cluster is formed. This one decides nothing more.
+    pub is_closed: bool,
+}
+
+/// How old the data of a recovering cluster is. Only data that is newer is loaded in its place.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Basis {
+    /// It has the settings of this point; `None` if it began without any.
+    pub settings: Option<Point>,
+    /// The same for allocations.
+    pub addresses: Option<Point>,
+    /// Wall clock of its settings backup, if it is from one: for people only.
+    pub settings_wall_ms: u64,
+}
+
+/// A point in the history of a cluster that was not recovering.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Point {
+    /// Its incarnation.
+    pub incarnation: String,
+    /// Its revision.
+    pub revision: Revision,
 }
 
 /// A pool.

@@ -66,6 +66,8 @@ pub enum Rule {
     RecordsReports,
     /// While a skipped node has not reported, new pods get the addresses that it is least likely to use.
     AvoidsUnreported,
+    /// A recovery knows how old its data is, and can be closed in favour of newer data.
+    KnowsBasis,
 }
 
 impl Rule {
@@ -91,7 +93,8 @@ impl Rule {
             Rule::KeepsNetworkEnds
             | Rule::SkipsMissingPools
             | Rule::RecordsReports
-            | Rule::AvoidsUnreported => 4,
+            | Rule::AvoidsUnreported
+            | Rule::KnowsBasis => 4,
         }
     }
 }

@@ -32,7 +32,11 @@ pub(crate) struct Savepoint {
     events: usize,
 }
 
-impl Apply<'_> {
+impl<'a> Apply<'a> {
+    pub(crate) fn new(state: &'a mut State, at: At, actor: &'a str) -> Apply<'a> {
+        Apply { state, at, actor, writes: Vec::new(), undo: Vec::new(), events: Vec::new() }
+    }
+
     pub(crate) fn now(&self) -> ClusterTime {
         self.state.cluster.clock
     }

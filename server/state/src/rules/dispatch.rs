@@ -1,10 +1,13 @@
 //! The way in: gives each command to the rules of its subject.
 
+use std::sync::Arc;
+
 use crate::index::state::State;
 use crate::index::stored::{Changes, Record, Write};
 use crate::model::command::{At, Command};
 use crate::model::outcome::{Done, Outcome, Refusal};
 use crate::model::record::Key;
+use crate::model::types::Revision;
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
@@ -16,14 +19,13 @@ impl Apply<'_> {
         actor: &str,
     ) -> (Outcome, Changes) {
         state.cluster.clock = state.cluster.clock.max(at.clock);
-        state.cluster.revision = at.revision;
-        let mut apply =
-            Apply { state, at, actor, writes: Vec::new(), undo: Vec::new(), events: Vec::new() };
+        let previous = std::mem::replace(&mut state.cluster.revision, at.revision);
+        let mut apply = Apply::new(state, at, actor);
         apply.fold_due_fences();
         apply.end_due_cool_downs();
         quorate_bugs::planted!(FreesBySilence => apply.free_the_silent());
         let has_avoided = apply.state.avoids_unreported();
-        let outcome = apply.command(command);
+        let outcome = apply.command(command, previous);
         if has_avoided && !apply.state.avoids_unreported() {
             apply.update_all_cool_downs();
         }
@@ -31,8 +33,12 @@ impl Apply<'_> {
         (outcome, apply.finish())
     }
 
-    fn command(&mut self, command: &Command) -> Outcome {
+    /// `previous` is the revision of the command before this one.
+    fn command(&mut self, command: &Command, previous: Revision) -> Outcome {
         match command {
+            Command::Note => Ok(Done::Noted),
+            Command::CloseRecovery(incarnation) => self.close_recovery(incarnation),
+            _ if self.state.cluster.is_closed => Err(Refusal::Closed),
             Command::Allocate(request) => self.allocate(request),
             Command::Release(release) => self.release(release),
             Command::Abort(abort) => self.abort(abort),
@@ -55,7 +61,6 @@ impl Apply<'_> {
             Command::Import(all) => self.import(all),
             Command::ConfirmImports(confirm) => self.confirm_imports(confirm),
             Command::Access(command) => self.access(command),
-            Command::Note => Ok(Done::Noted),
             Command::DeletePool(key) => self.delete_pool(key),
             Command::CreateReservation(spec) => self.create_reservation(spec),
             Command::DeleteReservation { space, first, last } => {
@@ -66,11 +71,7 @@ impl Apply<'_> {
             }
             Command::Report(report) => self.old_report(report),
             Command::BeginRecovery { of, incarnation } => {
-                if self.state.cluster.incarnation == *of {
-                    let cluster_id = self.state.cluster.cluster_id.clone();
-                    self.state.start_recovery(&cluster_id, incarnation);
-                }
-                Ok(Done::Recovering)
+                Ok(self.begin_recovery(of, incarnation, previous))
             }
             Command::SkipNode(node) => self.skip_node(node),
             Command::FinishRecovery { nodes } => self.finish_recovery(nodes),
@@ -121,6 +122,7 @@ impl Apply<'_> {
         cluster.incarnation = incarnation.to_owned();
         cluster.version = version;
         cluster.recovering = recovering.then_some(self.at.revision);
+        cluster.basis = (recovering && version >= Rule::KnowsBasis.since()).then(Arc::default);
         Ok(Done::Initialized)
     }
 

@@ -6,6 +6,7 @@ mod full_disks;
 mod members;
 mod mistakes;
 mod old_disks;
+mod recover;
 mod recovery;
 mod restart;
 mod stopping;

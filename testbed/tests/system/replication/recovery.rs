@@ -18,23 +18,23 @@ use quorate_testbed::requests;
 use quorate_testbed::wait::{until, until_contains};
 use quorate_testbed::worker::{Namespace, Worker};
 
-const CALL: Duration = Duration::from_secs(10);
+pub(super) const CALL: Duration = Duration::from_secs(10);
 /// It has six addresses.
-const RANGE: &str = "10.20.0.0/29";
+pub(super) const RANGE: &str = "10.20.0.0/29";
 
 /// The file `nodes` is in the cluster's folder.
 const FINISH: &str = "recovery finish --yes --nodes nodes";
 const RECOVER: [&str; 4] = ["recover", "--from-single-survivor", "--confirm", "quorate-0"];
 
 /// A running container.
-struct Container {
+pub(super) struct Container {
     name: &'static str,
     namespace: Namespace,
-    address: String,
+    pub(super) address: String,
 }
 
 impl Container {
-    fn start(worker: &Worker, name: &'static str) -> Result<Container> {
+    pub(super) fn start(worker: &Worker, name: &'static str) -> Result<Container> {
         let namespace = Namespace::create()?;
         let netns = namespace.path();
         let added = worker.plugin.run(Call { netns: &netns, ..Call::new("ADD", name) })?;
@@ -48,14 +48,14 @@ impl Container {
 }
 
 /// A pool whose released addresses can be assigned again at once.
-async fn pool(cluster: &Cluster) -> Result<()> {
+pub(super) async fn pool(cluster: &Cluster) -> Result<()> {
     let (name, cidr) = ("blue".to_owned(), RANGE.to_owned());
     let spec = PoolSpec { name, cidr, cool_down_ms: Some(0), ..PoolSpec::default() };
     cluster.client().create_pool(CreatePoolRequest { spec: Some(spec) }, CALL).await?;
     Ok(())
 }
 
-async fn with_two_nodes() -> Result<(Cluster, Worker, Worker)> {
+pub(super) async fn with_two_nodes() -> Result<(Cluster, Worker, Worker)> {
     let cluster = Cluster::start(Config::default()).await?;
     pool(&cluster).await?;
     let one = Worker::start(&cluster, "worker-1", RANGE).await?;
@@ -303,7 +303,7 @@ async fn a_single_surviving_replica_becomes_a_cluster_with_all_its_data() -> Res
     std::fs::create_dir(&in_the_way)?;
     ensure!(cluster.run_subcommand(0, &RECOVER).is_err(), "it cannot write its state");
     cluster.restart(0)?;
-    cluster.wait_for_refusal(0, &["run `quorate-server recover` again"]).await?;
+    cluster.wait_for_refusal(0, &["cannot keep the state of the lost cluster"]).await?;
     std::fs::remove_dir(&in_the_way)?;
     cluster.run_subcommand(0, &RECOVER)?;
     ensure!(Path::exists(&cluster.data(0).join("aside-log")));

@@ -14,23 +14,41 @@ mod old;
 mod pools;
 mod record;
 mod report;
+pub(crate) mod sources;
 pub(crate) mod status;
 mod subnets;
 mod unreported;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::index::state::State;
 use crate::index::stored::Write;
 use crate::model::access::AccessRefusal;
 use crate::model::outcome::{Done, Outcome, Refusal, names};
-use crate::model::record::Node;
-use crate::model::types::NodeKey;
+use crate::model::record::{Basis, Node, Point};
+use crate::model::types::{NodeKey, Revision};
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 use crate::rules::recovery::status::ReportStatus;
 
 impl Apply<'_> {
+    /// Begins a recovery, if the cluster still has the incarnation `of`. Its data is only as new as the `previous` command: the
+    /// elections since have used revisions that the lost time had too.
+    pub(crate) fn begin_recovery(
+        &mut self,
+        of: &str,
+        incarnation: &str,
+        previous: Revision,
+    ) -> Done {
+        if self.state.cluster.incarnation == of {
+            let cluster_id = self.state.cluster.cluster_id.clone();
+            self.state.note_basis(previous);
+            self.state.start_recovery(&cluster_id, incarnation);
+        }
+        Done::Recovering
+    }
+
     /// Lets the recovery go on without a node. Its stored addresses stay, and it is unreported from now on.
     pub(crate) fn skip_node(&mut self, node: &NodeKey) -> Outcome {
         let Some(status) = self.state.report_status(node) else { return Ok(Done::Skipped) };
@@ -94,9 +112,20 @@ impl Apply<'_> {
         }
         self.keep_after_recovery();
         self.settle_all_subnets();
-        self.state.cluster.recovering = None;
+        (self.state.cluster.recovering, self.state.cluster.basis) = (None, None);
         self.end_waits_of_recovery();
         Ok(Done::Recovered)
+    }
+
+    /// Closes a recovering cluster for good. Only that lets its replicas set their data aside, so no cluster that assigns
+    /// addresses is ever replaced.
+    pub(crate) fn close_recovery(&mut self, incarnation: &str) -> Outcome {
+        let cluster = &mut self.state.cluster;
+        if cluster.basis.is_none() || cluster.incarnation != incarnation {
+            return Err(Refusal::NotClosable);
+        }
+        cluster.is_closed = true;
+        Ok(Done::Recovering)
     }
 }
 
@@ -104,8 +133,26 @@ impl State {
     /// Starts a recovery under a new cluster id or incarnation. The state may lack decisions that
     /// were made after it was stored.
     pub fn start_recovery(&mut self, cluster_id: &str, incarnation: &str) {
+        self.note_basis(self.cluster.revision);
+        self.cluster.is_closed = false;
         self.cluster.cluster_id = cluster_id.to_owned();
         self.cluster.incarnation = incarnation.to_owned();
         self.cluster.recovering = Some(self.cluster.revision);
+    }
+
+    /// Before a recovery begins: notes that the state has the data of this revision.
+    fn note_basis(&mut self, revision: Revision) {
+        let cluster = &mut self.cluster;
+        if cluster.recovering.is_none()
+            && cluster.basis.is_none()
+            && cluster.version >= Rule::KnowsBasis.since()
+        {
+            let here = Some(Point { incarnation: cluster.incarnation.clone(), revision });
+            cluster.basis = Some(Arc::new(Basis {
+                settings: here.clone(),
+                addresses: here,
+                settings_wall_ms: 0,
+            }));
+        }
     }
 }

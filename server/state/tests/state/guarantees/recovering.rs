@@ -11,13 +11,13 @@ use quorate_state::command::{
     Allocate, Command, InlineRange, NodeReport, PoolChoice, ReportedAddress, ReportedAttachment,
     Slot,
 };
-use quorate_state::record::{Allocation, Assigned};
+use quorate_state::record::{Allocation, Assigned, Basis};
 use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
-use quorate_state::{At, Done, Hold, Outcome, Refusal, State};
+use quorate_state::{At, Done, Hold, OtherSources, Outcome, Refusal, State};
 
 use super::{CASES, allocations, judge_each, watch};
 use crate::properties::config;
-use crate::recordings::OnTape as _;
+use crate::recordings::{OnTape as _, Tape};
 use crate::sequence::names::{self, NETWORKS, SPACES};
 use crate::sequence::{Step, judged, placed, sequences};
 
@@ -209,6 +209,32 @@ proptest! {
         order in vec(any::<u8>(), 0..4),
     ) {
         judged(|| judge(backup_and_end(&steps, stored_after, true), &order))?;
+    }
+
+    /// With newer settings. What the older backup has and still lives must be there, in case its node is silent.
+    #[test]
+    fn an_older_backup_adds_the_addresses_that_still_live(
+        steps in prop_oneof![sequences(60..120_usize).boxed(), placed(60..120_usize).boxed()],
+        (older_after, later) in (5..50_usize, 0..40_usize),
+        order in vec(any::<u8>(), 0..4),
+    ) {
+        judged(|| {
+            let (older, _) = backup_and_end(&steps, older_after, false);
+            let (whole, reality) = backup_and_end(&steps, older_after + later, false);
+            if whole.cluster().version < 4 {
+                return;
+            }
+            let mut merged = crate::settings_of(&whole);
+            let others = OtherSources { addresses: Some(&older), unfinished: Vec::new() };
+            merged.restore("merged", "merged", Basis::default(), &others);
+            assert_eq!(merged.check_invariants(), Ok(()));
+            for (key, held) in allocations(&older).iter().filter(|(key, held)| whole.allocation(key).as_ref() == Some(held)) {
+                let addresses = |it: &Allocation| Vec::from_iter(it.addresses.iter().map(|one| one.address));
+                assert_eq!(merged.allocation(key).as_deref().map(addresses), Some(addresses(held)), "{held:?}");
+            }
+            Tape::cut();
+            judge((merged, reality), &order);
+        })?;
     }
 
     /// Even if the operator leaves it out of the list.

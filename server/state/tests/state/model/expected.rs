@@ -140,6 +140,8 @@ impl From<&Refusal> for Kind {
             Refusal::AlreadyInitialized => Kind::AlreadyInitialized,
             Refusal::Access(_) => unreachable!("no sequence enrols a node"),
             Refusal::Recovering
+            | Refusal::Closed
+            | Refusal::NotClosable
             | Refusal::AddressDisputed(_)
             | Refusal::NodesSilent { .. }
             | Refusal::NodesUnchecked { .. }

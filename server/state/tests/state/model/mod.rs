@@ -257,6 +257,7 @@ impl Model {
             | Command::Import(_)
             | Command::ConfirmImports(_)
             | Command::BeginRecovery { .. }
+            | Command::CloseRecovery(_)
             | Command::SkipNode(_)
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),
         }

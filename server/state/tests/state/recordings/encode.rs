@@ -75,6 +75,7 @@ pub(super) fn command(command: &Command) -> storage::Command {
                 incarnation: incarnation
             }))
         }
+        Command::CloseRecovery(incarnation) => Message::CloseRecovery(incarnation.clone()),
         Command::SkipNode(node) => Message::ExcuseNode(view::node(node)),
         Command::FinishRecovery { nodes } => {
             Message::FinishRecovery(message!(v1::FinishRecoveryRequest {

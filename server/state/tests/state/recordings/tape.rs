@@ -26,8 +26,18 @@ impl Tape {
     pub(crate) fn start() -> Option<Tape> {
         let folder = std::env::var_os("QUORATE_RECORD")?;
         let states = vec![(0, State::new())];
-        RECORDING.set(Some(Recording { steps: Vec::new(), states, last: At::default() }));
+        RECORDING.set(Some(Recording {
+            steps: Vec::new(),
+            states,
+            last: At::default(),
+            room: MAX_STEPS,
+        }));
         Some(Tape(folder.into()))
+    }
+
+    /// Ends the sequence, because the state has changed in a way that no log entry has.
+    pub(crate) fn cut() {
+        RECORDING.with_borrow_mut(|recording| recording.iter_mut().for_each(|it| it.room = 0));
     }
 
     fn append(&self, name: &str, bytes: &[u8]) {
@@ -55,7 +65,7 @@ pub(crate) trait OnTape {
 impl OnTape for State {
     fn apply_on_tape(&mut self, command: &Command, at: At) -> (Outcome, Changes) {
         RECORDING.with_borrow_mut(|recording| {
-            let Some(recording) = recording.as_mut().filter(|it| it.steps.len() < MAX_STEPS) else {
+            let Some(recording) = recording.as_mut().filter(|it| it.steps.len() < it.room) else {
                 return self.apply(command, at);
             };
             recording.add(self, command, at);
@@ -71,6 +81,8 @@ struct Recording {
     /// Every state so far, with the number of steps before it.
     states: Vec<(u32, State)>,
     last: At,
+    /// Most steps.
+    room: usize,
 }
 
 impl Recording {

@@ -25,6 +25,7 @@
 //! - `declare [prune] ; pool NAME cidr= … ; reserve A[-B] …`: declared objects.
 //! - `release-address A container=C [if-revision=]`: an operator ends an attachment.
 //! - `handover`, `import`, `confirm`, `checked`, `service`, `duplicates`: see `handover.rs`.
+//! - `close INCARNATION`, `save`, `load`, `form`: see `sources.rs`.
 //! - `version N`: raise the cluster's version.
 //! - `advance 31s`: let time pass. `restart`: load the state from its records. `new`: start with an
 //!   empty state; with `version=1`, that of a cluster of the first release.
@@ -95,6 +96,8 @@ impl Runner {
                 of: words.plain(0)?.to_owned(),
                 incarnation: words.plain(1)?.to_owned(),
             }),
+            "close" => self.apply(Command::CloseRecovery(words.plain(0)?.to_owned())),
+            "save" | "load" | "form" => self.of_sources(&words),
             "forgotten" => self.forgotten(&words),
             "report" => self.apply(Command::Report(self.report(&words)?)),
             "skip" => self.apply(Command::SkipNode(node(words.plain(0)?))),

@@ -6,7 +6,10 @@ mod command;
 mod handover;
 mod placement;
 mod show;
+mod sources;
 mod words;
+
+use std::collections::BTreeMap;
 
 use crate::recordings::OnTape as _;
 use quorate_state::types::ClusterTime;
@@ -17,6 +20,8 @@ pub(crate) struct Runner {
     state: State,
     index: u64,
     clock_ms: u64,
+    /// States by the names under which they were saved.
+    saved: BTreeMap<String, State>,
 }
 
 /// An empty state of a cluster with that version.
@@ -28,7 +33,7 @@ pub(crate) fn state_of(version: u32) -> State {
 
 impl Runner {
     pub(crate) fn new() -> Runner {
-        Runner { state: state_of(VERSION), index: 0, clock_ms: 0 }
+        Runner { state: state_of(VERSION), index: 0, clock_ms: 0, saved: BTreeMap::new() }
     }
 
     fn at(&self) -> At {

@@ -28,7 +28,7 @@ pub(crate) async fn happen(desk: &mut Desk, words: &[String]) -> Result<()> {
         ["cluster"] => start(desk, three).await,
         ["cluster", "with", "backups"] => {
             start(desk, three).await?;
-            desk.run("mkdir backups; quoratectl backup rotate backups")
+            desk.run("rm -rf backups; mkdir backups; quoratectl backup rotate backups")
         }
         ["cluster", "uninitialized"] => {
             desk.connect(Cluster::start(Config { initialize: false, ..three }).await?)

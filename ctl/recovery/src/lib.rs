@@ -1,0 +1,15 @@
+//! The procedure that replaces a lost cluster (docs/develop/replication.md#the-procedure).
+//!
+//! It keeps nothing: its caller looks at the replicas, takes the [next step](Look::next_step), and looks again. So it can be
+//! stopped anywhere, and several can run at once. It has no clock and no connection of its own, so the simulation runs it too.
+//!
+//! - `look`: chooses the next step; `take`: carries it out.
+//! - `nodes`: which reports a recovery still needs.
+
+mod look;
+mod nodes;
+mod take;
+
+pub use look::{Look, Obstacle, Step};
+pub use nodes::Reports;
+pub use take::{Backup, Replicas, take};

@@ -1,0 +1,118 @@
+//! Finds the backups that a recovery needs.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Read as _, Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
+
+use quorate_ctl_core::error::{Error, PartError, Result};
+use quorate_ctl_core::output::print_note;
+use quorate_proto::sources;
+use quorate_proto::v1::BackupHead;
+
+use super::file::{Partial, failed, verified};
+use super::place::Place;
+use super::store::Store;
+use super::stored::list;
+
+/// Of so many clusters, the latest backups are compared. The very latest can be of a cluster that had lost its data.
+const CLUSTERS: usize = 3;
+/// Most backups of one cluster and kind that are tried.
+const TRIES: usize = 3;
+
+/// A backup on this machine that was checked.
+pub(crate) struct LocalBackup {
+    /// Where it came from.
+    pub(crate) name: String,
+    head: BackupHead,
+    path: PathBuf,
+    /// Deletes the file, if that is a copy.
+    _copy: Option<Partial>,
+}
+
+impl quorate_ctl_recovery::Backup<Error> for LocalBackup {
+    fn head(&self) -> &BackupHead {
+        &self.head
+    }
+
+    fn read(&self, offset: u64, length: usize) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        let read = File::open(&self.path).and_then(|mut file| {
+            file.seek(SeekFrom::Start(offset))?;
+            file.take(length as u64).read_to_end(&mut bytes)
+        });
+        read.map(|_| bytes).map_err(failed(&self.path))
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{0} has no usable backup of `quoratectl backup rotate`: check the place, or name a backup file"
+)]
+struct NoBackup(Place);
+
+impl PartError for NoBackup {}
+
+/// The backups with the newest settings and the newest allocations in these places, which can also be single files.
+pub(crate) async fn find(places: &[Place]) -> Result<Vec<LocalBackup>> {
+    let mut all = Vec::new();
+    for place in places {
+        match (place, place.and_name()) {
+            (Place::Folder(path), _) if path.is_file() => {
+                all.push(checked(path.clone(), place.to_string(), None)?)
+            }
+            (_, Some((folder, name))) => {
+                all.push(get(&Store::open(&folder)?, &folder, name).await?)
+            }
+            (_, None) => all.extend(latest_in(place).await?),
+        }
+    }
+    // Of two whose order is unknown, the first is chosen.
+    all.sort_by_key(|it| std::cmp::Reverse(it.head.made_wall_ms));
+    let heads = Vec::from_iter(all.iter().map(|it| &it.head));
+    let needed = [sources::newest_settings(&heads), sources::newest_addresses(&heads)];
+    Ok(all
+        .into_iter()
+        .enumerate()
+        .filter(|(at, _)| needed.contains(&Some(*at)))
+        .map(|(_, it)| it)
+        .collect())
+}
+
+/// The latest good backup of each kind, for the latest clusters.
+async fn latest_in(place: &Place) -> Result<Vec<LocalBackup>> {
+    let store = Store::open(place)?;
+    let (mut found, mut clusters, mut tries) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for stored in list(&store).await? {
+        if clusters.len() < CLUSTERS && !clusters.contains(&stored.cluster) {
+            clusters.push(stored.cluster.clone());
+        }
+        let tried = tries.entry((stored.cluster.clone(), stored.settings_only)).or_insert(0);
+        if *tried < TRIES && clusters.contains(&stored.cluster) {
+            *tried += 1;
+            match get(&store, place, &stored.name).await {
+                Ok(backup) => {
+                    found.push(backup);
+                    *tried = TRIES;
+                }
+                Err(error) => print_note(&format!("warning: {error}")),
+            }
+        }
+    }
+    if found.is_empty() { Err(NoBackup(place.clone()).into()) } else { Ok(found) }
+}
+
+async fn get(store: &Store, place: &Place, name: &str) -> Result<LocalBackup> {
+    let shown = format!("{place}/{name}");
+    if let Store::Folder(folder) = store {
+        return checked(folder.join(name), shown, None);
+    }
+    let copy = store.partial()?;
+    store.get(name, &copy.0).await?;
+    checked(copy.0.clone(), shown, Some(copy))
+}
+
+fn checked(path: PathBuf, name: String, copy: Option<Partial>) -> Result<LocalBackup> {
+    let head = verified(&path, Path::new(&name))?.head;
+    Ok(LocalBackup { name, head, path, _copy: copy })
+}

@@ -1,0 +1,132 @@
+//! `quoratectl recover`
+
+mod cluster;
+mod nodes;
+mod plan;
+mod view;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use quorate_ctl_core::confirm::{self, Confirmed};
+use quorate_ctl_core::error::{PartError, Result};
+use quorate_ctl_core::options::Options;
+use quorate_ctl_core::output::{self, print_note};
+use quorate_ctl_core::parse;
+use quorate_ctl_kube::connect;
+use quorate_ctl_recovery::Obstacle;
+
+use super::backup::newest;
+use super::backup::place::Place;
+use super::recovery::finish::read_list;
+use crate::verb::Verb;
+use cluster::{Found, Replacement};
+use view::Outcome;
+
+/// Bring the cluster back after it has lost its disks
+///
+/// It looks at the replicas, says what it will do, and asks before it begins. It loads the newest data that it
+/// finds, waits until the nodes have reported their addresses, and ends the recovery. Running pods keep their
+/// addresses. You can stop it at any point, and run it again. A cluster that works is left alone.
+///
+/// Start the replicas first, with empty data folders if theirs are lost.
+#[derive(Debug, Args)]
+#[command(after_help = "Example:\n  quoratectl recover --backups s3://backups/quorate")]
+pub(crate) struct Recover {
+    /// A folder or s3://BUCKET/PREFIX of backup rotate, or a backup file. May be repeated
+    #[arg(long, value_name = "PLACE", value_parser = Place::parse)]
+    backups: Vec<Place>,
+    /// With --yes: go on even if there is neither a backup nor a replica with data
+    #[arg(long, conflicts_with = "backups")]
+    without_backup: bool,
+    /// File with all nodes, one CLUSTER/NODE on each line. May be repeated
+    #[arg(long, value_name = "FILE")]
+    nodes: Vec<PathBuf>,
+    /// If this node does not report, retire it: none of its pods runs. May be repeated
+    #[arg(long, value_name = "CLUSTER/NODE", value_parser = parse::node)]
+    dead: Vec<(String, String)>,
+    /// Go on without the other nodes that do not report
+    #[arg(long)]
+    skip_silent: bool,
+    /// How long to wait for nodes that do not report
+    #[arg(long, value_name = "DURATION", default_value = "90s", value_parser = parse::duration)]
+    wait: Duration,
+    /// Only look, and say what would be done
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    confirmed: Confirmed,
+}
+
+/// Why the cluster does not assign addresses yet.
+#[derive(Debug, thiserror::Error)]
+enum RecoverError {
+    #[error("{0}. Then run this command again")]
+    Blocked(Obstacle),
+    #[error(
+        "there is neither a backup nor a replica with data, so pools, reservations and revocations would be lost. Give \
+         --backups, or add --without-backup"
+    )]
+    NoSource,
+    #[error(
+        "the replicas keep changing, so no cluster was formed. Check their logs, and run this command again"
+    )]
+    Unsettled,
+    #[error(
+        "no node has reported. Check that the agents run and reach the replicas, and run this command again"
+    )]
+    NoNodes,
+    #[error(
+        "these nodes have not reported: {0}. Start their agents, and run this command again. Or add --dead for each one \
+         that is dead, and --skip-silent to go on without the others"
+    )]
+    Silent(String),
+    #[error(
+        "these nodes have not reported: {0}. Going on without them is not safe at this cluster version: run `quoratectl \
+         cluster upgrade`, and then this command again"
+    )]
+    OldVersion(String),
+}
+
+impl PartError for RecoverError {
+    fn exit_code(&self) -> u8 {
+        match self {
+            RecoverError::Blocked(Obstacle::Version { .. }) => 1,
+            RecoverError::Blocked(_) | RecoverError::Unsettled => 3,
+            _ => 1,
+        }
+    }
+}
+
+impl Verb for Recover {
+    async fn run(self, options: &Options) -> Result<()> {
+        let mut listed =
+            self.nodes.iter().map(|file| read_list(file)).collect::<Result<Vec<_>>>()?.concat();
+        let backups = newest::find(&self.backups).await?;
+        let session = &connect(options).await?;
+        let mut replacement = Replacement::new(session, &self, &backups);
+        loop {
+            match replacement.run().await? {
+                Found::Working => return output::write(session.output, &Outcome::nothing_to_do()),
+                Found::OnlyLooked => return output::write(session.output, &Outcome::dry_run()),
+                Found::Recovering => {}
+            }
+            if let Some(outcome) = nodes::finish(&replacement, &mut listed).await? {
+                return output::write(session.output, &outcome);
+            }
+        }
+    }
+}
+
+impl Recover {
+    /// Whether a person answers the questions. Fails if nobody can.
+    fn asks(&self) -> Result<bool> {
+        if self.confirmed.yes { Ok(false) } else { confirm::require_terminal().map(|()| true) }
+    }
+}
+
+/// Prints a line of the progress. Further lines of one subject have no label.
+fn say(label: &str, text: &str) {
+    print_note(&format!("{label:<8}{text}"));
+}

@@ -1,0 +1,87 @@
+//! Says what was found, and what will be done.
+
+use quorate_ctl_core::time;
+use quorate_ctl_core::view::node::full_name;
+use quorate_ctl_recovery::{Backup as _, Look, Step};
+use quorate_proto::sources;
+use quorate_proto::v1::DiskContent;
+
+use super::super::backup::newest::LocalBackup;
+use super::say;
+
+pub(super) fn show(look: &Look, step: &Step, backups: &[LocalBackup]) {
+    if *step == Step::AwaitReports {
+        say("Found", "a cluster that waits for the reports of its nodes.");
+        if !backups.is_empty() {
+            let knows_age =
+                look.leader().and_then(|it| it.state.as_ref()).is_some_and(|it| it.basis.is_some());
+            let why = if knows_age {
+                "it is not newer"
+            } else {
+                "this recovery began below cluster version 4"
+            };
+            say("", &format!("The backup is not loaded, because {why}."));
+        }
+        return;
+    }
+    show_replicas(look);
+    let steps = match look.leader() {
+        Some(_) => "replace the recovering cluster by one with the newest data",
+        None => "form a new cluster",
+    };
+    say("Plan", &format!("{steps}, and wait until the nodes have reported their addresses."));
+    show_sources(look, backups);
+    let silent = look.silent();
+    if !silent.is_empty() {
+        say(
+            "",
+            &format!(
+                "Go on without {}. If that has its disk, start it first: it may have newer data.",
+                silent.join(", ")
+            ),
+        );
+    }
+}
+
+fn show_replicas(look: &Look) {
+    let silent = look.silent();
+    let groups = [
+        ("no data", look.with(DiskContent::Empty)),
+        ("data of a lost cluster", look.with(DiskContent::Lost)),
+        ("a recovering cluster", look.with(DiskContent::InUse)),
+        ("no answer", silent.iter().map(String::as_str).collect()),
+    ];
+    for (at, (what, names)) in groups.iter().filter(|(_, names)| !names.is_empty()).enumerate() {
+        say(if at == 0 { "Found" } else { "" }, &format!("{what}: {}", names.join(", ")));
+    }
+    if let Some(node) = look.answers().iter().find_map(|it| it.caller.as_ref()) {
+        say(
+            "",
+            &format!("nodes with running pods, such as {}", full_name(&node.cluster, &node.name)),
+        );
+    }
+}
+
+fn show_sources(look: &Look, backups: &[LocalBackup]) {
+    let survivors = look.survivors().map(|(name, head)| (format!("the data of {name}"), head));
+    let files = backups.iter().map(|it| {
+        (format!("{}, made {}", it.name, time::local(it.head().made_wall_ms)), it.head())
+    });
+    let (names, heads): (Vec<_>, Vec<_>) = survivors.chain(files).unzip();
+    let settings = sources::newest_settings(&heads)
+        .filter(|at| sources::basis_of(heads[*at]).settings.is_some());
+    let Some(settings) = settings else {
+        say(
+            "",
+            "There is no backup, so pools, reservations and revocations are lost. If you have one, give --backups.",
+        );
+        return;
+    };
+    say("", &format!("Pools and other settings come from {}.", names[settings]));
+    if let Some(addresses) = sources::newest_addresses(&heads).filter(|at| *at != settings) {
+        say(
+            "",
+            &format!("The addresses of nodes that do not report come from {}.", names[addresses]),
+        );
+    }
+}

@@ -1,0 +1,120 @@
+//! Which of the backups and surviving states of a lost cluster are the newest.
+
+use std::cmp::Ordering;
+
+use crate::v1::{BackupHead, Basis, Point};
+
+/// Most backups from which a cluster is formed: one for the settings, and one for the allocations.
+pub const MAX_BACKUPS: usize = 2;
+
+/// The number with which an incarnation begins from cluster version 4 on. Later ones have a higher one.
+pub fn serial(incarnation: &str) -> Option<u64> {
+    incarnation.split_once('-')?.0.parse().ok()
+}
+
+/// How old the data in a backup is. That of a recovering cluster is as old as what the recovery began with.
+pub fn basis_of(head: &BackupHead) -> Basis {
+    head.basis.clone().unwrap_or_else(|| {
+        let own = Some(Point {
+            incarnation: head.incarnation.clone(),
+            revision: head.revision,
+            term: head.term,
+        });
+        match head.settings {
+            Some(_) => {
+                Basis { settings: own, addresses: None, settings_wall_ms: head.made_wall_ms }
+            }
+            None => Basis { settings: own.clone(), addresses: own, settings_wall_ms: 0 },
+        }
+    })
+}
+
+/// Whether a backup has newer settings or allocations than that basis.
+pub fn improves(head: &BackupHead, basis: &Basis) -> bool {
+    let own = basis_of(head);
+    is_later(&own.settings, &basis.settings) || is_later(&own.addresses, &basis.addresses)
+}
+
+/// The position of the backup with the newest settings; of the first one if none is newer.
+pub fn newest_settings(heads: &[&BackupHead]) -> Option<usize> {
+    newest(heads, |basis| basis.settings).map(|(at, _)| at)
+}
+
+/// The position of the backup with the newest allocations, if any has some.
+pub fn newest_addresses(heads: &[&BackupHead]) -> Option<usize> {
+    newest(heads, |basis| basis.addresses).and_then(|(at, point)| point.and(Some(at)))
+}
+
+fn newest(
+    heads: &[&BackupHead],
+    part: fn(Basis) -> Option<Point>,
+) -> Option<(usize, Option<Point>)> {
+    let points = heads.iter().map(|head| part(basis_of(head))).enumerate();
+    points.reduce(|best, next| if is_later(&next.1, &best.1) { next } else { best })
+}
+
+/// Two incarnations of earlier versions have no order, so neither is later.
+fn is_later(one: &Option<Point>, other: &Option<Point>) -> bool {
+    let (Some(one), Some(other)) = (one, other) else { return one.is_some() };
+    if one.incarnation != other.incarnation {
+        return serial(&one.incarnation) > serial(&other.incarnation);
+    }
+    // A replaced leader can have a longer log than the replicas that went on without it.
+    let by_term =
+        if one.term > 0 && other.term > 0 { one.term.cmp(&other.term) } else { Ordering::Equal };
+    let place = |point: &Point| point.revision.map(|it| (it.index, it.position));
+    by_term.then(place(one).cmp(&place(other))).is_gt()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::v1::{Revision, SettingsHead};
+
+    fn whole(incarnation: &str, index: u64) -> BackupHead {
+        let revision = Some(Revision { index, position: 0 });
+        BackupHead { incarnation: incarnation.into(), revision, ..BackupHead::default() }
+    }
+
+    fn settings(incarnation: &str, index: u64) -> BackupHead {
+        BackupHead { settings: Some(SettingsHead::default()), ..whole(incarnation, index) }
+    }
+
+    fn chosen(heads: &[BackupHead]) -> (Option<usize>, Option<usize>) {
+        let heads = Vec::from_iter(heads);
+        (newest_settings(&heads), newest_addresses(&heads))
+    }
+
+    #[test]
+    fn settings_and_allocations_are_chosen_apart() {
+        assert_eq!(chosen(&[]), (None, None));
+        assert_eq!(chosen(&[settings("9-a", 5)]), (Some(0), None));
+        assert_eq!(chosen(&[whole("9-a", 4), settings("9-a", 5)]), (Some(1), Some(0)));
+        assert_eq!(chosen(&[settings("9-a", 5), whole("9-a", 6)]), (Some(1), Some(1)));
+    }
+
+    #[test]
+    fn a_later_incarnation_wins_over_a_higher_revision() {
+        assert_eq!(chosen(&[whole("9-a", 400), whole("10-a", 150)]), (Some(1), Some(1)));
+        assert_eq!(chosen(&[whole("abc", 400), whole("10-abc", 150)]), (Some(1), Some(1)));
+        assert_eq!(chosen(&[whole("abc", 1), whole("def", 150)]), (Some(0), Some(0)));
+    }
+
+    #[test]
+    fn of_two_survivors_the_later_term_wins() {
+        let kept = |term, index| BackupHead { term, ..whole("9-a", index) };
+        assert_eq!(chosen(&[kept(2, 90), kept(3, 80)]), (Some(1), Some(1)));
+        assert_eq!(chosen(&[kept(2, 70), settings("9-a", 80)]), (Some(1), Some(0)));
+    }
+
+    #[test]
+    fn a_recovering_cluster_is_as_old_as_what_it_began_with() {
+        let recovering = |basis| BackupHead { basis: Some(basis), ..whole("99-b", 900) };
+        let (empty, backup) = (recovering(Basis::default()), settings("9-a", 5));
+        assert_eq!(chosen(&[empty, backup.clone()]), (Some(1), None));
+        assert!(improves(&backup, &Basis::default()));
+        assert!(!improves(&backup, &basis_of(&backup)));
+        assert!(!improves(&recovering(basis_of(&backup)), &basis_of(&backup)));
+        assert!(improves(&whole("9-a", 1), &basis_of(&backup)), "it has allocations");
+    }
+}

@@ -1,0 +1,238 @@
+//! `quoratectl recover` with real replicas: one command after each kind of loss.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use quorate_client::Reason;
+use quorate_proto::v1;
+use quorate_testbed::allocated;
+use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::wait::{until, until_contains};
+use quorate_testbed::worker::Worker;
+
+use super::recovery::{CALL, Container, RANGE, pool, with_two_nodes};
+
+/// Runs the command with a list of these nodes, and returns its result.
+fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
+    fs::write(
+        cluster.folder().join("nodes"),
+        String::from_iter(nodes.iter().map(|it| format!("local/{it}\n"))),
+    )?;
+    cluster.ctl_line(&format!("recover --yes --nodes nodes {flags}"))
+}
+
+const BOTH: &[&str] = &["worker-1", "worker-2"];
+
+fn back_up(cluster: &Cluster, flags: &str) -> Result<()> {
+    fs::create_dir_all(cluster.folder().join("kept"))?;
+    cluster.ctl_line(&format!("backup rotate kept {flags}")).map(drop)
+}
+
+async fn lose(cluster: &mut Cluster, replicas: &[usize]) -> Result<()> {
+    replicas.iter().try_for_each(|i| cluster.wipe(*i))?;
+    replicas.iter().try_for_each(|i| cluster.restart(*i))?;
+    for i in replicas {
+        cluster.wait_for_answer(*i).await?;
+    }
+    Ok(())
+}
+
+/// Checks that all replicas are voters, and that new pods get exactly the addresses that no running pod has.
+async fn assert_whole(cluster: &Cluster, worker: &Worker, running: &[Container]) -> Result<()> {
+    cluster.ready().await?;
+    let mut used = BTreeSet::from_iter(running.iter().map(|it| it.address.clone()));
+    let mut next = until("an address", PATIENCE, async || worker.plugin.add("new")).await.ok();
+    while let Some(address) = next {
+        ensure!(used.insert(address.clone()), "G1: {address} is given to two containers");
+        next = worker.plugin.add(&format!("new-{}", used.len())).ok();
+    }
+    ensure!(used.len() == 6, "{used:?} of {RANGE}, which has six");
+    for i in 0..cluster.size() {
+        cluster.voter_id(i).await?;
+    }
+    cluster.agreement().await.map(drop)
+}
+
+async fn inspect(cluster: &Cluster, i: usize) -> Result<v1::InspectResponse> {
+    Ok(cluster.client().only(cluster.endpoint(i)).inspect(v1::InspectRequest {}, CALL).await?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_newest_settings_and_the_older_addresses_of_a_silent_node_are_loaded() -> Result<()> {
+    let (mut cluster, one, two) = with_two_nodes().await?;
+    let of_silent = Container::start(&two, "b")?;
+    back_up(&cluster, "")?;
+    let running = [of_silent, Container::start(&one, "a")?];
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+    back_up(&cluster, "--settings")?;
+    drop(two);
+    lose(&mut cluster, &[0, 1, 2]).await?;
+
+    ensure!(recover(&cluster, BOTH, "--backups kept --dry-run")?.contains("nothing was changed"));
+    ensure!(inspect(&cluster, 0).await?.disk() == v1::DiskContent::Empty);
+    let stopped =
+        recover(&cluster, BOTH, "--backups kept --wait 1s").err().context("a node is silent")?;
+    ensure!(format!("{stopped:#}").contains("--skip-silent"), "{stopped:#}");
+    let formed = inspect(&cluster, 0).await?.replica;
+    until_contains("done", async || cluster.ctl_line("recovery status")).await?;
+    let done = recover(&cluster, BOTH, "--backups kept --wait 1s --skip-silent")?;
+    ensure!(done.contains("local/worker-2") && !done.contains("local/worker-1"), "{done}");
+    ensure!(inspect(&cluster, 0).await?.replica == formed, "the backups were loaded again");
+    ensure!(cluster.ctl_line("pool list")?.contains("green"));
+    ensure!(allocated::addresses(cluster.client()).await?.len() == 2);
+    assert_whole(&cluster, &one, &running).await?;
+    ensure!(recover(&cluster, BOTH, "--backups kept")?.contains("nothing to recover"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_survivor_is_loaded_and_a_disk_that_returns_joins() -> Result<()> {
+    let (mut cluster, one, two) = with_two_nodes().await?;
+    back_up(&cluster, "")?;
+    let running = [Container::start(&one, "a")?, Container::start(&two, "b")?];
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+    cluster.agreement().await?;
+    cluster.kill(0)?;
+    let old = cluster.copy_disk(0, "old")?;
+    lose(&mut cluster, &[0, 1]).await?;
+
+    recover(&cluster, BOTH, "--backups kept")?;
+    ensure!(cluster.ctl_line("pool list")?.contains("green"));
+    cluster.ready().await?;
+    let before = cluster.voter_id(0).await?;
+    cluster.restore_disk(0, &old)?;
+    cluster.restart(0)?;
+    until("the old disk to join", PATIENCE, async || {
+        ensure!(cluster.voter_id(0).await? != before && inspect(&cluster, 0).await?.kept.is_none());
+        anyhow::Ok(())
+    })
+    .await?;
+    assert_whole(&cluster, &one, &running).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_replicas_recover_without_a_backup_and_the_third_joins_later() -> Result<()> {
+    let (mut cluster, one, two) = with_two_nodes().await?;
+    let running = [Container::start(&one, "a")?, Container::start(&two, "b")?];
+    cluster.wipe(0)?;
+    cluster.kill(2)?;
+    lose(&mut cluster, &[1]).await?;
+    let refusal = |cluster: &Cluster| {
+        recover(cluster, BOTH, "").err().map(|it| format!("{it:#}")).unwrap_or_default()
+    };
+    ensure!(refusal(&cluster).contains("do not answer: quorate-0, quorate-2"));
+    lose(&mut cluster, &[2]).await?;
+    ensure!(refusal(&cluster).contains("--without-backup"));
+    ensure!(recover(&cluster, BOTH, "--without-backup")?.contains("Create your pools"));
+    cluster.restart(0)?;
+    assert_whole(&cluster, &one, &running).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_loaded_into_a_cluster_that_was_initialized_first() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    pool(cluster).await?;
+    let worker = Worker::start(cluster, "worker-1", RANGE).await?;
+    let running = [Container::start(&worker, "a")?];
+    back_up(cluster, "--settings")?;
+    lose(cluster, &[0]).await?;
+    cluster.ctl_line("cluster init")?;
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+
+    recover(cluster, &["worker-1"], "--backups kept")?;
+    let pools = cluster.ctl_line("pool list")?;
+    ensure!(pools.contains("blue") && pools.contains("green"), "{pools}");
+    assert_whole(cluster, &worker, &running).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn newer_settings_are_loaded_over_old_volumes_by_two_callers_at_once() -> Result<()> {
+    let (mut cluster, one, two) = with_two_nodes().await?;
+    cluster.for_all(Cluster::kill)?;
+    let copies = [0, 1, 2].map(|i| cluster.copy_disk(i, &format!("copy-{i}")));
+    cluster.restart_all().await?;
+    cluster.ready().await?;
+    let running = [Container::start(&one, "a")?, Container::start(&two, "b")?];
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+    back_up(&cluster, "--settings")?;
+    for (i, copy) in copies.into_iter().enumerate() {
+        cluster.restore_disk(i, &copy?)?;
+    }
+    cluster.restart_all().await?;
+    until_contains("the cluster is recovering", async || cluster.ctl_line("recovery status"))
+        .await?;
+
+    recover(&cluster, BOTH, "--dry-run")?;
+    let line = "recover --yes --nodes nodes --backups kept";
+    let results = std::thread::scope(|scope| {
+        [(); 2].map(|()| scope.spawn(|| cluster.ctl_line(line))).map(|it| it.join())
+    });
+    for result in results {
+        result.ok().context("a panic")??;
+    }
+    ensure!(cluster.ctl_line("pool list")?.contains("green"));
+    assert_whole(&cluster, &one, &running).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_call_replaces_a_cluster_that_has_a_majority_of_its_disks() -> Result<()> {
+    let mut cluster = Cluster::start(Config::default()).await?;
+    pool(&cluster).await?;
+    cluster.agreement().await?;
+    let incarnation = cluster.status(0).await?.header.context("no header")?.incarnation;
+    let closed =
+        cluster.client().close_recovery(v1::CloseRecoveryRequest { incarnation }, CALL).await;
+    ensure!(closed.is_err_and(|it| it.reason == Some(Reason::RevisionMismatch)));
+
+    // One disk is lost, and another is only down.
+    cluster.kill(1)?;
+    lose(&mut cluster, &[2]).await?;
+    let [survivor, empty] = [0, 2].map(|i| cluster.client().only(cluster.endpoint(i)));
+    let ids = [inspect(&cluster, 0).await?.replica, inspect(&cluster, 2).await?.replica];
+    let set_aside =
+        survivor.set_data_aside(v1::SetDataAsideRequest { replica: ids[0].clone() }, CALL).await;
+    ensure!(set_aside.is_err_and(|it| it.reason == Some(Reason::RevisionMismatch)));
+    for named in [&ids[..], &ids[1..]] {
+        let request = v1::FormClusterRequest {
+            replicas: named.iter().flatten().cloned().collect(),
+            backups: Vec::new(),
+        };
+        ensure!(
+            empty
+                .form_cluster(request, CALL)
+                .await
+                .is_err_and(|it| it.reason == Some(Reason::RevisionMismatch))
+        );
+    }
+    ensure!(
+        recover(&cluster, BOTH, "--without-backup")
+            .is_err_and(|it| format!("{it:#}").contains("do not answer: quorate-1"))
+    );
+    cluster.restart(1)?;
+    cluster.ready().await?;
+    ensure!(cluster.ctl_line("pool list")?.contains("blue"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_copy_of_a_request_forms_no_cluster() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    lose(cluster, &[0]).await?;
+    let request = v1::FormClusterRequest {
+        replicas: Vec::from_iter(inspect(cluster, 0).await?.replica),
+        backups: Vec::new(),
+    };
+    let replica = cluster.client().only(cluster.endpoint(0));
+    replica.form_cluster(request.clone(), CALL).await?;
+    for _ in 0..2 {
+        ensure!(
+            replica
+                .form_cluster(request.clone(), CALL)
+                .await
+                .is_err_and(|it| it.reason == Some(Reason::RevisionMismatch))
+        );
+        lose(cluster, &[0]).await?;
+    }
+    Ok(())
+}
