@@ -109,6 +109,10 @@ pub enum Bug {
     IgnoresRunningPods,
     /// While a node is unreported, new pods get the lowest free address.
     AssignsGapsFirst,
+    /// A replica gives its cluster up although the other voters are only silent.
+    CountsSilentAsLost,
+    /// A replica sets the data of its lost cluster aside, and keeps no state for the next one.
+    KeepsNoState,
 }
 
 impl Bug {

@@ -234,6 +234,15 @@ pub enum RunEvent {
     },
     /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
+    /// In a run of losses, the cluster is whole again after one.
+    LossEnded {
+        /// A majority of the disks had stayed.
+        had_majority: bool,
+        /// It has another id now.
+        is_replaced: bool,
+        /// The pools that it lacks, although a disk or a backup had them.
+        lost_pools: Vec<String>,
+    },
     /// Faults have ended. From here on, everything must recover.
     FaultsOver,
     /// Replicas and nodes have finished their work.

@@ -77,6 +77,15 @@ pub struct Plan {
     /// An operator retires, accepts, skips and renames two further machines at random, while their pods run.
     #[serde(default)]
     pub has_careless_operator: bool,
+    /// After all disks are lost, the procedure forms the next cluster. Otherwise `restore` or `cluster init` does.
+    #[serde(default)]
+    pub uses_procedure: bool,
+    /// The backup has only the settings.
+    #[serde(default)]
+    pub saves_settings: bool,
+    /// If not 0, the run has no pods and no other faults than this many losses of disks.
+    #[serde(default)]
+    pub losses: u32,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.

@@ -112,6 +112,9 @@ fn panicked(plan: &Plan, log: &EventLog, panic: &(dyn Any + Send)) -> RunReport 
 async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     cluster.start_all();
     cluster.initialize(true).await?;
+    if cluster.plan().losses > 0 {
+        return cluster.lose_disks_repeatedly().await;
+    }
     cluster.make_pools().await?;
     let mut skipped = SkippedNode::start(&cluster).await?;
     cluster.record_leader();

@@ -115,7 +115,7 @@ fn describe<'a>(
             at_interface(attachment, &format!("keeps {addresses:?}"))
         }
         RunEvent::RangeDefined(pool) => ("== PHASE", format!("ADDs can name {}", pool.name)),
-        RunEvent::DefinitionChanged => ("** FAULT", "somebody changes the definition".to_owned()),
+        RunEvent::DefinitionChanged => as_fault("somebody changes the definition"),
         RunEvent::RoundEnded { node, began } => {
             (node, format!("ends the round that began at {}", clock(*began).trim_start()))
         }
@@ -135,6 +135,7 @@ fn describe<'a>(
         RunEvent::SuccessorReports => ("reused", "the successor reports".to_owned()),
         RunEvent::DeletedNodeHeard { node, .. } => (node, "is deleted, and calls".to_owned()),
         RunEvent::DeletedNodeRetired { node, .. } => (node, "is retired as deleted".to_owned()),
+        RunEvent::LossEnded { .. } => ("operator", "has a whole cluster again".to_owned()),
         RunEvent::ClusterOmitted => ("operator", "finishes with too short a list".to_owned()),
         RunEvent::NodeBooted { node } => (node, "boots".to_owned()),
         RunEvent::NodeDied { node, for_good: false } => (node, "loses its power".to_owned()),
@@ -149,10 +150,8 @@ fn describe<'a>(
         RunEvent::PodUses { pod, address } => (pod, format!("uses {address:?}")),
         RunEvent::AssignedInUse { pod } => (pod, "is refused an address in use".to_owned()),
         RunEvent::StateSaved { .. } => ("operator", "has saved the state".to_owned()),
-        RunEvent::OutageBegan { .. } => ("** FAULT", "all replicas end".to_owned()),
-        RunEvent::AllDisksLost => {
-            ("** FAULT", "all disks are lost, or go back to old copies".to_owned())
-        }
+        RunEvent::OutageBegan { .. } => as_fault("all replicas end"),
+        RunEvent::AllDisksLost => as_fault("all disks are lost, or go back to old copies"),
         RunEvent::FaultsOver => ("== PHASE", "all faults are over".to_owned()),
         RunEvent::Settled => ("== PHASE", "replicas and nodes have finished their work".to_owned()),
         RunEvent::Refilled { wanted, given } => {
@@ -160,6 +159,10 @@ fn describe<'a>(
         }
         RunEvent::ReplicaHolds(holding) => (&holding.replica, replica(holding)),
     }
+}
+
+fn as_fault(what: &str) -> (&'static str, String) {
+    ("** FAULT", what.to_owned())
 }
 
 /// What happens to an interface, with its node.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::channel::oneshot;
 use futures::future::{Either, select};
-use quorate_proto::backup::{self, Reader};
+use quorate_proto::backup::Reader;
 use quorate_proto::v1;
 use quorate_server::codec::batch::VERSION;
 use quorate_server::codec::record;
@@ -26,6 +26,7 @@ use rand::Rng;
 
 use super::enrolment::{NORTH, OMISSION_REFUSED};
 use super::operator::{GaveUp, timed};
+use super::procedure::{BackupFile, Caller};
 use super::{Cluster, Crash};
 use crate::disk::DiskSnapshot;
 use crate::event::{Moment, ReplicaChange, RunEvent};
@@ -61,7 +62,7 @@ pub(crate) const STEPS: [&str; 4] = [NOTICED, LEADER_DIED, RESTORED, UPGRADED];
 #[derive(Debug)]
 pub enum Saved {
     /// The file of a backup.
-    Backup(Vec<u8>),
+    Backup(Box<BackupFile>),
     /// Copies of all disks, made at the same instant.
     Volumes(Vec<DiskSnapshot>),
 }
@@ -74,9 +75,12 @@ impl Cluster {
             Disaster::Restored { backup_ms } => {
                 world::sleep(Duration::from_millis(backup_ms)).await;
                 let began = world::now();
-                let file = self.take_backup().await?;
+                let file = match self.plan().saves_settings {
+                    true => Caller { cluster: self, name: "person" }.back_up_settings().await?,
+                    false => self.take_backup().await?,
+                };
                 self.record(RunEvent::StateSaved { began });
-                Some(Saved::Backup(file))
+                Some(Saved::Backup(Box::new(file)))
             }
             Disaster::OldVolumes { copy_ms } => {
                 world::sleep(Duration::from_millis(copy_ms)).await;
@@ -94,21 +98,14 @@ impl Cluster {
         }
     }
 
-    /// Takes a backup, in the format of the file. `None` if no replica can make one now.
-    pub async fn take_backup(&self) -> Option<Vec<u8>> {
+    /// Takes a backup. `None` if no replica can make one now.
+    pub(super) async fn take_backup(&self) -> Option<BackupFile> {
         for seat in 0..self.size() {
-            let answer = self.admin(seat).backup(timed(v1::BackupRequest {}, PATIENCE)).await;
-            let Ok(mut parts) = answer.map(tonic::Response::into_inner) else { continue };
-            let mut file = backup::opening();
-            while let Ok(Some(part)) = parts.message().await {
-                file.extend(backup::frame(&part));
-            }
-            // The stream may have ended early.
-            let whole = Reader::open(&file[..]).is_ok_and(|mut reader| {
-                while let Ok(Some(_)) = reader.next_records() {}
-                reader.end().is_some()
-            });
-            if whole {
+            let Ok(parts) = self.admin(seat).backup(timed(v1::BackupRequest {}, PATIENCE)).await
+            else {
+                continue;
+            };
+            if let Some(file) = BackupFile::receive(parts.into_inner()).await {
                 return Some(file);
             }
         }
@@ -124,7 +121,8 @@ impl Cluster {
         match &saved {
             Some(Saved::Volumes(_)) => {}
             Some(Saved::Backup(file)) => {
-                let of_others = addresses_in(file, |owner| !owner.pod.name.starts_with(LAUNCHER));
+                let of_others =
+                    addresses_in(&file.bytes, |owner| !owner.pod.name.starts_with(LAUNCHER));
                 self.record(RunEvent::OutageBegan { of_others });
             }
             None => self.record(RunEvent::OutageBegan { of_others: BTreeSet::new() }),
@@ -141,15 +139,22 @@ impl Cluster {
         self.set_recovering(true);
         match saved {
             Some(Saved::Volumes(copies)) => self.start_from(copies).await?,
+            Some(Saved::Backup(file)) if self.plan().uses_procedure => {
+                self.start_all();
+                self.run_procedure(&[*file], 1).await?;
+            }
             Some(Saved::Backup(file)) => {
-                self.restore(file).await?;
+                self.restore(file.bytes).await?;
                 self.record_step(RESTORED);
                 self.start_all();
             }
             None => {
                 self.start_all();
                 self.try_fresh_cluster().await;
-                self.initialize(false).await?;
+                match self.plan().uses_procedure {
+                    true => self.run_procedure(&[], 0).await?,
+                    false => self.initialize(false).await?,
+                }
                 self.make_pools().await?;
             }
         }

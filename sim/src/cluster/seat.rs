@@ -9,6 +9,7 @@ use quorate_proto::v1::admin_server::AdminServer;
 use quorate_proto::v1::controller_server::ControllerServer;
 use quorate_proto::v1::ipam_server::IpamServer;
 use quorate_proto::v1::labels_server::LabelsServer;
+use quorate_proto::v1::recovery_server::RecoveryServer;
 use quorate_server::api::Edge;
 use quorate_server::api::access::Access;
 use quorate_server::api::peer::PeerService;
@@ -110,6 +111,7 @@ fn services(replica: &Replica<SimRuntime>) -> Service {
         .add_service(IpamServer::new(edge.clone()))
         .add_service(LabelsServer::new(edge.clone()))
         .add_service(ControllerServer::new(edge.clone()))
+        .add_service(RecoveryServer::new(edge.clone()))
         .add_service(AdminServer::new(edge));
     Service::new(routes.prepare())
 }

@@ -47,6 +47,12 @@ struct Inner {
 #[derive(Debug)]
 pub struct DiskSnapshot(Names);
 
+impl Clone for DiskSnapshot {
+    fn clone(&self) -> DiskSnapshot {
+        DiskSnapshot(self.0.copy())
+    }
+}
+
 /// Faults of a disk.
 #[derive(Debug)]
 struct DiskFaults {

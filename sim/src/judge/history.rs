@@ -199,6 +199,7 @@ impl RunHistory {
             | RunEvent::RenewalAnswered { .. }
             | RunEvent::CertificateEnded { .. }
             | RunEvent::ClusterOmitted
+            | RunEvent::LossEnded { .. }
             | RunEvent::RecoveryFinished
             | RunEvent::RetirementHeard
             | RunEvent::SuccessorReports

@@ -10,7 +10,7 @@
 //! - `foreign`: sandboxes with addresses from whereabouts; `guests`: the addresses that virtual machines have had.
 //! - `outage`: those of them whose launcher pods end while the cluster is lost.
 //! - `causes`: whether a request explains why an owner lost an address.
-//! - `g01_neighbours` to `g17_recorded`, `cool_down`, `one_sandbox`, `liveness`: the checks.
+//! - `g01_neighbours` to `g18_replaced`, `cool_down`, `one_sandbox`, `liveness`: the checks.
 //! - [`coverage`]: whether a campaign has seen enough to prove anything.
 
 use crate::event::{CallId, Event, Moment, RunEvent};
@@ -38,6 +38,7 @@ mod g14_guest;
 mod g15_enrolled;
 mod g16_limited;
 mod g17_recorded;
+mod g18_replaced;
 mod guests;
 mod history;
 mod liveness;
@@ -52,7 +53,7 @@ use history::RunHistory;
 /// A broken guarantee.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// `G1` to `G17`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
+    /// `G1` to `G18`, `cool-down`, `one-sandbox` or `liveness`; `panicked` if a replica panicked.
     pub guarantee: &'static str,
     /// When it showed.
     pub at: Moment,
@@ -83,6 +84,9 @@ pub fn promise(guarantee: &str) -> &'static str {
         "G15" => "a node can renew its certificate, unless that was revoked, retired or replaced",
         "G16" => "a limited pool gives no address to others, and a subnet belongs to one node",
         "G17" => "no unrelated pod gets an address that the cluster has recorded for a running pod",
+        "G18" => {
+            "only a lost cluster is replaced, and by one with the newest settings that have survived"
+        }
         "cool-down" => "a released address cools down for a while before another owner gets it",
         "one-sandbox" => "only the newest sandbox of a pod interface owns addresses",
         "liveness" => {
@@ -111,7 +115,7 @@ impl Judge {
     /// Takes the next event. Returns a finding if the event shows that a guarantee is broken.
     pub fn observe(&mut self, event: &Event) -> Option<Finding> {
         type Check = fn(&RunHistory, &Event) -> Vec<Finding>;
-        const CHECKS: [Check; 13] = [
+        const CHECKS: [Check; 14] = [
             g01_unique::on_event,
             g02_committed::on_event,
             g03_idempotent::on_event,
@@ -124,6 +128,7 @@ impl Judge {
             g12_steady::on_event,
             g13_watchful::on_event,
             g14_guest::on_event,
+            g18_replaced::on_event,
             liveness::on_event,
         ];
         self.more.extend(self.enrolments.observe(event));

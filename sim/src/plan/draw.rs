@@ -56,6 +56,9 @@ impl Plan {
             runtimes_fail: false,
             deletes_nodes: false,
             has_careless_operator: false,
+            uses_procedure: false,
+            saves_settings: false,
+            losses: 0,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -75,16 +78,36 @@ impl Plan {
         };
         plan.add_parts(rng);
         plan.add_rules_of_version_4(rng);
-        // Enrolment needs cluster version 3.
-        plan.enrols_workers =
-            rng.random_bool(0.2) && (plan.upgrades_from_third || !plan.has(FaultKind::Upgrade));
-        plan.splits_reports = rng.random_bool(0.3);
-        // In a recovery, an agent would then report ended pods, and their conflicts would wait for an operator.
-        plan.runtimes_fail = plan.disaster.is_none() && rng.random_bool(0.25);
+        plan.vary_agents(rng);
         plan.add_mistakes(rng);
+        plan.add_procedure(rng);
         plan.faults.sort_by_key(|fault| fault.at_ms);
         plan.drop_faults_beyond_the_guarantees();
         plan
+    }
+
+    /// Lets the agents enrol, split their reports, and meet runtimes that fail.
+    fn vary_agents(&mut self, rng: &mut SmallRng) {
+        // Enrolment needs cluster version 3.
+        self.enrols_workers =
+            rng.random_bool(0.2) && (self.upgrades_from_third || !self.has(FaultKind::Upgrade));
+        self.splits_reports = rng.random_bool(0.3);
+        // In a recovery, an agent would then report ended pods, and their conflicts would wait for an operator.
+        self.runtimes_fail = self.disaster.is_none() && rng.random_bool(0.25);
+    }
+
+    /// Lets the procedure recover from half of the disasters, and makes some runs of nothing else.
+    fn add_procedure(&mut self, rng: &mut SmallRng) {
+        self.uses_procedure = self.disaster.is_some() && rng.random_bool(0.5);
+        // The judges expect that a skipped node keeps the addresses of the backup.
+        let skips = self.skips_dead_nodes || self.skips_running_node;
+        self.saves_settings = matches!(self.disaster, Some(Disaster::Restored { .. }))
+            && !skips
+            && !self.has(FaultKind::Upgrade)
+            && rng.random_bool(0.5);
+        if rng.random_bool(0.04) {
+            (self.losses, self.faults, self.disaster) = (rng.random_range(1..=3), Vec::new(), None);
+        }
     }
 
     /// Adds a fault of a machine, and the careless operator.

@@ -7,6 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use openraft::storage::RaftLogReader;
+use quorate_bugs::planted;
 use quorate_proto::sources;
 
 use super::startup_check;
@@ -33,6 +34,7 @@ pub(crate) async fn is_lost<RT: Runtime>(replica: &Replica<RT>) -> bool {
     let members = replica.stored_membership();
     let all = everybody(&replica.configured, &members);
     let answers = startup_check::ask_peers::<RT>(&replica.identity, &all, &replica.peers).await;
+    planted!(CountsSilentAsLost if 2 * answers.answered().len() < all.len() => return true);
     answers.lack_majority(replica.identity.id, &members)
 }
 
@@ -53,6 +55,7 @@ pub(crate) async fn keep_state<RT: Runtime>(
     log: &LogStore,
     machine: &StateMachine,
 ) -> io::Result<()> {
+    planted!(KeepsNoState => return Ok(()));
     replay(log, machine).await?;
     let (files, now) = (Sources::of(disk), RT::wall_ms());
     let own = machine.read(|state| head_of(state.cluster(), now));

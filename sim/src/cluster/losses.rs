@@ -1,0 +1,242 @@
+//! A run without pods in which the cluster loses disks again and again. The [procedure](super::procedure) runs all the time, under
+//! partitions and crashes, and a reckless caller asks for every step at random. The pools stand for all settings.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use quorate_ctl_recovery::{Step, take};
+use quorate_proto::v1;
+use quorate_proto::v1::ipam_client::IpamClient;
+use quorate_server::codec::view;
+use rand::Rng as _;
+use rand::seq::SliceRandom as _;
+
+use super::operator::{GaveUp, PAUSE, timed};
+use super::procedure::{BackupFile, CALLERS, Caller};
+use super::{Cluster, Crash};
+use crate::event::RunEvent;
+use crate::runtime::world;
+use crate::wire::node_to_wire;
+
+/// Deadline of a call.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Number of attempts.
+const TRIES: usize = 400;
+/// How long the partitions and crashes of a round last.
+const TROUBLE: Duration = Duration::from_secs(4);
+/// How long a replica is down when its disk is changed.
+const AWAY: Duration = Duration::from_millis(100);
+
+const FEW: &str = "losses: a minority of the disks";
+const MOST: &str = "losses: a majority of the disks";
+const ALL: &str = "losses: all disks";
+const OLD: &str = "losses: all disks go back in time";
+const INITIALIZED: &str = "losses: a cluster is initialized first";
+const RETURNED: &str = "losses: a disk of the replaced cluster returns";
+/// What happens here. A campaign must have seen all of it.
+pub(crate) const STEPS: [&str; 6] = [FEW, MOST, ALL, OLD, INITIALIZED, RETURNED];
+
+impl Cluster {
+    /// All rounds of such a run.
+    ///
+    /// # Errors
+    /// The cluster does not become whole again.
+    pub async fn lose_disks_repeatedly(&self) -> Result<(), GaveUp> {
+        for round in 0..self.plan().losses {
+            self.lose_disks(round).await?;
+        }
+        Ok(())
+    }
+
+    async fn lose_disks(&self, round: u32) -> Result<(), GaveUp> {
+        self.until_whole().await?;
+        let copies = Vec::from_iter((0..self.size()).map(|seat| self.disk(seat).snapshot()));
+        let whole = retry("make a backup", async || self.take_backup().await).await?;
+        self.add_pool(2 * round).await?;
+        let controller = Caller { cluster: self, name: CALLERS[0] };
+        let backups = [
+            retry("back up the settings", async || controller.back_up_settings().await).await?,
+            whole,
+        ];
+        let (_, backed_up) = self.until_whole().await?;
+        self.add_pool(2 * round + 1).await?;
+        let (before, newest) = self.until_whole().await?;
+        let seen = self
+            .leader()
+            .and_then(|seat| self.replica(seat))
+            .map(|it| it.machine.read(|state| state.cluster().clone()));
+
+        let (kind, count) = world::rng(|rng| match rng.random_range(0..4) {
+            0 => (FEW, rng.random_range(0..=self.size() / 2)),
+            1 => (MOST, rng.random_range(self.size() / 2 + 1..self.size())),
+            2 => (ALL, self.size()),
+            _ => (OLD, self.size()),
+        });
+        let mut seats = Vec::from_iter(0..self.size());
+        world::rng(|rng| seats.shuffle(rng));
+        self.end(&seats[..count], Crash::Process, AWAY);
+        for seat in &seats[..count] {
+            if kind == OLD {
+                self.disk(*seat).restore(copies[*seat].clone())
+            } else {
+                self.disk(*seat).wipe()
+            }
+        }
+        self.record_step(kind);
+        if let Some(seen) = seen.filter(|_| kind == OLD) {
+            retry("show the cluster a later time", async || self.show_later_time(&seen).await)
+                .await?;
+        }
+        if kind == ALL && world::chance(50) {
+            self.initialize(false).await?;
+            self.record_step(INITIALIZED);
+        }
+        self.make_trouble(&backups[..1]).await;
+        self.run_procedure(&backups, 1).await?;
+        retry("finish the recovery", async || self.finish_without_nodes(&backups).await).await?;
+        let (after, pools) = self.until_whole().await?;
+        let expected = if [ALL, OLD].contains(&kind) { backed_up } else { newest };
+        let lost_pools = expected.difference(&pools).cloned().collect();
+        self.record(RunEvent::LossEnded {
+            had_majority: kind == FEW,
+            is_replaced: after != before,
+            lost_pools,
+        });
+        if after != before && world::chance(50) {
+            self.end(&seats[..1], Crash::Process, AWAY);
+            self.disk(seats[0]).restore(copies[seats[0]].clone());
+            self.until_whole().await?;
+            self.record_step(RETURNED);
+        }
+        Ok(())
+    }
+
+    /// Waits until all replicas are voters and have the same state. Returns its cluster id and the names of its pools.
+    async fn until_whole(&self) -> Result<(String, BTreeSet<String>), GaveUp> {
+        let read = async || {
+            let leader =
+                self.replica(self.leader()?).filter(|_| self.lock_membership().is_some())?;
+            let all = BTreeSet::from_iter((0..self.size()).map(|seat| self.applied(seat)));
+            let is_done = |seat| {
+                self.replica(seat)
+                    .is_some_and(|it| it.trust.is_full() && it.sources.kept().is_none())
+            };
+            (all.len() == 1 && (0..self.size()).all(is_done)).then(|| {
+                leader.machine.read(|state| {
+                    let pools = state.pools(None, None).map(|pool| pool.spec.key.name.clone());
+                    (state.cluster().cluster_id.clone(), pools.collect())
+                })
+            })
+        };
+        retry("wait until all replicas are voters", read).await
+    }
+
+    async fn add_pool(&self, number: u32) -> Result<(), GaveUp> {
+        let spec = v1::PoolSpec {
+            name: format!("pool-{number}"),
+            cidr: format!("10.{number}.0.0/24"),
+            ..Default::default()
+        };
+        let request = || timed(v1::CreatePoolRequest { spec: Some(spec.clone()) }, PATIENCE);
+        retry("create a pool", async || {
+            self.admin(self.any_seat()).create_pool(request()).await.ok().map(drop)
+        })
+        .await
+    }
+
+    /// Calls as a node that has seen this cluster. `Some` once a recovery has begun.
+    async fn show_later_time(&self, seen: &quorate_state::record::Cluster) -> Option<()> {
+        let revision = Some(view::revision(seen.revision));
+        let caller = v1::Caller {
+            seen: Some(v1::Seen { incarnation: seen.incarnation.clone(), revision }),
+            ..Default::default()
+        };
+        let request = v1::PingRequest { caller: Some(caller), ..Default::default() };
+        let mut client =
+            IpamClient::new(self.net().channel(0, "node", &self.address(self.any_seat())));
+        drop(client.ping(timed(request, PATIENCE)).await);
+        self.leader_state().filter(|state| state.is_recovering).map(drop)
+    }
+
+    /// The person's last step. `Some` once the cluster assigns addresses.
+    async fn finish_without_nodes(&self, backups: &[BackupFile]) -> Option<()> {
+        Caller { cluster: self, name: "person" }.step(backups, &Cell::new(0)).await.then_some(())?;
+        let (node, mut admin) = (node_to_wire("none"), self.admin(self.any_seat()));
+        admin
+            .excuse_node(timed(v1::ExcuseNodeRequest { node: Some(node.clone()) }, PATIENCE))
+            .await
+            .ok()?;
+        admin
+            .finish_recovery(timed(v1::FinishRecoveryRequest { nodes: vec![node] }, PATIENCE))
+            .await
+            .ok()
+            .map(drop)
+    }
+
+    /// For a while, links are cut and replicas crash, while the controllers and the reckless caller go on.
+    async fn make_trouble(&self, backups: &[BackupFile]) {
+        let names = Vec::from_iter(
+            (0..self.size()).map(|seat| self.address(seat)).chain(CALLERS.map(str::to_owned)),
+        );
+        let links = || {
+            names.iter().flat_map(|from| {
+                names.iter().filter(move |to| *to != from).map(move |to| (from, to))
+            })
+        };
+        let faults = async {
+            loop {
+                let side = BTreeSet::from_iter(names.iter().filter(|_| world::chance(25)));
+                links().for_each(|(from, to)| {
+                    self.net().cut(from, to, side.contains(from) != side.contains(to))
+                });
+                if world::chance(30) {
+                    self.end(&[self.any_seat()], Crash::Power, Duration::from_millis(300));
+                }
+                world::pause(100, 1_500).await;
+            }
+        };
+        let call = async |name| {
+            let (caller, crashes) = (Caller { cluster: self, name }, Cell::new(2));
+            loop {
+                world::pause(0, 300).await;
+                if name == "person" {
+                    caller.ask_for_anything(backups).await;
+                } else {
+                    caller.step(backups, &crashes).await;
+                }
+            }
+        };
+        drop(world::timeout(TROUBLE, join(faults, join_all(CALLERS.map(call)))).await);
+        links().for_each(|(from, to)| self.net().cut(from, to, false));
+    }
+}
+
+impl Caller<'_> {
+    /// Asks for a step with the right ids, whether it is needed or not.
+    async fn ask_for_anything(&self, backups: &[BackupFile]) {
+        let look = self.look().await;
+        let replicas = Vec::from_iter(look.answers().iter().filter_map(|it| it.replica.clone()));
+        let step = match world::rng(|rng| rng.random_range(0..3)) {
+            0 => look.survivors().next().map(|(_, head)| Step::Close(head.incarnation.clone())),
+            1 => Some(Step::SetAside(replicas.into_iter().filter(|_| world::chance(50)).collect())),
+            _ => replicas.last().cloned().map(|last| Step::Form {
+                founder: last.name,
+                replicas,
+                backups: vec![0],
+            }),
+        };
+        drop(take(step.unwrap_or(Step::Nothing), self, backups).await);
+    }
+}
+
+async fn retry<T>(doing: &'static str, attempt: impl AsyncFn() -> Option<T>) -> Result<T, GaveUp> {
+    for _ in 0..TRIES {
+        if let Some(done) = attempt().await {
+            return Ok(done);
+        }
+        world::sleep(PAUSE).await;
+    }
+    Err(GaveUp { doing, tries: TRIES, last: "it did not happen".to_owned() })
+}
