@@ -77,8 +77,9 @@ impl<'a> Replacement<'a> {
                     announce(&step);
                     match take(step, &replicas, self.backups).await {
                         Err(error) if may_pass(&error) && steps + 1 < MAX_STEPS => {
-                            say("", &format!("{error}"))
+                            say("", "A replica was busy or has changed. Looking again.")
                         }
+
                         taken => taken?,
                     }
                     (since, steps) = (Instant::now(), steps + 1);

@@ -35,7 +35,7 @@ pub(crate) async fn is_lost<RT: Runtime>(replica: &Replica<RT>) -> bool {
     let all = everybody(&replica.configured, &members);
     let answers = startup_check::ask_peers::<RT>(&replica.identity, &all, &replica.peers).await;
     planted!(CountsSilentAsLost if 2 * answers.answered().len() < all.len() => return true);
-    answers.lack_majority(replica.identity.id, &members)
+    answers.lack_majority(replica.identity.id, &members, &all)
 }
 
 /// Gives the cluster up, and stops the replica. Its next start goes on with [`keep_state`].

@@ -129,8 +129,13 @@ impl PeerAnswers {
     }
 
     /// Whether so many of these voters have lost their disks that the rest is no majority. A voter that does not answer has
-    /// not. `id` is that of the replica that asked.
-    pub(super) fn lack_majority(&self, id: u64, members: &StoredMembership) -> bool {
+    /// not. `id` is that of the replica that asked, and `asked` are all replicas that it knows.
+    pub(super) fn lack_majority(
+        &self,
+        id: u64,
+        members: &StoredMembership,
+        asked: &[PeerAddress],
+    ) -> bool {
         // Its voters may have been replaced one by one.
         if self.latest_membership() > *members.log_id() {
             return false;
@@ -152,9 +157,12 @@ impl PeerAnswers {
             }
         };
         let sets = members.membership().get_joint_config();
-        // Without members it has only a vote, and no other replica has more.
-        sets.is_empty()
-            || sets.iter().any(|voters| 2 * voters.iter().filter(is_gone).count() >= voters.len())
+        if sets.is_empty() {
+            // It has only a vote, and those that have answered have no more. A silent one may be about to send its state.
+            return self.answers.len()
+                >= asked.iter().filter(|peer| peer.name != self.name).count();
+        }
+        sets.iter().any(|voters| 2 * voters.iter().filter(is_gone).count() >= voters.len())
     }
 
     /// Whether the leader of its cluster says that this replica is no longer a member.
@@ -298,7 +306,10 @@ pub fn cannot_lead<RT: Runtime>(replica: &Replica<RT>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+    use crate::types::Member;
 
     fn of(cluster_id: &str, has_data: bool) -> ConsultResponse {
         let who = IdentifyResponse {
@@ -349,6 +360,42 @@ mod tests {
         assert!(
             matches!(other, Err(Objection::WaitFor(why)) if why.contains("q2 has data of cluster b"))
         );
+    }
+
+    #[test]
+    fn a_cluster_is_lost_only_if_the_names_of_its_voters_answer_without_their_disks() {
+        let names = ["q0", "q1", "q2"];
+        let asked =
+            names.map(|name| PeerAddress { name: name.to_owned(), address: "x:1".to_owned() });
+        let nodes = (0..)
+            .zip(names)
+            .map(|(id, name)| (id, Member { name: name.to_owned(), address: "x:1".to_owned() }));
+        let members =
+            codec::Membership::new(vec![[0, 1, 2].into()], BTreeMap::from_iter(nodes)).unwrap();
+        let members = StoredMembership::new(Some(LogId::new_term_index(1, 5)), members);
+        let says = |name: &str, id, founder| {
+            let who = IdentifyResponse {
+                name: name.to_owned(),
+                id,
+                founder,
+                cluster_id: "a".to_owned(),
+                ..Default::default()
+            };
+            ConsultResponse { who: Some(who), ..ConsultResponse::default() }
+        };
+        let is_lost =
+            |answers: &[ConsultResponse], members| from(answers).lack_majority(0, members, &asked);
+        let wiped = [says("q1", 8, false), says("q2", 9, false)];
+        assert!(is_lost(&wiped, &members));
+        assert!(!is_lost(&wiped[..1], &members), "q2 is only silent");
+        assert!(
+            !is_lost(&[says("q1", 1, true), says("q2", 2, true)], &members),
+            "they are about to vote"
+        );
+
+        let only_a_vote = StoredMembership::default();
+        assert!(is_lost(&wiped, &only_a_vote));
+        assert!(!is_lost(&wiped[..1], &only_a_vote), "q2 may have formed the cluster");
     }
 
     #[test]
