@@ -128,7 +128,7 @@ impl Rotate {
         }
     }
 
-    /// Stores the settings unless they have the `known` fingerprint. After an error it connects anew, with renewed certificates.
+    /// Stores the settings unless they have the `known` fingerprint. After an error it connects again, with renewed certificates.
     async fn store_change(
         &self,
         options: &Options,

@@ -120,7 +120,7 @@ impl Verb for Recover {
 }
 
 impl Recover {
-    /// Whether a person answers the questions. Fails if nobody can.
+    /// Whether a person answers the questions. Without `--yes`, it fails if there is no terminal.
     fn asks(&self) -> Result<bool> {
         if self.confirmed.yes { Ok(false) } else { confirm::require_terminal().map(|()| true) }
     }
