@@ -230,7 +230,8 @@ proptest! {
             assert_eq!(merged.check_invariants(), Ok(()));
             for (key, held) in allocations(&older).iter().filter(|(key, held)| whole.allocation(key).as_ref() == Some(held)) {
                 let addresses = |it: &Allocation| Vec::from_iter(it.addresses.iter().map(|one| one.address));
-                assert_eq!(merged.allocation(key).as_deref().map(addresses), Some(addresses(held)), "{held:?}");
+                // An allocation without addresses protects nothing, and may be left out.
+                assert_eq!(merged.allocation(key).as_deref().map(addresses).unwrap_or_default(), addresses(held), "{held:?}");
             }
             Tape::cut();
             judge((merged, reality), &order);

@@ -251,7 +251,12 @@ async fn a_backup_from_before_the_upgrade_does_not_lose_the_address_of_a_guest()
     .await?;
     upgrade(&cluster).await?;
     finish_recovery(&cluster, &["a"]).await?;
-    assert_eq!(in_use(&cluster).await?, ["10.5.0.1", "10.5.0.2"]);
+    // A report from just before the DEL can reach the restored cluster. The source is then an owner too, until its agent releases it.
+    let mut of_target = allocated::addresses(cluster.client()).await?;
+    of_target.retain(|one| {
+        one.allocation.iter().flat_map(|it| &it.attachment).any(|it| it.container_id == "target")
+    });
+    assert_eq!(Vec::from_iter(of_target.iter().map(|it| &it.address)), ["10.5.0.1", "10.5.0.2"]);
     Ok(())
 }
 
