@@ -13,7 +13,7 @@ use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 use quorate_state::{Done, Outcome, State};
 use quorate_tls::Credential;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Code, Status};
 
 use super::access::Access;
@@ -35,6 +35,9 @@ use crate::types::Moment;
 /// Most reads that wait for a majority at the same time; further ones are refused. Writes are limited by the queue of the
 /// batcher.
 const MAX_READS: usize = 4096;
+/// Most reports that are handled or forwarded at the same time; further ones wait. After a loss, thousands come at once. Each
+/// wakes several tasks, and heartbeats would wait behind all of these.
+const MAX_REPORTS: usize = 64;
 /// Most threads that read the log of changes at the same time; further reads wait.
 const MAX_DISK_READS: usize = 4;
 /// Most streams of `Watch` at the same time.
@@ -68,6 +71,7 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub expects_backup_s: u64,
     started: Moment<RT>,
     reads: Arc<Semaphore>,
+    reports: Arc<Semaphore>,
     pub(super) disk_reads: Arc<Semaphore>,
     pub(super) watches: Arc<Semaphore>,
 }
@@ -106,6 +110,7 @@ impl<RT: Runtime> Clone for Edge<RT> {
             node_authority: self.node_authority.clone(),
             expects_backup_s: self.expects_backup_s,
             reads: self.reads.clone(),
+            reports: self.reports.clone(),
             disk_reads: self.disk_reads.clone(),
             watches: self.watches.clone(),
         }
@@ -130,6 +135,7 @@ impl<RT: Runtime> Edge<RT> {
             node_authority: None,
             expects_backup_s: 0,
             reads: Arc::new(Semaphore::new(MAX_READS)),
+            reports: Arc::new(Semaphore::new(MAX_REPORTS)),
             disk_reads: Arc::new(Semaphore::new(MAX_DISK_READS)),
             watches: Arc::new(Semaphore::new(MAX_WATCHES)),
         }
@@ -201,6 +207,18 @@ impl<RT: Runtime> Edge<RT> {
         // Without this check a node would take an empty state for an answer, and release its addresses.
         let is_initialized = self.replica.machine.read(|state| state.cluster().version > 0);
         if is_initialized { Ok(()) } else { Err(not_initialized()) }
+    }
+
+    /// Waits until fewer than [`MAX_REPORTS`] are under way.
+    pub(super) async fn turn_of_report(
+        &self,
+        deadline: Moment<RT>,
+    ) -> Result<SemaphorePermit<'_>, Status> {
+        let Ok(Ok(turn)) = RT::timeout_at(deadline, self.reports.acquire()).await else {
+            let message = "too many reports are waiting on this replica; try again later";
+            return Err(status::refused(Code::ResourceExhausted, Reason::Overloaded, &message));
+        };
+        Ok(turn)
     }
 
     /// The response header of a write, with its revision.

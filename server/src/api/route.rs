@@ -110,12 +110,16 @@ pub(super) async fn serve<Q: Handler, RT: Runtime>(
 ) -> Reply<Q> {
     let route = request.get_ref().route();
     edge.access.check_scope(&request)?;
+    let _turn;
     let deadline = if matches!(route, Route::Here | Route::Stale | Route::ChangeHere(_)) {
         Moment::<RT>::now() + LOCAL_TIMEOUT
     } else {
         let deadline = deadline::<RT>(request.metadata())?;
         if request.get_ref().is_routine() {
             edge.replica.pulse.gather(deadline).await;
+        }
+        if Q::RPC == Rpc::Report {
+            _turn = Box::pin(edge.turn_of_report(deadline)).await?;
         }
         match edge.replica.leading() {
             Leading::Here => deadline,

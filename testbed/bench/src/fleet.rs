@@ -31,6 +31,8 @@ mod reports;
 const LONGEST: Duration = Duration::from_secs(900);
 /// After this time the last checkpoint is written.
 const SETTLE: Duration = Duration::from_secs(3);
+/// How often the settings are looked at.
+const LOOKS: u32 = 100;
 /// Most nodes in an overload.
 const OVERLOADING: usize = 100;
 /// The limits of a replica then. The period is far shorter than the time between two heartbeats.
@@ -171,6 +173,10 @@ impl Stage {
 
     async fn lose_all_volumes(&mut self, nodes: &Nodes) -> Result<()> {
         let held = nodes.hold().await;
+        self.phase(Kind::Settings, async |cluster, _| {
+            look_at_settings(cluster).await.map(|()| Vec::new())
+        })
+        .await?;
         self.cluster.for_all(Cluster::wipe)?;
         self.cluster.restart_all().await?;
         self.cluster.ctl_line("cluster init")?;
@@ -267,6 +273,18 @@ async fn restart_in_turn(cluster: &mut Cluster, meter: &mut Meter, pause: Durati
         cluster.restart_gracefully(i).await?;
         cluster.ready().await?;
         sleep(pause / 2).await;
+    }
+    Ok(())
+}
+
+async fn look_at_settings(cluster: &Cluster) -> Result<()> {
+    let mut request = v1::BackupSettingsRequest::default();
+    for _ in 0..LOOKS {
+        let first =
+            cluster.client().backup_settings(request.clone(), PATIENCE).await?.message().await?;
+        if let Some(v1::backup_part::Part::Head(head)) = first.and_then(|it| it.part) {
+            request.known_fingerprint = head.settings.unwrap_or_default().fingerprint;
+        }
     }
     Ok(())
 }

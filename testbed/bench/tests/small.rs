@@ -32,9 +32,9 @@ fn a_fleet_goes_through_all_phases_without_a_failed_add() {
     // Only systems with control groups have this one.
     phases.as_array_mut().unwrap().retain(|phase| phase["kind"] != "overload");
     let phases = &phases;
-    let kinds = "idle single-adds enrolment cold-start all-changed at-rest fail-over rolling-restart all-report recovery";
+    let kinds = "idle single-adds enrolment cold-start all-changed at-rest fail-over rolling-restart settings all-report recovery";
     assert_eq!(each(phases, "kind"), Value::from_iter(kinds.split(' ')));
-    assert_eq!(each(phases, "failed_adds"), json!(vec![0; 10]), "{phases}");
+    assert_eq!(each(phases, "failed_adds"), json!(vec![0; 11]), "{phases}");
     assert_eq!([&phases[1]["adds"]["count"], &phases[3]["adds"]["count"]], [4, 6]);
     assert!(phases[6]["elections"].as_u64() > Some(0), "{phases}");
 }

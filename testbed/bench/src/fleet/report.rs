@@ -3,9 +3,9 @@
 use quorate_testbed::latency::Summary;
 use serde::Serialize;
 
-use super::OVERLOADING;
 use super::meter::Used;
 use super::rails::Rails;
+use super::{LOOKS, OVERLOADING};
 use crate::goal::Limit::AtMost;
 use crate::goal::{Goal, verdicts};
 
@@ -32,6 +32,8 @@ pub(super) enum Kind {
     FailOver,
     /// One replica after the other restarts while pods start.
     RollingRestart,
+    /// The agents pause, and the controller asks again and again whether the settings have changed.
+    Settings,
     /// All volumes are lost, and all nodes report at the same moment.
     AllReport,
     /// The agents report again, pin the new incarnation and renew their certificates, as fast as this process can run them.
@@ -108,6 +110,19 @@ impl Phase {
                 sized("failed ADDs in a fail-over", self.failed_adds as f64, 0.0),
                 sized("the slowest ADD in a fail-over, s", self.adds.max_ms / 1e3, 2.0),
             ],
+            // The controller asks every four seconds.
+            Kind::Settings => {
+                let each = leader.processor_s / f64::from(LOOKS);
+                vec![sized(
+                    "the controller's looks at the settings, % of a core",
+                    100.0 * each / 4.0,
+                    1.0,
+                )]
+            }
+            Kind::AllReport => vec![
+                sized("elections when all report", self.elections as f64, 0.0),
+                sized("until all have reported, s", self.seconds, 60.0),
+            ],
             // Fewer nodes do not overload the replicas.
             Kind::Overload if self.nodes == OVERLOADING => {
                 vec![goal("elections in an overload", self.elections as f64, 0.0)]
@@ -117,7 +132,6 @@ impl Phase {
             | Kind::ColdStart
             | Kind::AllChanged
             | Kind::RollingRestart
-            | Kind::AllReport
             | Kind::Recovery => Vec::new(),
         }
     }
