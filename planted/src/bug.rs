@@ -113,6 +113,14 @@ pub enum Bug {
     CountsSilentAsLost,
     /// A replica sets the data of its lost cluster aside, and keeps no state for the next one.
     KeepsNoState,
+    /// The addresses that the pods of a silent node show are not kept back.
+    IgnoresShownAddresses,
+    /// The controller goes on without a node that Kubernetes calls ready.
+    SkipsReadyNode,
+    /// An empty replica forms a cluster of those that answer, even if they are a minority.
+    FormsWithMinority,
+    /// A cluster does not notice that a caller knows a later incarnation.
+    IgnoresLaterIncarnation,
 }
 
 impl Bug {

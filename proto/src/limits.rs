@@ -58,3 +58,7 @@ pub const MAX_REMEDY_CHARS: usize = 64;
 pub const MAX_EPOCH: u64 = 1 << 48;
 /// Most problems that the status of a controller names.
 pub const MAX_PROBLEMS: usize = 8;
+/// Most addresses that are kept back for one silent node: 250 pods on eight rails, in both families.
+pub const MAX_SHOWN: usize = 4_096;
+/// The same for all nodes of one `NodeList`.
+pub const MAX_SHOWN_IN_LIST: usize = 50_000;

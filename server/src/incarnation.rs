@@ -6,6 +6,7 @@
 
 use std::cmp::Ordering;
 
+use quorate_bugs::planted;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 
@@ -41,6 +42,7 @@ pub(crate) fn is_later(
     if incarnation == cluster.incarnation {
         return revision > cluster.revision;
     }
+    planted!(IgnoresLaterIncarnation => return false);
     let (theirs, ours) = (serial(incarnation, now_ms), serial(&cluster.incarnation, now_ms));
     theirs.is_some()
         && origin(incarnation) == origin(&cluster.incarnation)
@@ -49,6 +51,7 @@ pub(crate) fn is_later(
 
 /// Whether an incarnation of any origin began before or after the cluster's. `None` if the cluster's has no serial.
 pub(crate) fn order(incarnation: &str, cluster: &Cluster, now_ms: u64) -> Option<Ordering> {
+    planted!(IgnoresLaterIncarnation => return None);
     let ours = serial(&cluster.incarnation, now_ms)?;
     Some((serial(incarnation, now_ms), incarnation).cmp(&(Some(ours), &cluster.incarnation)))
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::WatchReceiver;
 use prometheus_client::collector::Collector;
@@ -45,7 +46,7 @@ impl Collector for ReplicaCollector {
         encode_gauges(&self.0.replica, &mut encoder)?;
         encode_counters(&self.0.replica, &mut encoder)?;
         encode_controllers(&self.0, &mut encoder)?;
-        encode_backup(&self.0, &mut encoder)?;
+        encode_backup_and_healing(&self.0, &mut encoder)?;
         pools::encode(&self.0, &mut encoder)?;
         nodes::encode(&self.0, &mut encoder)
     }
@@ -125,7 +126,7 @@ fn encode_controllers(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::
     )
 }
 
-fn encode_backup(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn encode_backup_and_healing(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let last_s = edge.replica.machine.last_backup().map_or(0, |(wall_ms, _)| wall_ms / 1_000);
     let values = [
         ("backup_last_timestamp_seconds", "When the last backup was stored; 0 if none was", last_s),
@@ -133,6 +134,11 @@ fn encode_backup(edge: &Edge, encoder: &mut DescriptorEncoder<'_>) -> fmt::Resul
             "backup_max_age_seconds",
             "How old it may get; 0 if none is expected",
             edge.backup_max_age_s(),
+        ),
+        (
+            "healing_last_timestamp_seconds",
+            "When the controller last finished a recovery while this replica led; 0 if it has not",
+            edge.healed_wall_ms.load(Ordering::Relaxed) / 1_000,
         ),
     ];
     values.into_iter().try_for_each(|(name, help, value)| {

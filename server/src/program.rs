@@ -128,7 +128,7 @@ async fn run_subcommand(subcommand: &Subcommand) -> anyhow::Result<()> {
             address = created.address,
             allocations = created.allocations,
             "created a cluster of this replica. Start it, then start the others with empty data folders, and add each with \
-             `quoratectl member add`. After that, `quoratectl recovery status` shows what is left to do"
+             `quoratectl member add`. After that, run `quoratectl recover`"
         );
     }
     Ok(())

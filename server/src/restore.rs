@@ -58,7 +58,7 @@ pub enum NewClusterError {
     },
     /// There is nothing to recover.
     #[error(
-        "{} has no data of a cluster, so there is nothing to recover. If you have a backup, use `quorate-server restore`",
+        "{} has no data of a cluster, so there is nothing to recover here. Start the replicas, and run `quoratectl recover`",
         folder.display()
     )]
     Empty {

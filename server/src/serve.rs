@@ -25,8 +25,8 @@ use tonic_health::pb::health_server::HealthServer;
 use tower::util::MapResponseLayer;
 
 use crate::accept::{Handshakes, TlsIncoming};
-use crate::api::access::Access;
 use crate::api::access::validity::Validity;
+use crate::api::access::{Access, TrustedControllers};
 use crate::api::peer::PeerService;
 use crate::api::{Edge, record_denials, status};
 use crate::connection::Connection;
@@ -129,7 +129,7 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     let secured = tls.map(|server| Secured::new(server, &settings, &replica, &mut registry));
     let access = secured.as_ref().map_or(Access::Open, |secured| {
         let (own, validity) = (secured.server.identity(), secured.validity.clone());
-        Access::by_roles(own, validity, settings.pool_controller.clone(), &mut registry)
+        Access::by_roles(own, validity, trusted_controllers(&settings), &mut registry)
     });
     let mut edge = Edge::new(replica.clone(), access);
     edge.certificate = secured.as_ref().map(|secured| secured.server.clone());
@@ -182,6 +182,13 @@ pub async fn run(settings: Settings, mut signal: impl AsyncFnMut()) -> Result<()
     replica.stop().await.map_err(ServeError::Stop)?;
     tracing::info!("stopped");
     Ok(())
+}
+
+fn trusted_controllers(settings: &Settings) -> TrustedControllers {
+    TrustedControllers {
+        pools: settings.pool_controller.clone(),
+        healing: settings.healing_controller.clone(),
+    }
 }
 
 /// What is needed to accept TLS connections.

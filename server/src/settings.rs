@@ -111,6 +111,11 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_POOL_CONTROLLER", value_name = "CLUSTER", default_value = "")]
     pub pool_controller: String,
 
+    /// The Kubernetes cluster whose controller may recover the cluster after a loss of its disks. That makes it as strong as an
+    /// admin. Empty for none.
+    #[arg(long, env = "QUORATE_HEALING_CONTROLLER", value_name = "CLUSTER", default_value = "")]
+    pub healing_controller: String,
+
     /// The Kubernetes cluster whose controller must run. `doctor` and an alert then report it as silent even if this leader has never heard it.
     #[arg(long, env = "QUORATE_EXPECTED_CONTROLLER", value_name = "CLUSTER")]
     pub expected_controller: Option<String>,

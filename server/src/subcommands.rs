@@ -13,13 +13,15 @@ use crate::stop::{self, StopError};
 use crate::tls;
 
 const RESTORE_HELP: &str = "\
+`quoratectl recover` does all of this with running replicas, and is the usual way.
+
 Creates a cluster of one replica from a file that `quoratectl backup` wrote. The data folder must be
 empty. Changes since the backup are not in it, so the cluster starts in recovery: it assigns no new
 addresses until every node has reported the ones it holds. Then:
 
   1. Start this replica, with the same settings and without `restore`.
   2. Start the others with empty data folders, and add each: quoratectl member add quorate-1
-  3. Watch quoratectl recovery status. When all nodes have reported: quoratectl recovery finish
+  3. Wait for the nodes, and end the recovery: quoratectl recover
 
 The settings are those of quorate-server, and can come from the same environment variables.
 
@@ -28,6 +30,9 @@ Example:
     --advertise q0.example.org:7600";
 
 const RECOVER_HELP: &str = "\
+The usual way is `quoratectl recover`. You need this command only if the last replica with data does
+not start, for example because its log is damaged.
+
 For the loss of a majority, for example if two of three replicas have lost their disks for good.
 This replica becomes a new cluster. Changes that only the lost disks had are gone: usually those of
 the last moments. The new cluster starts in recovery: it assigns no new addresses until every node

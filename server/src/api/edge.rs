@@ -1,6 +1,7 @@
 //! The replica as the gRPC handlers see it: writes, linearizable reads, and the headers of responses.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use openraft::Instant as _;
@@ -25,6 +26,7 @@ use crate::nodes::contacts::Contacts;
 use crate::nodes::controllers::Controllers;
 use crate::nodes::deleted::{DeletedNodes, MIN_SILENCE_S};
 use crate::nodes::failures::Failures;
+use crate::nodes::lists::NodeLists;
 use crate::nodes::living::LivingMachines;
 use crate::nodes::missing_pools::MissingPools;
 use crate::raft::membership::bootstrap;
@@ -63,6 +65,10 @@ pub struct Edge<RT: Runtime = TokioRuntime> {
     pub missing_pools: MissingPools,
     /// What controllers have said.
     pub controllers: Controllers,
+    /// Their lists of nodes, by the time of [`Edge::uptime`].
+    pub node_lists: NodeLists,
+    /// When a controller has last finished a recovery through this replica; 0 if none has.
+    pub healed_wall_ms: Arc<AtomicU64>,
     /// The certificate of this replica, if it uses TLS.
     pub certificate: Option<quorate_tls::Server>,
     /// Signs the certificates of nodes, if this replica has an authority for that.
@@ -106,6 +112,8 @@ impl<RT: Runtime> Clone for Edge<RT> {
             failures: self.failures.clone(),
             missing_pools: self.missing_pools.clone(),
             controllers: self.controllers.clone(),
+            node_lists: self.node_lists.clone(),
+            healed_wall_ms: self.healed_wall_ms.clone(),
             certificate: self.certificate.clone(),
             node_authority: self.node_authority.clone(),
             expects_backup_s: self.expects_backup_s,
@@ -131,6 +139,8 @@ impl<RT: Runtime> Edge<RT> {
             failures: Failures::default(),
             missing_pools: MissingPools::default(),
             controllers: Controllers::default(),
+            node_lists: NodeLists::default(),
+            healed_wall_ms: Arc::default(),
             certificate: None,
             node_authority: None,
             expects_backup_s: 0,

@@ -39,7 +39,7 @@ pub(super) async fn check_caller<RT: Runtime>(
     // A new leader may not have applied all entries yet.
     Box::pin(edge.linearize(call)).await?;
     let Some(cluster) = behind() else { return Ok(()) };
-    let proof = "a node has had an answer from a later time";
+    let proof = "a caller has had an answer from a later time";
     Box::pin(begin_recovery(edge, call, cluster, known.map(|(it, _)| it), proof)).await
 }
 
@@ -72,8 +72,8 @@ async fn begin_recovery<RT: Runtime>(
     tracing::error!(
         proof,
         "this cluster has lost allocations it had committed (its disks were probably restored from old copies). No \
-         new addresses will be assigned until every node has reported the ones it holds; see `quoratectl recovery \
-         status`"
+         new addresses will be assigned until every node has reported the ones it holds. Run `quoratectl recover`, \
+         unless the controller heals it"
     );
     let incarnation =
         incarnation::after::<RT>(cluster.version, &[&cluster.incarnation, known[0], known[1]]);

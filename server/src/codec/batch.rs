@@ -143,7 +143,7 @@ pub fn version_of(command: &storage::Command) -> u32 {
         // A replica that does not support the new version has to stop at this entry.
         Some(Command::RaiseVersion(version)) => *version,
         Some(Command::Birth(birth)) => birth.version.max(FIRST),
-        Some(Command::CloseRecovery(_)) => FOURTH,
+        Some(Command::CloseRecovery(_) | Command::SkipSilentNode(_)) => FOURTH,
         Some(
             Command::AgentChecked(_)
             | Command::Enrol(_)

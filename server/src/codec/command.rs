@@ -4,7 +4,9 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
-use quorate_proto::limits::{MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SLOTS, MAX_VICTIMS};
+use quorate_proto::limits::{
+    MAX_CLAIMS, MAX_KEPT, MAX_LIST, MAX_NODES, MAX_SHOWN, MAX_SLOTS, MAX_VICTIMS,
+};
 use quorate_proto::{storage::v1 as storage, v1};
 use quorate_state::access::AccessCommand;
 use quorate_state::command::{
@@ -79,6 +81,7 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
         },
         Message::CloseRecovery(of) => Command::CloseRecovery(parse::name("incarnation", of)?),
         Message::ExcuseNode(node) => Command::SkipNode(parse::node("node", &Some(node.clone()))?),
+        Message::SkipSilentNode(request) => skip_silent_node(request)?,
         Message::FinishRecovery(request) => finish_recovery(request)?,
         Message::RaiseVersion(version) => Command::RaiseVersion(*version),
         Message::Birth(birth) => Command::Initialize {
@@ -87,6 +90,16 @@ pub fn command(message: &storage::Command) -> Result<Command, Malformed> {
             version: birth.version,
             recovering: birth.recovering,
         },
+    })
+}
+
+fn skip_silent_node(request: &v1::SkipSilentNodeRequest) -> Result<Command, Malformed> {
+    Ok(Command::SkipSilentNode {
+        incarnation: parse::name("incarnation", &request.incarnation)?,
+        node: parse::node("node", &request.node)?,
+        addresses: parse::each("addresses", &request.addresses, MAX_SHOWN, |field, it| {
+            parse::address(field, it)
+        })?,
     })
 }
 

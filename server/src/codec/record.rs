@@ -156,6 +156,10 @@ pub fn decode(key: &Key, bytes: &[u8]) -> Result<Record, RecordError> {
             Record::Reservation(Arc::new(Reservation {
                 spec: ReservationSpec { note, ..command::reservation_spec(&message)? },
                 revision: revision(&message.revision),
+                kept_for: message
+                    .kept_for
+                    .map(|it| parse::node("kept_for", &Some(it)))
+                    .transpose()?,
             }))
         }
     })
@@ -296,8 +300,12 @@ mod tests {
         let key = Key::Reservation(AddressKey { space: space.clone(), address });
         let note = "n".repeat(MAX_TEXT_BYTES + 1);
         let spec = ReservationSpec { space, first: address, last: address, identity: None, note };
-        let record =
-            Record::Reservation(Arc::new(Reservation { spec, revision: Revision::default() }));
+        let kept_for = Some(NodeKey { cluster: "east".into(), name: "a".into() });
+        let record = Record::Reservation(Arc::new(Reservation {
+            spec,
+            revision: Revision::default(),
+            kept_for,
+        }));
         assert_eq!(decode(&key, &encode(&record)).unwrap(), record);
     }
 

@@ -26,7 +26,7 @@ pub(crate) fn kind(refusal: &Refusal) -> (Code, Reason) {
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)
         | Refusal::NodeInUse(_)
-        | Refusal::NotClosable
+        | Refusal::NotInThatRecovery
         | Refusal::HandoverChanged(_) => (Code::Aborted, Reason::RevisionMismatch),
         Refusal::AddressTaken { .. } | Refusal::AddressDisputed(_) => {
             (Code::AlreadyExists, Reason::AddressTaken)
@@ -133,7 +133,7 @@ pub fn facts(refusal: &Refusal) -> Vec<(&'static str, String)> {
         Refusal::Access(_)
         | Refusal::Recovering
         | Refusal::Closed
-        | Refusal::NotClosable
+        | Refusal::NotInThatRecovery
         | Refusal::RevisionMismatch { .. }
         | Refusal::DiffChanged
         | Refusal::OwnerChanged(_)

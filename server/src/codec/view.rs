@@ -187,6 +187,7 @@ pub fn pool(state: &State, pool: &Pool) -> v1::PoolStatus {
 pub fn reservation(reservation: &Reservation) -> v1::Reservation {
     v1::Reservation {
         revision: Some(revision(reservation.revision)),
+        kept_for: reservation.kept_for.as_ref().map(node),
         ..reservation_spec(&reservation.spec)
     }
 }
@@ -201,6 +202,7 @@ pub fn reservation_spec(spec: &ReservationSpec) -> v1::Reservation {
         identity: identity.clone().unwrap_or_default(),
         note: note.clone(),
         revision: None,
+        kept_for: None,
     }
 }
 

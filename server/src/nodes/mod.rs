@@ -4,7 +4,7 @@
 //! - [`agents`]: the last status of its agent; `duplicates`: the addresses that several running pods have.
 //! - [`deleted`]: those that Kubernetes no longer has, and for how long they have been silent.
 //! - [`failures`]: failed allocations; [`missing_pools`]: pools that ADDs have skipped.
-//! - [`controllers`]: the last status of each controller.
+//! - [`controllers`]: the last status of each controller; [`lists`]: the nodes that they have named in a recovery.
 
 pub mod agents;
 pub mod contacts;
@@ -12,5 +12,6 @@ pub mod controllers;
 pub mod deleted;
 mod duplicates;
 pub mod failures;
+pub mod lists;
 pub mod living;
 pub mod missing_pools;

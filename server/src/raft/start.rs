@@ -41,7 +41,7 @@ pub enum StartError {
     Again,
     /// It cannot keep that state.
     #[error(
-        "cannot keep the state of the lost cluster; free space on the disk, and start the replica again"
+        "cannot keep the state of the lost cluster; check the disk and its free space, and start the replica again"
     )]
     KeepState(#[source] io::Error),
     /// The log or the state is damaged.

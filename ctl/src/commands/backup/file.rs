@@ -62,7 +62,10 @@ pub(super) async fn download(session: &Session, content: Content<'_>, path: &Pat
     let parts = match content {
         Content::Everything => session.client.backup(session.budget()).await,
         Content::Settings { known } => {
-            let request = v1::BackupSettingsRequest { known_fingerprint: known.to_owned() };
+            let request = v1::BackupSettingsRequest {
+                known_fingerprint: known.to_owned(),
+                ..Default::default()
+            };
             session.client.backup_settings(request, session.budget()).await
         }
     };

@@ -56,7 +56,7 @@ impl Verb for Create {
             last: range.last.to_string(),
             identity: identity.clone().unwrap_or_default(),
             note,
-            revision: None,
+            ..Default::default()
         };
         create(session, reservation).await?;
         warn_if_outside(session, &[(&space, range)], |_stored| {}).await;

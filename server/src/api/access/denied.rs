@@ -46,6 +46,15 @@ pub enum Denied {
         /// The caller.
         caller: Identity,
     },
+    /// Another controller than the one that heals.
+    #[error(
+        "{caller} may not recover the cluster, or list the nodes of other Kubernetes clusters; only the controller that the \
+         replicas' setting --healing-controller names may"
+    )]
+    Healing {
+        /// The caller.
+        caller: Identity,
+    },
     /// The certificate no longer counts.
     #[error("{caller} is refused: {why}")]
     Invalid {
@@ -93,6 +102,7 @@ impl Denied {
             | Denied::OtherNode { caller, .. }
             | Denied::OtherCluster { caller }
             | Denied::Pools { caller }
+            | Denied::Healing { caller }
             | Denied::Invalid { caller, .. }
             | Denied::Header { caller, .. }
             | Denied::InvalidCaller { caller } => Some(caller),

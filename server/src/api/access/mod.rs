@@ -53,13 +53,21 @@ pub enum Access {
     Roles(Arc<Roles>),
 }
 
+/// The Kubernetes clusters whose controllers may act for all. An empty name stands for none.
+#[derive(Debug)]
+pub struct TrustedControllers {
+    /// The setting `--pool-controller`.
+    pub pools: String,
+    /// The setting `--healing-controller`.
+    pub healing: String,
+}
+
 /// Authorization by roles.
 #[derive(Debug)]
 pub struct Roles {
     own: Caller,
     validity: Arc<Validity>,
-    /// The setting `--pool-controller`.
-    pool_controller: String,
+    controllers: TrustedControllers,
     attempts: Mutex<Attempts>,
     denied: Family<RoleLabel, Counter>,
     log: LogLimiter,
@@ -72,12 +80,11 @@ struct RoleLabel {
 }
 
 impl Access {
-    /// Authorization by roles. `own` is the identity of this replica, and `pool_controller` the cluster whose controller may
-    /// change pools. Denied calls are counted in the registry.
+    /// Authorization by roles. `own` is the identity of this replica. Denied calls are counted in the registry.
     pub fn by_roles(
         own: Identity,
         validity: Arc<Validity>,
-        pool_controller: String,
+        controllers: TrustedControllers,
         registry: &mut Registry,
     ) -> Access {
         let denied = Family::default();
@@ -91,7 +98,7 @@ impl Access {
         Access::Roles(Arc::new(Roles {
             own,
             validity,
-            pool_controller,
+            controllers,
             attempts,
             denied,
             log,
@@ -114,7 +121,7 @@ impl Access {
         };
         let checked = match credential(request) {
             Some(caller) => {
-                check_scope(&caller.identity, request.get_ref(), &roles.pool_controller, was_named)
+                check_scope(&caller.identity, request.get_ref(), &roles.controllers, was_named)
             }
             None if request.extensions().get() == Some(&Rpc::Enrol) => Ok(()),
             None => Err(Denied::NoIdentity),
@@ -224,7 +231,7 @@ fn original_caller(
 fn check_scope(
     caller: &Identity,
     message: &impl Scoped,
-    pool_controller: &str,
+    controllers: &TrustedControllers,
     was_named: impl Fn(&str, &str) -> bool,
 ) -> Result<(), Denied> {
     match caller.role() {
@@ -239,12 +246,18 @@ fn check_scope(
                 .is_some_and(|own| caller.is_node(own, name) && was_named(own, cluster))
     };
     message.scopes().try_for_each(|scope| match scope {
-        Scope::Pools if caller.role() == Role::Controller && caller.name() == pool_controller => {
+        Scope::Pools if caller.role() == Role::Controller && caller.name() == controllers.pools => {
             Ok(())
         }
         Scope::Pools => Err(Denied::Pools { caller: caller.clone() }),
         Scope::Cluster(name) if caller.role() != Role::Node && caller.name() == name => Ok(()),
-        Scope::Cluster(_) => Err(Denied::OtherCluster { caller: caller.clone() }),
+        Scope::Healing if caller.role() == Role::Controller => {
+            match caller.name() == controllers.healing {
+                true => Ok(()),
+                false => Err(Denied::Healing { caller: caller.clone() }),
+            }
+        }
+        Scope::Cluster(_) | Scope::Healing => Err(Denied::OtherCluster { caller: caller.clone() }),
         // A request without a node is refused here, unless the certificate is for all nodes: then the parser refuses it.
         Scope::Node(node) if is_own(node.unwrap_or(&v1::Node::default())) => Ok(()),
         Scope::Node(node) => {

@@ -50,6 +50,7 @@ quorate_proto::public_rpcs!(rpcs);
 
 impl Rpc {
     /// The roles that may call it, directly or through a replica that forwards the call. All others are refused.
+    #[expect(clippy::too_many_lines, reason = "one table, which must name every RPC")]
     pub const fn roles(self) -> &'static [Role] {
         use Role::{Admin, Controller, Node, Peer, Viewer};
         match self {
@@ -74,7 +75,17 @@ impl Rpc {
             | Rpc::DeleteReservation
             | Rpc::LabelNode
             | Rpc::PublishDeletedNodes
+            | Rpc::PublishNodeList
             | Rpc::RetireDeletedNode => &[Admin, Controller],
+            // Only the controller that heals.
+            Rpc::Inspect
+            | Rpc::CloseRecovery
+            | Rpc::SetDataAside
+            | Rpc::UploadBackup
+            | Rpc::FormCluster
+            | Rpc::NextNodeList
+            | Rpc::SkipSilentNode
+            | Rpc::FinishHealing => &[Admin, Controller],
             Rpc::GetPool
             | Rpc::GetAddress
             | Rpc::ListRevocations
@@ -105,16 +116,12 @@ impl Rpc {
             | Rpc::TransferLeader
             | Rpc::ExcuseNode
             | Rpc::FinishRecovery
-            | Rpc::Inspect
-            | Rpc::CloseRecovery
-            | Rpc::SetDataAside
-            | Rpc::UploadBackup
-            | Rpc::FormCluster
             | Rpc::InviteNode
             | Rpc::Revoke
             | Rpc::ForgetCluster
             | Rpc::UpgradeCluster => &[Admin],
-            Rpc::Backup | Rpc::BackupSettings | Rpc::RecordBackup => &[Admin, Role::Backup],
+            Rpc::Backup | Rpc::RecordBackup => &[Admin, Role::Backup],
+            Rpc::BackupSettings => &[Admin, Role::Backup, Controller],
             // The token counts, so callers without a certificate may call it too.
             Rpc::Enrol => &Role::ALL,
             Rpc::CheckCertificate | Rpc::RenewCertificate => &[Node],
@@ -175,8 +182,8 @@ mod tests {
             "Admin" | "Certificates" if reads => &[Viewer, Admin],
             "Admin" | "Certificates" => &[Admin],
             "Backups" => &[Admin, Backup],
-            "Recovery" if method == "BackupSettings" => &[Admin, Backup],
-            "Recovery" => &[Admin],
+            "Recovery" if method == "BackupSettings" => &[Admin, Backup, Controller],
+            "Recovery" => &[Admin, Controller],
             "Raft" => &[Peer],
             "Health" => &[Node, Viewer, Admin, Peer],
             "ServerReflection" => &[Viewer, Admin],

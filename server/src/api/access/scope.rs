@@ -13,6 +13,8 @@ pub enum Scope<'a> {
     Cluster(&'a str),
     /// Single pools and reservations, which all clusters share.
     Pools,
+    /// The replacement of a lost cluster, and the nodes of all Kubernetes clusters.
+    Healing,
 }
 
 /// Implemented by all requests of the public services.
@@ -49,13 +51,17 @@ scoped! { ReportRequest: |it| {
     once(Scope::Node(it.node.as_ref())).chain(reported)
 } }
 scoped! { PingRequest: |it| it.node.iter().map(|node| Scope::Node(Some(node))) }
-scoped! { ListNodesRequest PublishDeletedNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { PublishDeletedNodesRequest: |it| once(Scope::Cluster(&it.cluster)) }
+scoped! { ListNodesRequest: |it| once(if it.cluster.is_empty() { Scope::Healing } else { Scope::Cluster(&it.cluster) }) }
+scoped! { PublishNodeListRequest: |it| once(Scope::Cluster(it.list.as_ref().map_or("", |list| &list.cluster))) }
+scoped! { InspectRequest CloseRecoveryRequest SetDataAsideRequest UploadBackupRequest: |_| once(Scope::Healing) }
+scoped! { FormClusterRequest NextNodeListRequest SkipSilentNodeRequest FinishHealingRequest: |_| once(Scope::Healing) }
 scoped! { LabelNodeRequest ListLabelsRequest RetireDeletedNodeRequest: |it| once(cluster_of(&it.node)) }
 // Every controller must know which labels the pools use.
 scoped! { ListPoolsRequest: |_| empty() }
 scoped! { ApplyPoolsRequest: |it| once(if it.prune { Scope::Cluster("") } else { Scope::Pools }) }
 scoped! { DeletePoolRequest DeleteReservationRequest: |_| once(Scope::Pools) }
-scoped! { ListReservationsRequest ListAddressesRequest: |_| once(Scope::Pools) }
+scoped! { ListReservationsRequest ListAddressesRequest BackupSettingsRequest: |_| once(Scope::Pools) }
 scoped! { RegisterClusterRequest: |it| once(Scope::Cluster(it.cluster.as_ref().map_or("", |one| &one.name))) }
 // The token or the caller's own certificate says which node is meant, if any.
 scoped! { EnrolRequest CheckCertificateRequest RenewCertificateRequest: |_| empty() }
@@ -71,6 +77,7 @@ macro_rules! about_all {
     (@ Certificates $_rpcs:tt) => {};
     (@ Labels $_rpcs:tt) => {};
     (@ Controller $_rpcs:tt) => {};
+    (@ Recovery $_rpcs:tt) => {};
     (@ $_service:ident {
         $($_rpc:ident $_name:literal $_method:ident($request:ident) -> $_response:ident $(as $_stream:ident)?
             { $($_details:tt)* })*

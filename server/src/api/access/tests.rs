@@ -10,7 +10,10 @@ fn identity(uri: &str) -> Identity {
 }
 
 fn check_node(caller: &Identity, message: &impl Scoped) -> Result<(), Denied> {
-    check_scope(caller, message, "c", |cluster, earlier| (cluster, earlier) == ("renamed", "c"))
+    let controllers = TrustedControllers { pools: "c".into(), healing: "healer".into() };
+    check_scope(caller, message, &controllers, |cluster, earlier| {
+        (cluster, earlier) == ("renamed", "c")
+    })
 }
 
 fn headers(pairs: &[(&'static str, &str)]) -> HeaderMap {
@@ -148,4 +151,15 @@ fn a_controller_never_prunes_and_names_its_own_cluster() {
     assert!(check_node(&controller, &apply(true)).is_err());
     assert!(check_node(&controller, &v1::ListLabelsRequest::default()).is_err());
     assert!(check_node(&controller, &v1::PublishDeletedNodesRequest::default()).is_err());
+}
+
+#[test]
+fn the_right_to_heal_is_apart_from_that_to_change_pools() {
+    for (caller, may) in
+        [("controller/healer", true), ("controller/c", false), ("cluster/healer", false)]
+    {
+        let caller = identity(&format!("quorate://{caller}"));
+        assert_eq!(check_node(&caller, &v1::FormClusterRequest::default()).is_ok(), may);
+        assert_eq!(check_node(&caller, &v1::ListNodesRequest::default()).is_ok(), may);
+    }
 }

@@ -4,11 +4,12 @@ use quorate_proto::reason::Reason;
 use quorate_proto::storage::v1::command::Command;
 use quorate_proto::v1;
 use quorate_state::record::Cluster;
+use quorate_tls::Role;
 use tonic::{Code, Status};
 
 use crate::api::edge::{Call, Edge};
 use crate::api::route::{Answer, Handler, Route};
-use crate::api::status;
+use crate::api::{loss, status};
 use crate::codec::batch::{FOURTH, THIRD};
 use crate::runtime::Runtime;
 use crate::storage::state::Export;
@@ -57,13 +58,18 @@ impl Handler for v1::BackupSettingsRequest {
         Route::Read
     }
 
-    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, _: Call<'_, RT>) -> Answer<Self> {
+    async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
+        // The role `backup` only reads, so it must not begin a recovery.
+        if call.caller.is_none_or(|it| it.identity.role() != Role::Backup) {
+            let caller = v1::Caller { seen: self.seen.clone(), ..v1::Caller::default() };
+            loss::check_caller(edge, call, Some(&caller)).await?;
+        }
         let (machine, replaced) =
             (edge.replica.machine.clone(), edge.replica.disk.identity().replaced);
         let parts = RT::spawn_blocking(move || {
             let export = machine.export_settings();
             check_settings_of(export.settings().cluster())?;
-            Ok::<_, Status>(export.into_parts(&self.known_fingerprint, replaced, RT::wall_ms()))
+            Ok::<_, Status>(export.into_parts(&self, replaced, RT::wall_ms()))
         });
         let parts = parts.await.map_err(status::storage_failed)??;
         Ok(Box::pin(futures::stream::iter(parts.into_iter().map(Ok))))
@@ -77,7 +83,7 @@ fn check_settings_of(cluster: &Cluster) -> Result<(), Status> {
     }
     if cluster.recovering.is_some() {
         let message = "the cluster is recovering, and may lack settings that the last backup has. Finish the recovery \
-                       first: see `quoratectl recovery status`";
+                       first: run `quoratectl recover`";
         return Err(status::refused(Code::FailedPrecondition, Reason::Recovering, &message));
     }
     Ok(())

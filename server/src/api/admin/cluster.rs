@@ -99,8 +99,8 @@ impl Handler for v1::InitClusterRequest {
             && let Some(node) = edge.living.any(edge.uptime())
         {
             return Err(status::pods_running(&format_args!(
-                "pods on node {node} use addresses of an earlier cluster, and a fresh one would assign them again. Restore a \
-                 backup (`quorate-server restore --help`), or leave out --fresh"
+                "pods on node {node} use addresses of an earlier cluster, and a fresh one would assign them again. Run \
+                 `quoratectl recover`, or leave out --fresh"
             )));
         }
         let mut members = Vec::with_capacity(named.len());

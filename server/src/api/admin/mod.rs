@@ -7,6 +7,7 @@ mod cluster;
 mod deleted_nodes;
 mod explain;
 mod handovers;
+mod healing;
 mod labels;
 mod members;
 mod nodes;

@@ -52,6 +52,7 @@ impl Handler for v1::InspectRequest {
             configured: form::configured(replica).into_iter().map(|peer| peer.name).collect(),
             supports: replica.supports,
             leads,
+            term: replica.term(),
             recovering: cluster.recovering.is_some(),
             state: (cluster.version > 0).then(|| head_of(&cluster, RT::wall_ms())),
             kept: replica.sources.kept(),

@@ -24,8 +24,8 @@ use crate::settings::PeerAddress;
 use crate::types::{Member, Moment};
 
 /// What an operator has to do where there is no cluster yet.
-pub const NOT_INITIALIZED: &str = "this replica belongs to no cluster yet. If the cluster's disks are lost and you have \
-                                   a backup, read `quorate-server restore --help`. Otherwise run `quoratectl cluster init` once";
+pub const NOT_INITIALIZED: &str = "this replica belongs to no cluster yet. If the cluster's disks are lost, run \
+                                   `quoratectl recover`. For a new installation, run `quoratectl cluster init` once";
 
 /// Why a cluster was not initialized.
 #[derive(Debug, thiserror::Error)]

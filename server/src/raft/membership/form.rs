@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::Instant as _;
+use quorate_bugs::planted;
 use quorate_proto::backup::BackupError;
 use quorate_proto::raft::v1::{AdoptRequest, IdentifyResponse};
 use quorate_proto::sources;
@@ -150,6 +151,7 @@ async fn find<RT: Runtime>(
             return Err(FormError::Changed(peer.name.clone()));
         }
     }
+    planted!(FormsWithMinority => return Ok(all.into_iter().zip(answers).filter(|it| it.1.is_some()).collect()));
     let present = answers.iter().flatten().count();
     if 2 * present <= all.len() {
         return Err(FormError::TooFew { present, configured: all.len() });

@@ -4,7 +4,8 @@ use prost::Message;
 use quorate_proto::storage::v1::{ChangesHead, Checkpoint};
 use quorate_proto::v1::backup_part::Part;
 use quorate_proto::v1::{
-    BackupEnd, BackupHead, BackupPart, BackupRecord, BackupRecords, SettingsHead,
+    BackupEnd, BackupHead, BackupPart, BackupRecord, BackupRecords, BackupSettingsRequest,
+    SettingsHead,
 };
 use quorate_state::Settings;
 
@@ -40,10 +41,18 @@ impl SettingsExport {
         &self.settings
     }
 
-    /// The parts of a backup that is made at that time. There are none if the settings have the `known` fingerprint.
-    pub fn into_parts(self, known: &str, replaced: Vec<String>, wall_ms: u64) -> Vec<BackupPart> {
+    /// The parts of a backup that is made at that time. There are none if the settings have the request's fingerprint.
+    pub fn into_parts(
+        mut self,
+        request: &BackupSettingsRequest,
+        replaced: Vec<String>,
+        wall_ms: u64,
+    ) -> Vec<BackupPart> {
+        let all_waiting = self.settings.waiting() as u64;
+        let waiting = all_waiting.min(request.max_waiting.unwrap_or(u64::MAX));
+        self.settings.limit_waiting(usize::try_from(waiting).unwrap_or(usize::MAX));
         let fingerprint = format!("{:032x}", self.settings.fingerprint());
-        if fingerprint == known {
+        if fingerprint == request.known_fingerprint {
             return Vec::new();
         }
         let head = BackupHead { replaced, ..head_of(self.settings.cluster(), wall_ms) };
@@ -53,7 +62,7 @@ impl SettingsExport {
         let end = BackupEnd { records: records.len() as u64, allocations: 0 };
         let mut parts = vec![Part::Head(BackupHead {
             bytes,
-            settings: Some(SettingsHead { fingerprint }),
+            settings: Some(SettingsHead { fingerprint, waiting, left_out: all_waiting - waiting }),
             ..head
         })];
         let mut filled = 0;

@@ -432,8 +432,13 @@ impl Bytes {
     }
 
     fn reservation(&mut self, reservation: &Reservation) -> &mut Bytes {
-        let Reservation { spec, revision } = reservation;
-        self.reservation_spec(spec).revision(*revision)
+        let Reservation { spec, revision, kept_for } = reservation;
+        self.reservation_spec(spec).revision(*revision);
+        // Without a node, the digest is that of earlier releases.
+        if let Some(node) = kept_for {
+            self.node_key(node);
+        }
+        self
     }
 
     fn reservation_spec(&mut self, spec: &ReservationSpec) -> &mut Bytes {

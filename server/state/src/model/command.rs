@@ -129,6 +129,15 @@ pub enum Command {
     CloseRecovery(String),
     /// An operator lets the recovery go on without a node's report.
     SkipNode(NodeKey),
+    /// The controller does the same, and keeps back the addresses that the node's pods show in Kubernetes.
+    SkipSilentNode {
+        /// The incarnation that recovers.
+        incarnation: String,
+        /// The node.
+        node: NodeKey,
+        /// The addresses. Pods do not show their address space.
+        addresses: Vec<IpAddr>,
+    },
     /// An operator confirms that the list of nodes is complete. If all of them have reported, the
     /// recovery ends and new addresses are assigned again.
     FinishRecovery {

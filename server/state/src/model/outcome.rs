@@ -285,7 +285,7 @@ pub enum Refusal {
     /// The cluster may have lost allocations that its nodes know of.
     #[error(
         "the cluster is recovering: it assigns no new addresses until every node has reported those it holds; see \
-         `quoratectl recovery status`"
+         `quoratectl recover`"
     )]
     Recovering,
     /// The cluster was closed, and another one is about to take its place.
@@ -294,11 +294,11 @@ pub enum Refusal {
          `quoratectl recover`"
     )]
     Closed,
-    /// The recovery that was to be closed has ended, is another one by now, or began below cluster version 4.
+    /// The recovery that a command names has ended, is another one by now, or began below cluster version 4.
     #[error(
         "the cluster is not in that recovery, or cannot load other data in it: run `quoratectl recover` again"
     )]
-    NotClosable,
+    NotInThatRecovery,
     /// Some nodes have not reported.
     #[error(
         "{} not finished reporting ({names}): wait for their agents. For a node that cannot report, run `quoratectl \

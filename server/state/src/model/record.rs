@@ -373,6 +373,8 @@ pub struct Reservation {
     pub spec: ReservationSpec,
     /// Revision that created it.
     pub revision: Revision,
+    /// The unreported node for which a recovery has made it.
+    pub kept_for: Option<NodeKey>,
 }
 
 /// A handover.

@@ -1,5 +1,6 @@
 //! The part of the state that nodes cannot report after a loss (docs/develop/storage.md#backups).
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -23,6 +24,21 @@ impl Settings {
     /// The cluster that has them.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
+    }
+
+    /// Number of the addresses that wait for a name.
+    pub fn waiting(&self) -> usize {
+        self.records.iter().filter_map(waits_since).count()
+    }
+
+    /// Leaves out the addresses that have waited longest, so that at most this many remain.
+    pub fn limit_waiting(&mut self, most: usize) {
+        let too_many = self.waiting().saturating_sub(most);
+        if too_many > 0 {
+            // All other records come first, and the oldest addresses last.
+            self.records.sort_by_key(|it| waits_since(it).map(Reverse));
+            self.records.truncate(self.records.len() - too_many);
+        }
     }
 
     /// Changes with each record, with the incarnation and version of the cluster, and once in an hour of cluster time.
@@ -89,6 +105,13 @@ impl State {
                 Node { floor: Stamp::default(), had_addresses: self.may_hold_any(&key), ..known };
             Write::Node(key, Some(node))
         })
+    }
+}
+
+fn waits_since(record: &Write) -> Option<ClusterTime> {
+    match record {
+        Write::Cooling(_, Some(cooling)) => Some(cooling.released),
+        _ => None,
     }
 }
 

@@ -74,6 +74,9 @@ impl Apply<'_> {
                 Ok(self.begin_recovery(of, incarnation, previous))
             }
             Command::SkipNode(node) => self.skip_node(node),
+            Command::SkipSilentNode { incarnation, node, addresses } => {
+                self.skip_silent_node(incarnation, node, addresses)
+            }
             Command::FinishRecovery { nodes } => self.finish_recovery(nodes),
             Command::RaiseVersion(version) => Ok(self.raise_version(*version)),
             Command::Initialize { cluster_id, incarnation, version, recovering } => {

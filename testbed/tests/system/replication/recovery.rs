@@ -20,21 +20,21 @@ use quorate_testbed::worker::{Namespace, Worker};
 
 pub(super) const CALL: Duration = Duration::from_secs(10);
 /// It has six addresses.
-pub(super) const RANGE: &str = "10.20.0.0/29";
+pub(crate) const RANGE: &str = "10.20.0.0/29";
 
 /// The file `nodes` is in the cluster's folder.
 const FINISH: &str = "recovery finish --yes --nodes nodes";
 const RECOVER: [&str; 4] = ["recover", "--from-single-survivor", "--confirm", "quorate-0"];
 
 /// A running container.
-pub(super) struct Container {
+pub(crate) struct Container {
     name: &'static str,
     namespace: Namespace,
-    pub(super) address: String,
+    pub(crate) address: String,
 }
 
 impl Container {
-    pub(super) fn start(worker: &Worker, name: &'static str) -> Result<Container> {
+    pub(crate) fn start(worker: &Worker, name: &'static str) -> Result<Container> {
         let namespace = Namespace::create()?;
         let netns = namespace.path();
         let added = worker.plugin.run(Call { netns: &netns, ..Call::new("ADD", name) })?;
@@ -200,7 +200,8 @@ async fn pods_do_not_change_the_settings() -> Result<()> {
     let cluster = Cluster::single().await?;
     pool(&cluster).await?;
     let ask = async |known: &str| {
-        let request = v1::BackupSettingsRequest { known_fingerprint: known.to_owned() };
+        let request =
+            v1::BackupSettingsRequest { known_fingerprint: known.to_owned(), ..Default::default() };
         let first = cluster.client().backup_settings(request, CALL).await?.message().await?;
         anyhow::Ok(match first.and_then(|it| it.part) {
             Some(v1::backup_part::Part::Head(head)) => head.settings.map(|it| it.fingerprint),

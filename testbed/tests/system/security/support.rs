@@ -7,7 +7,7 @@ use quorate_testbed::kubernetes::tokens::TokenSigner;
 /// A cluster with TLS and the pool `blue`.
 pub(super) async fn start(replicas: usize, lifetime_s: u64) -> Result<Cluster> {
     let config = Config::with_arguments(&format!(
-        "--node-certificate-s={lifetime_s} --pool-controller=local"
+        "--node-certificate-s={lifetime_s} --pool-controller=local --healing-controller=local"
     ));
     let cluster = Cluster::start(Config { replicas, tls: true, ..config }).await?;
     cluster.create_pool("blue", "10.2.0.0/24").await?;

@@ -160,7 +160,7 @@ impl State {
         for old in stored.into_iter().filter(|old| !wanted.contains(&place(&old.spec))) {
             if !declared.prune {
                 after.push(&old.spec);
-            } else if let Some(reason) = self.keeps_reservation(&old.spec) {
+            } else if let Some(reason) = self.keeps_reservation(old) {
                 plan.kept.push((old.spec.to_string(), reason));
                 after.push(&old.spec);
             } else {
@@ -225,8 +225,11 @@ impl State {
     }
 
     /// Why a reservation is not pruned.
-    fn keeps_reservation(&self, spec: &ReservationSpec) -> Option<&'static str> {
-        if spec.has_conflict() {
+    fn keeps_reservation(
+        &self,
+        Reservation { spec, kept_for, .. }: &Reservation,
+    ) -> Option<&'static str> {
+        if spec.has_conflict() || kept_for.is_some() {
             return Some("a recovery found it in use");
         }
         let index = self.family_index(&spec.space, Family::of(spec.first))?;

@@ -28,7 +28,11 @@ impl Apply<'_> {
     }
 
     pub(crate) fn store_reservation(&mut self, spec: &ReservationSpec) -> Arc<Reservation> {
-        let new = Arc::new(Reservation { spec: spec.clone(), revision: self.at.revision });
+        let new = Arc::new(Reservation {
+            spec: spec.clone(),
+            revision: self.at.revision,
+            kept_for: None,
+        });
         let key = AddressKey { space: spec.space.clone(), address: spec.first };
         self.write(Write::Reservation(key, Some(Arc::clone(&new))));
         new

@@ -4,7 +4,7 @@
 //! replaced by older copies, and if it is initialized where another one may have been. It assigns no new address until every
 //! node has reported or was skipped.
 //!
-//! This file begins and ends a recovery. Read `report`, `status`, `unreported` and `pools` next. `old` is only for clusters below version 4.
+//! This file begins and ends a recovery. Read `report`, `status`, `unreported`, `shown` and `pools` next. `old` is only for clusters below version 4.
 
 pub(crate) mod adds;
 mod detect;
@@ -14,6 +14,7 @@ mod old;
 mod pools;
 mod record;
 mod report;
+mod shown;
 pub(crate) mod sources;
 pub(crate) mod status;
 mod subnets;
@@ -120,16 +121,27 @@ impl Apply<'_> {
     /// Closes a recovering cluster for good. Only that lets its replicas set their data aside, so no cluster that assigns
     /// addresses is ever replaced.
     pub(crate) fn close_recovery(&mut self, incarnation: &str) -> Outcome {
-        let cluster = &mut self.state.cluster;
-        if cluster.basis.is_none() || cluster.incarnation != incarnation {
-            return Err(Refusal::NotClosable);
+        self.state.check_is_in_recovery(incarnation)?;
+        if self.state.cluster.basis.is_none() {
+            return Err(Refusal::NotInThatRecovery);
         }
-        cluster.is_closed = true;
+        self.state.cluster.is_closed = true;
         Ok(Done::Recovering)
     }
 }
 
 impl State {
+    /// Checks that this incarnation recovers.
+    ///
+    /// # Errors
+    /// The refusal for a caller whose view is out of date.
+    pub fn check_is_in_recovery(&self, incarnation: &str) -> Result<(), Refusal> {
+        if self.cluster.recovering.is_none() || self.cluster.incarnation != incarnation {
+            return Err(Refusal::NotInThatRecovery);
+        }
+        Ok(())
+    }
+
     /// Starts a recovery under a new cluster id or incarnation. The state may lack decisions that
     /// were made after it was stored.
     pub fn start_recovery(&mut self, cluster_id: &str, incarnation: &str) {

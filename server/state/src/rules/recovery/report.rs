@@ -138,6 +138,9 @@ impl Apply<'_> {
         }
         node.had_addresses &= !(counts && is_complete);
         let has_returned = counts && is_complete && node.skipped.take().is_some();
+        if has_returned {
+            self.stop_keeping_back_for(key);
+        }
         if has_returned && status.is_none() {
             self.settle_all_subnets();
         }

@@ -103,7 +103,7 @@ impl State {
             Vec::from_iter(pools.into_iter().map(|it| declare(it.spec.clone().into())));
         let reservations =
             self.family_indexes().flat_map(|(.., index)| index.reservations.values());
-        let reservations = reservations.filter(|it| is_new(it.revision));
+        let reservations = reservations.filter(|it| is_new(it.revision) && it.kept_for.is_none());
         commands.extend(reservations.map(|it| Command::CreateReservation(it.spec.clone())));
         for (subject, revocation) in self.revocations().iter().filter(|(_, it)| is_new(it.revision))
         {

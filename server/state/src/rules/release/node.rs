@@ -66,7 +66,9 @@ impl Apply<'_> {
         }
         if self.state.follows(Rule::RecordsReports) {
             (ended.awaits_retired, ended.reports_from) = (true, Some(self.at.revision));
-            ended.skipped.take_if(|_| machine_id.is_none());
+            if ended.skipped.take_if(|_| machine_id.is_none()).is_some() {
+                self.stop_keeping_back_for(node);
+            }
         }
         self.write(Write::Node(node.clone(), Some(ended)));
         for allocation in &dead {

@@ -58,6 +58,8 @@ enum Action {
     Retire(u8),
     Accept(u8),
     Skip(u8),
+    /// The controller skips the node with the addresses of its pods, and with the forged one that ends in this number.
+    SkipSilent(u8, u8),
     /// Skips the nodes that have not reported, and ends the recovery.
     Finish,
     BackUp,
@@ -87,6 +89,7 @@ fn actions() -> impl Strategy<Value = Vec<Action>> {
         1 => (0..NODES).prop_map(Action::Retire),
         3 => (0..NODES).prop_map(Action::Accept),
         1 => (0..NODES).prop_map(Action::Skip),
+        4 => (0..NODES, 0..8_u8).prop_map(|(index, forged)| Action::SkipSilent(index, forged)),
         4 => Just(Action::Finish),
         2 => Just(Action::BackUp),
         2 => Just(Action::Restore),
@@ -118,6 +121,8 @@ struct World {
     running: Vec<Container>,
     /// The ledger records that DELs have left.
     left: Vec<ReportedAttachment>,
+    /// The addresses that no pod had when a skipped node showed them, each with that node.
+    shown: Vec<(IpAddr, NodeKey)>,
     /// It rises when a retirement has ended the last one.
     epoch: u64,
     serial: u64,
@@ -127,8 +132,9 @@ struct World {
 impl World {
     fn run(version: u32, actions: &[Action]) -> Reached {
         let (state, backup) = (state_of(version), state_of(version));
-        let (running, left, reached) = Default::default();
-        let mut world = World { state, backup, running, left, epoch: 1, serial: 100, reached };
+        let (running, left, shown, reached) = Default::default();
+        let mut world =
+            World { state, backup, running, left, shown, epoch: 1, serial: 100, reached };
         actions.iter().for_each(|action| world.act(*action));
         world.act(Action::Upgrade);
         for action in [Action::Accept, Action::Report, Action::Collect] {
@@ -158,6 +164,7 @@ impl World {
                 self.say(&Command::AcceptNode { node: node(index), machine_id: MACHINE.into() }),
             ),
             Action::Skip(index) => drop(self.say(&Command::SkipNode(node(index)))),
+            Action::SkipSilent(index, forged) => self.skip_silent(index, forged),
             Action::Finish => {
                 (0..NODES).for_each(|index| self.act(Action::Skip(index)));
                 let nodes = (0..NODES).map(node).collect();
@@ -168,6 +175,7 @@ impl World {
                 self.state = self.backup.clone();
                 self.state.start_recovery("restored", &self.serial.to_string());
                 self.end_protection(|_| true);
+                self.shown.clear();
             }
             Action::Upgrade => {
                 if self.state.cluster().recovering.is_some() && !self.is_upgraded() {
@@ -191,6 +199,13 @@ impl World {
         let clock = self.state.clock().plus_ms(60_000);
         let (outcome, _) = self.state.apply_on_tape(command, At { revision, clock, wall_ms: 0 });
         assert_eq!(self.state.check_invariants(), Ok(()), "after {command:?}");
+        // Once an address has an owner, that one's next sandbox may get it.
+        self.shown.retain(|(address, node)| {
+            self.state.is_unreported(node) && self.state.owners_of(SPACE, *address).next().is_none()
+        });
+        for node in self.state.reservations(None).filter_map(|it| it.kept_for.as_ref()) {
+            assert!(self.state.is_unreported(node), "an address is still kept back for {node}");
+        }
         outcome
     }
 
@@ -237,6 +252,7 @@ impl World {
     fn start(&mut self, user: User, index: u8) {
         let request = self.request(user, index);
         self.note_danger(user);
+        let shown = self.shown.clone();
         let answer = match self
             .stamped(|stamp| Command::Allocate(Box::new(Allocate { stamp, ..request.clone() })))
         {
@@ -250,6 +266,13 @@ impl World {
             other => panic!("{user:?}: {other:?}"),
         };
         let got = address(&answer);
+        assert!(
+            shown.iter().all(|(it, _)| *it != got),
+            "{user:?} got {got}, which is in {shown:?}"
+        );
+        if !shown.is_empty() {
+            self.reached.insert("an ADD while addresses are kept back");
+        }
         assert_eq!(self.protected_rival(user, got), None, "G17: {user:?} got {got}");
         self.running.retain(|it| it.user != user || matches!(user, User::Vm(_)));
         self.running.push(Container { user, answer, is_protected: self.is_upgraded() });
@@ -303,6 +326,25 @@ impl World {
         };
         self.stamped(|stamp| Command::Release(Release { stamp, ..release.clone() }))
             .expect("a DEL succeeds");
+    }
+
+    fn skip_silent(&mut self, index: u8, forged: u8) {
+        let own = self.running.iter().filter(|it| it.answer.attachment.node == node(index));
+        let addresses = Vec::from_iter(
+            own.map(|it| address(&it.answer)).chain([IpAddr::from([10, 0, 0, forged])]),
+        );
+        let free = addresses.iter().filter(|it| self.state.holds(SPACE, **it).next().is_none());
+        let free = Vec::from_iter(free.map(|it| (*it, node(index))));
+        let (incarnation, owners) = (self.state.cluster().incarnation.clone(), self.stored());
+        if self.is_upgraded()
+            && self
+                .say(&Command::SkipSilentNode { incarnation, node: node(index), addresses })
+                .is_ok()
+            && self.state.is_unreported(&node(index))
+        {
+            self.shown.extend(free);
+        }
+        assert_eq!(self.stored(), owners, "a shown address has changed an owner");
     }
 
     fn force_release(&mut self, user: User) {
@@ -399,7 +441,7 @@ fn each_kind_of_add_meets_a_recorded_rival_in_a_recovery_and_after_it() {
     let (mut runner, mut reached) = (TestRunner::deterministic(), Reached::new());
     for _ in 0..1_000 {
         reached.extend(World::run(3, &actions().new_tree(&mut runner).unwrap().current()));
-        if reached.len() == 8 {
+        if reached.len() == 9 {
             return;
         }
     }

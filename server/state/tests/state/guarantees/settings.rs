@@ -52,6 +52,8 @@ fn judge(scene: &Scene<'_>) {
     assert_eq!((restored.cluster(), restored.digest()), (scene.after.cluster(), settings.digest()));
     assert_eq!(Vec::from_iter(restored.records().skip(1)), expected(scene.after));
 
+    check_limit(scene.after);
+
     let seen = |state: &State| {
         let cluster = state.cluster();
         (expected(state), cluster.incarnation.clone(), cluster.version, cluster.clock.0 / HOUR_NS)
@@ -61,6 +63,23 @@ fn judge(scene: &Scene<'_>) {
         seen(scene.before) == seen(scene.after),
         "{:?}",
         scene.command
+    );
+}
+
+/// A limit leaves out only waiting addresses, and keeps the newest one.
+fn check_limit(state: &State) {
+    let released = |(_, record): (Key, Record)| match record {
+        Record::Cooling(cooling) => Some(cooling.released),
+        _ => None,
+    };
+    let mut limited = state.settings();
+    limited.limit_waiting(1);
+    let [all, kept] =
+        [state.settings(), limited].map(|it| Vec::from_iter(it.into_records().map(released)));
+    assert_eq!(Vec::from_iter(kept.iter().flatten()), Vec::from_iter(all.iter().flatten().max()));
+    assert_eq!(
+        kept.iter().filter(|it| it.is_none()).count(),
+        all.iter().filter(|it| it.is_none()).count()
     );
 }
 

@@ -141,7 +141,7 @@ impl From<&Refusal> for Kind {
             Refusal::Access(_) => unreachable!("no sequence enrols a node"),
             Refusal::Recovering
             | Refusal::Closed
-            | Refusal::NotClosable
+            | Refusal::NotInThatRecovery
             | Refusal::AddressDisputed(_)
             | Refusal::NodesSilent { .. }
             | Refusal::NodesUnchecked { .. }

@@ -259,6 +259,7 @@ impl Model {
             | Command::BeginRecovery { .. }
             | Command::CloseRecovery(_)
             | Command::SkipNode(_)
+            | Command::SkipSilentNode { .. }
             | Command::FinishRecovery { .. } => unreachable!("no sequence says this"),
         }
     }

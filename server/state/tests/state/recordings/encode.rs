@@ -19,6 +19,7 @@ macro_rules! message {
     }};
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 pub(super) fn command(command: &Command) -> storage::Command {
     let message = match command {
         Command::Allocate(ask) => Message::Allocate(allocate(ask)),
@@ -77,6 +78,13 @@ pub(super) fn command(command: &Command) -> storage::Command {
         }
         Command::CloseRecovery(incarnation) => Message::CloseRecovery(incarnation.clone()),
         Command::SkipNode(node) => Message::ExcuseNode(view::node(node)),
+        Command::SkipSilentNode { incarnation, node, addresses } => {
+            Message::SkipSilentNode(v1::SkipSilentNodeRequest {
+                incarnation: incarnation.clone(),
+                node: Some(view::node(node)),
+                addresses: addresses.iter().map(ToString::to_string).collect(),
+            })
+        }
         Command::FinishRecovery { nodes } => {
             Message::FinishRecovery(message!(v1::FinishRecoveryRequest {
                 nodes: each(nodes, view::node)

@@ -98,6 +98,7 @@ impl Runner {
             }),
             "close" => self.apply(Command::CloseRecovery(words.plain(0)?.to_owned())),
             "save" | "load" | "form" => self.of_sources(&words),
+            "skip-silent" => self.apply(skip_silent(&words)?),
             "forgotten" => self.forgotten(&words),
             "report" => self.apply(Command::Report(self.report(&words)?)),
             "skip" => self.apply(Command::SkipNode(node(words.plain(0)?))),
@@ -377,6 +378,15 @@ pub(super) fn if_revision(words: &Words<'_>) -> Result<Option<Revision>, String>
 
 pub(super) fn revision(words: &Words<'_>, name: &str) -> Result<Option<Revision>, String> {
     words.text(name).map(|index| Ok(Revision { index: parse(index)?, position: 0 })).transpose()
+}
+
+/// `skip-silent INCARNATION NODE ADDRESS,…`
+fn skip_silent(words: &Words<'_>) -> Result<Command, String> {
+    Ok(Command::SkipSilentNode {
+        incarnation: words.plain(0)?.to_owned(),
+        node: node(words.plain(1)?),
+        addresses: words.plain(2)?.split(',').map(parse).collect::<Result<_, _>>()?,
+    })
 }
 
 fn initialize(words: &Words<'_>) -> Result<Command, String> {

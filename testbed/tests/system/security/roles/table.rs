@@ -31,12 +31,14 @@ fn group(service: &str, method: &str) -> &'static str {
         (_, "CheckCertificate" | "RenewCertificate") => "renew",
         (_, "RegisterCluster") => "register",
         (_, "ListNodes") => "nodes",
-        (_, "Backup" | "BackupSettings" | "RecordBackup") => "backup",
+        (_, "Backup" | "RecordBackup") => "backup",
+        (_, "BackupSettings") => "settings",
         (_, "ListPools") => "pools",
         (_, "ListLabels") => "labels",
         (_, "ListAddresses" | "ListReservations") => "holders",
         (_, "ApplyPools" | "DeletePool" | "DeleteReservation") => "declare",
-        ("Controller", _) | (_, "LabelNode") => "control",
+        ("Controller", _) | (_, "LabelNode" | "PublishNodeList") => "control",
+        ("Recovery", _) => "heal",
         ("ServerReflection", _) => "read",
         _ if reads => "read",
         _ => "change",
@@ -48,13 +50,13 @@ const CALLERS: [(&str, &str); 25] = [
     ("peer/quorate-9", "enrol health ping raft"),
     (
         "admin/otto",
-        "enrol health ping addresses nodes read pools labels holders declare control change register backup",
+        "enrol health ping addresses nodes read pools labels holders declare control change register backup settings heal",
     ),
     ("viewer/anna", "enrol health nodes read pools labels holders"),
-    ("backup/backup", "enrol backup"),
+    ("backup/backup", "enrol backup settings"),
     ("cluster/local", "enrol nodes register"),
     ("cluster/west", "enrol"),
-    ("controller/local", "enrol nodes pools labels holders declare control"),
+    ("controller/local", "enrol nodes pools labels holders declare control settings heal"),
     ("controller/west", "enrol pools"),
     ("node/*", "enrol health ping addresses"),
     ("node/a", "enrol health ping addresses"),
@@ -120,6 +122,10 @@ fn message(method: &str, local: &TokenSigner) -> Vec<u8> {
         "PublishDeletedNodes" => {
             let cluster = "local".into();
             v1::PublishDeletedNodesRequest { cluster, ..Default::default() }.encode_to_vec()
+        }
+        "PublishNodeList" => {
+            let list = Some(v1::NodeList { cluster: "local".into(), ..Default::default() });
+            v1::PublishNodeListRequest { list }.encode_to_vec()
         }
         "ListNodes" => {
             v1::ListNodesRequest { cluster: "local".into(), ..Default::default() }.encode_to_vec()

@@ -1,0 +1,76 @@
+//! Keeps back the addresses that the pods of a silent node show in Kubernetes (docs/develop/semantics.md#unreported-nodes).
+//!
+//! Anyone who may edit a pod can forge what it shows. So such an address is only reserved for no pod, and not even that if the
+//! reservation could take it from another pod.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use quorate_bugs::planted;
+
+use crate::index::hold::Hold;
+use crate::index::state::State;
+use crate::index::stored::Write;
+use crate::model::command::ReservationSpec;
+use crate::model::outcome::{Done, Outcome};
+use crate::model::record::Reservation;
+use crate::model::types::{AddressKey, NodeKey};
+use crate::rules::apply::Apply;
+
+impl State {
+    /// Whether a pool covers the address, and nothing lasting keeps it from new pods. An owner that is only in the backup may be
+    /// released at any time.
+    fn needs_keeping_back(&self, space: &str, address: IpAddr) -> bool {
+        !self.pools_of_address(space, address).is_empty()
+            && self.reservation_of(space, address).is_none()
+            && !matches!(self.hold(space, address), Some(Hold::Waiting { .. }))
+            && self.owners_of(space, address).all(|it| self.is_only_in_backup(&it.unpack()))
+    }
+}
+
+impl Apply<'_> {
+    /// Skips a node unless it has reported meanwhile, and keeps the addresses back in every space that covers them.
+    pub(crate) fn skip_silent_node(
+        &mut self,
+        incarnation: &str,
+        node: &NodeKey,
+        addresses: &[IpAddr],
+    ) -> Outcome {
+        self.state.check_is_in_recovery(incarnation)?;
+        self.skip_node(node)?;
+        planted!(IgnoresShownAddresses => return Ok(Done::Skipped));
+        if self.state.is_unreported(node) {
+            for space in Vec::from_iter(self.state.spaces.keys().cloned()) {
+                addresses.iter().for_each(|address| self.keep_back_for(node, &space, *address));
+            }
+        }
+        Ok(Done::Skipped)
+    }
+
+    fn keep_back_for(&mut self, node: &NodeKey, space: &str, address: IpAddr) {
+        if !self.state.needs_keeping_back(space, address) {
+            return;
+        }
+        let note =
+            format!("a pod of node {node} shows it; ends when the node reports or is retired");
+        let spec = ReservationSpec {
+            space: space.to_owned(),
+            first: address,
+            last: address,
+            identity: None,
+            note,
+        };
+        let reservation =
+            Reservation { spec, revision: self.at.revision, kept_for: Some(node.clone()) };
+        let key = AddressKey { space: space.to_owned(), address };
+        self.write(Write::Reservation(key, Some(Arc::new(reservation))));
+    }
+
+    /// For a node that is no longer unreported.
+    pub(crate) fn stop_keeping_back_for(&mut self, node: &NodeKey) {
+        let own = self.state.reservations(None).filter(|it| it.kept_for.as_ref() == Some(node));
+        for reservation in Vec::from_iter(own.cloned()) {
+            self.remove_reservation(&reservation.spec.space, reservation.spec.first);
+        }
+    }
+}
