@@ -22,8 +22,9 @@ image:
 clusterName: kubernetes
 
 server:
-  # -- Number of replicas. Changing it needs `quoratectl member add` or `member remove`.
-  # @ {enum: [3, 5]}
+  # -- Number of replicas. With one, new pods wait while it restarts. Changing it needs `quoratectl member add` or
+  # `member remove`.
+  # @ {enum: [1, 3, 5]}
   replicas: 3
   # -- Never run two replicas on one node. Turn this off only to try Quorate on fewer than three nodes.
   spread: true
@@ -57,6 +58,10 @@ server:
     # @ {items: {type: object, additionalProperties: false, properties: {nodePort: {type: integer, minimum: 1, maximum: 65535}, annotations: {type: object}}}}
     replicas: []
   storage:
+    # -- Where replicas keep their data. `emptyDir` needs no StorageClass, but it needs the controller: a replica loses
+    # its data with its pod. Cannot be changed later.
+    # @ {type: [string, "null"], enum: [volumeClaim, emptyDir]}
+    type: volumeClaim
     # -- StorageClass of the volumes; empty for the default one. Every allocation waits for this disk, and local disks
     # are the fastest. Cannot be changed later.
     className: ""
@@ -122,7 +127,8 @@ dra:
   profiles: {}
 
 controller:
-  # -- Run the controller: pools as objects, labels of nodes, deleted nodes. See `docs/operate/controller.md`.
+  # -- Run the controller: healing after lost disks, pools as objects, labels of nodes, deleted nodes. See
+  # `docs/operate/controller.md`.
   # @ {type: [boolean, "null"]}
   enabled: false
   # -- Number of its pods. One is enough, since no address depends on it.
@@ -134,6 +140,14 @@ controller:
   # -- Copy the labels of nodes that pools use. That replaces those of `quoratectl node label`.
   # @ {type: [boolean, "null"]}
   labels: true
+  healing:
+    # -- Recover the cluster after a loss of its disks. That makes the controller as strong as an admin. It keeps the
+    # settings for `quoratectl recover` in any case.
+    # @ {type: [boolean, "null"]}
+    enabled: true
+    # -- After five minutes, go on without a node that is down or deleted, even if its addresses are unknown.
+    # @ {type: [boolean, "null"]}
+    skipUnknownNodes: true
   retireNodes:
     # -- Release the addresses of deleted nodes. Only for machines that are destroyed with their Node.
     # @ {type: [boolean, "null"]}
@@ -220,8 +234,8 @@ hooks:
   # missing.
   # @ {minimum: 10, maximum: 86400}
   waitSeconds: 240
-  # -- Namespace of the ConfigMap `quorate-installation`, which remembers that pods may have addresses. It must outlive
-  # Quorate's own namespace.
+  # -- Namespace of the ConfigMap `quorate-installation`, which remembers that pods may have addresses, and of the
+  # Secrets in which the controller keeps the settings. It must outlive Quorate's own namespace.
   # @ {minLength: 1}
   markerNamespace: kube-system
 

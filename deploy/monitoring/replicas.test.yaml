@@ -98,6 +98,22 @@ tests:
               runbook: docs/operate/alerts.md#quoraterecovering
       - { alertname: QuorateRecovering, eval_time: 16m, exp_alerts: [] }
 
+  - name: a healing at minute 5, whose leader restarts at minute 10
+    interval: 1m
+    input_series:
+      - { series: 'quorate_healing_last_timestamp_seconds{instance="0"}', values: 0x4 300x4 0x60 }
+      - { series: 'quorate_healing_last_timestamp_seconds{instance="1"}', values: 0x70 }
+    alert_rule_test:
+      - { alertname: QuorateHealed, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateHealed
+        eval_time: 64m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: Quorate's replicas had lost their data, and the controller has recovered the cluster.
+              runbook: docs/operate/alerts.md#quoratehealed
+      - { alertname: QuorateHealed, eval_time: 66m, exp_alerts: [] }
+
   - name: one disk is short
     interval: 1m
     input_series:

@@ -31,7 +31,7 @@ JOINED = "clusterName=east,server.external={a=10.0.0.1:7600,b=[fd00::2]:7600,c=1
 # As after `helm upgrade --reuse-values` from 0.2.0.
 REUSED = ",".join(f"{key}=null" for key in (
     "nodes.multusCniDir", "backup", "enrolment", "tls.refuse", "server.external", "server.hostNetwork", "server.clusterIPs",
-    "server.expose", "controller", "dra", "nodes.kubeletDir"))
+    "server.expose", "controller", "dra", "nodes.kubeletDir", "server.storage.type"))
 # Where the container runtime of k3s looks for plugins.
 K3S_PLUGINS = {"k3s": "/var/lib/rancher/k3s/data/cni", "k3s-no-flannel": "/opt/cni/bin",
                "k3s-old": "/var/lib/rancher/k3s/data/current/bin"}
@@ -53,6 +53,9 @@ VARIANTS = {
     f"{IN_S3},nodes.layout=openshift": set(),
     f"{ON_CLAIM},tls.method=certManager": {"binaries_accept_their_settings"},
     CONTROLLER: set(),
+    f"{CONTROLLER},controller.healing.enabled=false": set(),
+    f"{CONTROLLER},controller.healing.skipUnknownNodes=false,server.storage.type=emptyDir": {"a_majority_keeps_running"},
+    f"{CONTROLLER},server.replicas=1": {"a_majority_keeps_running"},
     f"{CONTROLLER},controller.pools=false,controller.labels=false": set(),
     f"{CONTROLLER},tls.method=certManager": {"binaries_accept_their_settings"},
     f"{CONTROLLER},{ON_HOST}": {"replicas_are_apart_from_their_nodes"},
@@ -76,6 +79,9 @@ REFUSED = {
     "server.storage.size=8GB": "size", "agent.resources.limit.cpu=1": "limit", "tls.issuerRef.name=x": "certManager",
     f"{ON_CLAIM},{IN_S3}": "choose one", "backup.s3.url=s3://b": "secretName", "backup.s3.url=https://b": "url",
     "controller.retireNodes.enabled=true": "set both", f"{CONTROLLER},controller.retireNodes.afterMinutes=1": "afterMinutes",
+    "server.storage.type=emptyDir": "controller.enabled", "server.storage.type=emptydir": "emptyDir",
+    f"{CONTROLLER},server.storage.type=emptyDir,controller.healing.enabled=false": "healing",
+    f"{CONTROLLER},server.storage.type=emptyDir,server.storage.className=fast": "className",
     "backup.keep=0": "keep", f"{ON_CLAIM},backup.schedule=@daily": "maxAgeHours",
     f"{REFUSE},enrolment.enabled=false": "cut off", "enrolment.sharedCertificate=never": "refuse", "enrolment.days=0": "days",
     "tls.refuse={alice}": "refuse", "tls.refuse={peer/quorate-0}": "refuse", "tls.refuse={admin/admin}": "jobs",
@@ -193,7 +199,7 @@ def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamesp
               if role["metadata"]["name"].startswith(controller.name) for right in role["rules"]
               for resource in right["resources"] for verb in set(right["verbs"]) - {"get", "list", "watch"}}
     of_pools = {(f"{kind}{part}", "patch") for kind in ("pools", "reservations") for part in ("", "/status")}
-    if not writes <= {("events", "create"), *(() if "--no-pools" in arguments else of_pools)}:
+    if not writes <= {("events", "create"), ("secrets", "update"), *(() if "--no-pools" in arguments else of_pools)}:
         yield f"{controller} may do more than it needs: {sorted(writes)}"
     kept = [annotations(o).get("helm.sh/resource-policy") for o in objects.kind("CustomResourceDefinition")]
     if kept != ([] if "--no-pools" in arguments else ["keep", "keep"]):
@@ -201,6 +207,8 @@ def the_controller_has_only_its_own_rights(objects: Objects, facts: SimpleNamesp
     if not objects.kind("StatefulSet"):
         return
     cluster = objects.server.environment("quorate-0")["QUORATE_POOL_CONTROLLER"]
+    if objects.server.environment("quorate-0").get("QUORATE_HEALING_CONTROLLER") != (None if "--no-healing" in arguments else cluster):
+        yield f"the replicas must let {controller} heal if that is switched on, and only then"
     issued = [c["spec"]["uris"] for c in objects.kind("Certificate") if c["spec"]["secretName"] == "quorate-controller-tls"]
     renewals = [job for job in jobs(objects) if f"--controller={cluster}" in job.container["args"]]
     if f"--cluster={cluster}" not in arguments or (issued != [[f"quorate://controller/{cluster}"]] and len(renewals) != 2):
@@ -344,7 +352,7 @@ def problems(variants, overlays, facts):
         yield "the chart gives other objects when it is rendered again"
     if chart.render(f"{ON_CLAIM},backup.schedule=null,backup.keep=null,backup.maxAgeHours=null").all != variants[ON_CLAIM].all:
         yield "the templates have other defaults for backups than values.yaml"
-    unset = ("replicas", "pools", "labels", "retireNodes", "resources", "podAnnotations", "extraArgs")
+    unset = ("replicas", "pools", "labels", "healing", "retireNodes", "resources", "podAnnotations", "extraArgs")
     if chart.render(",".join([CONTROLLER, *(f"controller.{key}=null" for key in unset)])).all != variants[CONTROLLER].all:
         yield "the templates have other defaults for the controller than values.yaml"
     for layout, folder in K3S_PLUGINS.items():

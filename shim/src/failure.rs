@@ -138,12 +138,12 @@ fn remedy(error: &CallError) -> &'static str {
         Reason::Superseded => "nothing to do: a newer sandbox of this pod has the address",
         Reason::StaleEpoch => "if this persists, delete the file `epoch` in the state folder",
         Reason::NodeRetired => "this node was retired: run `quoratectl node accept`",
-        Reason::Recovering => "waiting for nodes to report: see `quoratectl recovery status`",
+        Reason::Recovering => "the cluster has lost data: see `quoratectl recover`",
         Reason::VersionUnsupported => "run `quoratectl cluster upgrade`",
         Reason::WrongIncarnation => "the node's agent must first confirm the new cluster",
-        Reason::NotInitialized => "the replicas are empty: see `quoratectl cluster status`",
+        Reason::NotInitialized => "if the disks are lost, run `quoratectl recover`",
         Reason::NoLeader | Reason::NoMajority => {
-            "start the replicas that are down; the call is retried"
+            "start the replicas. Disks lost? Run `quoratectl recover`"
         }
         Reason::Overloaded => "the servers are busy; the call is retried",
         Reason::DeadlineBeforeProposal => "the servers are slow; the call is retried",
@@ -206,7 +206,7 @@ Reason::Fenced | Reason::NodeRetired
         | Reason::Overloaded
         | Reason::DiskFull
         | Reason::StorageFailed => String::new(),
-        Reason::NotInitialized => "the cluster is new, or its disks are lost".to_owned(),
+        Reason::NotInitialized => "the replicas are empty".to_owned(),
         Reason::PoolInUse => format!("{} in use in space {}", of("allocated"), cut(of("space"))),
         Reason::PoolExists
         | Reason::RevisionMismatch

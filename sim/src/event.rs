@@ -234,15 +234,8 @@ pub enum RunEvent {
     },
     /// All disks are lost or go back to old copies, and the cluster's data with them. Another cluster follows.
     AllDisksLost,
-    /// In a run of losses, the cluster is whole again after one.
-    LossEnded {
-        /// A majority of the disks had stayed.
-        had_majority: bool,
-        /// It has another id now.
-        is_replaced: bool,
-        /// The pools that it lacks, although a disk or a backup had them.
-        lost_pools: Vec<String>,
-    },
+    /// What was seen after a loss of disks.
+    AfterLoss(AfterLoss),
     /// Faults have ended. From here on, everything must recover.
     FaultsOver,
     /// Replicas and nodes have finished their work.
@@ -258,6 +251,27 @@ pub enum RunEvent {
     ReplicaHolds(ReplicaState),
     /// What the state of the leader says about the cluster, read from its memory.
     LeaderHolds(LeaderState),
+}
+
+/// What was seen after a loss of disks.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum AfterLoss {
+    /// In a run of losses, the cluster is whole again after one.
+    Whole {
+        /// A majority of the disks had stayed.
+        had_majority: bool,
+        /// It has another id now.
+        is_replaced: bool,
+        /// The pools that it lacks, although a disk or a backup had them.
+        lost_pools: Vec<String>,
+    },
+    /// Two clusters have a leader with a majority at the same time.
+    TwoClusters,
+    /// A node has pinned an earlier incarnation than it had before.
+    PinnedOlderCluster {
+        /// Its name.
+        node: String,
+    },
 }
 
 /// What happens to the process of a replica.

@@ -86,6 +86,9 @@ pub struct Plan {
     /// If not 0, the run has no pods and no other faults than this many losses of disks.
     #[serde(default)]
     pub losses: u32,
+    /// If not 0, the run has only this many losses that controllers heal, with nodes and pods of its own.
+    #[serde(default)]
+    pub healings: u32,
     /// Number of addresses in the IPv4 pool.
     pub addresses: u32,
     /// Number of addresses in the IPv6 pool, from which each pod wants a second address. 0: there is no such pool.

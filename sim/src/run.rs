@@ -115,6 +115,9 @@ async fn phases(cluster: Cluster) -> Result<(), GaveUp> {
     if cluster.plan().losses > 0 {
         return cluster.lose_disks_repeatedly().await;
     }
+    if cluster.plan().healings > 0 {
+        return Box::pin(cluster.heal_repeatedly()).await;
+    }
     cluster.make_pools().await?;
     let mut skipped = SkippedNode::start(&cluster).await?;
     cluster.record_leader();

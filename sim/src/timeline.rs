@@ -135,7 +135,7 @@ fn describe<'a>(
         RunEvent::SuccessorReports => ("reused", "the successor reports".to_owned()),
         RunEvent::DeletedNodeHeard { node, .. } => (node, "is deleted, and calls".to_owned()),
         RunEvent::DeletedNodeRetired { node, .. } => (node, "is retired as deleted".to_owned()),
-        RunEvent::LossEnded { .. } => ("operator", "has a whole cluster again".to_owned()),
+        RunEvent::AfterLoss(seen) => ("operator", format!("sees {seen:?}")),
         RunEvent::ClusterOmitted => ("operator", "finishes with too short a list".to_owned()),
         RunEvent::NodeBooted { node } => (node, "boots".to_owned()),
         RunEvent::NodeDied { node, for_good: false } => (node, "loses its power".to_owned()),

@@ -6,7 +6,9 @@ use quorate_ctl_core::doctor::diagnose;
 use quorate_ctl_core::doctor::diagnosis::{Diagnosis, Finding, Severity};
 use quorate_ctl_core::doctor::survey::Survey;
 use quorate_ctl_core::query::replicas::Answer;
+use quorate_ctl_core::replicas::progress;
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::cluster::ClusterError;
 
 use crate::link::{self, Query};
 use crate::page::Page;
@@ -22,6 +24,7 @@ pub(crate) async fn page(session: &Session, query: &Query) -> Page {
     let pools = pools::draw(session, &survey, query).await;
     let body = html! {
         (verdict(&survey, &diagnosis))
+        (recovery(&survey))
         div.columns.aside-first {
             (pools)
             aside { (findings(&diagnosis)) (replicas(&survey)) }
@@ -57,6 +60,32 @@ fn verdict(survey: &Survey, diagnosis: &Diagnosis) -> Markup {
                 @if let Some(allocations) = allocations { div { dt { "Allocations" } dd { (count(allocations)) } } }
                 @if let Some(agents) = &survey.agents { div { dt { "Nodes" } dd { (count(agents.len() as u64)) } } }
                 div { dt { "Replicas" } dd { (survey.statuses().count()) " of " (survey.replicas.len()) } }
+            }
+        }
+    }
+}
+
+/// The progress of a recovery, from the loss of the disks on. Nothing at other times.
+fn recovery(survey: &Survey) -> Markup {
+    let verdict = survey.cluster().verdict().err();
+    let loss = verdict.as_ref().and_then(|error| match error.of_part()? {
+        ClusterError::Unborn => {
+            Some("No replica has data. If Quorate was in use here, its disks are lost.")
+        }
+        ClusterError::DisksLost { .. } => Some("A majority of the replicas has lost its disks."),
+        _ => None,
+    });
+    html! {
+        @if loss.is_some() || survey.reports.is_some() {
+            section.card.recovery {
+                h2 { "Recovery" }
+                @if let Some(loss) = loss { p { b { (loss) } } }
+                @if let Some(reports) = &survey.reports {
+                    p { b { (Text(&progress(reports))) } }
+                    progress value=(reports.done.len()) max=(reports.all().len().max(1)) aria-label="Nodes that have reported" {}
+                }
+                p { "Running pods keep their addresses. New pods get none until the recovery ends." }
+                (command("Unless the controller is at work, run", &["recover"]))
             }
         }
     }

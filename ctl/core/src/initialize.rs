@@ -91,8 +91,8 @@ pub async fn run(session: &Session, named: &[Endpoint], fresh: bool) -> Result<(
             false => "",
         };
         print_note(&format!(
-            "the cluster assigns no addresses until every node has reported the ones that it holds{fresh}: see \
-             `quoratectl recovery status`"
+            "the cluster assigns no addresses until every node has reported the ones that it holds{fresh}: run \
+             `quoratectl recover`"
         ));
     }
     Ok(())

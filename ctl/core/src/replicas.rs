@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_client::{CallError, OneReplica};
-use quorate_ctl_recovery::{Look, Replicas};
+use quorate_ctl_recovery::{Look, Replicas, Reports};
 use quorate_proto::v1;
+use quorate_text::words::{counted, some_of};
 use tonic::Code;
 
 use crate::error::{Error, Result};
 use crate::session::Session;
+use crate::view::placement::node_name;
 
 /// How long a replica may take to load its backups.
 const FORM_TIMEOUT: Duration = Duration::from_secs(600);
@@ -60,6 +62,10 @@ impl Answering<'_> {
 impl Replicas for Answering<'_> {
     type Error = Error;
 
+    fn unreadable(source: std::io::Error) -> Error {
+        Error::File { path: "the backup".into(), source }
+    }
+
     async fn close_recovery(&self, request: v1::CloseRecoveryRequest) -> Result<()> {
         let answer = self.session.client.close_recovery(request, self.session.budget()).await;
         answer.map(drop).map_err(Error::call("the recovering cluster was not closed"))
@@ -79,4 +85,20 @@ impl Replicas for Answering<'_> {
         let answer = self.named(name)?.form_cluster(request, FORM_TIMEOUT).await;
         answer.map(drop).map_err(Error::call("a new cluster was not formed"))
     }
+}
+
+/// How far a recovery is, in the same words wherever it is shown.
+pub fn progress(reports: &Reports) -> String {
+    let done =
+        format!("{} of {} reported", reports.done.len(), counted(reports.all().len(), "node"));
+    if reports.silent.is_empty() {
+        done
+    } else {
+        format!("{done}, waiting for {}", names(&reports.silent))
+    }
+}
+
+/// The first of these nodes, and the number of the others.
+pub fn names(nodes: &[v1::Node]) -> String {
+    some_of(nodes.iter().map(node_name))
 }

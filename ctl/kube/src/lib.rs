@@ -4,12 +4,13 @@
 //! `old_certificates`; this file finds the objects, `forward` reaches the replicas,
 //! `secrets` reads and writes certificates, `marker` remembers whether Quorate was installed before, `error` has the
 //! error messages. [`registration`] reads the keys of its tokens. [`hook`] has the jobs of the Helm chart, and
-//! [`controller`] its controller.
+//! [`controller`] its controller. [`settings`] keeps a backup in Secrets, and [`installation`] finds what a recovery needs.
 
 pub mod controller;
 mod error;
 mod forward;
 pub mod hook;
+pub mod installation;
 mod kubeconfig;
 mod login;
 mod marker;
@@ -17,6 +18,7 @@ mod old_certificates;
 mod proxy;
 pub mod registration;
 mod secrets;
+pub mod settings;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -196,7 +198,18 @@ impl Kubernetes {
         api: Api<K>,
         pick: impl Fn(K) -> Option<T>,
     ) -> Result<Vec<T>> {
-        let (mut picked, mut options) = (Vec::new(), ListParams::default().limit(PAGE_SIZE));
+        self.list_where(plural, api, ListParams::default(), pick).await
+    }
+
+    /// The same for the objects that a selector finds.
+    pub(crate) async fn list_where<K: Clone + Debug + DeserializeOwned, T>(
+        &self,
+        plural: &str,
+        api: Api<K>,
+        selector: ListParams,
+        pick: impl Fn(K) -> Option<T>,
+    ) -> Result<Vec<T>> {
+        let (mut picked, mut options) = (Vec::new(), selector.limit(PAGE_SIZE));
         loop {
             let page = self.request(format!("list {plural}"), api.list(&options)).await?;
             picked.extend(page.items.into_iter().filter_map(&pick));

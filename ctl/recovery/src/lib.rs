@@ -5,11 +5,14 @@
 //!
 //! - `look`: chooses the next step; `take`: carries it out.
 //! - `nodes`: which reports a recovery still needs.
+//! - `healer`: what the controller decides in place of a person.
 
+mod healer;
 mod look;
 mod nodes;
 mod take;
 
+pub use healer::{Awaited, Ending, Healer, Patience};
 pub use look::{Look, Obstacle, Step};
-pub use nodes::Reports;
+pub use nodes::{Reports, expected_nodes};
 pub use take::{Backup, Replicas, take};

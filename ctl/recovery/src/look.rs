@@ -1,6 +1,7 @@
 //! Chooses the next step from what the replicas have answered.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use quorate_proto::sources;
 use quorate_proto::v1::{BackupHead, DiskContent, InspectResponse, ReplicaId};
@@ -35,6 +36,23 @@ pub enum Step {
     AwaitReports,
 }
 
+/// What happens in a step, for its caller's log.
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Step::Nothing => f.write_str("nothing to do"),
+            Step::Wait(obstacle) => obstacle.fmt(f),
+            Step::Close(_) => f.write_str("closing the recovering cluster, to load newer data"),
+            Step::SetAside(replicas) => {
+                let names = Vec::from_iter(replicas.iter().map(|it| it.name.as_str()));
+                write!(f, "restarting {} with the old data set aside", names.join(", "))
+            }
+            Step::Form { founder, .. } => write!(f, "forming a new cluster on {founder}"),
+            Step::AwaitReports => f.write_str("waiting for the reports of the nodes"),
+        }
+    }
+}
+
 /// Why the procedure cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
@@ -50,6 +68,19 @@ pub enum Obstacle {
          `quoratectl cluster status` shows what they wait for"
     )]
     NoLeader,
+    /// Only for the controller: the cluster has not been lost for long enough.
+    #[error(
+        "a majority of the replicas has no data. If that lasts, the controller forms a new cluster"
+    )]
+    TooEarly,
+    /// Only for the controller: it has no backup of the settings.
+    #[error(
+        "the controller has no backup of the settings, so reservations and revocations could be lost"
+    )]
+    NoSettings,
+    /// Only for the controller: it cannot load its settings into this recovery.
+    #[error("this recovery began below cluster version 4")]
+    OldRecovery,
     /// A backup is of a later release.
     #[error(
         "a backup has cluster version {found}, but the replicas support only {supports}. Install a newer release"
@@ -167,7 +198,7 @@ impl Look {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use quorate_proto::v1::{Basis, Revision, SettingsHead};
 
     use super::*;
@@ -187,7 +218,7 @@ mod tests {
         }
     }
 
-    fn empty(name: &str) -> InspectResponse {
+    pub(crate) fn empty(name: &str) -> InspectResponse {
         replica(name, DiskContent::Empty)
     }
 
@@ -196,11 +227,11 @@ mod tests {
         BackupHead { incarnation: "1-a".into(), version: 4, revision, ..BackupHead::default() }
     }
 
-    fn settings(index: u64) -> BackupHead {
+    pub(crate) fn settings(index: u64) -> BackupHead {
         BackupHead { settings: Some(SettingsHead::default()), ..head(index) }
     }
 
-    fn leader(recovering: bool, basis: Option<Basis>) -> Look {
+    pub(crate) fn leader(recovering: bool, basis: Option<Basis>) -> Look {
         let state = Some(BackupHead { basis, incarnation: "2-a".into(), ..head(1) });
         let leader =
             InspectResponse { leads: true, recovering, state, ..replica("a", DiskContent::InUse) };

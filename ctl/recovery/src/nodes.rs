@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_proto::v1::{Node, NodeInfo, ReportStanding};
+use quorate_proto::v1::{CertificateKind, Node, NodeCondition, NodeInfo, NodeList, ReportStanding};
 
 /// The nodes that count for a recovery, each in one list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,12 +19,11 @@ impl Reports {
     /// Sorts the nodes that the cluster knows, and the `listed` ones. A list that has a node of a Kubernetes cluster is complete for
     /// that cluster, so another node of it is gone unless it may have addresses.
     pub fn of(known: &[NodeInfo], listed: &[Node]) -> Reports {
-        let key = |node: &Node| (node.cluster.clone(), node.name.clone());
         let clusters = BTreeSet::from_iter(listed.iter().map(|node| &node.cluster));
         let mut unknown = BTreeMap::from_iter(listed.iter().map(|node| (key(node), node)));
         let mut reports = Reports::default();
-        for (info, node) in known.iter().filter_map(|info| Some((info, info.node.clone()?))) {
-            let is_listed = unknown.remove(&key(&node)).is_some();
+        for (info, node) in known.iter().filter_map(|info| Some((info, info.node.as_ref()?))) {
+            let (is_listed, node) = (unknown.remove(&key(node)).is_some(), node.clone());
             let may_exist =
                 info.attachments > 0 || info.had_addresses || !clusters.contains(&node.cluster);
             match info.standing() {
@@ -39,6 +38,10 @@ impl Reports {
             }
         }
         reports.silent.extend(unknown.into_values().cloned());
+        // The final list needs a node of each cluster, even if all its nodes are retired.
+        let mut named = BTreeSet::from_iter(reports.all().into_iter().map(|node| node.cluster));
+        let all_known = known.iter().filter_map(|info| info.node.as_ref());
+        reports.silent.extend(all_known.filter(|node| named.insert(node.cluster.clone())).cloned());
         reports
     }
 
@@ -46,6 +49,34 @@ impl Reports {
     pub fn all(&self) -> Vec<Node> {
         [&self.done[..], &self.skipped, &self.silent].concat()
     }
+}
+
+pub(crate) fn key(node: &Node) -> (&str, &str) {
+    (&node.cluster, &node.name)
+}
+
+/// The nodes of these lists from which a report can be expected. A revoked node cannot call. A retired one is dead, unless Kubernetes
+/// says otherwise: a new machine may have its name.
+pub fn expected_nodes(known: &[NodeInfo], lists: &[NodeList]) -> Vec<Node> {
+    let known =
+        BTreeMap::from_iter(known.iter().filter_map(|info| Some((key(info.node.as_ref()?), info))));
+    let mut expected = Vec::new();
+    for (list, node) in
+        lists.iter().flat_map(|list| list.nodes.iter().map(move |node| (list, node)))
+    {
+        let is_down = matches!(
+            node.condition(),
+            NodeCondition::AddressesKnown | NodeCondition::AddressesUnknown
+        );
+        let is_out = known.get(&(list.cluster.as_str(), node.name.as_str())).is_some_and(|info| {
+            info.certificate() == CertificateKind::Revoked
+                || is_down && info.standing() == ReportStanding::Over
+        });
+        if !is_out {
+            expected.push(Node { cluster: list.cluster.clone(), name: node.name.clone() });
+        }
+    }
+    expected
 }
 
 #[cfg(test)]
@@ -82,5 +113,10 @@ mod tests {
         assert_eq!(silent(&[]), ["had", "has", "idle"]);
         assert_eq!(silent(&["done"]), ["had", "has"]);
         assert_eq!(silent(&["new", "retired", "idle"]), ["had", "has", "idle", "retired", "new"]);
+        assert_eq!(
+            Reports::of(&known[5..], &[]).silent,
+            [node("retired")],
+            "its cluster has no other node"
+        );
     }
 }

@@ -1,18 +1,20 @@
 //! Carries out one step.
 
+use std::io::{self, Read};
+
 use quorate_proto::v1::{
     BackupHead, CloseRecoveryRequest, FormClusterRequest, SetDataAsideRequest, UploadBackupRequest,
 };
 
 use crate::look::Step;
 
-/// Size of the parts in which a backup is sent.
-const PART: usize = 1 << 20;
-
 /// The calls of `quorate.v1.Recovery`, each to the replica with that name.
 pub trait Replicas {
     /// Why a call has failed.
     type Error;
+
+    /// The error for a backup that cannot be read.
+    fn unreadable(error: io::Error) -> Self::Error;
 
     /// Calls the leader.
     fn close_recovery(
@@ -43,15 +45,20 @@ pub trait Replicas {
 }
 
 /// A backup file that was checked.
-pub trait Backup<E> {
+pub trait Backup {
+    /// Size of the parts in which it is sent.
+    fn part_bytes(&self) -> u64 {
+        1 << 20
+    }
+
     /// Its head.
     fn head(&self) -> &BackupHead;
 
-    /// At most `length` of its bytes; none at its end.
+    /// Its bytes.
     ///
     /// # Errors
     /// If it cannot be read.
-    fn read(&self, offset: u64, length: usize) -> Result<Vec<u8>, E>;
+    fn open(&self) -> io::Result<Box<dyn Read + Send + '_>>;
 }
 
 /// Takes a step that was chosen for these backups. Whatever its result is, the caller has to look again.
@@ -61,7 +68,7 @@ pub trait Backup<E> {
 pub async fn take<R: Replicas>(
     step: Step,
     replicas: &R,
-    at_hand: &[impl Backup<R::Error>],
+    at_hand: &[impl Backup],
 ) -> Result<(), R::Error> {
     match step {
         Step::Nothing | Step::Wait(_) | Step::AwaitReports => Ok(()),
@@ -95,7 +102,7 @@ pub async fn take<R: Replicas>(
 async fn upload<R: Replicas>(
     replicas: &R,
     to: &str,
-    backup: &impl Backup<R::Error>,
+    backup: &impl Backup,
 ) -> Result<String, R::Error> {
     let head = backup.head();
     let id =
@@ -103,9 +110,10 @@ async fn upload<R: Replicas>(
     let kind = if head.settings.is_some() { "settings" } else { "whole" };
     let name =
         format!("{kind}-{id}-{}-{}", head.revision.unwrap_or_default().index, head.made_wall_ms);
-    let mut offset = 0;
+    let (mut file, mut offset) = (backup.open().map_err(R::unreadable)?, 0);
     loop {
-        let bytes = backup.read(offset, PART)?;
+        let mut bytes = Vec::new();
+        (&mut file).take(backup.part_bytes()).read_to_end(&mut bytes).map_err(R::unreadable)?;
         if bytes.is_empty() {
             return Ok(name);
         }

@@ -991,7 +991,7 @@ async fn lost_disks_of_a_majority_lead_to_the_recovery() {
     let (q2, q3) = (empty("q2", 1), empty("q3", 2));
     let replicas = [survivor.serve(), q2.serve(), q3.serve()];
     let [q1, q2, q3] = &replicas;
-    let way_out = ["`quorate-server recover --help`", "docs/operate/backup-and-recovery.md"];
+    let way_out = ["`quoratectl recover`"];
     for (endpoints, part) in [
         (format!("q1={q1},q2={q2},q3={q3}"), "the disks of 2 of 3 voters are lost (q2, q3)"),
         // The machine of the third is gone: its disk may be, too.

@@ -37,6 +37,15 @@ groups:
           summary: Quorate's recovery is not finished. New pods get no address.
           runbook: docs/operate/alerts.md#quoraterecovering
 
+      # Only the replica that led knows the time, so `max_over_time` bridges its restart.
+      - alert: QuorateHealed
+        expr: max by (namespace) (max_over_time(quorate_healing_last_timestamp_seconds[1h]) > 0) > time() - 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: Quorate's replicas had lost their data, and the controller has recovered the cluster.
+          runbook: docs/operate/alerts.md#quoratehealed
+
       - alert: QuorateDiskNearlyFull
         expr: max by (namespace, pod, instance) (quorate_disk_is_short) > 0
         for: 1m

@@ -2,10 +2,13 @@
 {{- define "quorate.controller" -}}
 {{- $values := .Values.controller | default dict }}
 {{- $retire := $values.retireNodes | default dict }}
+{{- $healing := $values.healing | default dict }}
 {{- if $values.enabled -}}
 replicas: {{ $values.replicas | default 1 }}
 pools: {{ ne (toString $values.pools) "false" }}
 labels: {{ ne (toString $values.labels) "false" }}
+heals: {{ ne (toString $healing.enabled) "false" }}
+skips: {{ ne (toString $healing.skipUnknownNodes) "false" }}
 retires: {{ $retire.enabled | default false }}
 afterMinutes: {{ $retire.afterMinutes | default 15 }}
 perHour: {{ $retire.perHour | default 6 }}
@@ -15,4 +18,27 @@ extraArgs: {{ $values.extraArgs | default list | toJson }}
 {{- else if $retire.enabled }}
 {{- fail "controller.retireNodes.enabled has no effect without controller.enabled: set both, or neither" }}
 {{- end }}
+{{- end }}
+
+{{/* The Secrets in which it keeps the settings. */}}
+{{- define "quorate.settingsSecrets" -}}
+quorate-settings{{ range until 8 }}, quorate-settings-{{ . }}{{ end }}
+{{- end }}
+
+{{/* A Role of the controller, and its binding. Takes a list: the root, their name, their namespace, the one rule. */}}
+{{- define "quorate.controllerRole" -}}
+{{- $metadata := dict "name" (index . 1) "namespace" (index . 2) "labels" (include "quorate.labels" "controller" | fromYaml) -}}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- toYaml $metadata | nindent 2 }}
+rules:
+  - {{ last . }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- toYaml $metadata | nindent 2 }}
+{{ include "quorate.binding" (list (first .) "Role" (index . 1) "quorate-controller") }}
 {{- end }}

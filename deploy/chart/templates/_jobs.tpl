@@ -46,6 +46,7 @@ The spec of a Job that runs `quoratectl hook`, or makes a backup. Takes a dict:
   backup    the values of a backup, in place of `args`. It has no API token either
   secret    the Secret with its certificate, unless it reads that through the API. A joined cluster has only one
   shared    replaces enrolment.sharedCertificate
+  controller  what the controller does after a loss of the disks
   pinned    true if it runs only on the node of a replica. Other jobs prefer these nodes
 */}}
 {{- define "quorate.job" -}}
@@ -110,9 +111,15 @@ template:
           - --marker-namespace={{ $root.Values.hooks.markerNamespace }}
           {{- splitList " " .args | toYaml | nindent 10 }}
           {{- end }}
-        {{- if and $enrolment.enabled (not .backup) }}
-        # A variable instead of the flag, which earlier images would refuse.
-        env: [{ name: QUORATE_HOOK_ENROLMENT, value: {{ .shared | default $enrolment.sharedCertificate }} }]
+        {{- if and (or $enrolment.enabled .controller) (not .backup) }}
+        # Variables instead of the flags, which earlier images would refuse.
+        env:
+          {{- if $enrolment.enabled }}
+          - { name: QUORATE_HOOK_ENROLMENT, value: {{ .shared | default $enrolment.sharedCertificate }} }
+          {{- end }}
+          {{- with .controller }}
+          - { name: QUORATE_HOOK_CONTROLLER, value: {{ quote . }} }
+          {{- end }}
         {{- end }}
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

@@ -27,6 +27,10 @@
   "tls.refuse" .Values.tls.refuse }}
 {{- if $isSet }}{{ fail (printf "%s cannot be used with server.external: set it in the cluster that has the replicas" $name) }}{{ end }}
 {{- end }}
+{{- else if and (eq ($server.storage.type | default "") "emptyDir") (not (include "quorate.controller" . | fromYaml).heals) }}
+{{- fail "server.storage.type=emptyDir needs the controller, which brings the data back when the replicas' pods are gone: set controller.enabled=true, and leave controller.healing.enabled on" }}
+{{- else if and (eq ($server.storage.type | default "") "emptyDir") $server.storage.className }}
+{{- fail "server.storage.className has no effect with server.storage.type=emptyDir: set only one of them" }}
 {{- else if and $server.hostNetwork (not $server.spread) }}
 {{- fail "server.hostNetwork needs server.spread=true: two replicas on one node would use the same ports" }}
 {{- else if and $server.hostNetwork .Values.networkPolicy.enabled }}

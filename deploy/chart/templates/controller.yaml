@@ -54,6 +54,11 @@ spec:
             {{- if not .labels }}
             - --no-labels
             {{- end }}
+            {{- if not .heals }}
+            - --no-healing
+            {{- else if not .skips }}
+            - --no-skipping
+            {{- end }}
             {{- if .retires }}
             - --retire-nodes
             - --retire-after={{ .afterMinutes }}m
@@ -62,6 +67,10 @@ spec:
             {{- range .extraArgs }}
             - {{ quote . }}
             {{- end }}
+          {{- if not $external }}
+          # A variable instead of the flag, which earlier images would refuse.
+          env: [{ name: QUORATE_SETTINGS_NAMESPACE, value: {{ quote $.Values.hooks.markerNamespace }} }]
+          {{- end }}
           ports: [{ name: http, containerPort: 7603 }]
           livenessProbe:
             httpGet: { path: /livez, port: http }
@@ -100,6 +109,11 @@ metadata:
     {{- include "quorate.labels" "controller" | nindent 4 }}
 rules:
   - { apiGroups: [""], resources: [nodes], verbs: [get, list, watch] }
+  {{- if .heals }}
+  # Only in a recovery, for the addresses on nodes that are down.
+  - { apiGroups: [""], resources: [pods], verbs: [list] }
+  - { apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get] }
+  {{- end }}
   {{- if .pools }}
   # `patch` is for its finalizer.
   - { apiGroups: [ipam.quorate.io], resources: [pools, reservations], verbs: [get, list, watch, patch] }
@@ -118,27 +132,17 @@ metadata:
   labels:
     {{- include "quorate.labels" "controller" | nindent 4 }}
 {{ include "quorate.binding" (list $ "ClusterRole" "quorate-controller" "quorate-controller") }}
+{{- $createsEvents := "{ apiGroups: [events.k8s.io], resources: [events], verbs: [create] }" }}
 {{- if or .pools .retires }}
----
-# Kubernetes keeps the events of objects without a namespace in `default`.
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: quorate-controller-events
-  namespace: default
-  labels:
-    {{- include "quorate.labels" "controller" | nindent 4 }}
-rules:
-  - { apiGroups: [events.k8s.io], resources: [events], verbs: [create] }
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: quorate-controller-events
-  namespace: default
-  labels:
-    {{- include "quorate.labels" "controller" | nindent 4 }}
-{{ include "quorate.binding" (list $ "Role" "quorate-controller-events" "quorate-controller") }}
+{{- /* Kubernetes keeps the events of objects without a namespace in `default`. */}}
+{{ include "quorate.controllerRole" (list $ "quorate-controller-events" "default" $createsEvents) }}
+{{- end }}
+{{- if not $external }}
+{{- $keepsSettings := printf `{ apiGroups: [""], resources: [secrets], resourceNames: [%s], verbs: [get, update] }` (include "quorate.settingsSecrets" $) }}
+{{ include "quorate.controllerRole" (list $ "quorate-controller-settings" $.Values.hooks.markerNamespace $keepsSettings) }}
+{{- if .heals }}
+{{ include "quorate.controllerRole" (list $ "quorate-controller-healing" $.Release.Namespace $createsEvents) }}
+{{- end }}
 {{- end }}
 {{- if .pools }}
 ---

@@ -45,6 +45,11 @@ metadata:
 rules:
   - { apiGroups: [""], resources: [configmaps], verbs: [create] }
   - { apiGroups: [""], resources: [configmaps], resourceNames: [quorate-installation], verbs: [get, update] }
+  - { apiGroups: [""], resources: [secrets], resourceNames: [quorate-settings], verbs: [get, update] }
+  {{- if include "quorate.controller" . }}
+  - { apiGroups: [""], resources: [secrets], verbs: [create] }
+  - { apiGroups: [""], resources: [secrets], resourceNames: [{{ include "quorate.settingsSecrets" . }}], verbs: [get] }
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

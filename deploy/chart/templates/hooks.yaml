@@ -25,6 +25,8 @@
 {{- end }}
 {{- $hooks = append $hooks (dict "events" "pre-delete" "args" "uninstall" "account" "quorate-uninstall") }}
 {{- end }}
+{{- $controller := "off" }}
+{{- with include "quorate.controller" . | fromYaml }}{{ $controller = ternary "heals" "keeps-settings" .heals }}{{ end }}
 {{- range $weight, $hook := $hooks }}
 ---
 apiVersion: batch/v1
@@ -38,5 +40,5 @@ metadata:
     argocd.argoproj.io/sync-wave: "0"
     {{- end }}
 spec:
-  {{- include "quorate.job" (set (merge $hook (dict "account" "quorate-hooks" "wait" 20)) "root" $) | nindent 2 }}
+  {{- include "quorate.job" (set (merge $hook (dict "account" "quorate-hooks" "wait" 20 "controller" $controller)) "root" $) | nindent 2 }}
 {{- end }}

@@ -1,6 +1,7 @@
 {{- if not .Values.server.external }}
 {{- $enrolment := include "quorate.enrolment" . | fromYaml }}
 {{- $refused := .Values.tls.refuse | default list }}
+{{- $hasClaims := ne (.Values.server.storage.type | default "") "emptyDir" }}
 {{- if eq $enrolment.sharedCertificate "refuse" }}{{ $refused = append $refused "node/*" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -106,6 +107,9 @@ spec:
             {{- if include "quorate.controller" . }}
             - { name: QUORATE_EXPECTED_CONTROLLER, value: {{ quote .Values.clusterName }} }
             {{- end }}
+            {{- if (include "quorate.controller" . | fromYaml).heals }}
+            - { name: QUORATE_HEALING_CONTROLLER, value: {{ quote .Values.clusterName }} }
+            {{- end }}
             {{- if $enrolment.enabled }}
             # Nodes can enrol once these files exist.
             - { name: QUORATE_NODE_CA_CERT, value: /etc/quorate/node-ca/tls.crt }
@@ -186,6 +190,10 @@ spec:
             optional: true
             {{- end }}
         {{- end }}
+  {{- if not $hasClaims }}
+        # No sizeLimit: the kubelet would evict all replicas at about the same time.
+        - { name: data, emptyDir: {} }
+  {{- else }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -199,4 +207,5 @@ spec:
         resources:
           requests:
             storage: {{ .Values.server.storage.size | quote }}
+  {{- end }}
 {{- end }}

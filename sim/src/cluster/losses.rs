@@ -16,7 +16,7 @@ use rand::seq::SliceRandom as _;
 use super::operator::{GaveUp, PAUSE, timed};
 use super::procedure::{BackupFile, CALLERS, Caller};
 use super::{Cluster, Crash};
-use crate::event::RunEvent;
+use crate::event::{AfterLoss, RunEvent};
 use crate::runtime::world;
 use crate::wire::node_to_wire;
 
@@ -57,7 +57,7 @@ impl Cluster {
         self.add_pool(2 * round).await?;
         let controller = Caller { cluster: self, name: CALLERS[0] };
         let backups = [
-            retry("back up the settings", async || controller.back_up_settings().await).await?,
+            retry("back up the settings", async || controller.back_up_settings(None).await).await?,
             whole,
         ];
         let (_, backed_up) = self.until_whole().await?;
@@ -99,11 +99,11 @@ impl Cluster {
         let (after, pools) = self.until_whole().await?;
         let expected = if [ALL, OLD].contains(&kind) { backed_up } else { newest };
         let lost_pools = expected.difference(&pools).cloned().collect();
-        self.record(RunEvent::LossEnded {
+        self.record(RunEvent::AfterLoss(AfterLoss::Whole {
             had_majority: kind == FEW,
             is_replaced: after != before,
             lost_pools,
-        });
+        }));
         if after != before && world::chance(50) {
             self.end(&seats[..1], Crash::Process, AWAY);
             self.disk(seats[0]).restore(copies[seats[0]].clone());
@@ -114,7 +114,7 @@ impl Cluster {
     }
 
     /// Waits until all replicas are voters and have the same state. Returns its cluster id and the names of its pools.
-    async fn until_whole(&self) -> Result<(String, BTreeSet<String>), GaveUp> {
+    pub(super) async fn until_whole(&self) -> Result<(String, BTreeSet<String>), GaveUp> {
         let read = async || {
             let leader =
                 self.replica(self.leader()?).filter(|_| self.lock_membership().is_some())?;
@@ -133,7 +133,7 @@ impl Cluster {
         retry("wait until all replicas are voters", read).await
     }
 
-    async fn add_pool(&self, number: u32) -> Result<(), GaveUp> {
+    pub(super) async fn add_pool(&self, number: u32) -> Result<(), GaveUp> {
         let spec = v1::PoolSpec {
             name: format!("pool-{number}"),
             cidr: format!("10.{number}.0.0/24"),
@@ -175,28 +175,32 @@ impl Cluster {
             .map(drop)
     }
 
-    /// For a while, links are cut and replicas crash, while the controllers and the reckless caller go on.
-    async fn make_trouble(&self, backups: &[BackupFile]) {
+    /// Cuts the links between these replicas and callers and all others, and restores the rest.
+    pub(super) fn cut_off(&self, is_cut_off: impl FnMut(&&String) -> bool) {
         let names = Vec::from_iter(
             (0..self.size()).map(|seat| self.address(seat)).chain(CALLERS.map(str::to_owned)),
         );
-        let links = || {
-            names.iter().flat_map(|from| {
-                names.iter().filter(move |to| *to != from).map(move |to| (from, to))
-            })
-        };
-        let faults = async {
-            loop {
-                let side = BTreeSet::from_iter(names.iter().filter(|_| world::chance(25)));
-                links().for_each(|(from, to)| {
-                    self.net().cut(from, to, side.contains(from) != side.contains(to))
-                });
-                if world::chance(30) {
-                    self.end(&[self.any_seat()], Crash::Power, Duration::from_millis(300));
-                }
-                world::pause(100, 1_500).await;
+        let side = BTreeSet::from_iter(names.iter().filter(is_cut_off));
+        for from in &names {
+            names
+                .iter()
+                .for_each(|to| self.net().cut(from, to, side.contains(from) != side.contains(to)));
+        }
+    }
+
+    /// Cuts links and crashes replicas for ever.
+    pub(super) async fn cause_faults(&self) {
+        loop {
+            self.cut_off(|_| world::chance(25));
+            if world::chance(30) {
+                self.end(&[self.any_seat()], Crash::Power, Duration::from_millis(300));
             }
-        };
+            world::pause(100, 1_500).await;
+        }
+    }
+
+    /// For a while, links are cut and replicas crash, while the controllers and the reckless caller go on.
+    async fn make_trouble(&self, backups: &[BackupFile]) {
         let call = async |name| {
             let (caller, crashes) = (Caller { cluster: self, name }, Cell::new(2));
             loop {
@@ -208,14 +212,14 @@ impl Cluster {
                 }
             }
         };
-        drop(world::timeout(TROUBLE, join(faults, join_all(CALLERS.map(call)))).await);
-        links().for_each(|(from, to)| self.net().cut(from, to, false));
+        drop(world::timeout(TROUBLE, join(self.cause_faults(), join_all(CALLERS.map(call)))).await);
+        self.cut_off(|_| false);
     }
 }
 
 impl Caller<'_> {
     /// Asks for a step with the right ids, whether it is needed or not.
-    async fn ask_for_anything(&self, backups: &[BackupFile]) {
+    pub(super) async fn ask_for_anything(&self, backups: &[BackupFile]) {
         let look = self.look().await;
         let replicas = Vec::from_iter(look.answers().iter().filter_map(|it| it.replica.clone()));
         let step = match world::rng(|rng| rng.random_range(0..3)) {
@@ -231,7 +235,10 @@ impl Caller<'_> {
     }
 }
 
-async fn retry<T>(doing: &'static str, attempt: impl AsyncFn() -> Option<T>) -> Result<T, GaveUp> {
+pub(super) async fn retry<T>(
+    doing: &'static str,
+    attempt: impl AsyncFn() -> Option<T>,
+) -> Result<T, GaveUp> {
     for _ in 0..TRIES {
         if let Some(done) = attempt().await {
             return Ok(done);

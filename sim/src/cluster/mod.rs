@@ -5,7 +5,7 @@
 //! - `members`: changes of the membership; `operator`: everything else that an operator does.
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts; `racks`: that of a run with racks.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
-//! - `procedure`: the callers that replace a lost cluster; `losses`: a run that has nothing else.
+//! - `procedure`: the callers that replace a lost cluster; `losses`: a run that has nothing else; `healing`: one in which controllers do it.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `authority`: signs the certificates of the agents that enrol.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
@@ -37,6 +37,7 @@ pub(crate) mod deleted;
 mod dial;
 pub mod disaster;
 pub(crate) mod enrolment;
+pub(crate) mod healing;
 mod holdings;
 pub(crate) mod losses;
 pub(crate) mod members;

@@ -1,6 +1,7 @@
 //! Two controllers and a person run the real procedure of a recovery at once. Each can crash in any step, and so can the replicas.
 
 use std::cell::Cell;
+use std::io::{self, Read};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -55,15 +56,18 @@ impl BackupFile {
     }
 }
 
-impl Backup<Status> for BackupFile {
+impl Backup for BackupFile {
     fn head(&self) -> &BackupHead {
         &self.head
     }
 
-    fn read(&self, offset: u64, length: usize) -> Result<Vec<u8>, Status> {
-        let rest = self.bytes.iter().skip(usize::try_from(offset).unwrap_or(usize::MAX));
-        // Small parts, so that a crash can come between two.
-        Ok(rest.take(length.min(self.bytes.len().div_ceil(3))).copied().collect())
+    fn open(&self) -> io::Result<Box<dyn Read + Send + '_>> {
+        Ok(Box::new(&self.bytes[..]))
+    }
+
+    /// Small parts, so that a crash can come between two.
+    fn part_bytes(&self) -> u64 {
+        self.bytes.len().div_ceil(3) as u64
     }
 }
 
@@ -74,7 +78,7 @@ pub(super) struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    fn client(&self, seat: usize) -> RecoveryClient<Wire> {
+    pub(super) fn client(&self, seat: usize) -> RecoveryClient<Wire> {
         RecoveryClient::new(self.cluster.net().channel(0, self.name, &self.cluster.address(seat)))
     }
 
@@ -96,9 +100,18 @@ impl Caller<'_> {
         Look::new(join_all((0..self.cluster.size()).map(inspect)).await.into_iter().flatten())
     }
 
-    /// A backup of the settings, if a replica can make one now.
-    pub(super) async fn back_up_settings(&self) -> Option<BackupFile> {
-        let request = timed(v1::BackupSettingsRequest::default(), PATIENCE);
+    /// A backup of the settings, if a replica can make one now, and they differ from those of the `last` one.
+    pub(super) async fn back_up_settings(&self, last: Option<&BackupHead>) -> Option<BackupFile> {
+        let request = v1::BackupSettingsRequest {
+            known_fingerprint: last
+                .and_then(|it| it.settings.clone())
+                .unwrap_or_default()
+                .fingerprint,
+            seen: last
+                .map(|it| v1::Seen { incarnation: it.incarnation.clone(), revision: it.revision }),
+            max_waiting: None,
+        };
+        let request = timed(request, PATIENCE);
         BackupFile::receive(
             self.client(self.cluster.any_seat()).backup_settings(request).await.ok()?.into_inner(),
         )
@@ -108,7 +121,16 @@ impl Caller<'_> {
     /// Looks once, and takes the next step. Returns whether none was needed.
     pub(super) async fn step(&self, backups: &[BackupFile], crashes: &Cell<u32>) -> bool {
         let heads = Vec::from_iter(backups.iter().map(BackupFile::head));
-        let step = self.look().await.next_step(&heads, &[]);
+        self.take(self.look().await.next_step(&heads, &[]), backups, crashes).await
+    }
+
+    /// Takes a step, or crashes in it. Returns whether none was needed.
+    pub(super) async fn take(
+        &self,
+        step: Step,
+        backups: &[BackupFile],
+        crashes: &Cell<u32>,
+    ) -> bool {
         let name = match step {
             Step::Nothing | Step::AwaitReports => return true,
             Step::Wait(_) => return false,
@@ -151,6 +173,10 @@ impl Caller<'_> {
 
 impl Replicas for Caller<'_> {
     type Error = Status;
+
+    fn unreadable(error: io::Error) -> Status {
+        error.into()
+    }
 
     async fn close_recovery(&self, request: v1::CloseRecoveryRequest) -> Result<(), Status> {
         self.client(self.cluster.any_seat())

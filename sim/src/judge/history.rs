@@ -199,7 +199,7 @@ impl RunHistory {
             | RunEvent::RenewalAnswered { .. }
             | RunEvent::CertificateEnded { .. }
             | RunEvent::ClusterOmitted
-            | RunEvent::LossEnded { .. }
+            | RunEvent::AfterLoss(_)
             | RunEvent::RecoveryFinished
             | RunEvent::RetirementHeard
             | RunEvent::SuccessorReports

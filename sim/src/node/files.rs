@@ -30,7 +30,7 @@ impl Files {
         self.0.path().join(name)
     }
 
-    pub(super) fn node_file(&self) -> PathBuf {
+    pub(crate) fn node_file(&self) -> PathBuf {
         self.path("node.json")
     }
 

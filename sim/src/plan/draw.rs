@@ -59,6 +59,7 @@ impl Plan {
             uses_procedure: false,
             saves_settings: false,
             losses: 0,
+            healings: 0,
             addresses,
             addresses_v6,
             cool_down_ms: *[0, 0, 200, 2_000].choose(rng).unwrap_or(&0),
@@ -107,6 +108,9 @@ impl Plan {
             && rng.random_bool(0.5);
         if rng.random_bool(0.04) {
             (self.losses, self.faults, self.disaster) = (rng.random_range(1..=3), Vec::new(), None);
+        } else if rng.random_bool(0.05) {
+            (self.healings, self.faults, self.disaster) =
+                (rng.random_range(1..=3), Vec::new(), None);
         }
     }
 

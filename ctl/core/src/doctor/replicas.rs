@@ -9,6 +9,7 @@ use super::diagnosis::Check;
 use super::diagnosis::Severity::{Critical, Note, Warning};
 use super::nodes::of_agents;
 use super::survey::Survey;
+use crate::replicas::progress;
 use crate::view::findings::node_of;
 
 /// A busy follower is behind by far fewer log entries.
@@ -48,6 +49,7 @@ fn absent(survey: &Survey) -> Vec<String> {
     let idle = of_replicas(survey, |status| match status.role.as_str() {
         "leader" | "follower" | "learner" | "disputed" => None,
         "joining" => Some(format!("joining, waits for {}", status.waits_for)),
+        "unborn" => Some("has no data".to_owned()),
         role => Some(role.to_owned()),
     });
     unreachable.chain(missing).chain(idle).collect()
@@ -92,7 +94,8 @@ pub(super) fn members(survey: &Survey) -> Check {
     let recovering = survey
         .statuses()
         .any(|status| status.recovering)
-        .then(|| "`quoratectl recovery status` shows what it waits for".to_owned());
+        .then(|| "run `quoratectl recover`, unless the controller is at work".to_owned());
+    let recovering = survey.reports.iter().map(progress).chain(recovering);
     let clocks = of_replicas(survey, |status| {
         let error = status
             .wall_ms

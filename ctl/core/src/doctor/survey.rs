@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{Endpoint, Reason};
+use quorate_ctl_recovery::Reports;
 use quorate_proto::v1::{self, Consistency};
-use tonic::Code;
 
 use crate::error::{Error, Result};
 use crate::query::placement::placement_of;
@@ -41,6 +41,8 @@ pub struct Survey {
     pub replicas: Vec<(Endpoint, Answer)>,
     /// The members, if they could be read.
     pub members: Option<v1::ListMembersResponse>,
+    /// How far a recovery is. Read only during one.
+    pub reports: Option<Reports>,
     /// With their findings.
     pub agents: Option<Vec<v1::AgentInfo>>,
     /// Addresses that several pods use.
@@ -85,6 +87,10 @@ impl Survey {
         if survey.members.is_some() {
             survey.consistency = session.consistency;
             survey.agents = survey.keep(query::agents(session, None).await);
+        }
+        if survey.members.is_some() && survey.statuses().any(|it| it.recovering) {
+            survey.reports =
+                survey.keep(query::node_infos(session).await).map(|it| Reports::of(&it, &[]));
         }
         if survey.agents.is_some() {
             // Replicas that support this version look for duplicates. The empty answer of others must not pass for health.
@@ -140,9 +146,7 @@ impl Survey {
     /// Records the error of a read, unless the replicas are only too old for it.
     pub fn keep<T>(&mut self, read: Result<T>) -> Option<T> {
         match &read {
-            Err(Error::Call { source, .. })
-                if source.code == Code::Unimplemented
-                    || source.reason == Some(Reason::VersionUnsupported) => {}
+            Err(error) if error.is_unsupported() => {}
             Err(error) => self.failures.push(error.to_string()),
             Ok(_) => {}
         }

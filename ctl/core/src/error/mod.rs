@@ -6,7 +6,7 @@ mod remedy;
 use std::io;
 use std::path::PathBuf;
 
-use quorate_client::{CallError, Effect, OptionsError};
+use quorate_client::{CallError, Effect, OptionsError, Reason};
 use quorate_text::words::escape;
 use tonic::Code;
 
@@ -180,6 +180,17 @@ impl Error {
     pub fn of_part<E: PartError>(&self) -> Option<&E> {
         let Error::Part { source, .. } = self else { return None };
         source.downcast_ref()
+    }
+
+    /// The reason that a replica has given.
+    pub fn reason(&self) -> Option<Reason> {
+        if let Error::Call { source, .. } = self { source.reason } else { None }
+    }
+
+    /// Whether the release of the replicas or the cluster version is too old for a call.
+    pub fn is_unsupported(&self) -> bool {
+        self.reason() == Some(Reason::VersionUnsupported)
+            || matches!(self, Error::Call { source, .. } if source.code == Code::Unimplemented)
     }
 
     /// Whether the cluster could not be reached, or did not answer in time.

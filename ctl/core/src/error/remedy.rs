@@ -11,8 +11,7 @@ pub(super) fn of(error: &CallError) -> Option<&'static str> {
         Reason::PoolExists => Some("`quoratectl pool show NAME` shows the settings of the pool"),
         Reason::NoLeader | Reason::NoMajority => Some(
             "`quoratectl cluster status` shows which replicas are missing; reads work without them if you add --stale. \
-             If the disks of a majority are lost for good, see `quorate-server recover --help` and \
-             docs/operate/backup-and-recovery.md in the manual",
+             If the disks of a majority are lost for good, run `quoratectl recover`",
         ),
         Reason::Overloaded | Reason::DeadlineBeforeProposal | Reason::ShuttingDown => {
             Some("repeat the command, with a longer --timeout if that is not enough")

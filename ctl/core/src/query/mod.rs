@@ -58,6 +58,18 @@ pub async fn node_infos_of(session: &Session, cluster: &str) -> Result<Vec<v1::N
     Ok(nodes)
 }
 
+/// The lists of nodes that controllers have published in the present recovery.
+pub async fn node_lists(session: &Session) -> Result<Vec<v1::NodeList>> {
+    let lists = pages::all(session.budget(), |after, left| async move {
+        let answer = session.client.next_node_list(v1::NextNodeListRequest { after }, left).await;
+        let list =
+            answer.map_err(Error::call("the controllers' lists of nodes were not read"))?.list;
+        let after = list.as_ref().map(|it| it.cluster.clone()).unwrap_or_default();
+        Ok((Vec::from_iter(list), after))
+    });
+    lists.await
+}
+
 /// Whether a node is in that Kubernetes cluster. An empty name stands for all.
 pub fn is_in(node: &Option<v1::Node>, cluster: &str) -> bool {
     cluster.is_empty() || node.iter().any(|node| node.cluster == cluster)

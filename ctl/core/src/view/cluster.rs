@@ -17,7 +17,7 @@ pub enum ClusterError {
     /// Replicas answer, and none of them leads.
     #[error(
         "no leader: {0} of {1} replicas answer. A majority must run and reach each other. If the disks of a majority \
-         are lost for good, see `quorate-server recover --help` and docs/operate/backup-and-recovery.md in the manual"
+         are lost for good, start these replicas with empty data folders, and run `quoratectl recover`"
     )]
     NoLeader(usize, usize),
     /// The same, and some of them report what they are waiting for.
@@ -26,8 +26,7 @@ pub enum ClusterError {
     /// Replicas of a majority run with empty disks.
     #[error(
         "no leader: the disks of {} of {voters} voters are lost ({}), which is a majority. If the old disks still \
-         exist, start these replicas with them. If not, rebuild the cluster from a replica that has its data: see \
-         `quorate-server recover --help` and docs/operate/backup-and-recovery.md in the manual",
+         exist, start these replicas with them. If not, run `quoratectl recover`",
         .lost.len(), .lost.join(", ")
     )]
     DisksLost {
@@ -38,8 +37,8 @@ pub enum ClusterError {
     },
     /// All replicas that answer are empty.
     #[error(
-        "the cluster is not initialized. If its disks are lost and you have a backup, see `quorate-server restore --help`. \
-         Otherwise run `quoratectl cluster init`"
+        "the cluster is not initialized. If its disks are lost, run `quoratectl recover`. For a new installation, \
+         run `quoratectl cluster init`"
     )]
     Unborn,
     /// No replica answers.
@@ -184,7 +183,7 @@ impl ClusterStatus {
         if self.recovering {
             notes.push(
                 "the cluster is recovering: it assigns no new address until every node has reported the ones that \
-                 it holds. See `quoratectl recovery status`"
+                 it holds. `quoratectl recover` shows the progress, and ends the recovery"
                     .to_owned(),
             );
         }
@@ -218,6 +217,11 @@ impl ClusterStatus {
             None if answering == 0 => Err(ClusterError::Unreachable(asked).into()),
             None if count(|replica| replica.has_role("unborn")) == answering => {
                 Err(ClusterError::Unborn.into())
+            }
+            // If the disks are lost one after the other, the first empty replicas still wait to join the last one.
+            None if asked > 1 && count(Replica::is_empty) == asked => {
+                let lost = self.replicas.iter().map(|replica| replica.name.clone()).collect();
+                Err(ClusterError::DisksLost { lost, voters: asked }.into())
             }
             None if !voters.is_majority(voters.all - voters.lost.len()) => {
                 Err(ClusterError::DisksLost { lost: voters.lost, voters: voters.all }.into())
@@ -308,6 +312,11 @@ impl Voters {
 }
 
 impl Replica {
+    fn is_empty(&self) -> bool {
+        let has_no_log = self.report.as_ref().is_some_and(|it| it.last_log_index == 0);
+        has_no_log && (self.has_role("unborn") || self.has_role("joining"))
+    }
+
     fn with_report(endpoint: Endpoint, status: v1::GetStatusResponse) -> Replica {
         let report = ReplicaReport {
             id: status.id,

@@ -21,8 +21,15 @@ use quorate_text::words::escape;
 use tokio::net::TcpListener;
 
 /// The values of the label `change`.
-const CHANGES: [&str; 5] =
-    ["applied", "deleted", "status_written", "labels_copied", "node_retired"];
+const CHANGES: [&str; 7] = [
+    "applied",
+    "deleted",
+    "status_written",
+    "labels_copied",
+    "node_retired",
+    "settings_kept",
+    "healed",
+];
 
 /// A metric with so many labels.
 type Labelled<const N: usize, M> = Family<[(&'static str, &'static str); N], M>;

@@ -16,15 +16,22 @@ use super::{AT_ONCE, Controller, Keys, keys_of, set_keys, wait};
 pub(super) async fn run(controller: &Controller) {
     let (mut nodes, mut keys) =
         (controller.nodes.subscribe(), controller.declared_keys.subscribe());
+    let mut catch_up = controller.catch_up.follow();
     loop {
         // The watch reports its own failures.
         drop(nodes.wait_for(Option::is_some).await);
         keys.mark_unchanged();
-        let pause = controller.end_round("labels", round(controller).await);
+        catch_up.begin_round();
+        let result = round(controller).await;
+        if result.is_ok() && *controller.watched_keys.borrow() == *controller.copied_keys.borrow() {
+            catch_up.complete_round();
+        }
+        let pause = controller.end_round("labels", result);
         let change = async {
             tokio::select! {
                 _ = nodes.changed() => {}
                 _ = keys.changed() => {}
+                () = catch_up.asked() => {}
             }
         };
         wait(pause, change).await;

@@ -1,18 +1,24 @@
 //! `quoratectl controller`: keeps Quorate in step with one Kubernetes cluster. No address depends on it.
 //!
 //! - `mirror`: what a watch knows of one kind of object; `nodes`: that of the Nodes.
-//! - `objects`, `labels`, `deleted`: the three tasks. Each works in rounds, and begins each round by reading Quorate.
+//! - `objects`, `labels`, `deleted`: the tasks of every day. Each works in rounds, and begins each round by reading Quorate.
+//! - `settings`, `node_list`, `healing`: the tasks for a loss of the disks; `shown` and `catch_up` serve the last two.
 //! - `health`: the result of the last rounds, over HTTP.
 //!
 //! **Invariant:** a mirror only decides what to look at. Before a task changes Quorate, it asks the API server again. So
 //! a controller that lags behind does not undo the work of a second one, and none needs to be elected.
 
+mod catch_up;
 mod deleted;
+mod healing;
 mod health;
 mod labels;
 mod mirror;
+mod node_list;
 mod nodes;
 mod objects;
+mod settings;
+mod shown;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -36,6 +42,8 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::Kubernetes;
+use crate::settings::SettingsSecrets;
+use catch_up::CatchUp;
 use health::Health;
 use mirror::Mirror;
 pub use objects::Declarations;
@@ -56,8 +64,8 @@ const MAX_NOTE: usize = 1024;
 
 /// Run the controller of a Kubernetes cluster; the Helm chart does this for you
 ///
-/// It makes pools and reservations match their objects, copies the labels of nodes that pools use, and
-/// reports the nodes that Kubernetes no longer has. See docs/operate/controller.md in the manual.
+/// It makes pools and reservations match their objects, copies the labels of nodes that pools use, reports
+/// the nodes that Kubernetes no longer has, and heals a loss of the replicas' disks. See docs/operate/controller.md in the manual.
 #[derive(Debug, Args)]
 // The chart's `extraArgs` can repeat a flag.
 #[command(
@@ -83,6 +91,8 @@ pub struct ControllerArgs {
     /// Maximum number of nodes to retire in an hour
     #[arg(long, default_value_t = 6, value_parser = value_parser!(u64).range(1..=3600), value_name = "COUNT")]
     retire_per_hour: u64,
+    #[command(flatten)]
+    healing: healing::HealingArgs,
     /// Time between two rounds while nothing changes in Kubernetes, from 100ms to 1m
     #[arg(long, default_value = "30s", value_parser = parse::duration, value_name = "DURATION")]
     interval: Duration,
@@ -127,6 +137,7 @@ struct Controller {
     declared_keys: watch::Sender<Keys>,
     watched_keys: watch::Sender<Keys>,
     copied_keys: watch::Sender<Keys>,
+    catch_up: CatchUp,
 }
 
 /// Keys of labels.
@@ -158,13 +169,25 @@ pub async fn run(options: &Options, settings: ControllerArgs) -> Result<()> {
         declared_keys,
         watched_keys,
         copied_keys,
+        catch_up: CatchUp::default(),
     };
+    let healing::HealingArgs { settings_namespace, no_healing, .. } = &controller.settings.healing;
+    let secrets = || {
+        SettingsSecrets::new(
+            &controller.kubernetes,
+            settings_namespace.as_deref().unwrap_or_default(),
+        )
+    };
+    let keeps_settings = settings_namespace.is_some();
     tokio::select! {
         _ = terminate.recv() => {}
         () = Box::pin(nodes::follow(controller)) => {}
         () = Box::pin(deleted::run(controller)) => {}
         () = Box::pin(labels::run(controller)), if labels => {}
         () = Box::pin(objects::run(controller)), if pools => {}
+        () = Box::pin(settings::run(controller, secrets())), if keeps_settings => {}
+        () = Box::pin(node_list::run(controller)), if !no_healing => {}
+        () = Box::pin(healing::run(controller, secrets())), if keeps_settings && !no_healing => {}
         served = controller.health.serve(listener) => {
             served.map_err(|why| ControllerError::Listen(address, why))?;
         }

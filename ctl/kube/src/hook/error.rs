@@ -40,10 +40,18 @@ pub(crate) enum HookError {
     ReplicasNotReady(String),
     #[error(
         "the cluster is recovering, and assigns no new addresses: Quorate was in use here before, and has lost data. \
-         Restore a backup, or create your pools and reservations again and finish the recovery: see \
-         docs/operate/backup-and-recovery.md in the manual. Then run `helm upgrade --install` again"
+         Run `quoratectl recover`, and then `helm upgrade --install` again"
     )]
     Recovering,
+    #[error(
+        "the replicas have lost data, and the controller has not healed that yet. Its log says what it waits for, and \
+         `quoratectl recover` can take over. Then run `helm upgrade --install` again"
+    )]
+    Healing,
+    #[error(
+        "a majority of the replicas has lost its data. Run `quoratectl recover`, and then `helm upgrade --install` again"
+    )]
+    Lost,
     #[error(
         "node {0} has not reported whether it has addresses from an earlier installation. Look at its agent. If the \
          node is down and has none, run `quoratectl recovery skip-node {0}`. Then run `helm upgrade --install` again"

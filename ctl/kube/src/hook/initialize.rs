@@ -5,7 +5,6 @@
 use std::collections::HashSet;
 
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::Node;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_core::session::Session;
@@ -13,13 +12,18 @@ use quorate_ctl_core::{initialize, query};
 use quorate_proto::v1;
 
 use super::error::HookError;
-use super::{Hook, Replicas, register};
+use super::{Controller, Hook, Replicas, register};
+use crate::installation::linux_nodes;
 use crate::{History, Kubernetes};
 
 pub(super) async fn run(hook: &Hook<'_>, cluster: &str) -> Result<()> {
     let kubernetes = Kubernetes::of_this_pod(hook.options)?;
     let history = hook.retry(async || initialize(hook, &kubernetes, cluster).await).await?;
     print_note("the cluster assigns addresses");
+    // Without a controller, its settings would grow old, and a later one could load them.
+    if hook.arguments.controller == Some(Controller::Off) {
+        hook.retry(async || hook.settings(&kubernetes).forget().await).await?;
+    }
     // In an upgrade, nodes keep their plugin while their agents are replaced.
     if history != History::InUse {
         hook.retry(async || check_agents(&kubernetes).await).await?;
@@ -36,8 +40,12 @@ async fn initialize(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> 
     let session = kubernetes.session(hook.options).await?;
     let mut marker = hook.marker(kubernetes).await?;
     let history = marker.history();
+    let heals = hook.arguments.controller == Some(Controller::Heals)
+        && Box::pin(hook.settings(kubernetes).read()).await?.is_some();
     match Replicas::ask(&session).await {
         Replicas::Unknown(states) => return Err(HookError::ReplicasNotReady(states).into()),
+        Replicas::Uninitialized | Replicas::Lost if heals => return Err(HookError::Healing.into()),
+        Replicas::Lost => return Err(HookError::Lost.into()),
         Replicas::Uninitialized => {
             let fresh = history == History::New;
             if fresh {
@@ -57,7 +65,11 @@ async fn initialize(hook: &Hook<'_>, kubernetes: &Kubernetes, cluster: &str) -> 
             result => result?,
         }
     }
-    let gives_addresses = !query::is_recovering(&session).await?
+    let is_recovering = query::is_recovering(&session).await?;
+    if is_recovering && heals {
+        return Err(HookError::Healing.into());
+    }
+    let gives_addresses = !is_recovering
         || (history != History::InUse && finish_if_empty(&session, kubernetes, cluster).await?);
     marker.set(History::InUse).await?;
     if gives_addresses { Ok(history) } else { Err(HookError::Recovering.into()) }
@@ -112,15 +124,4 @@ pub(super) async fn check_calls(
         .into_iter()
         .find(|(name, is_ready)| *is_ready && !known.contains(name));
     silent.map_or(Ok(()), |(name, _)| Err(HookError::AgentSilent(name).into()))
-}
-
-/// The nodes that get an agent, and whether each one is ready.
-async fn linux_nodes(kubernetes: &Kubernetes) -> Result<Vec<(String, bool)>> {
-    let pick = |node: Node| {
-        let conditions = node.status.and_then(|status| status.conditions).unwrap_or_default();
-        let is_ready = conditions.iter().any(|is| is.type_ == "Ready" && is.status == "True");
-        let is_linux = node.metadata.labels?.get("kubernetes.io/os")? == "linux";
-        is_linux.then_some((node.metadata.name?, is_ready))
-    };
-    Ok(kubernetes.list(kubernetes.cluster_api(), pick).await?)
 }

@@ -18,12 +18,14 @@ use clap::{Args, Subcommand, ValueEnum};
 use quorate_ctl_core::error::Result;
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::print_note;
-use quorate_ctl_core::parse;
 use quorate_ctl_core::query::replicas::ask_responsive;
 use quorate_ctl_core::session::Session;
+use quorate_ctl_core::{parse, replicas};
+use quorate_ctl_recovery::Step;
 use quorate_proto::v1;
 use tokio::time::Instant;
 
+use crate::settings::SettingsSecrets;
 use crate::{Kubernetes, MARKER_NAMESPACE, Marker, connect};
 use error::HookError;
 
@@ -46,6 +48,10 @@ pub struct HookArgs {
     #[arg(long, env = "QUORATE_HOOK_ENROLMENT", value_enum, value_name = "SHARED")]
     enrolment: Option<Shared>,
 
+    /// What the controller does after a loss of the disks
+    #[arg(long, env = "QUORATE_HOOK_CONTROLLER", value_enum, value_name = "MODE")]
+    controller: Option<Controller>,
+
     #[command(subcommand)]
     command: HookCommand,
 }
@@ -59,6 +65,17 @@ enum Shared {
     Auto,
     /// Delete it
     Refuse,
+}
+
+/// What the controller does after a loss of the disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Controller {
+    /// There is no controller
+    Off,
+    /// It has kept the settings for quoratectl recover
+    KeepsSettings,
+    /// It recovers the cluster from these settings
+    Heals,
 }
 
 /// The Kubernetes cluster that a hook runs in.
@@ -174,6 +191,10 @@ impl Hook<'_> {
         }
     }
 
+    fn settings(&self, kubernetes: &Kubernetes) -> SettingsSecrets {
+        SettingsSecrets::new(kubernetes, &self.arguments.marker_namespace)
+    }
+
     async fn marker(&self, kubernetes: &Kubernetes) -> Result<Marker> {
         Ok(Marker::read(kubernetes, &self.arguments.marker_namespace).await?)
     }
@@ -185,7 +206,9 @@ enum Replicas {
     Uninitialized,
     /// They have a leader, with this status.
     Led(Box<v1::GetStatusResponse>),
-    /// Neither. The text has the state of each one.
+    /// All of them answer, and too many have lost their data.
+    Lost,
+    /// None of these. The text has the state of each one.
     Unknown(String),
 }
 
@@ -201,6 +224,11 @@ impl Replicas {
         }
         if with_role("unborn").count() == answers.len() {
             return Replicas::Uninitialized;
+        }
+        if let Ok((look, _)) = Box::pin(replicas::look(session)).await
+            && matches!(look.next_step(&[], &[]), Step::SetAside(_) | Step::Form { .. })
+        {
+            return Replicas::Lost;
         }
         let states = answers.iter().map(|(endpoint, answer)| {
             let state = match answer {

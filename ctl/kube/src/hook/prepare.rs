@@ -10,7 +10,7 @@ use quorate_ctl_core::view::findings::{OUTDATED_MS, node_of};
 use quorate_proto::v1;
 
 use super::error::HookError;
-use super::{Hook, Replicas, Shared};
+use super::{Controller, Hook, Replicas, Shared};
 use crate::{History, Kubernetes, NAME};
 
 pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()> {
@@ -33,6 +33,7 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
                 (false, _) if is_upgrade || has_volumes(&kubernetes).await? => History::InUse,
                 (false, _) => History::New,
             };
+            prepare_settings(hook, &kubernetes, !is_upgrade && history != History::InUse).await?;
             marker.set(history).await?;
             Ok((history, is_upgrade))
         })
@@ -43,7 +44,7 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
     }
     let check = async || {
         let session = kubernetes.session(hook.options).await?;
-        check_replicas(&session).await?;
+        check_replicas(&session, hook.arguments.controller).await?;
         if hook.arguments.enrolment == Some(Shared::Refuse) {
             check_shared_is_unused(&session).await?;
         }
@@ -61,9 +62,22 @@ pub(super) async fn run(hook: &Hook<'_>, skip_replica_check: bool) -> Result<()>
     }
 }
 
+/// Creates the controller's Secrets. A new installation must not get the settings of one that was uninstalled.
+async fn prepare_settings(hook: &Hook<'_>, kubernetes: &Kubernetes, is_new: bool) -> Result<()> {
+    let Some(controller) = hook.arguments.controller else { return Ok(()) };
+    let secrets = hook.settings(kubernetes);
+    if is_new {
+        secrets.forget().await?;
+    }
+    if controller != Controller::Off {
+        secrets.create().await?;
+    }
+    Ok(())
+}
+
 /// Nodes that are off do not count: they enrol when they are back.
 async fn check_shared_is_unused(session: &Session) -> Result<()> {
-    if matches!(Replicas::ask(session).await, Replicas::Uninitialized) {
+    if matches!(Replicas::ask(session).await, Replicas::Uninitialized | Replicas::Lost) {
         return Ok(());
     }
     if query::standing(session).await?.1 < WATCHING_VERSION {
@@ -102,10 +116,13 @@ fn is_ours(claim: &str) -> bool {
 }
 
 /// The session's endpoints are the replicas after the upgrade. Those that it adds need not answer.
-async fn check_replicas(session: &Session) -> Result<()> {
+async fn check_replicas(session: &Session, controller: Option<Controller>) -> Result<()> {
     let members = match Replicas::ask(session).await {
         Replicas::Led(leader) => leader.members,
         Replicas::Uninitialized => return Ok(()),
+        // Restarts cannot stop what has stopped already, and the next hook waits for the healing.
+        Replicas::Lost if controller == Some(Controller::Heals) => return Ok(()),
+        Replicas::Lost => return Err(HookError::Lost.into()),
         // The leader may be a replica that the upgrade would delete.
         Replicas::Unknown(states) => {
             let answer = session.client.list_members(v1::ListMembersRequest {}, session.budget());

@@ -34,7 +34,7 @@ pub(crate) enum HandoverError {
     )]
     NoAgents,
     #[error(
-        "the cluster is recovering, and may not know every address: see `quoratectl recovery status`"
+        "the cluster is recovering, and may not know every address: run `quoratectl recover` first"
     )]
     Recovering,
     #[error(

@@ -29,7 +29,7 @@ use file::{Content, Partial, download};
 /// at one moment. The cluster keeps working meanwhile. The file gets its name once it is complete
 /// and has been read back.
 ///
-/// To restore a backup, see quorate-server restore --help. Addresses that were assigned after the
+/// To restore a backup, run quoratectl recover. Addresses that were assigned after the
 /// backup are not in it: a restored cluster asks the nodes for them.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{Read as _, Seek as _, SeekFrom};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use quorate_ctl_core::error::{Error, PartError, Result};
+use quorate_ctl_core::error::{PartError, Result};
 use quorate_ctl_core::output::print_note;
+use quorate_ctl_recovery::Backup;
 use quorate_proto::sources;
 use quorate_proto::v1::BackupHead;
 
-use super::file::{Partial, failed, verified};
+use super::file::{Partial, verified};
 use super::place::Place;
 use super::store::Store;
 use super::stored::list;
@@ -24,24 +25,33 @@ const TRIES: usize = 3;
 pub(crate) struct LocalBackup {
     /// Where it came from.
     pub(crate) name: String,
+    pub(crate) content: Box<dyn Backup + Send + Sync>,
+}
+
+impl Backup for LocalBackup {
+    fn head(&self) -> &BackupHead {
+        self.content.head()
+    }
+
+    fn open(&self) -> io::Result<Box<dyn Read + Send + '_>> {
+        self.content.open()
+    }
+}
+
+struct CheckedFile {
     head: BackupHead,
     path: PathBuf,
     /// Deletes the file, if that is a copy.
     _copy: Option<Partial>,
 }
 
-impl quorate_ctl_recovery::Backup<Error> for LocalBackup {
+impl Backup for CheckedFile {
     fn head(&self) -> &BackupHead {
         &self.head
     }
 
-    fn read(&self, offset: u64, length: usize) -> Result<Vec<u8>> {
-        let mut bytes = Vec::new();
-        let read = File::open(&self.path).and_then(|mut file| {
-            file.seek(SeekFrom::Start(offset))?;
-            file.take(length as u64).read_to_end(&mut bytes)
-        });
-        read.map(|_| bytes).map_err(failed(&self.path))
+    fn open(&self) -> io::Result<Box<dyn Read + Send + '_>> {
+        Ok(Box::new(File::open(&self.path)?))
     }
 }
 
@@ -68,8 +78,8 @@ pub(crate) async fn find(places: &[Place]) -> Result<Vec<LocalBackup>> {
         }
     }
     // Of two whose order is unknown, the first is chosen.
-    all.sort_by_key(|it| std::cmp::Reverse(it.head.made_wall_ms));
-    let heads = Vec::from_iter(all.iter().map(|it| &it.head));
+    all.sort_by_key(|it| std::cmp::Reverse(it.head().made_wall_ms));
+    let heads = Vec::from_iter(all.iter().map(Backup::head));
     let needed = [sources::newest_settings(&heads), sources::newest_addresses(&heads)];
     Ok(all
         .into_iter()
@@ -114,5 +124,5 @@ async fn get(store: &Store, place: &Place, name: &str) -> Result<LocalBackup> {
 
 fn checked(path: PathBuf, name: String, copy: Option<Partial>) -> Result<LocalBackup> {
     let head = verified(&path, Path::new(&name))?.head;
-    Ok(LocalBackup { name, head, path, _copy: copy })
+    Ok(LocalBackup { name, content: Box::new(CheckedFile { head, path, _copy: copy }) })
 }

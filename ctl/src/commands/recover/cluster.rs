@@ -74,12 +74,11 @@ impl<'a> Replacement<'a> {
                 Step::AwaitReports => return Ok(Found::Recovering),
                 _ if steps == MAX_STEPS => return Err(RecoverError::Unsettled.into()),
                 step => {
-                    announce(&step);
+                    say("Step", &step.to_string());
                     match take(step, &replicas, self.backups).await {
                         Err(error) if may_pass(&error) && steps + 1 < MAX_STEPS => {
                             say("", "A replica was busy or has changed. Looking again.")
                         }
-
                         taken => taken?,
                     }
                     (since, steps) = (Instant::now(), steps + 1);
@@ -113,21 +112,8 @@ impl<'a> Replacement<'a> {
     }
 }
 
-fn announce(step: &Step) {
-    match step {
-        Step::Close(_) => say("Step", "closing the recovering cluster"),
-        Step::SetAside(replicas) => {
-            let names = Vec::from_iter(replicas.iter().map(|it| it.name.as_str()));
-            say("Step", &format!("restarting {} with the old data set aside", names.join(", ")));
-        }
-        Step::Form { founder, .. } => say("Step", &format!("forming a new cluster on {founder}")),
-        Step::Nothing | Step::Wait(_) | Step::AwaitReports => {}
-    }
-}
-
 /// Whether a step may have failed only because a replica was restarting, or another caller was faster.
 fn may_pass(error: &Error) -> bool {
-    let is_race =
-        |reason| matches!(reason, Some(Reason::RevisionMismatch | Reason::AlreadyInitialized));
-    error.is_unreachable() || matches!(error, Error::Call { source, .. } if is_race(source.reason))
+    error.is_unreachable()
+        || matches!(error.reason(), Some(Reason::RevisionMismatch | Reason::AlreadyInitialized))
 }

@@ -3,6 +3,7 @@
 mod cluster;
 mod nodes;
 mod plan;
+mod questions;
 mod view;
 
 use std::path::PathBuf;
@@ -10,18 +11,21 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_ctl_core::confirm::{self, Confirmed};
-use quorate_ctl_core::error::{PartError, Result};
+use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::parse;
 use quorate_ctl_kube::connect;
+use quorate_ctl_kube::installation::Installation;
 use quorate_ctl_recovery::Obstacle;
+use quorate_proto::v1;
 
-use super::backup::newest;
+use super::backup::newest::{self, LocalBackup};
 use super::backup::place::Place;
 use super::recovery::finish::read_list;
 use crate::verb::Verb;
 use cluster::{Found, Replacement};
+use nodes::Knowledge;
 use view::Outcome;
 
 /// Bring the cluster back after it has lost its disks
@@ -30,7 +34,8 @@ use view::Outcome;
 /// finds, waits until the nodes have reported their addresses, and ends the recovery. Running pods keep their
 /// addresses. You can stop it at any point, and run it again. A cluster that works is left alone.
 ///
-/// Start the replicas first, with empty data folders if theirs are lost.
+/// Start the replicas first, with empty data folders if theirs are lost. In Kubernetes, it finds the nodes and the
+/// settings that the controller has kept.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  quoratectl recover --backups s3://backups/quorate")]
 pub(crate) struct Recover {
@@ -49,9 +54,12 @@ pub(crate) struct Recover {
     /// Go on without the other nodes that do not report
     #[arg(long)]
     skip_silent: bool,
-    /// How long to wait for nodes that do not report
+    /// How long to wait for nodes that do not report; at least 35s
     #[arg(long, value_name = "DURATION", default_value = "90s", value_parser = parse::duration)]
     wait: Duration,
+    /// For tests: the time in which every agent calls twice
+    #[arg(long, hide = true, env = "QUORATE_AGENTS_CALL_WITHIN", default_value = "35s", value_parser = parse::duration)]
+    agents_call_within: Duration,
     /// Only look, and say what would be done
     #[arg(long)]
     dry_run: bool,
@@ -101,10 +109,28 @@ impl PartError for RecoverError {
 
 impl Verb for Recover {
     async fn run(self, options: &Options) -> Result<()> {
-        let mut listed =
+        if self.wait < self.agents_call_within {
+            return Err(Error::Usage(
+                "--wait must be at least 35s: a node that runs can take that long to report",
+            ));
+        }
+        let listed =
             self.nodes.iter().map(|file| read_list(file)).collect::<Result<Vec<_>>>()?.concat();
-        let backups = newest::find(&self.backups).await?;
+        let mut knowledge = Knowledge { listed, ..Knowledge::default() };
+        let mut backups = newest::find(&self.backups).await?;
         let session = &connect(options).await?;
+        if let Some(installation) = Installation::find(options).await? {
+            let has_chosen_backups = self.without_backup || !self.backups.is_empty();
+            let kept = unless_replaced(
+                installation.settings().await,
+                "--backups or --without-backup",
+                has_chosen_backups,
+            )?;
+            knowledge.has_current_settings = kept.is_some();
+            backups.extend(kept.map(|(name, it)| LocalBackup { name, content: Box::new(it) }));
+            knowledge.of_kubernetes =
+                unless_replaced(installation.nodes().await, "--nodes", !self.nodes.is_empty())?;
+        }
         let mut replacement = Replacement::new(session, &self, &backups);
         loop {
             match replacement.run().await? {
@@ -112,7 +138,7 @@ impl Verb for Recover {
                 Found::OnlyLooked => return output::write(session.output, &Outcome::dry_run()),
                 Found::Recovering => {}
             }
-            if let Some(outcome) = nodes::finish(&replacement, &mut listed).await? {
+            if let Some(outcome) = nodes::finish(&replacement, &mut knowledge).await? {
                 return output::write(session.output, &outcome);
             }
         }
@@ -120,9 +146,26 @@ impl Verb for Recover {
 }
 
 impl Recover {
+    fn is_dead(&self, node: &v1::Node) -> bool {
+        self.dead.iter().any(|(cluster, name)| (cluster, name) == (&node.cluster, &node.name))
+    }
+
     /// Whether a person answers the questions. Without `--yes`, it fails if there is no terminal.
     fn asks(&self) -> Result<bool> {
         if self.confirmed.yes { Ok(false) } else { confirm::require_terminal().map(|()| true) }
+    }
+}
+
+/// What was read from Kubernetes. An error counts, unless the operator has given the `flags` that take its place.
+fn unless_replaced<T>(read: Result<Option<T>>, flags: &str, are_given: bool) -> Result<Option<T>> {
+    match read {
+        Err(error) if are_given => {
+            print_note(&format!("warning: {error}"));
+            Ok(None)
+        }
+        read => read.inspect_err(|_| {
+            print_note(&format!("note: to go on despite this error, give {flags}"))
+        }),
     }
 }
 

@@ -1,64 +1,86 @@
-//! Waits for the reports of the nodes, asks about the silent ones, and ends the recovery.
+//! Waits for the reports of the nodes, and ends the recovery.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use quorate_ctl_core::confirm;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::query::{self, RECORDING_VERSION};
+use quorate_ctl_core::replicas::{names, progress};
 use quorate_ctl_core::session::Session;
-use quorate_ctl_core::view::node::full_name;
-use quorate_ctl_core::{parse, time};
-use quorate_ctl_recovery::Reports;
+use quorate_ctl_core::view::placement::node_name;
+use quorate_ctl_recovery::{Reports, expected_nodes};
 use quorate_proto::v1;
-use quorate_text::words::{counted, escape, some_of};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::Replacement;
-use super::view::Outcome;
-use super::{Recover, RecoverError, say};
+use super::questions::{self, Fates};
+use super::view::{Losses, Outcome};
+use super::{RecoverError, say};
 
 /// Pause between two looks at the reports.
 const PAUSE: Duration = Duration::from_secs(1);
-/// In this time every agent that runs has called twice. Only then does it mean something that a node is missing.
-const TWO_CALLS: Duration = Duration::from_secs(35);
 
-/// What the operator knows of a silent node.
-enum Fate {
-    Dead,
-    Unknown,
-    WaitFor,
+/// What the operator and Kubernetes know, and the cluster may not.
+#[derive(Default)]
+pub(super) struct Knowledge {
+    /// The nodes that the operator has named.
+    pub(super) listed: Vec<v1::Node>,
+    pub(super) of_kubernetes: Option<v1::NodeList>,
+    /// A controller has kept the settings, so at most the last seconds are lost.
+    pub(super) has_current_settings: bool,
+}
+
+/// The nodes at one time.
+struct Nodes {
+    known: Vec<v1::NodeInfo>,
+    /// Those that the operator, Kubernetes or a controller names.
+    listed: Vec<v1::Node>,
+}
+
+impl Nodes {
+    async fn read(session: &Session, knowledge: &Knowledge) -> Result<Nodes> {
+        let (known, mut lists) =
+            (query::node_infos(session).await?, query::node_lists(session).await?);
+        lists.extend(knowledge.of_kubernetes.clone());
+        let listed = [&knowledge.listed[..], &expected_nodes(&known, &lists)].concat();
+        Ok(Nodes { known, listed })
+    }
+
+    fn reports(&self) -> Reports {
+        Reports::of(&self.known, &self.listed)
+    }
+
+    /// Whether a Kubernetes cluster has no list, and so may have further nodes.
+    fn may_lack_some(&self) -> bool {
+        let with_list = BTreeSet::from_iter(self.listed.iter().map(|node| &node.cluster));
+        with_list.is_empty()
+            || self.reports().all().iter().any(|node| !with_list.contains(&node.cluster))
+    }
 }
 
 /// Ends the recovery. `None` if the caller has to look again: the cluster has changed, or the operator wants to wait.
 pub(super) async fn finish(
     replacement: &Replacement<'_>,
-    listed: &mut Vec<v1::Node>,
+    knowledge: &mut Knowledge,
 ) -> Result<Option<Outcome>> {
     let Replacement { session, arguments, .. } = *replacement;
     let asks = arguments.asks()?;
-    let Some(reports) = wait(replacement, listed).await? else { return Ok(None) };
-    let standing = query::first_node(session, "").await?;
-    if !reports.silent.is_empty()
-        && standing.header.clone().unwrap_or_default().cluster_version < RECORDING_VERSION
-    {
+    let Some(nodes) = wait(replacement, knowledge).await? else { return Ok(None) };
+    let reports = nodes.reports();
+    if !reports.silent.is_empty() && query::standing(session).await?.1 < RECORDING_VERSION {
         return Err(RecoverError::OldVersion(names(&reports.silent)).into());
     }
     if reports.all().is_empty() {
         return Err(RecoverError::NoNodes.into());
     }
-    let (mut dead, mut unknown) = (Vec::new(), Vec::new());
-    for node in &reports.silent {
-        match fate_of(arguments, node, &reports)? {
-            Fate::Dead => dead.push(node.clone()),
-            Fate::Unknown => unknown.push(node.clone()),
-            Fate::WaitFor => return Ok(None),
-        }
-    }
-    if asks {
-        let others = ask_for_others(&standing)?;
+    let Some(fates) = questions::about_silent(arguments, &reports.silent)? else { return Ok(None) };
+    let losses = Losses::read(session).await?;
+    if asks && (nodes.may_lack_some() || !knowledge.has_current_settings || losses.need_attention())
+    {
+        let others = questions::before_finishing(&losses)?;
         if others.iter().any(|node| !reports.all().contains(node)) {
             // With the known ones, since a list counts as complete.
-            *listed = [reports.all(), others].concat();
+            knowledge.listed = [reports.all(), others].concat();
             return Ok(None);
         }
     }
@@ -66,143 +88,84 @@ pub(super) async fn finish(
     if !replacement.still_waits().await? {
         return Ok(None);
     }
-    let known = query::node_infos(session).await?;
-    let now = Reports::of(&known, listed);
-    dead.retain(|node| now.silent.contains(node));
-    for node in dead.iter().filter(|node| known.iter().any(|it| it.node.as_ref() == Some(node))) {
-        retire(session, node).await?;
+    end(session, knowledge, fates).await.map(Some)
+}
+
+/// Retires and skips the nodes that are still silent, and finishes the recovery.
+async fn end(
+    session: &Session,
+    knowledge: &Knowledge,
+    Fates { mut dead, unknown }: Fates,
+) -> Result<Outcome> {
+    let before = Nodes::read(session, knowledge).await?;
+    let silent = before.reports().silent;
+    dead.retain(|node| silent.contains(node));
+    for node in
+        dead.iter().filter(|node| before.known.iter().any(|it| it.node.as_ref() == Some(node)))
+    {
+        let request = v1::RetireNodeRequest { node: Some(node.clone()), ..Default::default() };
+        let answer = session.client.retire_node(request, session.budget()).await;
+        answer.map_err(Error::call(format!("node {} was not retired", node_name(node))))?;
     }
-    for node in unknown.iter().filter(|node| now.silent.contains(node)) {
-        let answer = session
-            .client
-            .excuse_node(v1::ExcuseNodeRequest { node: Some(node.clone()) }, session.budget())
-            .await;
-        answer.map_err(Error::call(format!("{} was not skipped", name(node))))?;
+    for node in unknown.iter().filter(|node| silent.contains(node)) {
+        skip(session, node).await?;
     }
-    listed.retain(|node| !dead.contains(node));
-    let last = Reports::of(&query::node_infos(session).await?, listed);
+    let (mut after, losses) =
+        (Nodes::read(session, knowledge).await?, Losses::read(session).await?);
+    after.listed.retain(|node| !dead.contains(node));
+    let reports = after.reports();
     let answer = session
         .client
-        .finish_recovery(v1::FinishRecoveryRequest { nodes: last.all() }, session.budget())
+        .finish_recovery(v1::FinishRecoveryRequest { nodes: reports.all() }, session.budget())
         .await;
     answer.map_err(Error::call("the recovery was not finished"))?;
-    Ok(Some(Outcome::recovered(standing, &dead, &last.skipped)))
+    Ok(Outcome::recovered(losses, &dead, &reports.skipped))
+}
+
+/// If a controller has published what the node's pods show, these addresses are kept back.
+async fn skip(session: &Session, node: &v1::Node) -> Result<()> {
+    let list = query::node_lists(session)
+        .await?
+        .into_iter()
+        .find(|it| it.cluster == node.cluster)
+        .unwrap_or_default();
+    let addresses =
+        list.nodes.into_iter().find(|it| it.name == node.name).unwrap_or_default().addresses;
+    let (failed, node) =
+        (Error::call(format!("{} was not skipped", node_name(node))), Some(node.clone()));
+    let answer = if addresses.is_empty() {
+        session.client.excuse_node(v1::ExcuseNodeRequest { node }, session.budget()).await.map(drop)
+    } else {
+        let request = v1::SkipSilentNodeRequest { incarnation: list.incarnation, node, addresses };
+        session.client.skip_silent_node(request, session.budget()).await.map(drop)
+    };
+    answer.map_err(failed)
 }
 
 /// Shows the progress until all nodes have reported, or the time is over. `None` if the cluster has changed.
-async fn wait(replacement: &Replacement<'_>, listed: &[v1::Node]) -> Result<Option<Reports>> {
+async fn wait(replacement: &Replacement<'_>, knowledge: &Knowledge) -> Result<Option<Nodes>> {
     let Replacement { session, arguments, .. } = *replacement;
     let (began, mut shown) = (Instant::now(), String::new());
-    loop {
-        if !replacement.still_waits().await? {
-            return Ok(None);
+    while replacement.still_waits().await? {
+        let nodes = Nodes::read(session, knowledge).await?;
+        let reports = nodes.reports();
+        let mut line = progress(&reports);
+        if reports.silent.is_empty() && nodes.may_lack_some() {
+            line += ", waiting briefly for unknown ones";
         }
-        let reports = Reports::of(&query::node_infos(session).await?, listed);
-        let mut progress =
-            format!("{} of {} reported", reports.done.len(), counted(reports.all().len(), "node"));
-        if !reports.silent.is_empty() {
-            progress += &format!(", waiting for {}", names(&reports.silent));
-        } else if listed.is_empty() {
-            progress += ", waiting briefly for unknown ones";
+        if line != shown {
+            say("Nodes", &line);
+            shown = line;
         }
-        if progress != shown {
-            say("Nodes", &progress);
-            shown = progress;
-        }
-        let needed = match reports.silent.iter().all(|node| is_dead(arguments, node)) {
-            true if reports.silent.is_empty() && !listed.is_empty() => Duration::ZERO,
-            true if !reports.all().is_empty() => TWO_CALLS.min(arguments.wait),
+        let needed = match reports.silent.iter().all(|node| arguments.is_dead(node)) {
+            true if reports.silent.is_empty() && !nodes.may_lack_some() => Duration::ZERO,
+            true if !reports.all().is_empty() => arguments.agents_call_within,
             _ => arguments.wait,
         };
         if began.elapsed() >= needed {
-            return Ok(Some(reports));
+            return Ok(Some(nodes));
         }
         sleep(PAUSE).await;
     }
-}
-
-fn is_dead(arguments: &Recover, node: &v1::Node) -> bool {
-    arguments.dead.iter().any(|(cluster, name)| (cluster, name) == (&node.cluster, &node.name))
-}
-
-fn fate_of(arguments: &Recover, node: &v1::Node, reports: &Reports) -> Result<Fate> {
-    if is_dead(arguments, node) {
-        return Ok(Fate::Dead);
-    }
-    if arguments.skip_silent {
-        return Ok(Fate::Unknown);
-    }
-    if !arguments.asks()? {
-        let open =
-            Vec::from_iter(reports.silent.iter().filter(|node| !is_dead(arguments, node)).cloned());
-        return Err(RecoverError::Silent(names(&open)).into());
-    }
-    let question = format!(
-        "{} has not reported. What do you know?\n  dead     its machine is gone for good, so its addresses are free\n  \
-         unknown  it may run or return. New pods get the addresses that it is least likely to use\n  wait     it will \
-         report soon\nType dead, unknown or wait: ",
-        name(node)
-    );
-    loop {
-        match confirm::question(&question)?.to_lowercase().as_str() {
-            "dead" => return Ok(Fate::Dead),
-            "unknown" => return Ok(Fate::Unknown),
-            "wait" => return Ok(Fate::WaitFor),
-            _ => {}
-        }
-    }
-}
-
-/// The last question, before new pods get addresses. Returns the nodes that the operator adds.
-fn ask_for_others(standing: &v1::ListNodesResponse) -> Result<Vec<v1::Node>> {
-    match standing.survived_wall_ms {
-        0 => say("Lost", "all pools and reservations."),
-        ms => say(
-            "Lost",
-            &format!(
-                "changes of pools and reservations after {}, if there were any.",
-                time::local(ms)
-            ),
-        ),
-    }
-    if !standing.lost_pools.is_empty() {
-        say("", &format!("Running pods use these lost pools: {}.", some_of(&standing.lost_pools)));
-    }
-    say(
-        "",
-        "Create them now in another terminal: new pods can get an address whose reservation is missing.",
-    );
-    loop {
-        let answer = confirm::question(
-            "Name any other node that may run pods, as CLUSTER/NODE, or press Enter to finish: ",
-        )?;
-        match answer
-            .split([' ', ','])
-            .filter(|word| !word.is_empty())
-            .map(parse::node)
-            .collect::<Result<Vec<_>, _>>()
-        {
-            Ok(nodes) => {
-                return Ok(nodes
-                    .into_iter()
-                    .map(|(cluster, name)| v1::Node { cluster, name })
-                    .collect());
-            }
-            Err(problem) => say("", &escape(&problem.to_string())),
-        }
-    }
-}
-
-async fn retire(session: &Session, node: &v1::Node) -> Result<()> {
-    let request = v1::RetireNodeRequest { node: Some(node.clone()), ..Default::default() };
-    let answer = session.client.retire_node(request, session.budget()).await;
-    answer.map(drop).map_err(Error::call(format!("node {} was not retired", name(node))))
-}
-
-pub(super) fn name(node: &v1::Node) -> String {
-    full_name(&node.cluster, &node.name)
-}
-
-fn names(nodes: &[v1::Node]) -> String {
-    some_of(nodes.iter().map(name))
+    Ok(None)
 }

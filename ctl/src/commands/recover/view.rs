@@ -1,12 +1,15 @@
 //! The result of `quoratectl recover`, with what is left to do.
 
-use quorate_ctl_core::time;
+use quorate_ctl_core::error::Result;
+use quorate_ctl_core::query::finder::Finder;
+use quorate_ctl_core::session::Session;
+use quorate_ctl_core::view::placement::node_name;
+use quorate_ctl_core::{query, time};
+use quorate_proto::identity::LAUNCHER_PREFIX;
 use quorate_proto::v1;
 use quorate_text::view::{Style, View};
 use quorate_text::words::{escape, some_of};
 use serde::Serialize;
-
-use super::nodes::name;
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -17,16 +20,82 @@ enum Done {
     Recovered,
 }
 
+/// What no report brings back.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Outcome {
-    done: Done,
+pub(super) struct Losses {
     /// The time of the last change that the cluster still has; null if it has none.
     last_surviving_change: Option<String>,
     #[serde(skip)]
     survived_wall_ms: u64,
     /// The pools that running pods use and the cluster lacks, as SPACE:NAME.
     lost_pools: Vec<String>,
+    /// A takeover is open, or pods have addresses from whereabouts.
+    has_takeovers: bool,
+    has_virtual_machines: bool,
+}
+
+impl Losses {
+    /// Only a cluster that still recovers knows them.
+    pub(super) async fn read(session: &Session) -> Result<Losses> {
+        let v1::ListNodesResponse { survived_wall_ms, lost_pools, .. } =
+            query::first_node(session, "").await?;
+        let (mut has_takeovers, mut has_virtual_machines) =
+            (!query::handovers(session).await?.is_empty(), false);
+        let mut finder = Finder::new(session, v1::ListAddressesRequest::default(), 0).await?;
+        while let Some(lines) = finder.next().await? {
+            for owner in lines.iter().filter_map(|line| line.allocation.as_ref()) {
+                has_takeovers |= owner.origin() != v1::Origin::Unspecified;
+                has_virtual_machines |=
+                    owner.pod.iter().any(|pod| pod.name.starts_with(LAUNCHER_PREFIX));
+            }
+        }
+        let last_surviving_change = time::rfc3339(survived_wall_ms);
+        Ok(Losses {
+            last_surviving_change,
+            survived_wall_ms,
+            lost_pools,
+            has_takeovers,
+            has_virtual_machines,
+        })
+    }
+
+    /// Whether there is something to do even if the settings are current.
+    pub(super) fn need_attention(&self) -> bool {
+        !self.lost_pools.is_empty() || self.has_takeovers || self.has_virtual_machines
+    }
+
+    pub(super) fn to_do(&self) -> Vec<String> {
+        let mut all = vec![match self.survived_wall_ms {
+            0 => "Create your pools and reservations again, and repeat your revocations and retirements.".to_owned(),
+            ms => format!("If you changed pools or reservations, or revoked or retired anything after {}, do that again.", time::local(ms)),
+        }];
+        if !self.lost_pools.is_empty() {
+            let pools = escape(&some_of(&self.lost_pools));
+            all.push(format!(
+                "Create these pools again. Their networks get no address until then: {pools}."
+            ));
+        }
+        if self.has_takeovers {
+            let task = "If a takeover began or went on in the lost time, run its command again once the recovery has ended. \
+                        Until then, whereabouts and Quorate may assign from one range.";
+            all.push(task.to_owned());
+        }
+        if self.has_virtual_machines {
+            let task = "If a virtual machine has migrated with an address from whereabouts, or before release 0.3.0, check its \
+                        address: see docs/operate/live-migration.md#in-a-recovery in the manual.";
+            all.push(task.to_owned());
+        }
+        all
+    }
+}
+
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Outcome {
+    done: Done,
+    #[serde(flatten)]
+    losses: Losses,
     retired: Vec<String>,
     skipped: Vec<String>,
 }
@@ -40,43 +109,22 @@ impl Outcome {
         Outcome { done: Done::DryRun, ..Outcome::default() }
     }
 
-    /// `standing` is from the last moment of the recovery.
-    pub(super) fn recovered(
-        standing: v1::ListNodesResponse,
-        retired: &[v1::Node],
-        skipped: &[v1::Node],
-    ) -> Outcome {
+    pub(super) fn recovered(losses: Losses, retired: &[v1::Node], skipped: &[v1::Node]) -> Outcome {
         Outcome {
             done: Done::Recovered,
-            last_surviving_change: time::rfc3339(standing.survived_wall_ms),
-            survived_wall_ms: standing.survived_wall_ms,
-            lost_pools: standing.lost_pools,
-            retired: retired.iter().map(name).collect(),
-            skipped: skipped.iter().map(name).collect(),
+            losses,
+            retired: retired.iter().map(node_name).collect(),
+            skipped: skipped.iter().map(node_name).collect(),
         }
     }
 
     fn left_to_do(&self) -> Vec<String> {
-        let mut all = vec![match self.survived_wall_ms {
-            0 => {
-                "Create your pools and reservations again, and repeat your revocations.".to_owned()
-            }
-            ms => format!(
-                "If you changed pools, reservations or revocations after {}, do that again.",
-                time::local(ms)
-            ),
-        }];
-        if !self.lost_pools.is_empty() {
-            let pools = escape(&some_of(&self.lost_pools));
-            all.push(format!(
-                "Create these pools again. Their networks get no address until then: {pools}."
-            ));
-        }
+        let mut all = self.losses.to_do();
         if !self.skipped.is_empty() {
             all.push(format!(
                 "Start the agents of these nodes, or run `quoratectl node retire` for those that are dead. Until then a \
                  duplicate is unlikely, but possible: {}.",
-                some_of(&self.skipped)
+                escape(&some_of(&self.skipped))
             ));
         }
         all.push("Make a new backup.".to_owned());

@@ -183,7 +183,8 @@ impl View for Recovery {
              recovery finish --nodes FILE`."
         };
         format!(
-            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{}\n\n{next}{}",
+            "the cluster is recovering: no new addresses until every node has reported\n\n{nodes}\n\n{}\n\n{next}{}\n\n\
+             `quoratectl recover` takes these steps for you.",
             self.lost_settings(),
             self.about_retired()
         )

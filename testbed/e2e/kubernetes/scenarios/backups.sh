@@ -45,20 +45,27 @@ manual backups.md backup.s3.url
 for job in one two three; do back_up "$job"; done
 prints 2 ask '.backups | length' backup list s3://backups/quorate
 
-step "all volumes are lost while a pod runs that the backup lacks"
-start_pod late 2
-k delete pvc data-quorate-{0,1,2} --wait=false
-k delete pod quorate-{0,1,2} --grace-period 1 --timeout 60s
-within 90 k wait --for condition=Ready --timeout 0 pod/quorate-{0,1,2}
+lose_volumes() {
+  k delete pvc data-quorate-{0,1,2} --wait=false
+  k delete pod quorate-{0,1,2} --grace-period 1 --timeout 60s
+  within 90 k wait --for condition=Ready --timeout 0 pod/quorate-{0,1,2}
+}
 
-step "the manual's restore from S3"
+step "all volumes are lost while a pod runs that the backup lacks, and one command restores from S3"
+start_pod late 2
+lose_volumes
+says 'come from s3://backups/quorate/' quoratectl recover --backups s3://backups/quorate --yes
+check_addresses old late
+
+step "the same by hand"
+lose_volumes
 manual backups.md 'backup fetch s3:'
 manual rescue-pod.md --replicas=0
 manual_file rescue-pod.md rescue.yaml
 for commands in rescue.yaml 'quorate-server restore' --replicas=3; do manual rescue-pod.md "$commands"; done
-within 120 manual backup-and-recovery.md 'member add'
+within 120 manual recovery-by-hand.md 'member add'
 wait_for_replicas
-within 180 manual backup-and-recovery.md 'kubectl get nodes'
+within 180 manual recovery-by-hand.md 'kubectl get nodes'
 start_pod new 3
 check_addresses old late new
 

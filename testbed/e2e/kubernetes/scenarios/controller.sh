@@ -82,15 +82,16 @@ quoratectl reservation create 10.20.0.100
 prints 10-20-0-100 ask '[.items[].metadata.name] | join(" ")' kubernetes objects
 quoratectl reservation delete 10.20.0.100
 
-step "all volumes are lost, and the objects bring pools, reservations and labels back"
+step "all volumes and the kept settings are lost, and the objects bring pools, reservations and labels back"
 before=$(declared)
 k scale statefulset quorate --replicas 0
 k delete pods --selector app.kubernetes.io/component=server --grace-period 1 --timeout 90s
 k delete pvc --all --timeout 60s
+kubectl --namespace kube-system patch secret quorate-settings --type merge --patch '{"data": null}'
 k scale statefulset quorate --replicas 3
 within 180 quoratectl cluster init
 within 60 prints "$before" declared
-within 180 manual backup-and-recovery.md 'kubectl get nodes'
+quoratectl recover --yes
 says rack=b quoratectl node label kubernetes/node-1
 start_pod third 3
 prints 10.20.0.11 address_of third

@@ -20,8 +20,8 @@ create_pod new 2
 within 60 says recover kubectl events --for pod/new
 prints Pending kubectl get pod new -o 'jsonpath={.status.phase}'
 
-step "after the manual's recovery, the new pod gets another address"
-within 180 manual backup-and-recovery.md 'kubectl get nodes'
+step "after quoratectl recover, the new pod gets another address"
+quoratectl recover --yes
 chart upgrade --install
 wait_for_pod new
 check_addresses old new

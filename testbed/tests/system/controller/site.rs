@@ -29,10 +29,16 @@ fn path(object: &str) -> String {
 impl Site {
     /// With one replica and one Node, `first`, and without a controller.
     pub(super) async fn start() -> Result<Site> {
+        Site::with_replicas(1).await
+    }
+
+    pub(super) async fn with_replicas(replicas: usize) -> Result<Site> {
         let api = ApiServer::start().await?;
-        let config =
-            Config::with_arguments(&format!("--pool-controller={CLUSTER} --min-silence-s=5"));
-        let cluster = Cluster::start(Config { replicas: 1, tls: true, ..config }).await?;
+        let arguments =
+            format!("--pool-controller={CLUSTER} --healing-controller={CLUSTER} --min-silence-s=5");
+        let cluster =
+            Cluster::start(Config { replicas, tls: true, ..Config::with_arguments(&arguments) })
+                .await?;
         let site = Site { controllers: Vec::new(), api, cluster };
         site.create("nodes/first", json!({})).await.map(|()| site)
     }
@@ -45,7 +51,7 @@ impl Site {
             cluster.authority()?.issue(&format!("quorate://controller/{CLUSTER}"), &name)?;
         let mut command = Command::new(cluster.binaries().ctl());
         command.env("KUBECONFIG", self.api.kubeconfig("controller")).args(files.arguments());
-        command.arg(format!("--endpoints={}", cluster.endpoint(0)));
+        command.args(cluster.endpoints().iter().map(|it| format!("--endpoints={it}")));
         command.args(["controller", "--cluster", CLUSTER, "--http-listen", &address]);
         command.args(flags.split_whitespace());
         let process = Process::start(command, &cluster.folder().join(name + ".log"))?;

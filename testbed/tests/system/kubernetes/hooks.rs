@@ -6,10 +6,12 @@ use quorate_testbed::cluster::{Cluster, PATIENCE};
 use quorate_testbed::kubernetes::api::Kind;
 use quorate_testbed::plugin::Call;
 use quorate_testbed::requests;
+use quorate_testbed::wait::{until, until_contains};
 use quorate_testbed::worker::{Namespace, Worker};
 use serde_json::{Value, json};
 
 use super::site::{MARKER, REPLICAS, Site};
+use crate::replication::recover::lose;
 
 const INITIALIZE: &str = "initialize --cluster=local";
 const RANGE: &str = "10.20.0.0/24";
@@ -200,5 +202,48 @@ async fn an_uninstall_needs_proof_that_no_address_is_in_use() -> Result<()> {
     site.api.lock().faults.forbidden.clear();
     site.hook("uninstall")?;
     assert_eq!(history(&site), "empty");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kept_settings_are_forgotten_only_if_nothing_needs_them() -> Result<()> {
+    let (site, index) = (Site::new().await?, (Kind::Secret, "kube-system/quorate-settings"));
+    let keep = || site.put(index, json!({"data": {"location": "e30="}}));
+    let is_kept = || site.get(index)["data"].is_object();
+    keep();
+    site.hook("--controller=heals prepare")?;
+    assert!(!is_kept(), "they are those of an earlier installation");
+    let cluster = site.deploy(false).await?;
+    keep();
+    site.hook(&format!("--controller=keeps-settings {INITIALIZE}"))?;
+    assert!(is_kept());
+    site.hook(&format!("--controller=off {INITIALIZE}"))?;
+    assert!(!is_kept(), "they would grow old");
+
+    keep();
+    drop(cluster);
+    site.api.lock().retain(|object| object["metadata"]["name"] != "quorate");
+    site.hook("--controller=off prepare")?;
+    let _cluster = site.deploy(false).await?;
+    site.hook_fails(&format!("--controller=off {INITIALIZE}"), "quoratectl recover")?;
+    assert!(is_kept(), "the recovery needs them");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn disks_that_are_lost_one_after_the_other_lead_to_the_recovery() -> Result<()> {
+    let site = Site::new().await?;
+    let mut cluster = site.deploy(true).await?;
+    for lost in [&[0, 1][..], &[2]] {
+        lose(&mut cluster, lost).await?;
+        until_contains("joining", async || Ok(cluster.status(0).await?.role)).await?;
+        until("the loss to show", PATIENCE, async || {
+            site.expect("cluster status", 1, "run `quoratectl recover`")
+        })
+        .await?;
+        site.hook_fails("prepare", "Run `quoratectl recover`")?;
+        site.hook_fails(INITIALIZE, "Run `quoratectl recover`")?;
+        site.hook("--controller=heals prepare")?;
+    }
     Ok(())
 }

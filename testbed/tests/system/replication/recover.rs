@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use quorate_client::Reason;
 use quorate_proto::v1;
 use quorate_testbed::allocated;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
+use quorate_testbed::console::Console;
 use quorate_testbed::wait::{until, until_contains};
 use quorate_testbed::worker::Worker;
 
@@ -19,7 +21,7 @@ fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
         cluster.folder().join("nodes"),
         String::from_iter(nodes.iter().map(|it| format!("local/{it}\n"))),
     )?;
-    cluster.ctl_line(&format!("recover --yes --nodes nodes {flags}"))
+    cluster.ctl_line(&format!("recover --yes --nodes nodes --agents-call-within 1s {flags}"))
 }
 
 const BOTH: &[&str] = &["worker-1", "worker-2"];
@@ -29,7 +31,7 @@ fn back_up(cluster: &Cluster, flags: &str) -> Result<()> {
     cluster.ctl_line(&format!("backup rotate kept {flags}")).map(drop)
 }
 
-async fn lose(cluster: &mut Cluster, replicas: &[usize]) -> Result<()> {
+pub(crate) async fn lose(cluster: &mut Cluster, replicas: &[usize]) -> Result<()> {
     replicas.iter().try_for_each(|i| cluster.wipe(*i))?;
     replicas.iter().try_for_each(|i| cluster.restart(*i))?;
     for i in replicas {
@@ -235,4 +237,71 @@ async fn a_late_copy_of_a_request_forms_no_cluster() -> Result<()> {
         lose(cluster, &[0]).await?;
     }
     Ok(())
+}
+
+/// Runs the command on a terminal, and types these lines. Returns all that was printed.
+fn recover_by_hand(cluster: &Cluster, answers: &str) -> Result<String> {
+    let ctl = cluster.ctl_command();
+    let words = [ctl.get_program()]
+        .into_iter()
+        .chain(ctl.get_args())
+        .map(|it| format!("'{}' ", it.display()));
+    let line =
+        String::from_iter(words) + "recover --backups kept --wait 3s --agents-call-within 1s";
+    fs::write(cluster.folder().join("answers"), answers)?;
+    let mut terminal = Command::new("script");
+    terminal.args(["--quiet", "--command", &line, "/dev/null"]).current_dir(cluster.folder());
+    terminal.envs(ctl.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    Ok(String::from_utf8(
+        terminal.stdin(fs::File::open(cluster.folder().join("answers"))?).output()?.stdout,
+    )?)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_confirms_and_says_what_became_of_each_silent_node() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    pool(cluster).await?;
+    for node in ["a", "b"] {
+        cluster.allocate(node, "blue", "web").await?;
+    }
+    back_up(cluster, "")?;
+    lose(cluster, &[0]).await?;
+    let too_short = cluster.ctl_line("recover --yes --backups kept --wait 34s --skip-silent");
+    ensure!(too_short.is_err_and(|it| format!("{it:#}").contains("at least 35s")));
+    ensure!(recover_by_hand(cluster, "yes\n")?.contains("nothing was done"));
+    ensure!(inspect(cluster, 0).await?.disk() == v1::DiskContent::Empty);
+
+    // The person then remembers a third node, and is asked again about all.
+    let printed = recover_by_hand(
+        cluster,
+        "recover\nunknown\nunknown\nlocal/c\nperhaps\nDead\nunknown\nunknown\n\n",
+    )?;
+    ensure!(printed.contains("unlikely, but possible: local/b, local/c."), "{printed}");
+    ensure!(!printed.contains("takeover") && !printed.contains("virtual machine"), "{printed}");
+    ensure!(cluster.ctl_line("address list -o name")?.trim() == "10.20.0.2");
+
+    lose(cluster, &[0]).await?;
+    recover(cluster, &["a", "b"], "--backups kept --wait 1s --dead local/b --skip-silent")?;
+    ensure!(cluster.ctl_line("address list -o name")?.trim() == "10.20.0.1");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_and_console_name_the_command_and_show_the_progress() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    pool(cluster).await?;
+    cluster.allocate("a", "blue", "web").await?;
+    back_up(cluster, "")?;
+    lose(cluster, &[0]).await?;
+    let console = Console::start(cluster, &["--no-browser"]).await?;
+    let both_say = async |part: &str| {
+        let doctor = String::from_utf8(cluster.ctl_command().arg("doctor").output()?.stdout)?;
+        for text in [doctor, console.get("").await?.1] {
+            ensure!(text.contains(part) && text.contains("quoratectl recover"), "{text}");
+        }
+        Ok(())
+    };
+    both_say("disks are lost").await?;
+    ensure!(recover(cluster, &["a"], "--backups kept --wait 1s").is_err());
+    both_say("0 of 1 node reported, waiting for local/a").await
 }

@@ -83,6 +83,7 @@ pub(super) async fn run(controller: &Controller) {
         let [mut reservations, mut pools] =
             mirrors.each_ref().map(|(_, mirror)| mirror.subscribe());
         let mut keys = controller.copied_keys.subscribe();
+        let mut catch_up = controller.catch_up.follow();
         let (equal, usage_due) = (BTreeMap::new(), Instant::now());
         let mut task = Task { controller, equal, usage_due, is_due_soon: false };
         loop {
@@ -90,12 +91,18 @@ pub(super) async fn run(controller: &Controller) {
             drop(reservations.wait_for(Option::is_some).await);
             drop(pools.wait_for(Option::is_some).await);
             keys.mark_unchanged();
-            let pause = controller.end_round("objects", task.round(&mirrors).await);
+            catch_up.begin_round();
+            let result = task.round(&mirrors).await;
+            if result.is_ok() && !task.is_due_soon {
+                catch_up.complete_round();
+            }
+            let pause = controller.end_round("objects", result);
             let change = async {
                 tokio::select! {
                     _ = reservations.changed() => {}
                     _ = pools.changed() => {}
                     _ = keys.changed() => {}
+                    () = catch_up.asked() => {}
                 }
             };
             wait(if task.is_due_soon { pause.min(SOON) } else { pause }, change).await;

@@ -120,7 +120,7 @@ impl Manifests {
     fn check_flag(&mut self, flag: &str, value: &str, here: &Path) -> Result<()> {
         match flag {
             "-n" => {
-                let known = value == self.namespace || value == "default";
+                let known = [&self.namespace, "default", "kube-system"].contains(&value);
                 ensure!(known, "the namespace is {}, not {value}", self.namespace);
             }
             "-k" => ensure!(here.join(value).is_dir(), "no folder {value}"),

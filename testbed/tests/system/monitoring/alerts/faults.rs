@@ -43,6 +43,23 @@ pub(crate) async fn a_recovery_is_not_finished(quorate: &mut Installation) -> Re
         .await
 }
 
+pub(crate) async fn the_controller_finishes_a_recovery(quorate: &mut Installation) -> Result<()> {
+    lose_all_disks(quorate, "cluster init").await?;
+    let client = quorate.cluster.client();
+    until("the node's report", PATIENCE, async || {
+        let header =
+            client.list_nodes(Default::default(), PATIENCE).await?.header.unwrap_or_default();
+        let request = v1::FinishHealingRequest {
+            incarnation: header.incarnation,
+            nodes: vec![requests::node(NODE)],
+        };
+        client.finish_healing(request, PATIENCE).await
+    })
+    .await?;
+    let doubts = ["recovering", "node_incarnation_mismatch", "node_ledger_differences"];
+    quorate.record_two_leaders(|now| doubts.iter().all(|it| now.sum(it) == 0.0)).await
+}
+
 /// The replica asks for more space than a disk has. `full_disks.rs` fills real ones.
 pub(crate) async fn a_disk_is_short(quorate: &mut Installation) -> Result<()> {
     let follower = (quorate.cluster.leader().await? + 1) % 3;

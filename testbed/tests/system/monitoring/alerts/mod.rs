@@ -34,6 +34,7 @@ faults! {
     all_replicas_are_down(3) => QuorateNoLeader;
     the_leader_of_five_is_lost(5) => QuorateReplicaMissing;
     a_recovery_is_not_finished(3) => QuorateRecovering;
+    the_controller_finishes_a_recovery(3) => QuorateHealed;
     a_disk_is_short(3) => QuorateDiskNearlyFull;
     no_backup_follows_the_last(3) => QuorateBackupTooOld;
     certificates_of_replicas_end(3) => QuorateCertificateExpiresSoon;

@@ -35,8 +35,8 @@ impl Scrape {
                 if name.contains("certificate_expir") {
                     value -= UNIX_EPOCH.elapsed()?.as_secs_f64();
                 }
-                // A minute is added, because 0 means that there is no backup.
-                if name.contains("backup_last_timestamp") && value > 0.0 {
+                // A minute is added, because 0 means that there is no backup or healing.
+                if name.contains("_last_timestamp") && value > 0.0 {
                     value -= UNIX_EPOCH.elapsed()?.as_secs_f64() - 60.0;
                 }
                 values.insert((name.to_owned(), format!("{target},{labels}")), value);

@@ -1,0 +1,195 @@
+//! The addresses that the pods of a node show in Kubernetes: in their status, in Multus' annotation, and in their claims.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
+use kube::{Api, ResourceExt as _};
+use quorate_ctl_core::error::Result;
+use serde_json::Value;
+
+use crate::Kubernetes;
+
+/// The networks that a pod asks Multus for.
+const NETWORKS: &str = "k8s.v1.cni.cncf.io/networks";
+/// What Multus has given it.
+const NETWORK_STATUS: &str = "k8s.v1.cni.cncf.io/network-status";
+/// The name of DRANET's driver.
+const DRANET: &str = "dra.net";
+/// Most addresses that count for one pod or claim, so that a forged list cannot fill a pool.
+const MAX_OF_ONE: usize = 32;
+
+/// Addresses that are shown.
+#[derive(Debug, Default)]
+pub(super) struct Shown {
+    pub(super) addresses: BTreeSet<IpAddr>,
+    /// A pod may have another one.
+    pub(super) may_lack_some: bool,
+}
+
+impl Shown {
+    fn new(addresses: impl Iterator<Item = IpAddr>, may_lack_some: bool) -> Shown {
+        let all = BTreeSet::from_iter(addresses);
+        Shown {
+            may_lack_some: may_lack_some || all.len() > MAX_OF_ONE,
+            addresses: all.into_iter().take(MAX_OF_ONE).collect(),
+        }
+    }
+
+    fn add(&mut self, other: Shown) {
+        self.addresses.extend(other.addresses);
+        self.may_lack_some |= other.may_lack_some;
+    }
+}
+
+/// Lists the pods of one node, and reads their claims.
+pub(super) async fn on_node(kubernetes: &Kubernetes, node: &str) -> Result<Shown> {
+    let of_node = ListParams::default().fields(&format!("spec.nodeName={node}"));
+    let pick = |pod: Pod| {
+        may_have_addresses(&pod).then(|| (of_pod(&pod), claims_of(&pod), pod.namespace()))
+    };
+    let kind =
+        ApiResource::from_gvk(&GroupVersionKind::gvk("resource.k8s.io", "v1", "ResourceClaim"));
+    let mut all = Shown::default();
+    for (shown, claims, namespace) in
+        kubernetes.list_where("pods", kubernetes.cluster_api(), of_node, pick).await?
+    {
+        all.add(shown);
+        let api = Api::<DynamicObject>::namespaced_with(
+            kubernetes.login.client(),
+            &namespace.unwrap_or_default(),
+            &kind,
+        );
+        for name in claims {
+            match kubernetes.request(format!("read ResourceClaim {name}"), api.get(&name)).await {
+                Ok(claim) => all.add(of_claim(&claim.data["status"])),
+                // It was deleted, or Kubernetes is older than this version of its API.
+                Err(error) if error.is_outdated() => all.may_lack_some = true,
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+    Ok(all)
+}
+
+fn may_have_addresses(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    !matches!(phase, Some("Succeeded" | "Failed"))
+        && pod.spec.as_ref().is_none_or(|spec| spec.host_network != Some(true))
+}
+
+fn of_pod(pod: &Pod) -> Shown {
+    let annotation = |key: &str| pod.annotations().get(key).map_or("", String::as_str);
+    let own = pod.status.iter().flat_map(|status| status.pod_ips.iter().flatten());
+    let own = Vec::from_iter(own.filter_map(|it| address(&it.ip)));
+    let networks: Vec<Value> = serde_json::from_str(annotation(NETWORK_STATUS)).unwrap_or_default();
+    let additional = networks
+        .iter()
+        .filter(|it| it["default"] != true && addresses(&it["ips"]).next().is_some());
+    let asked_for = match serde_json::from_str::<Vec<Value>>(annotation(NETWORKS)) {
+        Ok(list) => list.len(),
+        Err(_) => annotation(NETWORKS).split(',').filter(|name| !name.trim().is_empty()).count(),
+    };
+    // After a migration, a guest can use the address of an earlier launcher pod.
+    let is_launcher = pod.labels().get("kubevirt.io").is_some_and(|it| it == "virt-launcher");
+    let may_lack_some = own.is_empty() || additional.count() < asked_for || is_launcher;
+    Shown::new(
+        own.into_iter().chain(networks.iter().flat_map(|it| addresses(&it["ips"]))),
+        may_lack_some,
+    )
+}
+
+/// The names of a pod's claims. Those from templates are in its status.
+fn claims_of(pod: &Pod) -> Vec<String> {
+    let named = pod.spec.iter().flat_map(|spec| spec.resource_claims.iter().flatten());
+    let made = pod.status.iter().flat_map(|status| status.resource_claim_statuses.iter().flatten());
+    let names =
+        named.map(|it| &it.resource_claim_name).chain(made.map(|it| &it.resource_claim_name));
+    names.flatten().cloned().collect()
+}
+
+fn of_claim(status: &Value) -> Shown {
+    let of_dranet = |list| items(list).filter(|device| device["driver"] == DRANET);
+    let shown = Vec::from_iter(
+        of_dranet(&status["devices"])
+            .map(|it| Vec::from_iter(addresses(&it["networkData"]["ips"]))),
+    );
+    let allocated = of_dranet(&status["allocation"]["devices"]["results"]).count();
+    let may_lack_some = shown.iter().filter(|it| !it.is_empty()).count() < allocated;
+    Shown::new(shown.into_iter().flatten(), may_lack_some)
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn addresses(list: &Value) -> impl Iterator<Item = IpAddr> {
+    items(list).filter_map(|it| address(it.as_str()?))
+}
+
+/// An address, with or without its prefix length. The kernel's link-local one says nothing.
+fn address(text: &str) -> Option<IpAddr> {
+    let address = text.split('/').next()?.trim().parse::<IpAddr>().ok()?.to_canonical();
+    (!matches!(address, IpAddr::V6(it) if it.is_unicast_link_local())).then_some(address)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The number of addresses, and whether they are all.
+    fn summary(shown: &Shown) -> (usize, bool) {
+        (shown.addresses.len(), !shown.may_lack_some)
+    }
+
+    fn running(networks: &str, status: &str) -> Pod {
+        let metadata = json!({"annotations": {NETWORKS: networks, NETWORK_STATUS: status}});
+        serde_json::from_value(
+            json!({"metadata": metadata, "status": {"podIPs": [{"ip": "10.0.0.1"}]}}),
+        )
+        .unwrap()
+    }
+
+    #[test]
+    fn a_pod_must_show_an_address_for_each_network_that_it_asks_for() {
+        let one = r#"[{"default": true, "ips": ["10.0.0.1"]}, {"ips": ["10.1.0.1", "fd00::1"]}]"#;
+        let many =
+            json!([{"ips": Vec::from_iter((0..200).map(|it| format!("10.1.0.{it}")))}]).to_string();
+        for (networks, status, expected) in [
+            ("", "", (1, true)),
+            ("blue", one, (3, true)),
+            (r#"[{"name": "blue", "interface": "net1"}]"#, one, (3, true)),
+            ("blue, red", one, (3, false)),
+            ("blue", "", (1, false)),
+            ("blue", "[{", (1, false)),
+            ("blue", r#"[7, {"ips": ["fe80::1", "printer", null]}]"#, (1, false)),
+            ("blue", &many, (MAX_OF_ONE, false)),
+        ] {
+            assert_eq!(
+                summary(&of_pod(&running(networks, status))),
+                expected,
+                "{networks} {status}"
+            );
+        }
+        assert_eq!(summary(&of_pod(&Pod::default())), (0, false));
+        let mut launcher = running("blue", one);
+        launcher.labels_mut().insert("kubevirt.io".into(), "virt-launcher".into());
+        assert_eq!(summary(&of_pod(&launcher)), (3, false));
+    }
+
+    #[test]
+    fn a_claim_must_show_an_address_for_each_device_of_dranet() {
+        let claim = |drivers: &[&str]| {
+            let results = Vec::from_iter(drivers.iter().map(|it| json!({"driver": it})));
+            let devices = json!([{"driver": DRANET, "networkData": {"ips": ["10.1.0.1/24"]}}, {"driver": DRANET}]);
+            summary(&of_claim(
+                &json!({"allocation": {"devices": {"results": results}}, "devices": devices}),
+            ))
+        };
+        assert_eq!(claim(&[DRANET, "gpu.example"]), (1, true));
+        assert_eq!(claim(&[DRANET, DRANET]), (1, false));
+    }
+}
