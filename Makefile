@@ -26,7 +26,7 @@ help: ## List these targets
 setup: ## Install missing packages and tools (Debian; needs root)
 	@scripts/setup.sh
 
-run: setup ## Demonstrate a local cluster: pods, a killed leader, clean-up (KEEP=1 leaves it running)
+run: setup ## Demonstrate a local cluster: pods, a killed leader, lost disks (KEEP=1 leaves it running)
 	@scripts/run.sh
 
 console: ## Show the console of a local cluster with 5,000 pods (ARGS="--no-browser --port 7680")

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # `make run`: a short demo on this machine. It starts three replicas on loopback, connects containers (network namespaces)
-# with the standard `bridge` plugin and addresses from Quorate, and kills the leader meanwhile. At the end it removes
-# everything, also after an error or Ctrl-C.
+# with the standard `bridge` plugin and addresses from Quorate, and meanwhile kills the leader and deletes all disks. At the
+# end it removes everything, also after an error or Ctrl-C.
 #
 #   KEEP=1                leave the cluster running, and print how to use and stop it
 #   PROFILE=release       build optimized binaries. The default, debug, builds three times as fast
@@ -17,7 +17,7 @@ PLUGINS=/usr/lib/cni
 RANGE=10.88.0.0/24
 # Contains the process id, so that two runs can work at the same time. Interface names have at most 15 characters.
 BRIDGE="quorate$$"
-PODS=(web-0 web-1 web-2)
+PODS=(web-0 web-1 web-2 web-3)
 netns_of() { printf 'quorate-%s-%s' "$$" "$1"; }
 
 if [ -t 1 ]; then bold=$'\e[1m' dim=$'\e[2m' plain=$'\e[0m'; else bold='' dim='' plain=''; fi
@@ -53,14 +53,14 @@ trap 'exit 143' TERM
 # --- Building -----------------------------------------------------------------------------------
 
 if [ -n "${QUORATE_BIN_DIR:-}" ]; then
-  step "Use the existing binaries of replica, CNI plugin and admin CLI"
+  step "Use the existing binaries of replica, CNI plugin, agent and admin CLI"
   bin="$QUORATE_BIN_DIR"
 else
-  step "Build replica, CNI plugin and admin CLI (takes some minutes the first time)"
+  step "Build replica, CNI plugin, agent and admin CLI (takes some minutes the first time)"
   release=()
   [ "$PROFILE" != release ] || release=(--release)
   # With `--workspace`, dependencies get the features that they have in `make test`, which then reuses them.
-  cargo build --locked "${release[@]}" --workspace --bin quorate-server --bin quorate --bin quoratectl
+  cargo build --locked "${release[@]}" --workspace --bin quorate-server --bin quorate --bin quorate-agent --bin quoratectl
   bin="${CARGO_TARGET_DIR:-target}/$PROFILE"
 fi
 bin="$(cd "$bin" && pwd)"
@@ -122,13 +122,18 @@ ctl cluster init --fresh 2>&1 | show
 
 # --- Containers ---------------------------------------------------------------------------------
 
-cat >"$folder/node.json" <<JSON
-{"cluster": "local", "node": "node-1", "machineId": "machine-of-node-1", "incarnation": "",
- "endpoints": [{"name": "quorate-0", "address": "127.0.0.1:$base"},
-               {"name": "quorate-1", "address": "127.0.0.1:$((base + 1))"},
-               {"name": "quorate-2", "address": "127.0.0.1:$((base + 2))"}],
- "insecure": true, "stateDir": "$folder/node-1"}
-JSON
+# The agent writes the node file, and reports the node's addresses. It gets no path of this machine's own node.
+echo 0123456789abcdef0123456789abcdef >"$folder/machine-id-file"
+agent=(run --insecure --cluster local --node-name node-1 --endpoint "$endpoints" --http-listen 127.0.0.1:0 --no-reconcile
+  --deliver-interval 1s --plugin "$bin/quorate" --node-file "$folder/node.json" --state-dir "$folder/node-1")
+for flag in cni-bin-dir cni-cache-dir machine-id-file hardware-id-file runtime-socket kubelet-socket; do
+  agent+=("--$flag" "$folder/$flag")
+done
+mkdir "$folder/cni-cache-dir"
+setsid "$bin/quorate-agent" "${agent[@]}" </dev/null >>"$folder/quorate-agent.log" 2>&1 &
+pids+=($!)
+eventually grep -qE '"incarnation": *"[^"]' "$folder/node.json"
+
 cat >"$folder/network.json" <<JSON
 {"cniVersion": "1.0.0", "name": "demo", "type": "bridge", "bridge": "$BRIDGE",
  "ipam": {"type": "quorate", "range": "$RANGE", "nodeFile": "$folder/node.json"}}
@@ -209,7 +214,24 @@ start "$leader"
 eventually answers "$leader"
 table cluster status
 
-step "Delete all three containers"
+step "Delete the disks of all three replicas, and recover. In Kubernetes, the controller does that by itself"
+mkdir "$folder/backups"
+ctl backup rotate "$folder/backups" --settings >/dev/null
+for i in 0 1 2; do kill -KILL "${pids[$i]}"; done
+for i in 0 1 2; do eventually gone "${pids[$i]}" && rm -r "$folder/quorate-$i"; done
+for i in 0 1 2; do start "$i"; done
+for i in 0 1 2; do eventually answers "$i"; done
+echo local/node-1 >"$folder/nodes"
+(cd "$folder" && table recover --backups backups --nodes nodes --yes)
+
+step "The node has reported its containers, so a fourth one gets another address"
+incarnation="$(ctl cluster status -o json | grep -m 1 '"incarnation"' | cut -d '"' -f 4)"
+eventually grep -qF "$incarnation" "$folder/node.json"
+add "${PODS[3]}"
+table address list
+[ "$(ctl address list -o name | sort -u | wc -l)" -eq 4 ] || die "the four containers do not have four addresses"
+
+step "Delete all four containers"
 for name in "${PODS[@]}"; do delete "$name"; done
 table address list
 left="$(ctl address list -o json | grep -cF '"address"' || true)"
@@ -219,11 +241,11 @@ note "no addresses are left"
 if [ -n "$KEEP" ]; then
   step "The cluster keeps running"
   cat >"$folder/stop" <<SH
-# Finds all replicas with this folder on their command line, including those that were started by hand.
+# Finds the agent and all replicas with this folder on their command line, including those that were started by hand.
 ours() {
   for file in /proc/[0-9]*/cmdline; do
     case "\$({ tr '\\0' ' ' <"\$file"; } 2>/dev/null)" in
-      *quorate-server*"$folder"*) basename "\${file%/cmdline}" ;;
+      *quorate-server*"$folder"* | *quorate-agent*"$folder"*) basename "\${file%/cmdline}" ;;
     esac
   done
 }
@@ -240,5 +262,5 @@ stop it:      sh $folder/stop
 TEXT
 else
   step "Stop"
-  note "removing replicas, bridge, namespaces and $folder"
+  note "removing replicas, agent, bridge, namespaces and $folder"
 fi
