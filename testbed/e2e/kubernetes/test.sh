@@ -49,7 +49,7 @@ finish() {
 not_run=''
 case $* in
   '')
-    set -- install life reinstall backups enrolment controller dra clusters host-network wrong-image-{helm,kustomize}
+    set -- install life reinstall backups enrolment controller healing healing-{empty-dir,one-replica} dra clusters host-network wrong-image-{helm,kustomize}
     if "$ROOT/scripts/released.sh" >/dev/null; then set -- "$@" adoption shared-certificate upgrade; else not_run="adoption, shared-certificate and upgrade"; fi
     ;;
   --quick) set -- install ;;
@@ -74,7 +74,8 @@ ln -s "$ROOT" "$WORK/quorate"
 for scenario; do
   echo "$scenario"
   started=$EPOCHSECONDS
-  cluster up
+  # A scenario can ask for fewer nodes with a line such as `# nodes: 1`.
+  cluster up "$(sed -n 's/^# nodes: //p' "$HERE/scenarios/$scenario.sh")"
   cluster import "$DIST"/*.oci.tar
   in_cluster 1200 "scenarios/$scenario.sh"
   clusters_down

@@ -1,0 +1,100 @@
+# shellcheck shell=bash
+# What the scenarios of healing share: settings of each kind, pods that come and go, and the checks after a loss.
+# shellcheck source=testbed/e2e/kubernetes/steps.sh
+. "$ROOT/testbed/e2e/kubernetes/steps.sh"
+
+SERVERS=(--selector app.kubernetes.io/component=server)
+losses=0
+
+create_settings() {
+  quoratectl pool create rails --cidr 10.50.0.0/16 --per-node 24
+  POOL=rails plugin 1 ADD rail
+  POOL=rails plugin 1 DEL rail
+  quoratectl certs revoke admin/mallory
+  # Quorate knows the pods of a StatefulSet by their names.
+  start_pod db-0 1
+  address_of db-0 >address-of-db
+  kubectl delete pod db-0 --timeout 60s
+}
+
+print_settings() {
+  local list
+  for list in 'pool list' 'pool subnets' 'certs revoked'; do
+    # shellcheck disable=SC2086
+    quoratectl --timeout 30s $list -o name
+  done
+  ask '.reservations[] | select(.note == "printer") | .first' reservation list
+}
+
+# Prints the network namespace and the address of the real interface of each pod.
+interfaces() {
+  local n
+  for n in $(seq "$(<nodes)"); do
+    # A node can be off. If a namespace ends meanwhile, `ip -all netns exec` would show the remaining ones twice.
+    cluster node . "$n" find /run/netns -type f -printf '\n%f ' -exec nsenter --net={} ip -4 -o address show dev eth1 ';' 2>/dev/null || true
+  done | awk '$4 == "inet" { print $1, $5 }'
+}
+
+duplicates() { interfaces | sort -k 2 | uniq -D -f 1; }
+
+# Starts and ends pods on node 1, and looks for duplicates after each start, until the file `stop` exists.
+churn() {
+  local n
+  for ((n = 0; ; n++)); do
+    [[ ! -e stop ]] || return 0
+    create_pod "churn$n" 1
+    kubectl wait --for condition=Ready --timeout 15s "pod/churn$n" || true
+    duplicates >>found
+    ((n < 2)) || kubectl delete pod "churn$((n - 2))" --timeout 60s
+  done
+}
+
+start_churn() {
+  churn &>logs/churn.log 3>&- &
+  churning=$!
+  trap 'touch stop' EXIT
+}
+
+# end_churn POD...: at the end, Quorate must have exactly these pods.
+end_churn() {
+  touch stop
+  wait "$churning"
+  prints '' cat found
+  kubectl get pods -o name | grep /churn | xargs kubectl delete --timeout 90s
+  within 60 check_addresses "$@"
+}
+
+# heals COMMAND...: after the loss that this command causes, a new pod has an address within 90 s, and the settings are as before.
+heals() {
+  local before cluster began
+  losses=$((losses + 1))
+  quoratectl --timeout 30s reservation create "10.20.0.$((240 + losses))" --note printer
+  # This is the age that the kept settings may have.
+  sleep 10
+  before=$(print_settings)
+  cluster=$(ask .clusterId cluster status)
+  "$@"
+  began=$SECONDS
+  start_pod db-0 1
+  step "a new pod has its address after $((SECONDS - began)) s"
+  prints "$(<address-of-db)" address_of db-0
+  prints "$before" print_settings
+  has_changed "$cluster" ask .clusterId cluster status
+  interfaces | grep "^cni-.* $(<address-of-db)/"
+  prints '' duplicates
+  kubectl delete pod db-0 --timeout 60s
+}
+
+# lose_pods N...: deletes the pods of these replicas.
+lose_pods() { k delete pods "${@/#/quorate-}" --grace-period 1 --timeout 60s; }
+
+# The same with their volumes.
+lose_volumes() {
+  k delete pvc "${@/#/data-quorate-}" --wait=false
+  lose_pods "$@"
+}
+
+stop_replicas() {
+  k scale statefulset quorate --replicas 0
+  k delete pods "${SERVERS[@]}" --grace-period 1 --timeout 90s
+}
