@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use quorate_bugs::planted;
 use quorate_proto::v1::{
-    BackupHead, FinishHealingRequest, Node, NodeCondition, NodeInfo, NodeList,
-    SkipSilentNodeRequest,
+    BackupHead, CertificateKind, FinishHealingRequest, ListedNode, Node, NodeCondition, NodeInfo,
+    NodeList, ReportStanding, SkipSilentNodeRequest,
 };
 
 use crate::look::{Look, Obstacle, Step};
-use crate::nodes::{Reports, expected_nodes, key};
+use crate::nodes::{Reports, by_name, expected_nodes, key};
 
 /// How long the controller waits.
 #[derive(Clone, Copy, Debug)]
@@ -145,9 +145,10 @@ impl Healer {
         let listed = BTreeMap::from_iter(lists.iter().flat_map(|list| {
             list.nodes.iter().map(|node| ((list.cluster.as_str(), node.name.as_str()), node))
         }));
+        let known = by_name(known);
         let silent_with = |wanted| {
             let condition = |node| {
-                listed.get(&key(node)).map_or(NodeCondition::AddressesUnknown, |it| it.condition())
+                self.condition(known.get(&key(node)).copied(), listed.get(&key(node)).copied())
             };
             Vec::from_iter(reports.silent.iter().filter(|node| condition(node) == wanted).cloned())
         };
@@ -173,6 +174,17 @@ impl Healer {
             skips: skips.collect(),
             finish: FinishHealingRequest { incarnation: incarnation.clone(), nodes: reports.all() },
         })
+    }
+
+    /// How a silent node counts. It is no use to wait for one that is revoked, or retired and gone.
+    fn condition(&self, known: Option<&NodeInfo>, listed: Option<&ListedNode>) -> NodeCondition {
+        let is_revoked = known.is_some_and(|it| it.certificate() == CertificateKind::Revoked);
+        let is_retired = known.is_some_and(|it| it.standing() == ReportStanding::Over);
+        match listed.map(ListedNode::condition) {
+            None if is_retired => NodeCondition::AddressesKnown,
+            _ if is_revoked && self.patience.for_unknown.is_some() => NodeCondition::AddressesKnown,
+            condition => condition.unwrap_or(NodeCondition::AddressesUnknown),
+        }
     }
 }
 

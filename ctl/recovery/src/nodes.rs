@@ -55,11 +55,14 @@ pub(crate) fn key(node: &Node) -> (&str, &str) {
     (&node.cluster, &node.name)
 }
 
+pub(crate) fn by_name(known: &[NodeInfo]) -> BTreeMap<(&str, &str), &NodeInfo> {
+    known.iter().filter_map(|info| Some((key(info.node.as_ref()?), info))).collect()
+}
+
 /// The nodes of these lists from which a report can be expected. A revoked node cannot call. A retired one is dead, unless Kubernetes
 /// says otherwise: a new machine may have its name.
 pub fn expected_nodes(known: &[NodeInfo], lists: &[NodeList]) -> Vec<Node> {
-    let known =
-        BTreeMap::from_iter(known.iter().filter_map(|info| Some((key(info.node.as_ref()?), info))));
+    let known = by_name(known);
     let mut expected = Vec::new();
     for (list, node) in
         lists.iter().flat_map(|list| list.nodes.iter().map(move |node| (list, node)))

@@ -149,3 +149,22 @@ fn its_own_list_is_needed_and_each_leader_gets_the_time_to_hear_the_others() {
     healer.next_step(&elected, Some(&settings(9)), at(100));
     assert_eq!([119, 120].map(|it| ending(&healer, &west, None, it).is_ok()), [false, true]);
 }
+
+#[test]
+fn a_node_that_cannot_report_is_skipped_without_the_long_wait() {
+    let last_of_its_cluster = info(node("west", "b"), ReportStanding::Over);
+    let revoked = NodeInfo {
+        certificate: CertificateKind::Revoked.into(),
+        ..info(node("east", "b"), ReportStanding::Silent)
+    };
+    let mut healer = waiting();
+    for (other, condition) in
+        [(&last_of_its_cluster, None), (&revoked, None), (&revoked, Some(Ready))]
+    {
+        assert_eq!(ending(&healer, other, condition, 19), Err(Awaited::Calls));
+        assert_eq!(ending(&healer, other, condition, 20).map(|it| it.skips.len()), Ok(1));
+    }
+    healer.patience.for_unknown = None;
+    assert!(ending(&healer, &last_of_its_cluster, None, 20).is_ok());
+    assert!(ending(&healer, &revoked, None, 999).is_err(), "its pods may still run");
+}
