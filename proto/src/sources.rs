@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::v1::{BackupHead, Basis, Point};
+use crate::v1::{BackupHead, BackupSettingsRequest, Basis, Point, Seen};
 
 /// Most backups from which a cluster is formed: one for the settings, and one for the allocations.
 pub const MAX_BACKUPS: usize = 2;
@@ -19,6 +19,8 @@ pub fn basis_of(head: &BackupHead) -> Basis {
             incarnation: head.incarnation.clone(),
             revision: head.revision,
             term: head.term,
+            clock_ns: head.clock_ns,
+            is_settings_backup: head.settings.is_some(),
         });
         match head.settings {
             Some(_) => {
@@ -63,7 +65,28 @@ fn is_later(one: &Option<Point>, other: &Option<Point>) -> bool {
     let by_term =
         if one.term > 0 && other.term > 0 { one.term.cmp(&other.term) } else { Ordering::Equal };
     let place = |point: &Point| point.revision.map(|it| (it.index, it.position));
-    by_term.then(place(one).cmp(&place(other))).is_gt()
+    let by_revision = place(one).cmp(&place(other));
+    // Within one history, revision and time rise together. Otherwise old disks have run on for a moment, or a replaced leader
+    // has. A settings backup is then from the history that the operator knows.
+    let is_one_history = one.clock_ns == 0
+        || other.clock_ns == 0
+        || [Ordering::Equal, by_revision].contains(&one.clock_ns.cmp(&other.clock_ns));
+    let by_kind = if is_one_history {
+        Ordering::Equal
+    } else {
+        one.is_settings_backup.cmp(&other.is_settings_backup)
+    };
+    by_term.then(by_kind).then(by_revision).is_gt()
+}
+
+/// Asks for the settings if they have changed since that backup. It also shows a cluster that it has gone back in time.
+pub fn request_after(head: &BackupHead) -> BackupSettingsRequest {
+    BackupSettingsRequest {
+        known_fingerprint: head.settings.clone().unwrap_or_default().fingerprint,
+        seen: Some(Seen { incarnation: head.incarnation.clone(), revision: head.revision }),
+        seen_clock_ns: head.clock_ns,
+        max_waiting: None,
+    }
 }
 
 #[cfg(test)]
@@ -98,6 +121,23 @@ mod tests {
         assert_eq!(chosen(&[whole("9-a", 400), whole("10-a", 150)]), (Some(1), Some(1)));
         assert_eq!(chosen(&[whole("abc", 400), whole("10-abc", 150)]), (Some(1), Some(1)));
         assert_eq!(chosen(&[whole("abc", 1), whole("def", 150)]), (Some(0), Some(0)));
+    }
+
+    #[test]
+    fn a_settings_backup_wins_over_old_disks_unless_these_have_passed_its_revision_and_its_time() {
+        let backup = BackupHead { clock_ns: 500, ..settings("9-a", 50) };
+        for (index, clock_ns, backup_wins) in [
+            (60, 400, true),
+            (50, 400, true),
+            (40, 600, true),
+            (60, 500, false),
+            (60, 600, false),
+            (60, 0, false),
+        ] {
+            let disks = BackupHead { clock_ns, ..whole("9-a", index) };
+            assert_eq!(improves(&backup, &basis_of(&disks)), backup_wins, "{index}, {clock_ns}");
+            assert_eq!(chosen(&[backup.clone(), disks]).0 == Some(0), backup_wins);
+        }
     }
 
     #[test]

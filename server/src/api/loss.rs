@@ -27,11 +27,38 @@ pub(super) async fn check_caller<RT: Runtime>(
     let seen =
         seen.as_ref().map_or(("", None), |it| (&it.incarnation, parse::revision(&it.revision)));
     let known = [(pinned.as_str(), Revision::default()), (seen.0, seen.1.unwrap_or_default())];
+    let is_behind = |cluster: &Cluster| {
+        known.into_iter().any(|one| incarnation::is_later(one, cluster, RT::wall_ms()))
+    };
+    recover_if(edge, call, known.map(|(it, _)| it), is_behind).await
+}
+
+/// Begins a recovery if the caller has settings of a later revision or cluster time. Old disks can pass the revision within a
+/// second, but reach the time only after they have run for as long as the time that they lack.
+pub(super) async fn check_kept_settings<RT: Runtime>(
+    edge: &Edge<RT>,
+    call: Call<'_, RT>,
+    request: &v1::BackupSettingsRequest,
+) -> Result<(), Status> {
+    let Some(seen) = &request.seen else { return Ok(()) };
+    let revision = parse::revision(&seen.revision).unwrap_or_default();
+    let is_behind = |cluster: &Cluster| {
+        incarnation::is_later((&seen.incarnation, revision), cluster, RT::wall_ms())
+            || seen.incarnation == cluster.incarnation && request.seen_clock_ns > cluster.clock.0
+    };
+    recover_if(edge, call, [&seen.incarnation, ""], is_behind).await
+}
+
+async fn recover_if<RT: Runtime>(
+    edge: &Edge<RT>,
+    call: Call<'_, RT>,
+    known: [&str; 2],
+    is_behind: impl Fn(&Cluster) -> bool,
+) -> Result<(), Status> {
     let behind = || {
-        edge.replica.machine.read(|state| {
-            let is_later = |one| incarnation::is_later(one, state.cluster(), RT::wall_ms());
-            known.into_iter().any(is_later).then(|| state.cluster().clone())
-        })
+        edge.replica
+            .machine
+            .read(|state| is_behind(state.cluster()).then(|| state.cluster().clone()))
     };
     if behind().is_none() {
         return Ok(());
@@ -40,7 +67,7 @@ pub(super) async fn check_caller<RT: Runtime>(
     Box::pin(edge.linearize(call)).await?;
     let Some(cluster) = behind() else { return Ok(()) };
     let proof = "a caller has had an answer from a later time";
-    Box::pin(begin_recovery(edge, call, cluster, known.map(|(it, _)| it), proof)).await
+    Box::pin(begin_recovery(edge, call, cluster, known, proof)).await
 }
 
 /// Begins a recovery if the state has neither an allocation that a node reports, nor its end. That is still seen after the log has

@@ -8,7 +8,7 @@ use quorate_proto::limits::{MAX_EPOCH, MAX_NAME_BYTES, MAX_SPACE_BYTES, MAX_TEXT
 use quorate_proto::space::DEFAULT_SPACE;
 use quorate_proto::v1;
 use quorate_state::record::{Basis, Point};
-use quorate_state::types::{AttachmentKey, NodeKey, Revision, Stamp};
+use quorate_state::types::{AttachmentKey, ClusterTime, NodeKey, Revision, Stamp};
 
 /// A malformed field of a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -195,6 +195,8 @@ pub fn basis(basis: v1::Basis) -> Basis {
     let point = |it: v1::Point| Point {
         revision: revision(&it.revision).unwrap_or_default(),
         incarnation: it.incarnation,
+        clock: ClusterTime(it.clock_ns),
+        is_settings_backup: it.is_settings_backup,
     };
     Basis {
         settings: basis.settings.map(point),

@@ -267,6 +267,8 @@ pub fn basis(basis: &Basis) -> v1::Basis {
         incarnation: it.incarnation.clone(),
         revision: Some(revision(it.revision)),
         term: 0,
+        clock_ns: it.clock.0,
+        is_settings_backup: it.is_settings_backup,
     };
     v1::Basis {
         settings: basis.settings.as_ref().map(point),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_ctl_recovery::{Backup, Look, Replicas, Step, take};
 use quorate_proto::backup::{self, Reader};
+use quorate_proto::sources;
 use quorate_proto::v1::recovery_client::RecoveryClient;
 use quorate_proto::v1::{self, BackupHead};
 use quorate_server::raft::transport::peers::Wire;
@@ -102,16 +103,7 @@ impl Caller<'_> {
 
     /// A backup of the settings, if a replica can make one now, and they differ from those of the `last` one.
     pub(super) async fn back_up_settings(&self, last: Option<&BackupHead>) -> Option<BackupFile> {
-        let request = v1::BackupSettingsRequest {
-            known_fingerprint: last
-                .and_then(|it| it.settings.clone())
-                .unwrap_or_default()
-                .fingerprint,
-            seen: last
-                .map(|it| v1::Seen { incarnation: it.incarnation.clone(), revision: it.revision }),
-            max_waiting: None,
-        };
-        let request = timed(request, PATIENCE);
+        let request = timed(last.map(sources::request_after).unwrap_or_default(), PATIENCE);
         BackupFile::receive(
             self.client(self.cluster.any_seat()).backup_settings(request).await.ok()?.into_inner(),
         )

@@ -10,7 +10,7 @@ use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_recovery::Backup as _;
 use quorate_proto::v1::backup_part::Part;
-use quorate_proto::{backup, v1};
+use quorate_proto::{backup, sources, v1};
 use tokio::time::{sleep, timeout};
 
 use super::Controller;
@@ -95,12 +95,10 @@ fn left_out(backup: &SettingsBackup) -> u64 {
 /// Asks for settings that are newer than the stored ones. Their limit stays until there is clearly room again.
 fn request_after(stored: &SettingsBackup, capacity: usize) -> v1::BackupSettingsRequest {
     let head = stored.head();
-    let v1::SettingsHead { fingerprint, waiting, left_out } =
-        head.settings.clone().unwrap_or_default();
+    let v1::SettingsHead { waiting, left_out, .. } = head.settings.clone().unwrap_or_default();
     v1::BackupSettingsRequest {
-        known_fingerprint: fingerprint,
-        seen: Some(v1::Seen { incarnation: head.incarnation.clone(), revision: head.revision }),
         max_waiting: (left_out > 0 && stored.compressed().len() > capacity / 3).then_some(waiting),
+        ..sources::request_after(head)
     }
 }
 

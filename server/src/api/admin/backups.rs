@@ -61,8 +61,7 @@ impl Handler for v1::BackupSettingsRequest {
     async fn handle<RT: Runtime>(self, edge: &Edge<RT>, call: Call<'_, RT>) -> Answer<Self> {
         // The role `backup` only reads, so it must not begin a recovery.
         if call.caller.is_none_or(|it| it.identity.role() != Role::Backup) {
-            let caller = v1::Caller { seen: self.seen.clone(), ..v1::Caller::default() };
-            loss::check_caller(edge, call, Some(&caller)).await?;
+            loss::check_kept_settings(edge, call, &self).await?;
         }
         let (machine, replaced) =
             (edge.replica.machine.clone(), edge.replica.disk.identity().replaced);

@@ -97,6 +97,7 @@ pub(crate) fn of_cluster(cluster: &Cluster) -> u128 {
         for point in [settings, addresses] {
             bytes.option(point.as_ref(), |bytes, point| {
                 bytes.text(&point.incarnation).revision(point.revision);
+                bytes.number(point.clock.0).flag(point.is_settings_backup);
             });
         }
     }

@@ -93,6 +93,10 @@ pub struct Point {
     pub incarnation: String,
     /// Its revision.
     pub revision: Revision,
+    /// Its cluster time; 0 if that is unknown.
+    pub clock: ClusterTime,
+    /// A settings backup was made at this point.
+    pub is_settings_backup: bool,
 }
 
 /// A pool.

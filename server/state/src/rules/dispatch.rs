@@ -7,7 +7,7 @@ use crate::index::stored::{Changes, Record, Write};
 use crate::model::command::{At, Command};
 use crate::model::outcome::{Done, Outcome, Refusal};
 use crate::model::record::Key;
-use crate::model::types::Revision;
+use crate::model::types::{ClusterTime, Revision};
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 
@@ -18,8 +18,9 @@ impl Apply<'_> {
         at: At,
         actor: &str,
     ) -> (Outcome, Changes) {
+        let previous = (state.cluster.revision, state.cluster.clock);
         state.cluster.clock = state.cluster.clock.max(at.clock);
-        let previous = std::mem::replace(&mut state.cluster.revision, at.revision);
+        state.cluster.revision = at.revision;
         let mut apply = Apply::new(state, at, actor);
         apply.fold_due_fences();
         apply.end_due_cool_downs();
@@ -33,8 +34,8 @@ impl Apply<'_> {
         (outcome, apply.finish())
     }
 
-    /// `previous` is the revision of the command before this one.
-    fn command(&mut self, command: &Command, previous: Revision) -> Outcome {
+    /// `previous` are the revision and the time of the command before this one.
+    fn command(&mut self, command: &Command, previous: (Revision, ClusterTime)) -> Outcome {
         match command {
             Command::Note => Ok(Done::Noted),
             Command::CloseRecovery(incarnation) => self.close_recovery(incarnation),

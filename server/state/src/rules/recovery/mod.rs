@@ -28,7 +28,7 @@ use crate::index::stored::Write;
 use crate::model::access::AccessRefusal;
 use crate::model::outcome::{Done, Outcome, Refusal, names};
 use crate::model::record::{Basis, Node, Point};
-use crate::model::types::{NodeKey, Revision};
+use crate::model::types::{ClusterTime, NodeKey, Revision};
 use crate::model::version::Rule;
 use crate::rules::apply::Apply;
 use crate::rules::recovery::status::ReportStatus;
@@ -40,7 +40,7 @@ impl Apply<'_> {
         &mut self,
         of: &str,
         incarnation: &str,
-        previous: Revision,
+        previous: (Revision, ClusterTime),
     ) -> Done {
         if self.state.cluster.incarnation == of {
             let cluster_id = self.state.cluster.cluster_id.clone();
@@ -145,21 +145,26 @@ impl State {
     /// Starts a recovery under a new cluster id or incarnation. The state may lack decisions that
     /// were made after it was stored.
     pub fn start_recovery(&mut self, cluster_id: &str, incarnation: &str) {
-        self.note_basis(self.cluster.revision);
+        self.note_basis((self.cluster.revision, self.cluster.clock));
         self.cluster.is_closed = false;
         self.cluster.cluster_id = cluster_id.to_owned();
         self.cluster.incarnation = incarnation.to_owned();
         self.cluster.recovering = Some(self.cluster.revision);
     }
 
-    /// Before a recovery begins: notes that the state has the data of this revision.
-    fn note_basis(&mut self, revision: Revision) {
+    /// Before a recovery begins: notes that the state has the data of this revision and time.
+    fn note_basis(&mut self, (revision, clock): (Revision, ClusterTime)) {
         let cluster = &mut self.cluster;
         if cluster.recovering.is_none()
             && cluster.basis.is_none()
             && cluster.version >= Rule::KnowsBasis.since()
         {
-            let here = Some(Point { incarnation: cluster.incarnation.clone(), revision });
+            let here = Some(Point {
+                incarnation: cluster.incarnation.clone(),
+                revision,
+                clock,
+                is_settings_backup: false,
+            });
             cluster.basis = Some(Arc::new(Basis {
                 settings: here.clone(),
                 addresses: here,
