@@ -112,7 +112,7 @@ pub struct Settings {
     pub pool_controller: String,
 
     /// The Kubernetes cluster whose controller may recover the cluster after a loss of its disks. That makes it as strong as an
-    /// admin. Empty for none.
+    /// admin. It must also be the --pool-controller, which may read the settings. Empty for none.
     #[arg(long, env = "QUORATE_HEALING_CONTROLLER", value_name = "CLUSTER", default_value = "")]
     pub healing_controller: String,
 

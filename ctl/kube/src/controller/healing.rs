@@ -8,8 +8,10 @@ use kube::runtime::events::EventType;
 use quorate_client::Reason;
 use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::replicas::{look, names};
-use quorate_ctl_core::{parse, query};
-use quorate_ctl_recovery::{Awaited, Backup, Ending, Healer, Obstacle, Patience, Step, take};
+use quorate_ctl_core::{parse, query, time};
+use quorate_ctl_recovery::{
+    Awaited, Backup, Ending, Healer, Obstacle, Patience, Reports, Step, take,
+};
 use tokio::time::{Instant, sleep};
 
 use super::Controller;
@@ -137,17 +139,22 @@ impl Task<'_> {
 
     async fn end(&self, Ending { skips, finish }: Ending) -> Result<()> {
         let Controller { session, health, .. } = self.controller;
-        let skipped = Vec::from_iter(skips.iter().filter_map(|it| it.node.clone()));
+
         for skip in skips {
             let answer = session.client.skip_silent_node(skip, session.budget()).await;
             answer.map_err(Error::call("a silent node was not skipped"))?;
         }
+        let skipped = Reports::of(&query::node_infos(session).await?, &[]).skipped;
+        let survived = time::rfc3339(query::first_node(session, "").await?.survived_wall_ms);
         let answer = session.client.finish_healing(finish, session.budget()).await;
         answer.map_err(Error::call("the recovery was not finished"))?;
         health.count("healed");
         let mut note =
             "the cluster has recovered from a loss of its data, and assigns addresses again"
                 .to_owned();
+        if let Some(time) = survived {
+            note += &format!(". If you changed settings after {time}, do that again");
+        }
         if !skipped.is_empty() {
             note +=
                 &format!(". It has gone on without {}: see `quoratectl doctor`", names(&skipped));

@@ -165,7 +165,7 @@ pub(super) fn verified(path: &Path, name: &Path) -> Result<Backup> {
 /// A missing folder is not created: it may be a mount that is missing.
 pub(super) fn check_folder(path: &Path) -> Result<()> {
     if path.try_exists().is_ok_and(|exists| !exists) {
-        let why = "no such folder: create it, or mount its volume";
+        let why = "no such folder: check its name, and that it was created or mounted";
         return Err(failed(path)(io::Error::new(io::ErrorKind::NotFound, why)));
     }
     Ok(())

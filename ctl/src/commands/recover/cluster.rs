@@ -62,6 +62,12 @@ impl<'a> Replacement<'a> {
                 }
                 step if self.may_lack.is_none() => {
                     plan::show(&look, &step, self.backups);
+                    if step == Step::AwaitReports
+                        && self.would_lose_backup(&look)
+                        && !self.arguments.without_backup
+                    {
+                        return Err(RecoverError::NotLoadable.into());
+                    }
                     if self.arguments.dry_run {
                         return Ok(Found::OnlyLooked);
                     }
@@ -96,6 +102,15 @@ impl<'a> Replacement<'a> {
     fn next_step(&self, look: &Look) -> Step {
         let heads = Vec::from_iter(self.backups.iter().map(LocalBackup::head));
         look.next_step(&heads, &self.may_lack.clone().unwrap_or_else(|| look.silent()))
+    }
+
+    /// Whether the recovery began with data from before `cluster upgrade`, and a backup is from after it.
+    fn would_lose_backup(&self, look: &Look) -> bool {
+        let state = look.leader().and_then(|leader| leader.state.as_ref());
+        state.filter(|state| state.basis.is_none()).is_some_and(|state| {
+            let mut heads = self.backups.iter().map(LocalBackup::head);
+            heads.any(|head| head.settings.is_some() || head.version > state.version)
+        })
     }
 
     fn confirm(&mut self, look: &Look) -> Result<()> {

@@ -42,7 +42,7 @@ pub(crate) struct Recover {
     /// A folder or s3://BUCKET/PREFIX of backup rotate, or a backup file. May be repeated
     #[arg(long, value_name = "PLACE", value_parser = Place::parse)]
     backups: Vec<Place>,
-    /// With --yes: go on even if there is neither a backup nor a replica with data
+    /// Go on even if no backup can be loaded, so that settings may be lost
     #[arg(long, conflicts_with = "backups")]
     without_backup: bool,
     /// File with all nodes, one CLUSTER/NODE on each line. May be repeated
@@ -77,6 +77,11 @@ enum RecoverError {
          --backups, or add --without-backup"
     )]
     NoSource,
+    #[error(
+        "the backup is newer than the replicas' data, which is from before `quoratectl cluster upgrade`. To load it, start \
+         all replicas with empty data folders, and run this command again. To lose its settings instead, give --without-backup"
+    )]
+    NotLoadable,
     #[error(
         "the replicas keep changing, so no cluster was formed. Check their logs, and run this command again"
     )]

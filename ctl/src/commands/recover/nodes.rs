@@ -77,7 +77,7 @@ pub(super) async fn finish(
     let losses = Losses::read(session).await?;
     if asks && (nodes.may_lack_some() || !knowledge.has_current_settings || losses.need_attention())
     {
-        let others = questions::before_finishing(&losses)?;
+        let others = questions::before_finishing(&losses, &reports.all())?;
         if others.iter().any(|node| !reports.all().contains(node)) {
             // With the known ones, since a list counts as complete.
             knowledge.listed = [reports.all(), others].concat();
@@ -152,6 +152,10 @@ async fn wait(replacement: &Replacement<'_>, knowledge: &Knowledge) -> Result<Op
         let mut line = progress(&reports);
         if reports.silent.is_empty() && nodes.may_lack_some() {
             line += ", waiting briefly for unknown ones";
+        }
+        if !reports.silent.is_empty() && began.elapsed() >= arguments.agents_call_within {
+            let limit = arguments.wait.as_secs();
+            line += &format!(". Check the agents there. The wait ends after {limit} s in all");
         }
         if line != shown {
             say("Nodes", &line);

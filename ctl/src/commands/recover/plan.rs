@@ -16,11 +16,11 @@ pub(super) fn show(look: &Look, step: &Step, backups: &[LocalBackup]) {
             let knows_age =
                 look.leader().and_then(|it| it.state.as_ref()).is_some_and(|it| it.basis.is_some());
             let why = if knows_age {
-                "it is not newer"
+                "none is newer"
             } else {
                 "this recovery began below cluster version 4"
             };
-            say("", &format!("The backup is not loaded, because {why}."));
+            say("", &format!("No backup is loaded now, because {why}."));
         }
         return;
     }
@@ -57,7 +57,10 @@ fn show_replicas(look: &Look) {
     if let Some(node) = look.answers().iter().find_map(|it| it.caller.as_ref()) {
         say(
             "",
-            &format!("nodes with running pods, such as {}", full_name(&node.cluster, &node.name)),
+            &format!(
+                "Pods are running: {} has asked for the cluster.",
+                full_name(&node.cluster, &node.name)
+            ),
         );
     }
 }
@@ -73,7 +76,7 @@ fn show_sources(look: &Look, backups: &[LocalBackup]) {
     let Some(settings) = settings else {
         say(
             "",
-            "There is no backup, so pools, reservations and revocations are lost. If you have one, give --backups.",
+            "No backup was given, so pools, reservations and revocations are lost. If you have one, give --backups.",
         );
         return;
     };

@@ -49,15 +49,17 @@ pub(super) fn about_silent(arguments: &Recover, silent: &[v1::Node]) -> Result<O
 }
 
 /// The last question, before new pods get addresses. Returns the nodes that the operator adds.
-pub(super) fn before_finishing(losses: &Losses) -> Result<Vec<v1::Node>> {
-    say(
-        "To do",
-        "now, in another terminal, since new pods can get an address whose reservation is missing:",
-    );
+pub(super) fn before_finishing(losses: &Losses, known: &[v1::Node]) -> Result<Vec<v1::Node>> {
+    say("To do", "before you finish, in another terminal. New pods wait until you finish:");
     losses.to_do().iter().for_each(|task| say("", &format!("- {task}")));
+    say("Check", &format!("that these are all nodes with pods: {}.", names(known)));
+    say(
+        "",
+        "If one is missing, even one that is off, new pods will get the addresses of its pods.",
+    );
     loop {
         let answer = confirm::question(
-            "Name any other node that may run pods, as CLUSTER/NODE, or press Enter to finish: ",
+            "Name the missing nodes, as CLUSTER/NODE, or press Enter to finish: ",
         )?;
         let words = answer.split([' ', ',']).filter(|word| !word.is_empty());
         match words

@@ -73,7 +73,8 @@ impl Losses {
         if !self.lost_pools.is_empty() {
             let pools = escape(&some_of(&self.lost_pools));
             all.push(format!(
-                "Create these pools again. Their networks get no address until then: {pools}."
+                "Create these pools (SPACE:NAME) again, since their networks get no address until then: {pools}. \
+                 A pool with subnets is not named here. `quoratectl address list` shows the addresses in use."
             ));
         }
         if self.has_takeovers {
@@ -141,7 +142,7 @@ impl View for Outcome {
             Done::DryRun => "this was a dry run: nothing was changed".to_owned(),
             Done::Recovered => {
                 format!(
-                    "the cluster assigns new addresses again\n\nLeft to do:\n- {}",
+                    "the cluster assigns new addresses again\n\nLeft to do, unless you have done it:\n- {}",
                     self.left_to_do().join("\n- ")
                 )
             }

@@ -131,6 +131,7 @@ async fn two_controllers_heal_lost_and_old_disks() -> Result<()> {
     site.until_event("quorate Warning Healing: the replicas have lost data: forming a new cluster")
         .await?;
     site.until_event("quorate Warning Healed").await?;
+    site.until_event("If you changed settings after 20").await?;
     site.until_ctl("audit -o csv", "FinishHealing").await
 }
 

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_client::Reason;
-use quorate_proto::v1;
+use quorate_proto::{sources, v1};
 use quorate_testbed::allocated;
+use quorate_testbed::binaries::Release;
 use quorate_testbed::cluster::{Cluster, Config, PATIENCE};
 use quorate_testbed::console::Console;
 use quorate_testbed::wait::{until, until_contains};
@@ -178,6 +180,68 @@ async fn newer_settings_are_loaded_over_old_volumes_by_two_callers_at_once() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn newer_settings_are_loaded_over_an_old_volume_whose_log_has_passed_them() -> Result<()> {
+    let cluster = &mut Cluster::single().await?;
+    let head = async |cluster: &Cluster| inspect(cluster, 0).await?.state.context("no state");
+    cluster.kill(0)?;
+    let copy = cluster.copy_disk(0, "copy")?;
+    // The old volume runs first, so that the lost time can be made longer on any machine.
+    cluster.restart_all().await?;
+    for number in 0..12 {
+        cluster.create_pool(&format!("p{number}"), &format!("10.9.{number}.0/24")).await?;
+    }
+    let old_head = head(cluster).await?;
+    cluster.kill(0)?;
+    let old = cluster.copy_disk(0, "old")?;
+
+    cluster.restore_disk(0, &copy)?;
+    cluster.restart_all().await?;
+    pool(cluster).await?;
+    cluster.create_pool("red", "10.22.0.0/24").await?;
+    tokio::time::sleep(Duration::from_nanos(old_head.clock_ns)).await;
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+    let kept = head(cluster).await?;
+    back_up(cluster, "--settings")?;
+    let index = |head: &v1::BackupHead| head.revision.map(|it| it.index);
+    ensure!(index(&head(cluster).await?) < index(&old_head));
+
+    cluster.restore_disk(0, &old)?;
+    cluster.restart_all().await?;
+    let answer = cluster.client().backup_settings(sources::request_after(&kept), PATIENCE).await;
+    ensure!(answer.err().and_then(|it| it.reason) == Some(Reason::Recovering));
+    recover(cluster, &["a"], "--backups kept --wait 1s --skip-silent")?;
+    ensure!(cluster.ctl_line("pool list")?.contains("green"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released binaries"]
+async fn a_volume_from_before_the_upgrade_has_to_be_emptied_for_newer_settings() -> Result<()> {
+    let config = Config { replicas: 1, ..Config::default() };
+    let cluster = &mut Cluster::of_release(Release::V0_3, config).await?;
+    cluster.kill(0)?;
+    let old = cluster.copy_disk(0, "old")?;
+    cluster.restart_all().await?;
+    until("the upgrade", PATIENCE, async || cluster.ctl_line("cluster upgrade --yes")).await?;
+    pool(cluster).await?;
+    let worker = Worker::start(cluster, "a", RANGE).await?;
+    let running = [Container::start(&worker, "web")?];
+    cluster.create_pool("green", "10.21.0.0/24").await?;
+    back_up(cluster, "--settings")?;
+    cluster.restore_disk(0, &old)?;
+    cluster.restart_all().await?;
+    until_contains("the cluster is recovering", async || cluster.ctl_line("recovery status"))
+        .await?;
+
+    let refusal = recover(cluster, &["a"], "--backups kept").err().context("settings are lost")?;
+    ensure!(format!("{refusal:#}").contains("with empty data folders"), "{refusal:#}");
+    lose(cluster, &[0]).await?;
+    recover(cluster, &["a"], "--backups kept")?;
+    ensure!(cluster.ctl_line("pool list")?.contains("green"));
+    assert_whole(cluster, &worker, &running).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_call_replaces_a_cluster_that_has_a_majority_of_its_disks() -> Result<()> {
     let mut cluster = Cluster::start(Config::default()).await?;
     pool(&cluster).await?;
@@ -277,6 +341,7 @@ async fn a_person_confirms_and_says_what_became_of_each_silent_node() -> Result<
         "recover\nunknown\nunknown\nlocal/c\nperhaps\nDead\nunknown\nunknown\n\n",
     )?;
     ensure!(printed.contains("unlikely, but possible: local/b, local/c."), "{printed}");
+    ensure!(printed.contains("all nodes with pods: local/a, local/b."), "{printed}");
     ensure!(!printed.contains("takeover") && !printed.contains("virtual machine"), "{printed}");
     ensure!(cluster.ctl_line("address list -o name")?.trim() == "10.20.0.2");
 
