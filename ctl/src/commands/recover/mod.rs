@@ -6,7 +6,8 @@ mod plan;
 mod questions;
 mod view;
 
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -120,7 +121,7 @@ impl Verb for Recover {
             ));
         }
         let listed =
-            self.nodes.iter().map(|file| read_list(file)).collect::<Result<Vec<_>>>()?.concat();
+            self.nodes.iter().map(|file| read_nodes(file)).collect::<Result<Vec<_>>>()?.concat();
         let mut knowledge = Knowledge { listed, ..Knowledge::default() };
         let mut backups = newest::find(&self.backups).await?;
         let session = &connect(options).await?;
@@ -159,6 +160,18 @@ impl Recover {
     fn asks(&self) -> Result<bool> {
         if self.confirmed.yes { Ok(false) } else { confirm::require_terminal().map(|()| true) }
     }
+}
+
+/// An empty list is refused: a command that was to write it has probably failed.
+fn read_nodes(file: &Path) -> Result<Vec<v1::Node>> {
+    let nodes = read_list(file)?;
+    if nodes.is_empty() {
+        return Err(Error::File {
+            path: file.to_owned(),
+            source: io::Error::other("it names no node"),
+        });
+    }
+    Ok(nodes)
 }
 
 /// What was read from Kubernetes. An error counts, unless the operator has given the `flags` that take its place.

@@ -128,6 +128,8 @@ async fn two_replicas_recover_without_a_backup_and_the_third_joins_later() -> Re
     ensure!(refusal(&cluster).contains("do not answer: quorate-0, quorate-2"));
     lose(&mut cluster, &[2]).await?;
     ensure!(refusal(&cluster).contains("--without-backup"));
+    let empty_list = recover(&cluster, &[], "--without-backup").err().context("no list")?;
+    ensure!(format!("{empty_list:#}").contains("it names no node"), "{empty_list:#}");
     ensure!(recover(&cluster, BOTH, "--without-backup")?.contains("Create your pools"));
     cluster.restart(0)?;
     assert_whole(&cluster, &one, &running).await
