@@ -25,9 +25,10 @@ pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
 /// How many addresses a recovery has reserved for an operator, because its state was from before the upgrade. Such a
 /// state takes launcher pods that share an address under different interface names for a duplicate.
 fn false_conflicts(history: &RunHistory) -> u64 {
-    let survivors = || history.survivors.iter().filter(|_| history.was_older);
-    let shared = survivors().flat_map(|(one, addresses)| {
-        let renamed = survivors()
+    let reported =
+        || history.survivors.iter().chain(&history.of_launchers).filter(|_| history.was_older);
+    let shared = reported().flat_map(|(one, addresses)| {
+        let renamed = reported()
             .filter(move |(other, _)| other.ifname != one.ifname && history.may_share(one, other));
         renamed.flat_map(move |(_, theirs)| addresses.intersection(theirs))
     });

@@ -88,6 +88,9 @@ pub(super) struct RunHistory {
     /// Containers that were running when the previous cluster lost all disks, with their addresses. Their nodes
     /// report them to the new cluster.
     pub survivors: BTreeMap<Attachment, BTreeSet<IpAddr>>,
+    /// The addresses that launcher pods had got from the previous cluster, and that nobody had begun to release. A ledger has
+    /// them even if the pod has ended.
+    pub of_launchers: BTreeMap<Attachment, BTreeSet<IpAddr>>,
     /// The addresses that claims had got from the previous cluster. A node reports a claim until it has released it, also
     /// after its pod has ended.
     pub of_claims: BTreeMap<Attachment, BTreeSet<IpAddr>>,

@@ -86,7 +86,10 @@ impl RunHistory {
             identities: self.identities.clone(),
             up: self.up.clone(),
             survivors: self.up.iter().map(|(who, (_, has))| (who.clone(), has.clone())).collect(),
-            of_claims: self.addresses_of_claims(),
+            of_claims: self.addresses_of_all(Attachment::is_claim),
+            of_launchers: self.addresses_of_all(|pod| {
+                self.vm_of(pod).is_some() && !self.releases.contains_key(pod)
+            }),
             users: self.users.clone(),
             were_up: self.were_up.clone(),
             pools: self.pools.clone(),
@@ -101,8 +104,11 @@ impl RunHistory {
         std::mem::replace(self, next)
     }
 
-    fn addresses_of_claims(&self) -> BTreeMap<Attachment, BTreeSet<IpAddr>> {
-        let claims = self.adds.keys().filter(|owner| owner.is_claim());
-        claims.map(|claim| (claim.clone(), self.addresses_given_to(claim))).collect()
+    fn addresses_of_all(
+        &self,
+        counts: impl Fn(&Attachment) -> bool,
+    ) -> BTreeMap<Attachment, BTreeSet<IpAddr>> {
+        let owners = self.adds.keys().filter(|owner| counts(owner));
+        owners.map(|owner| (owner.clone(), self.addresses_given_to(owner))).collect()
     }
 }
