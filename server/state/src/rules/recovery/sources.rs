@@ -54,10 +54,9 @@ impl State {
         for unfinished in &others.unfinished {
             self.repeat_changes_of(unfinished, at);
         }
-        for older in
-            others.addresses.iter().flat_map(|it| it.allocations.iter()).map(Packed::unpack)
-        {
-            if !self.has_seen_end_of(&older) {
+        let Some(source) = others.addresses else { return };
+        for older in source.allocations.iter().map(Packed::unpack) {
+            if !self.has_seen_end_of(&older, source) {
                 Apply::new(self, at, "").add_older(Arc::unwrap_or_clone(older));
             }
         }
@@ -125,16 +124,20 @@ impl State {
         matches!(self.hold(space, address), Some(Hold::Cooling(_) | Hold::Waiting { .. }))
     }
 
-    /// Whether these settings show that an allocation of an older state has ended.
-    fn has_seen_end_of(&self, older: &Allocation) -> bool {
+    /// Whether these settings show that an allocation of the older state `source` has ended.
+    fn has_seen_end_of(&self, older: &Allocation, source: &State) -> bool {
         let node = &older.attachment.node;
         let was_released = |held: &Assigned| {
             let (space, address) = (&held.pool.space, held.address.addr());
+            // A pod can run in the subnet of another node, so only a change of the owner counts.
+            let owns_subnet = |state: &State| {
+                let subnet =
+                    state.subnet_over(space, address).filter(|it| it.spec.key == held.pool);
+                subnet.map(|it| it.spec.placement.nodes.contains(node))
+            };
             self.is_cooling(space, address)
                 || self.pools_of_address(space, address).is_empty()
-                || self
-                    .subnet_over(space, address)
-                    .is_some_and(|it| !it.spec.placement.nodes.contains(node))
+                || (owns_subnet(source), owns_subnet(self)) == (Some(true), Some(false))
         };
         !self.may_hold_any(node)
             || self.check_machine(node, &older.machine_id).is_err()
