@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use quorate_ctl_recovery::{Step, take};
+use quorate_proto::sources::serial;
 use quorate_proto::v1;
 use quorate_proto::v1::ipam_client::IpamClient;
 use quorate_server::codec::view;
@@ -157,7 +158,10 @@ impl Cluster {
         let mut client =
             IpamClient::new(self.net().channel(0, "node", &self.address(self.any_seat())));
         drop(client.ping(timed(request, PATIENCE)).await);
-        self.leader_state().filter(|state| state.is_recovering).map(drop)
+        // A leader that still replays its log can show an earlier recovery.
+        let own =
+            self.replica(self.leader()?)?.machine.read(|state| state.cluster().incarnation.clone());
+        (serial(&own) > serial(&seen.incarnation)).then_some(())
     }
 
     /// The person's last step. `Some` once the cluster assigns addresses.
