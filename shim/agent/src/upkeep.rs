@@ -85,12 +85,14 @@ fn check_plugin(agent: &Agent, plugin: &mut Plugin) {
 }
 
 pub(crate) fn check_node_file(agent: &Agent) {
+    // Even without a node file: the disk can be copied while the node waits for its certificate.
+    let machine_id = agent.node_file_writer().machine_id();
+    if let Err(error) = hardware::record(&agent.dir, &machine_id) {
+        tracing::debug!(%error, "cannot record the hardware of this machine");
+    }
     let kept = agent.node_file_writer().refresh();
     let state = match kept {
         Ok(kept) => {
-            if let Err(error) = hardware::record(&agent.dir, &kept.node.machine_id) {
-                tracing::debug!(%error, "cannot record the hardware of this machine");
-            }
             agent.metrics.node_file_writes.inc_by(u64::from(kept.written));
             let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
             agent.metrics.replicas_known.set(count(kept.replicas.known));
