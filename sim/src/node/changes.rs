@@ -86,6 +86,10 @@ impl Node {
         let names_pods = plan.claims.is_none_or(|claims| claims.names_pods);
         let since = if names_pods { world::now() } else { world::after(ADD_OF_CLAIM) };
         world::until(POLL, || self.is_dead() || self.state().passed >= since).await;
+        while !self.is_dead() && self.sweep_empty_records() {
+            let since = world::now();
+            world::until(POLL, || self.is_dead() || self.state().passed >= since).await;
+        }
         let bound = Vec::from_iter(self.claim_pods().bound.values().cloned());
         for pod in bound.iter().filter(|_| plan.disaster.is_some()) {
             let must_wait = names_pods || self.files().has_spooled(&pod.attachment);
@@ -94,6 +98,15 @@ impl Node {
             }
         }
         is_lost
+    }
+
+    /// A repeated ADD that is killed leaves an empty file in place of a running pod's lost record. The agent removes that after
+    /// ten minutes, which no run lasts. Returns whether there was one.
+    fn sweep_empty_records(&self) -> bool {
+        let running = self.with_boot(|boot| boot.containers.up.clone()).unwrap_or_default();
+        let empty = Vec::from_iter(running.iter().filter(|it| self.files().has_empty_record(it)));
+        empty.iter().for_each(|it| self.files().lose_record(it));
+        !empty.is_empty()
     }
 
     /// Puts the machine back to a snapshot with its memory. After the snapshot it is suspended for a day and then runs for

@@ -90,6 +90,10 @@ impl Files {
         ledger::read(&self.record_file(of)).ok()?
     }
 
+    pub(super) fn has_empty_record(&self, of: &Attachment) -> bool {
+        fs::metadata(self.record_file(of)).is_ok_and(|file| file.len() == 0)
+    }
+
     pub(crate) fn lose_record(&self, of: &Attachment) {
         must(durable::remove(&self.record_file(of)));
     }
