@@ -61,11 +61,7 @@ impl Handler for v1::ListNodesRequest {
         let lost_pools = machine.read(|state| {
             state.lost_pools().iter().take(MAX_LOST_POOLS).map(ToString::to_string).collect()
         });
-        let last_event_ms = machine.lost_times(0, u64::MAX).last().map_or(0, |it| it.from_wall_ms);
-        // The log of changes can be from an older backup than the settings.
-        let settings_ms = machine
-            .read(|state| state.cluster().basis.as_ref().map_or(0, |it| it.settings_wall_ms));
-        let survived_wall_ms = last_event_ms.max(settings_ms);
+        let survived_wall_ms = machine.survived_wall_ms();
         Ok(v1::ListNodesResponse { recovering, lost_pools, survived_wall_ms, ..page })
     }
 }

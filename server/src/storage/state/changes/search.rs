@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
-use quorate_proto::storage::v1::ChunkEvents;
+use quorate_proto::storage::v1::{ChangesGap, ChunkEvents};
 use quorate_proto::v1;
 use quorate_state::State;
 use quorate_state::record::Cluster;
@@ -108,6 +108,22 @@ impl StateMachine {
                 until_wall_ms: if gap.until_wall_ms == u64::MAX { 0 } else { gap.until_wall_ms },
             })
             .collect()
+    }
+
+    /// During a recovery: the time up to which the cluster has all changes of its settings. 0 if it has none.
+    pub fn survived_wall_ms(&self) -> u64 {
+        let memory = self.shared.memory.read();
+        let gaps = memory.changes.gaps(&memory.state);
+        let Some(basis) = &memory.state.cluster().basis else {
+            return gaps.last().map_or(0, |gap| gap.from_wall_ms);
+        };
+        // Recoveries that were not finished have left gaps too. The first one after the data's own recovery counts.
+        let source = basis.addresses.as_ref().or(basis.settings.as_ref());
+        let is_later =
+            |gap: &&ChangesGap| source.is_none_or(|it| it.incarnation != gap.incarnation);
+        let first = gaps.iter().rev().take_while(is_later).last();
+        // The log of changes can be from an older backup than the settings.
+        first.map_or(0, |gap| gap.from_wall_ms).max(basis.settings_wall_ms)
     }
 
     /// Where the log of changes begins.
