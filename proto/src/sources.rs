@@ -6,10 +6,17 @@ use crate::v1::{BackupHead, BackupSettingsRequest, Basis, Point, Seen};
 
 /// Most backups from which a cluster is formed: one for the settings, and one for the allocations.
 pub const MAX_BACKUPS: usize = 2;
+/// Length of an origin.
+const ORIGIN: usize = 8;
 
 /// The number with which an incarnation begins from cluster version 4 on. Later ones have a higher one.
 pub fn serial(incarnation: &str) -> Option<u64> {
     incarnation.split_once('-')?.0.parse().ok()
+}
+
+/// The part of an incarnation that names its installation. From cluster version 4 on, a recovery keeps the origin of its data.
+pub fn origin(incarnation: &str) -> &str {
+    incarnation.split('-').nth(1).or(incarnation.get(..ORIGIN)).unwrap_or(incarnation)
 }
 
 /// How old the data in a backup is. That of a recovering cluster is as old as what the recovery began with.
@@ -35,6 +42,15 @@ pub fn basis_of(head: &BackupHead) -> Basis {
 pub fn improves(head: &BackupHead, basis: &Basis) -> bool {
     let own = basis_of(head);
     is_later(&own.settings, &basis.settings) || is_later(&own.addresses, &basis.addresses)
+}
+
+/// Whether a cluster has gone back in time between an `earlier` backup and this one.
+pub fn is_behind(head: &BackupHead, earlier: &BackupHead) -> bool {
+    if head.incarnation != earlier.incarnation {
+        return serial(&head.incarnation) < serial(&earlier.incarnation);
+    }
+    let place = |head: &BackupHead| head.revision.map(|it| (it.index, it.position));
+    place(head) < place(earlier) || head.clock_ns < earlier.clock_ns
 }
 
 /// The position of the backup with the newest settings; of the first one if none is newer.
@@ -137,6 +153,21 @@ mod tests {
             let disks = BackupHead { clock_ns, ..whole("9-a", index) };
             assert_eq!(improves(&backup, &basis_of(&disks)), backup_wins, "{index}, {clock_ns}");
             assert_eq!(chosen(&[backup.clone(), disks]).0 == Some(0), backup_wins);
+        }
+    }
+
+    #[test]
+    fn a_cluster_is_behind_by_its_incarnation_its_revision_or_its_time() {
+        let at =
+            |incarnation, index, clock_ns| BackupHead { clock_ns, ..settings(incarnation, index) };
+        for (head, expected) in [
+            (at("9-a", 50, 500), false),
+            (at("10-a", 1, 1), false),
+            (at("8-a", 60, 600), true),
+            (at("9-a", 40, 600), true),
+            (at("9-a", 60, 400), true),
+        ] {
+            assert_eq!(is_behind(&head, &at("9-a", 50, 500)), expected, "{head:?}");
         }
     }
 

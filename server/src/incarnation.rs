@@ -7,6 +7,7 @@
 use std::cmp::Ordering;
 
 use quorate_bugs::planted;
+use quorate_proto::sources::origin;
 use quorate_state::record::Cluster;
 use quorate_state::types::Revision;
 
@@ -16,8 +17,6 @@ use crate::runtime::Runtime;
 
 /// How far a serial may be ahead of the clock: a century. A made-up one must not use up all serials.
 const MAX_AHEAD_MS: u64 = 100 * 366 * 86_400_000;
-/// Length of an origin.
-const ORIGIN: usize = 8;
 
 /// A new incarnation for a cluster of this version, later than all the `earlier` ones. It has the origin of the first of them.
 pub(crate) fn after<RT: Runtime>(version: u32, earlier: &[&str]) -> String {
@@ -59,10 +58,6 @@ pub(crate) fn order(incarnation: &str, cluster: &Cluster, now_ms: u64) -> Option
 fn serial(incarnation: &str, now_ms: u64) -> Option<u64> {
     quorate_proto::sources::serial(incarnation)
         .filter(|serial| *serial <= now_ms.saturating_add(MAX_AHEAD_MS))
-}
-
-fn origin(incarnation: &str) -> &str {
-    incarnation.split('-').nth(1).or(incarnation.get(..ORIGIN)).unwrap_or(incarnation)
 }
 
 #[cfg(test)]

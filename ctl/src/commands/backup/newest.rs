@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use quorate_ctl_core::error::{PartError, Result};
 use quorate_ctl_core::output::print_note;
 use quorate_ctl_recovery::Backup;
-use quorate_proto::sources;
 use quorate_proto::v1::BackupHead;
 
 use super::file::{Partial, verified};
@@ -63,7 +62,7 @@ struct NoBackup(Place);
 
 impl PartError for NoBackup {}
 
-/// The backups with the newest settings and the newest allocations in these places, which can also be single files.
+/// The backups in these places that may have the newest settings or allocations. A place can also be a single file.
 pub(crate) async fn find(places: &[Place]) -> Result<Vec<LocalBackup>> {
     let mut all = Vec::new();
     for place in places {
@@ -79,14 +78,7 @@ pub(crate) async fn find(places: &[Place]) -> Result<Vec<LocalBackup>> {
     }
     // Of two whose order is unknown, the first is chosen.
     all.sort_by_key(|it| std::cmp::Reverse(it.head().made_wall_ms));
-    let heads = Vec::from_iter(all.iter().map(Backup::head));
-    let needed = [sources::newest_settings(&heads), sources::newest_addresses(&heads)];
-    Ok(all
-        .into_iter()
-        .enumerate()
-        .filter(|(at, _)| needed.contains(&Some(*at)))
-        .map(|(_, it)| it)
-        .collect())
+    Ok(all)
 }
 
 /// The latest good backup of each kind, for the latest clusters.
@@ -112,7 +104,7 @@ async fn latest_in(place: &Place) -> Result<Vec<LocalBackup>> {
     if found.is_empty() { Err(NoBackup(place.clone()).into()) } else { Ok(found) }
 }
 
-async fn get(store: &Store, place: &Place, name: &str) -> Result<LocalBackup> {
+pub(super) async fn get(store: &Store, place: &Place, name: &str) -> Result<LocalBackup> {
     let shown = format!("{place}/{name}");
     if let Store::Folder(folder) = store {
         return checked(folder.join(name), shown, None);

@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use clap::{Args, value_parser};
 use quorate_client::Reason;
-use quorate_ctl_core::error::{Error, Result};
+use quorate_ctl_core::error::{Error, PartError, Result};
 use quorate_ctl_core::options::Options;
 use quorate_ctl_core::output::{self, print_note};
 use quorate_ctl_core::session::Session;
 use quorate_ctl_kube::connect;
-use quorate_proto::v1;
+use quorate_ctl_recovery::Backup as _;
+use quorate_proto::{sources, v1};
 use quorate_text::words::escape;
 use tonic::Code;
 
 use super::file::{Content, download, verified};
+use super::newest;
 use super::place::Place;
 use super::store::Store;
 use super::stored::{is_in_future, list, name_of};
@@ -50,6 +52,16 @@ pub(crate) struct Rotate {
     follow: bool,
 }
 
+/// The cluster is behind this stored backup of its settings.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the settings were not stored, because the cluster is behind its backup {0}: it runs on old copies of its volumes. \
+     `quoratectl recover --backups` loads the newer settings: see docs/operate/backup-and-recovery.md in the manual"
+)]
+struct WentBack(String);
+
+impl PartError for WentBack {}
+
 impl Verb for Rotate {
     async fn run(self, options: &Options) -> Result<()> {
         if self.follow {
@@ -82,10 +94,30 @@ impl Rotate {
             return Ok(None);
         }
         let mut backup = verified(&partial.0, &partial.0)?;
+        if backup.settings_only {
+            self.check_not_behind(store, &backup).await?;
+        }
         let name = name_of(&backup);
         backup.file = format!("{}/{name}", self.place);
         store.put(partial, &name).await?;
         Ok(Some(backup))
+    }
+
+    /// A recovery reads only the latest settings of a cluster, so those of old volumes must not follow better ones.
+    async fn check_not_behind(&self, store: &Store, new: &Backup) -> Result<()> {
+        let last = list(store).await?.into_iter().find(|old| {
+            old.settings_only
+                && new.cluster_id.starts_with(&old.cluster)
+                && old.made_ms < new.made_ms
+        });
+        let Some(last) = last else { return Ok(()) };
+        match newest::get(store, &self.place, &last.name).await {
+            Ok(last) if sources::is_behind(&new.head, last.head()) => {
+                Err(WentBack(last.name).into())
+            }
+            // A damaged backup must not stop all further ones.
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Deletes the oldest backups of the same cluster and kind. The new one stays even if a clock went back.
@@ -153,6 +185,7 @@ impl Rotate {
 /// Whether an error ends with an outage or a recovery of the cluster.
 fn may_pass(error: &Error) -> bool {
     error.is_unreachable()
+        || error.of_part::<WentBack>().is_some()
         || matches!(error, Error::Call { source, .. } if source.reason == Some(Reason::Recovering))
 }
 
