@@ -30,7 +30,7 @@ pub(super) fn about_silent(arguments: &Recover, silent: &[v1::Node]) -> Result<O
     for node in open {
         let question = format!(
             "{} has not reported. What do you know?\n  \
-             dead     its machine is gone for good, and no new one has its name. Its addresses are free\n  \
+             dead     its machine is gone for good, and no new one has its name. Its addresses will be freed\n  \
              unknown  it is off or cut off, and may return. New pods get the addresses that it is least likely to use\n  \
              wait     it will report soon\n\
              Type dead, unknown or wait: ",
@@ -58,9 +58,14 @@ pub(super) fn before_finishing(losses: &Losses, known: &[v1::Node]) -> Result<Ve
         "If one is missing, even one that is off, new pods will get the addresses of its pods.",
     );
     loop {
-        let answer = confirm::question(
-            "Name the missing nodes, as CLUSTER/NODE, or press Enter to finish: ",
-        )?;
+        let answer =
+            confirm::question("Name the missing nodes, as CLUSTER/NODE, or type finish: ")?;
+        // An empty line is no answer: people press Enter while they wait.
+        match answer.to_lowercase().as_str() {
+            "finish" => return Ok(Vec::new()),
+            other if other.trim_matches([' ', ',']).is_empty() => continue,
+            _ => {}
+        }
         let words = answer.split([' ', ',']).filter(|word| !word.is_empty());
         match words
             .map(|word| parse::node(word).map(|(cluster, name)| v1::Node { cluster, name }))

@@ -73,8 +73,9 @@ impl Losses {
         if !self.lost_pools.is_empty() {
             let pools = escape(&some_of(&self.lost_pools));
             all.push(format!(
-                "Create these pools (SPACE:NAME) again, since their networks get no address until then: {pools}. \
-                 A pool with subnets is not named here. `quoratectl address list` shows the addresses in use."
+                "Create these pools (SPACE:NAME) again, with their ranges, gateways and routes: {pools}. Their networks get no \
+                 address until then. A lost pool with a subnet for each node is not in this list, so compare `quoratectl pool \
+                 list` with your network definitions."
             ));
         }
         if self.has_takeovers {

@@ -18,7 +18,7 @@ use quorate_testbed::worker::Worker;
 use super::recovery::{CALL, Container, RANGE, pool, with_two_nodes};
 
 /// Runs the command with a list of these nodes, and returns its result.
-fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
+pub(super) fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
     fs::write(
         cluster.folder().join("nodes"),
         String::from_iter(nodes.iter().map(|it| format!("local/{it}\n"))),
@@ -28,7 +28,7 @@ fn recover(cluster: &Cluster, nodes: &[&str], flags: &str) -> Result<String> {
 
 const BOTH: &[&str] = &["worker-1", "worker-2"];
 
-fn back_up(cluster: &Cluster, flags: &str) -> Result<()> {
+pub(super) fn back_up(cluster: &Cluster, flags: &str) -> Result<()> {
     fs::create_dir_all(cluster.folder().join("kept"))?;
     cluster.ctl_line(&format!("backup rotate kept {flags}")).map(drop)
 }
@@ -58,7 +58,7 @@ async fn assert_whole(cluster: &Cluster, worker: &Worker, running: &[Container])
     cluster.agreement().await.map(drop)
 }
 
-async fn inspect(cluster: &Cluster, i: usize) -> Result<v1::InspectResponse> {
+pub(super) async fn inspect(cluster: &Cluster, i: usize) -> Result<v1::InspectResponse> {
     Ok(cluster.client().only(cluster.endpoint(i)).inspect(v1::InspectRequest {}, CALL).await?)
 }
 
@@ -337,10 +337,10 @@ async fn a_person_confirms_and_says_what_became_of_each_silent_node() -> Result<
     ensure!(recover_by_hand(cluster, "yes\n")?.contains("nothing was done"));
     ensure!(inspect(cluster, 0).await?.disk() == v1::DiskContent::Empty);
 
-    // The person then remembers a third node, and is asked again about all.
+    // An empty line does not finish. The person then remembers a third node, and is asked again about all.
     let printed = recover_by_hand(
         cluster,
-        "recover\nunknown\nunknown\nlocal/c\nperhaps\nDead\nunknown\nunknown\n\n",
+        "recover\nunknown\nunknown\n\nlocal/c\nperhaps\nDead\nunknown\nunknown\nfinish\n",
     )?;
     ensure!(printed.contains("unlikely, but possible: local/b, local/c."), "{printed}");
     ensure!(printed.contains("all nodes with pods: local/a, local/b."), "{printed}");
