@@ -116,14 +116,15 @@ impl Look {
         self.answers.iter().filter(|it| it.disk() == content).map(name_of).collect()
     }
 
+    /// Whether the replica of this name has answered.
+    pub fn has_answer_of(&self, name: &str) -> bool {
+        self.answers.iter().any(|it| name_of(it) == name)
+    }
+
     /// Names of the configured replicas that have not answered.
     pub fn silent(&self) -> Vec<String> {
         let configured = BTreeSet::from_iter(self.answers.iter().flat_map(|it| &it.configured));
-        configured
-            .into_iter()
-            .filter(|name| self.answers.iter().all(|it| name_of(it) != *name))
-            .cloned()
-            .collect()
+        configured.into_iter().filter(|name| !self.has_answer_of(name)).cloned().collect()
     }
 
     /// The leader of a cluster that was not closed.

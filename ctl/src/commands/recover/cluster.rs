@@ -7,10 +7,12 @@ use quorate_ctl_core::confirm;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::replicas::look;
 use quorate_ctl_core::session::Session;
-use quorate_ctl_recovery::{Backup as _, Look, Step, take};
+use quorate_ctl_recovery::{Backup as _, Look, Obstacle, Step, take};
+use quorate_proto::v1::DiskContent;
 use tokio::time::{Instant, sleep};
 
 use super::super::backup::newest::LocalBackup;
+use super::sources::Sources;
 use super::{Recover, RecoverError, plan, say};
 
 /// Pause between two looks.
@@ -36,6 +38,10 @@ pub(super) struct Replacement<'a> {
     backups: &'a [LocalBackup],
     /// Set once the plan is confirmed: the replicas that were silent then.
     may_lack: Option<Vec<String>>,
+    /// The operator has accepted a cluster that begins without any data.
+    may_begin_empty: bool,
+    /// The replicas that have set their data aside, and have not answered since.
+    restarting: Vec<String>,
 }
 
 impl<'a> Replacement<'a> {
@@ -44,16 +50,35 @@ impl<'a> Replacement<'a> {
         arguments: &'a Recover,
         backups: &'a [LocalBackup],
     ) -> Self {
-        Replacement { session, arguments, backups, may_lack: None }
+        Replacement {
+            session,
+            arguments,
+            backups,
+            may_lack: None,
+            may_begin_empty: arguments.without_backup,
+            restarting: Vec::new(),
+        }
     }
 
     pub(super) async fn run(&mut self) -> Result<Found> {
-        let (mut since, mut steps) = (Instant::now(), 0);
+        let (mut since, mut steps, mut has_said_why) = (Instant::now(), 0, false);
         loop {
             let (look, replicas) = look(self.session).await?;
+            let back = [DiskContent::Empty, DiskContent::InUse].map(|it| look.with(it)).concat();
+            self.restarting.retain(|name| !back.contains(&name.as_str()));
             match self.next_step(&look) {
                 Step::Nothing => return Ok(Found::Working),
                 Step::Wait(obstacle) => {
+                    if !has_said_why
+                        && !self.restarting.is_empty()
+                        && since.elapsed() > FIRST_PATIENCE
+                    {
+                        say(
+                            "",
+                            &format!("Waiting for {} to start again.", self.restarting.join(", ")),
+                        );
+                        has_said_why = true;
+                    }
                     if since.elapsed()
                         > if self.may_lack.is_some() { PATIENCE } else { FIRST_PATIENCE }
                     {
@@ -61,13 +86,7 @@ impl<'a> Replacement<'a> {
                     }
                 }
                 step if self.may_lack.is_none() => {
-                    plan::show(&look, &step, self.backups);
-                    if step == Step::AwaitReports
-                        && self.would_lose_backup(&look)
-                        && !self.arguments.without_backup
-                    {
-                        return Err(RecoverError::NotLoadable.into());
-                    }
+                    self.show_plan(&look, &step)?;
                     if self.arguments.dry_run {
                         return Ok(Found::OnlyLooked);
                     }
@@ -79,8 +98,15 @@ impl<'a> Replacement<'a> {
                 }
                 Step::AwaitReports => return Ok(Found::Recovering),
                 _ if steps == MAX_STEPS => return Err(RecoverError::Unsettled.into()),
+                // Also if the disks were lost again after the plan.
+                _ if !self.may_begin_empty && Sources::of(&look, self.backups).is_empty() => {
+                    return Err(RecoverError::NoSource.into());
+                }
                 step => {
                     say("Step", &step.to_string());
+                    if let Step::SetAside(replicas) = &step {
+                        self.restarting.extend(replicas.iter().map(|it| it.name.clone()));
+                    }
                     match take(step, &replicas, self.backups).await {
                         Err(error) if may_pass(&error) && steps + 1 < MAX_STEPS => {
                             say("", "A replica was busy or has changed. Looking again.")
@@ -101,7 +127,31 @@ impl<'a> Replacement<'a> {
 
     fn next_step(&self, look: &Look) -> Step {
         let heads = Vec::from_iter(self.backups.iter().map(LocalBackup::head));
-        look.next_step(&heads, &self.may_lack.clone().unwrap_or_else(|| look.silent()))
+        match look.next_step(&heads, &self.may_lack.clone().unwrap_or_else(|| look.silent())) {
+            // Their data can be newer than that of the recovering cluster.
+            Step::AwaitReports if !self.restarting.is_empty() => {
+                Step::Wait(Obstacle::Silent(self.restarting.clone()))
+            }
+            step => step,
+        }
+    }
+
+    /// Fails if the operator has to settle a doubt first.
+    fn show_plan(&self, look: &Look, step: &Step) -> Result<()> {
+        let (Recover { backups, without_backup, without_old_replicas, .. }, sources) =
+            (self.arguments, Sources::of(look, self.backups));
+        let replaces = *step != Step::AwaitReports;
+        if replaces && !backups.is_empty() {
+            sources.check_one_origin()?;
+        }
+        if replaces && !without_old_replicas {
+            sources.check_old_voters(look)?;
+        }
+        plan::show(look, step, self.backups);
+        if !replaces && !without_backup && self.would_lose_backup(look) {
+            return Err(RecoverError::NotLoadable.into());
+        }
+        Ok(())
     }
 
     /// Whether the recovery began with data from before `cluster upgrade`, and a backup is from after it.
@@ -116,11 +166,7 @@ impl<'a> Replacement<'a> {
     fn confirm(&mut self, look: &Look) -> Result<()> {
         if self.arguments.asks()? {
             confirm::ask("", "recover")?;
-        } else if self.backups.is_empty()
-            && look.survivors().next().is_none()
-            && !self.arguments.without_backup
-        {
-            return Err(RecoverError::NoSource.into());
+            self.may_begin_empty |= Sources::of(look, self.backups).is_empty();
         }
         self.may_lack = Some(look.silent());
         Ok(())

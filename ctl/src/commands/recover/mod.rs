@@ -4,6 +4,7 @@ mod cluster;
 mod nodes;
 mod plan;
 mod questions;
+mod sources;
 mod view;
 
 use std::io;
@@ -46,6 +47,9 @@ pub(crate) struct Recover {
     /// Go on even if no backup can be loaded, so that settings may be lost
     #[arg(long, conflicts_with = "backups")]
     without_backup: bool,
+    /// Go on although most voters of the lost cluster do not answer: they are gone for good
+    #[arg(long)]
+    without_old_replicas: bool,
     /// File with all nodes, one CLUSTER/NODE on each line. May be repeated
     #[arg(long, value_name = "FILE")]
     nodes: Vec<PathBuf>,
@@ -83,6 +87,17 @@ enum RecoverError {
          all replicas with empty data folders, and run this command again. To lose its settings instead, give --without-backup"
     )]
     NotLoadable,
+    #[error(
+        "this data is of several clusters, and it is unknown which is yours. Name the files of the right one with --backups, \
+         or leave --backups out. If a replica has the wrong data, stop it, move its data folder away, and start it again"
+    )]
+    SeveralOrigins,
+    #[error(
+        "these voters of the old cluster do not answer: {0}. They are a majority, so that cluster may still run, and two \
+         clusters would assign the same addresses. Start them, and name all replicas in --endpoints and in the --peer flags of \
+         each replica. If they are gone for good, add --without-old-replicas"
+    )]
+    OldMajority(String),
     #[error(
         "the replicas keep changing, so no cluster was formed. Check their logs, and run this command again"
     )]

@@ -1,13 +1,12 @@
 //! Says what was found, and what will be done.
 
-use quorate_ctl_core::time;
 use quorate_ctl_core::view::node::full_name;
-use quorate_ctl_recovery::{Backup as _, Look, Step};
-use quorate_proto::sources;
+use quorate_ctl_recovery::{Look, Step};
 use quorate_proto::v1::DiskContent;
 
 use super::super::backup::newest::LocalBackup;
 use super::say;
+use super::sources::Sources;
 
 pub(super) fn show(look: &Look, step: &Step, backups: &[LocalBackup]) {
     if *step == Step::AwaitReports {
@@ -22,15 +21,15 @@ pub(super) fn show(look: &Look, step: &Step, backups: &[LocalBackup]) {
             };
             say("", &format!("No backup is loaded now, because {why}."));
         }
-        return;
+    } else {
+        show_replicas(look);
+        let steps = match look.leader() {
+            Some(_) => "replace the recovering cluster by one with the newest data",
+            None => "form a new cluster",
+        };
+        say("Plan", &format!("{steps}, and wait until the nodes have reported their addresses."));
+        show_sources(&Sources::of(look, backups));
     }
-    show_replicas(look);
-    let steps = match look.leader() {
-        Some(_) => "replace the recovering cluster by one with the newest data",
-        None => "form a new cluster",
-    };
-    say("Plan", &format!("{steps}, and wait until the nodes have reported their addresses."));
-    show_sources(look, backups);
     let silent = look.silent();
     if !silent.is_empty() {
         say(
@@ -58,33 +57,23 @@ fn show_replicas(look: &Look) {
         say(
             "",
             &format!(
-                "Pods are running: {} has asked for the cluster.",
+                "Nodes with running pods still call, for example {}.",
                 full_name(&node.cluster, &node.name)
             ),
         );
     }
 }
 
-fn show_sources(look: &Look, backups: &[LocalBackup]) {
-    let survivors = look.survivors().map(|(name, head)| (format!("the data of {name}"), head));
-    let files = backups.iter().map(|it| {
-        (format!("{}, made {}", it.name, time::local(it.head().made_wall_ms)), it.head())
-    });
-    let (names, heads): (Vec<_>, Vec<_>) = survivors.chain(files).unzip();
-    let settings = sources::newest_settings(&heads)
-        .filter(|at| sources::basis_of(heads[*at]).settings.is_some());
-    let Some(settings) = settings else {
+fn show_sources(sources: &Sources<'_>) {
+    let Some(settings) = sources.of_settings() else {
         say(
             "",
             "No backup was given, so pools, reservations and revocations are lost. If you have one, give --backups.",
         );
         return;
     };
-    say("", &format!("Pools and other settings come from {}.", names[settings]));
-    if let Some(addresses) = sources::newest_addresses(&heads).filter(|at| *at != settings) {
-        say(
-            "",
-            &format!("The addresses of nodes that do not report come from {}.", names[addresses]),
-        );
+    say("", &format!("Pools and other settings come from {settings}."));
+    if let Some(addresses) = sources.of_addresses().filter(|name| *name != settings) {
+        say("", &format!("The addresses of nodes that do not report come from {addresses}."));
     }
 }

@@ -12,6 +12,7 @@ use super::LoadError;
 use super::database;
 use super::snapshot::Snapshot;
 use crate::codec::view;
+use crate::types::StoredMembership;
 
 /// Size at which a part ends, in bytes. It must be below gRPC's default limit.
 pub(super) const PART: usize = 1 << 20;
@@ -31,6 +32,12 @@ pub fn head_of(cluster: &Cluster, wall_ms: u64) -> BackupHead {
     }
 }
 
+/// The names of the voters, for the head of a backup.
+pub(super) fn voters_of(stored: &StoredMembership) -> Vec<String> {
+    let members = stored.membership();
+    members.voter_ids().filter_map(|id| Some(members.get_node(&id)?.name.clone())).collect()
+}
+
 /// Reads the parts of a backup one by one.
 pub struct Export {
     /// Keeps the files from being deleted.
@@ -47,8 +54,11 @@ impl Export {
     /// Exports a snapshot that was made now.
     pub(super) fn of(snapshot: Snapshot, wall_ms: u64) -> Result<Export, LoadError> {
         let db = snapshot.open()?;
-        let head =
-            BackupHead { bytes: snapshot.length(), ..head_of(&database::cluster(&*db)?, wall_ms) };
+        let head = BackupHead {
+            bytes: snapshot.length(),
+            voters: voters_of(&snapshot.meta().last_membership),
+            ..head_of(&database::cluster(&*db)?, wall_ms)
+        };
         Ok(Export {
             snapshot,
             db,

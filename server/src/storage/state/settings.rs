@@ -11,7 +11,7 @@ use quorate_state::Settings;
 
 use super::super::keys::{self, EventLog};
 use super::StateMachine;
-use super::export::{PART, head_of};
+use super::export::{PART, head_of, voters_of};
 use crate::codec::{raft as codec, record};
 use crate::types::{LogId, StoredMembership};
 
@@ -55,7 +55,8 @@ impl SettingsExport {
         if fingerprint == request.known_fingerprint {
             return Vec::new();
         }
-        let head = BackupHead { replaced, ..head_of(self.settings.cluster(), wall_ms) };
+        let voters = voters_of(&self.membership);
+        let head = BackupHead { replaced, voters, ..head_of(self.settings.cluster(), wall_ms) };
         let records = self.into_records(&head);
         let size = |record: &BackupRecord| record.key.len() + record.value.len();
         let bytes = records.iter().map(size).sum::<usize>() as u64;

@@ -7,6 +7,7 @@ mod members;
 mod mistakes;
 mod old_disks;
 pub(crate) mod recover;
+mod recover_sources;
 pub(crate) mod recovery;
 mod restart;
 mod stopping;
