@@ -87,8 +87,8 @@ impl<RT: Runtime> Replica<RT> {
         check(&answers, &identity, &log, settings)?;
         let peer_progress = PeerProgress::default();
         let disk = Arc::new(disk);
-        let (who, progress) = (identity.clone(), peer_progress.clone());
-        let network = Network::<RT>::new(who, peers.clone(), progress, disk.clone(), log.clone());
+        let lease = settings.election_max();
+        let network = Network::<RT>::new(&identity, &peers, &peer_progress, &disk, &log, lease);
         let members = sole_voter::stored_members::<RT>(&log, &machine).await;
         let members = members.map_err(|error| StartError::Raft(Box::new(error)))?;
         let (own, voters) = (log.position(), Voters::new(&identity, &settings.peers, &members));

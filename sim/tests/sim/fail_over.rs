@@ -47,6 +47,25 @@ fn an_idle_leader_stays_with_half_of_the_heartbeats() {
     });
 }
 
+/// As on busy replicas, where every message waits behind other work.
+#[test]
+fn a_leader_stays_if_each_answer_comes_after_the_next_heartbeat_is_due() {
+    for one_way in [30, 50].map(Duration::from_millis) {
+        play_with_three(Plan::draw(1), async move |cluster| {
+            let before = leader_and_term(&cluster)?;
+            cluster.net().set_usual(Quality::usual(one_way..=one_way));
+            for _ in 0..100 {
+                world::sleep(Duration::from_millis(100)).await;
+                let now = leader_and_term(&cluster).ok();
+                ensure!(now == Some(before), "{now:?} follows {before:?} with {one_way:?}");
+            }
+            let leader = cluster.replica(before.0).context("it has ended")?;
+            ensure!(leader.has_majority(), "no majority with {one_way:?}");
+            Ok(())
+        });
+    }
+}
+
 fn leader_and_term(cluster: &Cluster) -> Result<(usize, u64)> {
     let leader = cluster.leader().context("there is no leader")?;
     Ok((leader, cluster.replica(leader).context("it has ended")?.term()))

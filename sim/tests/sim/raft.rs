@@ -154,7 +154,8 @@ fn a_follower_whose_disk_hangs_still_gets_heartbeats() {
         let before = slow.peer_progress.appends();
         world::sleep(2_000 * MS).await;
         let heartbeats = slow.peer_progress.appends() - before;
-        ensure!(heartbeats >= 18, "{heartbeats} heartbeats in 2 s");
+        // One in every 300 ms, so it never starts an election.
+        ensure!(heartbeats >= 6, "{heartbeats} heartbeats in 2 s");
         heal(&cluster, seat).await
     });
 }

@@ -47,26 +47,38 @@ pub struct Network<RT> {
     progress: PeerProgress,
     disk: Arc<Disk>,
     log: LogStore,
+    lease: Duration,
     runtime: PhantomData<fn() -> RT>,
 }
 
 impl<RT: Runtime> Network<RT> {
     /// Appends say how far the `log` of this replica is durable. The other replicas remember it, as `progress` remembers
-    /// what they report. No snapshot is sent from a `disk` that is disputed.
+    /// what they report. No snapshot is sent from a `disk` that is disputed. A heartbeat is given up after the leader's
+    /// `lease`, which its answer could no longer extend.
     pub fn new(
-        identity: Arc<Identity>,
-        peers: Peers,
-        progress: PeerProgress,
-        disk: Arc<Disk>,
-        log: LogStore,
+        identity: &Arc<Identity>,
+        peers: &Peers,
+        progress: &PeerProgress,
+        disk: &Arc<Disk>,
+        log: &LogStore,
+        lease: Duration,
     ) -> Network<RT> {
-        Network { identity, peers, progress, disk, log, runtime: PhantomData }
+        Network {
+            identity: identity.clone(),
+            peers: peers.clone(),
+            progress: progress.clone(),
+            disk: disk.clone(),
+            log: log.clone(),
+            lease,
+            runtime: PhantomData,
+        }
     }
 
     fn peer(&self, target: u64, member: &Member, bulk: Purpose) -> Peer<RT> {
         Peer {
             purpose: bulk,
             heartbeats: None,
+            lease: self.lease,
             identity: self.identity.clone(),
             peers: self.peers.clone(),
             progress: self.progress.clone(),
@@ -105,6 +117,7 @@ pub struct Peer<RT: Runtime> {
     /// [`Purpose::Control`] for the client that sends heartbeats.
     purpose: Purpose,
     heartbeats: Option<Heartbeats<RT>>,
+    lease: Duration,
     identity: Arc<Identity>,
     peers: Peers,
     progress: PeerProgress,
@@ -167,7 +180,7 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Answer<RT>>, RPCError<TypeConfig<RT>>>>
     where
         S: Stream<Item = Append<RT>> + OptionalSend + Unpin + 'static,
@@ -183,8 +196,9 @@ impl<RT: Runtime> NetStreamAppend<TypeConfig<RT>> for Peer<RT> {
             };
             if self.purpose == Purpose::Control {
                 // openraft sends no other heartbeat until this one has ended. Keep-alives would not end it if the
-                // follower is alive and waits for its disk. `hard_ttl` is the time until the next heartbeat.
-                let answer = RT::timeout(option.hard_ttl(), self.heartbeat(first)).await;
+                // follower is alive and waits for its disk. openraft's own limit is the time until the next heartbeat. Busy
+                // replicas take longer for each one, so the leader would lose its majority.
+                let answer = RT::timeout(self.lease, self.heartbeat(first)).await;
                 let answer = answer.map_err(|_elapsed| {
                     RPCError::Network(NetworkError::from_string(
                         "the heartbeat was not answered in time",
