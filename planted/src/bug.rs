@@ -121,6 +121,12 @@ pub enum Bug {
     FormsWithMinority,
     /// A cluster does not notice that a caller knows a later incarnation.
     IgnoresLaterIncarnation,
+    /// A person forms a cluster although most voters of the old one do not answer.
+    IgnoresOldVoters,
+    /// A person forms a cluster from the data of several unrelated ones.
+    MixesOrigins,
+    /// A recovery does not wait for a replica that restarts to set its data aside.
+    ForgetsSurvivor,
 }
 
 impl Bug {

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::v1::{BackupHead, BackupSettingsRequest, Basis, Point, Seen};
+use crate::v1::{BackupHead, BackupSettingsRequest, Basis, Point, Revision, Seen};
 
 /// Most backups from which a cluster is formed: one for the settings, and one for the allocations.
 pub const MAX_BACKUPS: usize = 2;
@@ -49,8 +49,12 @@ pub fn is_behind(head: &BackupHead, earlier: &BackupHead) -> bool {
     if head.incarnation != earlier.incarnation {
         return serial(&head.incarnation) < serial(&earlier.incarnation);
     }
-    let place = |head: &BackupHead| head.revision.map(|it| (it.index, it.position));
-    place(head) < place(earlier) || head.clock_ns < earlier.clock_ns
+    place(head.revision) < place(earlier.revision) || head.clock_ns < earlier.clock_ns
+}
+
+/// A revision as a value that can be compared.
+fn place(revision: Option<Revision>) -> Option<(u64, u32)> {
+    revision.map(|it| (it.index, it.position))
 }
 
 /// The position of the backup with the newest settings; of the first one if none is newer.
@@ -80,8 +84,7 @@ fn is_later(one: &Option<Point>, other: &Option<Point>) -> bool {
     // A replaced leader can have a longer log than the replicas that went on without it.
     let by_term =
         if one.term > 0 && other.term > 0 { one.term.cmp(&other.term) } else { Ordering::Equal };
-    let place = |point: &Point| point.revision.map(|it| (it.index, it.position));
-    let by_revision = place(one).cmp(&place(other));
+    let by_revision = place(one.revision).cmp(&place(other.revision));
     // Within one history, revision and time rise together. Otherwise old disks have run on for a moment, or a replaced leader
     // has. A settings backup is then from the history that the operator knows.
     let is_one_history = one.clock_ns == 0
@@ -108,7 +111,7 @@ pub fn request_after(head: &BackupHead) -> BackupSettingsRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::v1::{Revision, SettingsHead};
+    use crate::v1::SettingsHead;
 
     fn whole(incarnation: &str, index: u64) -> BackupHead {
         let revision = Some(Revision { index, position: 0 });

@@ -1,23 +1,25 @@
 //! What the controller decides in place of a person (docs/develop/replication.md#healing).
 //!
-//! It remembers only since when it waits, so a restart costs time and nothing else. Its caller gives it the time.
+//! It remembers only what it waits for, and since when. Its caller gives it the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_bugs::planted;
 use quorate_proto::v1::{
-    BackupHead, CertificateKind, FinishHealingRequest, ListedNode, Node, NodeCondition, NodeInfo,
-    NodeList, ReportStanding, SkipSilentNodeRequest,
+    BackupHead, CertificateKind, DiskContent, FinishHealingRequest, ListedNode, Node,
+    NodeCondition, NodeInfo, NodeList, ReportStanding, SkipSilentNodeRequest,
 };
 
 use crate::look::{Look, Obstacle, Step};
 use crate::nodes::{Reports, by_name, expected_nodes, key};
+use crate::restarting::Restarting;
 
 /// How long the controller waits.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
     /// Before it replaces a cluster whose replicas answer as empty. Their volumes may only be missing for a moment.
+    /// A recovery waits equally long for a replica that restarts to set its data aside.
     pub for_disks: Duration,
     /// Before it skips any node, or does without a cluster's list. Every agent that runs calls within this time.
     pub for_agents: Duration,
@@ -50,6 +52,9 @@ pub struct Healer {
     cluster: String,
     patience: Patience,
     progress: Progress,
+    restarting: Restarting,
+    /// When a replica last answered with the data of a lost cluster.
+    saw_lost_data: Duration,
 }
 
 /// The calls that end a recovery, in their order.
@@ -75,12 +80,24 @@ pub enum Awaited {
 impl Healer {
     /// For the controller of this Kubernetes cluster.
     pub fn new(cluster: &str, patience: Patience) -> Healer {
-        Healer { cluster: cluster.to_owned(), patience, progress: Progress::Nothing }
+        Healer {
+            cluster: cluster.to_owned(),
+            patience,
+            progress: Progress::Nothing,
+            restarting: Restarting::default(),
+            saw_lost_data: Duration::ZERO,
+        }
     }
 
-    /// The next step with the settings that the controller has kept. Unlike a person, it never leaves out a silent replica.
+    /// The next step with the settings that the controller has kept. Unlike a person, it forms no cluster while a replica is silent.
     pub fn next_step(&mut self, look: &Look, settings: Option<&BackupHead>, now: Duration) -> Step {
-        let step = match look.next_step(settings.as_slice(), &[]) {
+        if !look.with(DiskContent::Lost).is_empty() {
+            self.saw_lost_data = now;
+        } else if now.saturating_sub(self.saw_lost_data) >= self.patience.for_disks {
+            // Its own settings are only seconds older, so no pod should wait for a replica that does not start.
+            self.restarting = Restarting::default();
+        }
+        let step = match self.restarting.check(look, look.next_step(settings.as_slice(), &[])) {
             step @ (Step::Nothing | Step::Wait(_)) => step,
             _ if settings.is_none() => Step::Wait(Obstacle::NoSettings),
             step => step,

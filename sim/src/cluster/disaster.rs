@@ -211,7 +211,7 @@ impl Cluster {
     }
 
     /// Ends every process and wipes every disk. No replica restarts by itself.
-    fn wipe_all(&self) {
+    pub(super) fn wipe_all(&self) {
         let running: Vec<_> = (0..self.size()).filter_map(|seat| self.process(seat)).collect();
         world::kill_all(&running);
         for seat in &self.0.seats {
@@ -235,7 +235,7 @@ impl Cluster {
     }
 
     /// Does what `quorate-server restore` does, in a process of its own on the first replica's disk.
-    async fn restore(&self, file: Vec<u8>) -> Result<(), GaveUp> {
+    pub(super) async fn restore(&self, file: Vec<u8>) -> Result<(), GaveUp> {
         let (settings, disk) = (self.settings(0), self.disk(0));
         let (done, restored) = oneshot::channel();
         let process = self.new_process();

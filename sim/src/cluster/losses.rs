@@ -28,7 +28,7 @@ const TRIES: usize = 400;
 /// How long the partitions and crashes of a round last.
 const TROUBLE: Duration = Duration::from_secs(4);
 /// How long a replica is down when its disk is changed.
-const AWAY: Duration = Duration::from_millis(100);
+pub(super) const AWAY: Duration = Duration::from_millis(100);
 
 const FEW: &str = "losses: a minority of the disks";
 const MOST: &str = "losses: a majority of the disks";
@@ -48,7 +48,7 @@ impl Cluster {
         for round in 0..self.plan().losses {
             self.lose_disks(round).await?;
         }
-        Ok(())
+        self.mislead().await
     }
 
     async fn lose_disks(&self, round: u32) -> Result<(), GaveUp> {
@@ -117,21 +117,23 @@ impl Cluster {
     /// Waits until all replicas are voters and have the same state. Returns its cluster id and the names of its pools.
     pub(super) async fn until_whole(&self) -> Result<(String, BTreeSet<String>), GaveUp> {
         let read = async || {
-            let leader =
-                self.replica(self.leader()?).filter(|_| self.lock_membership().is_some())?;
+            self.lock_membership()?;
             let all = BTreeSet::from_iter((0..self.size()).map(|seat| self.applied(seat)));
             let is_done = |seat| {
                 self.replica(seat)
                     .is_some_and(|it| it.trust.is_full() && it.sources.kept().is_none())
             };
-            (all.len() == 1 && (0..self.size()).all(is_done)).then(|| {
-                leader.machine.read(|state| {
-                    let pools = state.pools(None, None).map(|pool| pool.spec.key.name.clone());
-                    (state.cluster().cluster_id.clone(), pools.collect())
-                })
-            })
+            (all.len() == 1 && (0..self.size()).all(is_done)).then(|| self.id_and_pools())?
         };
         retry("wait until all replicas are voters", read).await
+    }
+
+    /// The leader's cluster id, and the names of its pools.
+    pub(super) fn id_and_pools(&self) -> Option<(String, BTreeSet<String>)> {
+        Some(self.replica(self.leader()?)?.machine.read(|state| {
+            let pools = state.pools(None, None).map(|pool| pool.spec.key.name.clone());
+            (state.cluster().cluster_id.clone(), pools.collect())
+        }))
     }
 
     pub(super) async fn add_pool(&self, number: u32) -> Result<(), GaveUp> {
@@ -165,7 +167,7 @@ impl Cluster {
     }
 
     /// The person's last step. `Some` once the cluster assigns addresses.
-    async fn finish_without_nodes(&self, backups: &[BackupFile]) -> Option<()> {
+    pub(super) async fn finish_without_nodes(&self, backups: &[BackupFile]) -> Option<()> {
         Caller { cluster: self, name: "person" }.step(backups, &Cell::new(0)).await.then_some(())?;
         let (node, mut admin) = (node_to_wire("none"), self.admin(self.any_seat()));
         admin

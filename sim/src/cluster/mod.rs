@@ -6,6 +6,7 @@
 //! - `takeover`, `upkeep`: the operator of a run with whereabouts; `racks`: that of a run with racks.
 //! - `disaster`: the loss of all disks; `rollback`: replicas that go back to an earlier state.
 //! - `procedure`: the callers that replace a lost cluster; `losses`: a run that has nothing else; `healing`: one in which controllers do it.
+//! - `misleading`: losses in which the first look misleads.
 //! - `enrolment`: other Kubernetes clusters, whose nodes enrol; `successor`: a machine there takes the name of a retired one.
 //! - `authority`: signs the certificates of the agents that enrol.
 //! - `deleted`: controllers that retire the nodes which Kubernetes has deleted.
@@ -41,6 +42,7 @@ pub(crate) mod healing;
 mod holdings;
 pub(crate) mod losses;
 pub(crate) mod members;
+pub(crate) mod misleading;
 pub mod operator;
 pub(crate) mod procedure;
 pub(crate) mod racks;
@@ -109,6 +111,8 @@ struct SeatState {
     drift_ppm: i32,
     /// It runs a newer build.
     newer: bool,
+    /// Its flags name no other replica.
+    knows_no_peers: bool,
     /// What it had acknowledged when it was put back to an earlier state, until it has caught up with that.
     lost: Option<Durable>,
     /// Answers of other replicas that its next process remembers: see `rollback`.

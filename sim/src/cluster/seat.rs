@@ -81,7 +81,8 @@ impl Cluster {
         let mut give = |name: &str, value: String| arguments.extend([format!("--{name}"), value]);
         give("name", self.name(seat));
         give("data-dir", format!("/{}", self.name(seat)));
-        for other in 0..self.size() {
+        let knows_peers = !self.0.seats[seat].state.lock().knows_no_peers;
+        for other in (0..self.size()).filter(|other| knows_peers || *other == seat) {
             give("peer", format!("{}={}", self.name(other), self.address(other)));
         }
         give("checkpoint-interval-ms", plan.checkpoint_ms.to_string());

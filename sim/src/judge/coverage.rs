@@ -6,8 +6,8 @@ use std::fmt;
 use strum::VariantArray;
 
 use crate::cluster::{
-    careless, deleted, disaster, enrolment, healing, losses, members, procedure, racks, skipped,
-    successor, takeover, upkeep,
+    careless, deleted, disaster, enrolment, healing, losses, members, misleading, procedure, racks,
+    skipped, successor, takeover, upkeep,
 };
 use crate::event::{Action, Answer, Attachment, CallId, Event, FaultStage, RunEvent};
 use crate::faults::FaultKind;
@@ -150,6 +150,7 @@ impl Coverage {
             .chain([blue::DELETED_BY_FORCE])
             .chain(disaster::STEPS)
             .chain(losses::STEPS)
+            .chain(misleading::STEPS)
             .chain(healing::STEPS)
             .chain(procedure::STEPS)
             .filter(|name| !self.answers.contains_key(name));

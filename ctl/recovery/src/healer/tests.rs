@@ -59,6 +59,23 @@ fn ending(
 }
 
 #[test]
+fn a_replica_that_sets_its_data_aside_is_waited_for_but_not_for_ever() {
+    let others = recovering().answers()[..2].to_vec();
+    let with_c = |c: Option<InspectResponse>| Look::new(others.iter().cloned().chain(c));
+    let lost = InspectResponse { disk: DiskContent::Lost.into(), ..empty("c") };
+    let next = |healer: &mut Healer, c, seconds| {
+        healer.next_step(&with_c(c), Some(&settings(9)), at(seconds))
+    };
+    for (returned, seconds) in [(Some(empty("c")), 129), (None, 130)] {
+        let healer = &mut healer();
+        next(healer, Some(lost.clone()), 0);
+        assert!(matches!(next(healer, Some(lost.clone()), 100), Step::SetAside(_)));
+        assert_eq!(next(healer, None, 129), Step::Wait(Obstacle::Silent(vec!["c".into()])));
+        assert_eq!(next(healer, returned, seconds), Step::AwaitReports);
+    }
+}
+
+#[test]
 fn all_replicas_must_answer_as_lost_for_the_whole_time() {
     let (lost, one_silent) =
         (Look::new(["a", "b", "c"].map(empty)), Look::new(["a", "b"].map(empty)));

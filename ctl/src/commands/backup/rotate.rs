@@ -56,7 +56,8 @@ pub(crate) struct Rotate {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the settings were not stored, because the cluster is behind its backup {0}: it runs on old copies of its volumes. \
-     `quoratectl recover --backups` loads the newer settings: see docs/operate/backup-and-recovery.md in the manual"
+     `quoratectl recover --backups` loads the newer settings. If it finds nothing to recover, start all replicas with \
+     empty data folders first"
 )]
 struct WentBack(String);
 

@@ -7,8 +7,9 @@ use quorate_ctl_core::confirm;
 use quorate_ctl_core::error::{Error, Result};
 use quorate_ctl_core::replicas::look;
 use quorate_ctl_core::session::Session;
-use quorate_ctl_recovery::{Backup as _, Look, Obstacle, Step, take};
-use quorate_proto::v1::DiskContent;
+use quorate_ctl_recovery::{Backup as _, Doubt, Look, Restarting, Step, take};
+use quorate_proto::v1::BackupHead;
+use quorate_text::words::escape;
 use tokio::time::{Instant, sleep};
 
 use super::super::backup::newest::LocalBackup;
@@ -40,8 +41,7 @@ pub(super) struct Replacement<'a> {
     may_lack: Option<Vec<String>>,
     /// The operator has accepted a cluster that begins without any data.
     may_begin_empty: bool,
-    /// The replicas that have set their data aside, and have not answered since.
-    restarting: Vec<String>,
+    restarting: Restarting,
 }
 
 impl<'a> Replacement<'a> {
@@ -56,7 +56,7 @@ impl<'a> Replacement<'a> {
             backups,
             may_lack: None,
             may_begin_empty: arguments.without_backup,
-            restarting: Vec::new(),
+            restarting: Restarting::default(),
         }
     }
 
@@ -64,19 +64,12 @@ impl<'a> Replacement<'a> {
         let (mut since, mut steps, mut has_said_why) = (Instant::now(), 0, false);
         loop {
             let (look, replicas) = look(self.session).await?;
-            let back = [DiskContent::Empty, DiskContent::InUse].map(|it| look.with(it)).concat();
-            self.restarting.retain(|name| !back.contains(&name.as_str()));
-            match self.next_step(&look) {
+            match self.restarting.check(&look, self.next_step(&look)) {
                 Step::Nothing => return Ok(Found::Working),
                 Step::Wait(obstacle) => {
-                    if !has_said_why
-                        && !self.restarting.is_empty()
-                        && since.elapsed() > FIRST_PATIENCE
-                    {
-                        say(
-                            "",
-                            &format!("Waiting for {} to start again.", self.restarting.join(", ")),
-                        );
+                    let restarting = self.restarting.silent(&look).join(", ");
+                    if !has_said_why && !restarting.is_empty() && since.elapsed() > FIRST_PATIENCE {
+                        say("", &format!("Waiting for {restarting} to start again."));
                         has_said_why = true;
                     }
                     if since.elapsed()
@@ -104,9 +97,6 @@ impl<'a> Replacement<'a> {
                 }
                 step => {
                     say("Step", &step.to_string());
-                    if let Step::SetAside(replicas) = &step {
-                        self.restarting.extend(replicas.iter().map(|it| it.name.clone()));
-                    }
                     match take(step, &replicas, self.backups).await {
                         Err(error) if may_pass(&error) && steps + 1 < MAX_STEPS => {
                             say("", "A replica was busy or has changed. Looking again.")
@@ -125,27 +115,31 @@ impl<'a> Replacement<'a> {
         Ok(self.next_step(&look(self.session).await?.0) == Step::AwaitReports)
     }
 
+    fn heads(&self) -> Vec<&'a BackupHead> {
+        self.backups.iter().map(LocalBackup::head).collect()
+    }
+
     fn next_step(&self, look: &Look) -> Step {
-        let heads = Vec::from_iter(self.backups.iter().map(LocalBackup::head));
-        match look.next_step(&heads, &self.may_lack.clone().unwrap_or_else(|| look.silent())) {
-            // Their data can be newer than that of the recovering cluster.
-            Step::AwaitReports if !self.restarting.is_empty() => {
-                Step::Wait(Obstacle::Silent(self.restarting.clone()))
-            }
-            step => step,
-        }
+        look.next_step(&self.heads(), &self.may_lack.clone().unwrap_or_else(|| look.silent()))
     }
 
     /// Fails if the operator has to settle a doubt first.
     fn show_plan(&self, look: &Look, step: &Step) -> Result<()> {
-        let (Recover { backups, without_backup, without_old_replicas, .. }, sources) =
-            (self.arguments, Sources::of(look, self.backups));
+        let Recover { backups, without_backup, without_old_replicas, .. } = self.arguments;
         let replaces = *step != Step::AwaitReports;
-        if replaces && !backups.is_empty() {
-            sources.check_one_origin()?;
-        }
-        if replaces && !without_old_replicas {
-            sources.check_old_voters(look)?;
+        for doubt in look.doubts(&self.heads()).into_iter().filter(|_| replaces) {
+            match doubt {
+                Doubt::SeveralOrigins(origins) if !backups.is_empty() => {
+                    Sources::of(look, self.backups).show_origins(&origins);
+                    return Err(RecoverError::SeveralOrigins.into());
+                }
+                Doubt::OldMajority(silent) if !without_old_replicas => {
+                    return Err(
+                        RecoverError::OldMajority(escape(&silent.join(", ")).to_string()).into()
+                    );
+                }
+                Doubt::SeveralOrigins(_) | Doubt::OldMajority(_) => {}
+            }
         }
         plan::show(look, step, self.backups);
         if !replaces && !without_backup && self.would_lose_backup(look) {
@@ -158,8 +152,7 @@ impl<'a> Replacement<'a> {
     fn would_lose_backup(&self, look: &Look) -> bool {
         let state = look.leader().and_then(|leader| leader.state.as_ref());
         state.filter(|state| state.basis.is_none()).is_some_and(|state| {
-            let mut heads = self.backups.iter().map(LocalBackup::head);
-            heads.any(|head| head.settings.is_some() || head.version > state.version)
+            self.heads().iter().any(|head| head.settings.is_some() || head.version > state.version)
         })
     }
 

@@ -15,7 +15,7 @@ use quorate_proto::v1::DiskContent;
 use rand::Rng as _;
 use rand::seq::SliceRandom as _;
 
-use super::losses::retry;
+use super::losses::{AWAY, retry};
 use super::operator::GaveUp;
 use super::procedure::{CALLERS, Caller};
 use super::{Cluster, Crash};
@@ -27,8 +27,6 @@ use machines::{Condition, Machines};
 
 /// How long the partitions and crashes of a round last.
 const TROUBLE: Duration = Duration::from_secs(3);
-/// How long a replica is down when its disk is changed.
-const AWAY: Duration = Duration::from_millis(100);
 /// How long a broken agent stays so after that: longer than a controller waits for any other node.
 const BROKEN: Duration = Duration::from_secs(8);
 

@@ -88,6 +88,28 @@ async fn the_operator_chooses_between_the_data_of_two_clusters() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_loaded_once_the_data_of_another_cluster_is_moved_away() -> Result<()> {
+    let lost = Cluster::single().await?;
+    lost.create_pool("green", "10.21.0.0/24").await?;
+    let flags = format!("--backups {} {SKIP}", lost.backup()?);
+    let cluster = &mut Cluster::start(Config::default()).await?;
+    pool(cluster).await?;
+    cluster.agreement().await?;
+    lose(cluster, &[1, 2]).await?;
+
+    let refused = refusal(cluster, &flags)?;
+    ensure!(refused.contains("move its data folder away"), "{refused}");
+    cluster.kill(0)?;
+    fs::rename(cluster.data(0), cluster.folder().join("wrong"))?;
+    cluster.restart(0)?;
+    cluster.wait_for_answer(0).await?;
+    recover(cluster, &["a"], &flags)?;
+    let pools = cluster.ctl_line("pool list")?;
+    ensure!(pools.contains("green") && !pools.contains("blue"), "{pools}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn old_volumes_do_not_hide_the_newest_backup_of_the_settings() -> Result<()> {
     let cluster = &mut Cluster::single().await?;
     cluster.kill(0)?;
@@ -102,6 +124,7 @@ async fn old_volumes_do_not_hide_the_newest_backup_of_the_settings() -> Result<(
 
     let refused = back_up(cluster, "--settings").err().context("old settings were stored")?;
     ensure!(format!("{refused:#}").contains("old copies of its volumes"), "{refused:#}");
+    ensure!(recover(cluster, &["a"], "--backups kept")?.contains("nothing to recover"));
     lose(cluster, &[0]).await?;
     recover(cluster, &["a"], &format!("--backups kept {SKIP}"))?;
     ensure!(cluster.ctl_line("pool list")?.contains("p4"));
