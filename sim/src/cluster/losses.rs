@@ -114,7 +114,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until all replicas are voters and have the same state. Returns its cluster id and the names of its pools.
+    /// Waits until all replicas are voters and have the same state, also on disk. Returns its cluster id and the names of its pools.
     pub(super) async fn until_whole(&self) -> Result<(String, BTreeSet<String>), GaveUp> {
         let read = async || {
             self.lock_membership()?;
@@ -123,7 +123,14 @@ impl Cluster {
                 self.replica(seat)
                     .is_some_and(|it| it.trust.is_full() && it.sources.kept().is_none())
             };
-            (all.len() == 1 && (0..self.size()).all(is_done)).then(|| self.id_and_pools())?
+            let whole = (all.len() == 1 && (0..self.size()).all(is_done))
+                .then(|| self.id_and_pools())??;
+            // A follower can apply an entry before it has written it, and its disk may be the only one to survive.
+            for seat in 0..self.size() {
+                let log = self.replica(seat)?.log.clone();
+                world::timeout(PATIENCE, log.barrier()).await.ok()?.ok()?;
+            }
+            Some(whole)
         };
         retry("wait until all replicas are voters", read).await
     }
