@@ -246,6 +246,8 @@ pub enum RunEvent {
         wanted: u64,
         /// Number of containers that got an address.
         given: u64,
+        /// The addresses that the leader has reserved for a conflict.
+        reserved: BTreeSet<IpAddr>,
     },
     /// The state of a replica, read from its memory.
     ReplicaHolds(ReplicaState),

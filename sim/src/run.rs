@@ -245,7 +245,8 @@ async fn refill(cluster: &Cluster) {
     let blue = plan.whereabouts.map(|network| (Network::Blue, network.addresses.into()));
     for (network, wanted) in [(Network::Storage, wanted)].into_iter().chain(blue) {
         let given = kubelet::refill(&node, network, wanted).await;
-        cluster.record(RunEvent::Refilled { wanted: wanted.into(), given });
+        let reserved = cluster.reserved_for_conflicts();
+        cluster.record(RunEvent::Refilled { wanted: wanted.into(), given, reserved });
     }
 }
 

@@ -8,12 +8,11 @@ use crate::event::{Answer, Event, ReplicaState, RunEvent};
 
 /// Finds pools that cannot give out all their addresses although no container has any.
 pub(super) fn on_event(history: &RunHistory, event: &Event) -> Vec<Finding> {
-    let RunEvent::Refilled { wanted, given } = event.kind else { return Vec::new() };
-    // Before an upgrade, a recovery reserves an address that two guests may use.
-    let conflicts = history
-        .recovered
-        .filter(|_| history.was_older)
-        .map_or(0, |_| history.guests.count_of_two());
+    let RunEvent::Refilled { wanted, given, ref reserved } = event.kind else { return Vec::new() };
+    // Below cluster version 4, a recovery reserves an address that two guests may use.
+    let may_reserve = history.was_below_version_4 && history.recovered.is_some();
+    let conflicts =
+        reserved.iter().filter(|it| may_reserve && history.guests.is_of_two(**it)).count() as u64;
     if given <= wanted && wanted - given <= conflicts + false_conflicts(history) {
         return Vec::new();
     }

@@ -63,13 +63,8 @@ impl Guests {
     }
 
     /// Whether whereabouts has given an address to one machine that another one has had. Only one can keep it.
-    fn is_of_two(&self, address: IpAddr) -> bool {
+    pub(super) fn is_of_two(&self, address: IpAddr) -> bool {
         self.foreign.contains(&address) && self.users.get(&address).is_some_and(|vms| vms.len() > 1)
-    }
-
-    /// The number of such addresses.
-    pub(super) fn count_of_two(&self) -> u64 {
-        self.foreign.iter().filter(|address| self.is_of_two(**address)).count() as u64
     }
 
     /// The addresses that count, of those in the ledger record of a launcher pod.

@@ -136,8 +136,8 @@ pub(super) struct RunHistory {
     pub has_version_3: bool,
     /// It was once seen with a lower one.
     pub was_older: bool,
-    /// It was once seen below version 4, where a reported address can wait for another report.
-    pub had_waiting_claims: bool,
+    /// It was once seen below version 4, where a reported address can wait for another report, or become reserved.
+    pub was_below_version_4: bool,
     /// It was last seen in a recovery.
     is_recovering: bool,
     /// When it was last seen in one.
@@ -352,7 +352,7 @@ impl RunHistory {
         if std::mem::replace(&mut self.is_recovering, state.is_recovering) {
             self.recovered = (!state.is_recovering).then_some((state.applied, at));
         }
-        self.had_waiting_claims |= state.version < 4;
+        self.was_below_version_4 |= state.version < 4;
         self.has_version_3 = state.has_version_3();
         if !self.has_version_3 {
             self.was_older = true;

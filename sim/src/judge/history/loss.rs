@@ -74,7 +74,7 @@ impl RunHistory {
             guests: self.guests.clone(),
             outage: self.outage.take(),
             was_older: self.was_older,
-            had_waiting_claims: self.had_waiting_claims,
+            was_below_version_4: self.was_below_version_4,
             kept: self.kept.clone(),
             replugged: self.replugged.clone(),
             nameless: self.nameless.clone(),

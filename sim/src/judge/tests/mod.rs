@@ -237,7 +237,7 @@ fn an_address_that_is_released_and_used_again_is_fine() {
     run.down(&b);
     run.del(&b, 9, &[1], 7);
     run.settle();
-    run.record(RunEvent::Refilled { wanted: 50, given: 50 });
+    run.record(RunEvent::Refilled { wanted: 50, given: 50, reserved: [].into() });
     run.replica_holds(&[], 7, 8);
     run.is_fine();
 }
