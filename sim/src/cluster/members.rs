@@ -58,7 +58,10 @@ impl Cluster {
 
     /// Do all replicas run, and does the leader have exactly them as voters and no other member?
     fn is_whole(&self) -> bool {
-        let Some(leader) = self.leader().and_then(|seat| self.replica(seat)) else { return false };
+        let running_at = |seat| self.replica(seat).zip(self.process(seat));
+        let Some((leader, process)) = self.leader().and_then(running_at) else { return false };
+        // The leader notes the time of each answer by its own clock, which may drift.
+        let has_majority = world::as_process(process, || leader.has_majority());
         let running = (0..self.size()).filter_map(|seat| self.replica(seat));
         let running: BTreeSet<u64> = running.map(|replica| replica.identity.id).collect();
         let membership = leader.membership();
@@ -66,7 +69,7 @@ impl Cluster {
         let uniform = membership.get_joint_config().len() == 1;
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         uniform
-            && leader.has_majority()
+            && has_majority
             && running == voters
             && running == members
             && running.len() == self.size()

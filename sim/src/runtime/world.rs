@@ -41,6 +41,14 @@ pub fn current() -> ProcessId {
     with_if_any(|world| world.current).unwrap_or(0)
 }
 
+/// Calls a function as that process, so that it reads the clock of that process.
+pub fn as_process<T>(process: ProcessId, f: impl FnOnce() -> T) -> T {
+    let before = with(|world| std::mem::replace(&mut world.current, process));
+    let result = f();
+    with(|world| world.current = before);
+    result
+}
+
 /// False in the destructors that run after the end of a simulation, or after a panic.
 pub fn is_running() -> bool {
     !std::thread::panicking() && with_if_any(|world| !world.over).unwrap_or(false)
