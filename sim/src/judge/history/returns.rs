@@ -59,11 +59,16 @@ impl RunHistory {
         self.adds_of(attachment).next().is_some_and(|add| add.began < self.cluster_began)
     }
 
+    /// Is it a claim for which DRANET has named no pod?
+    pub(in crate::judge) fn is_claim_without_pod(&self, attachment: &Attachment) -> bool {
+        attachment.is_claim() && !self.pods.contains_key(attachment)
+    }
+
     /// The addresses that the next cluster may keep for owners that no pod runs for: those of dead nodes, and claims without
     /// a pod. Nothing shows that such a claim has ended, so its agent reports what the saved state has for it.
     pub(super) fn addresses_that_return(&self) -> BTreeSet<IpAddr> {
         let of_dead = self.adds.keys().filter(|pod| self.dead.contains(&pod.node));
-        let podless = self.adds.keys().filter(|it| it.is_claim() && !self.pods.contains_key(it));
+        let podless = self.adds.keys().filter(|it| self.is_claim_without_pod(it));
         let of_claims = podless.flat_map(|claim| self.saved_addresses_of(claim));
         of_dead.flat_map(|pod| self.addresses_given_to(pod)).chain(of_claims).collect()
     }
