@@ -16,7 +16,7 @@ use quorate_proto::raft::v1::{IdentifyRequest, IdentifyResponse, JoinRequest, Jo
 
 use super::trust::Trust;
 use super::{lost_cluster, sole_voter, startup_check};
-use crate::raft::replica::{Leading, Replica};
+use crate::raft::replica::Replica;
 use crate::raft::transport::peers::{Purpose, causes};
 use crate::runtime::Runtime;
 use crate::settings::PeerAddress;
@@ -29,7 +29,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const IDENTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the leader may take to handle a request to join.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// After this many checks without a message from a leader, a replica asks whether it is still a member.
+/// After this many checks without a message from a leader, or as a leader without a majority, a replica asks whether it is still a member.
 const SILENT_CHECKS: u32 = 3;
 
 /// What this replica is waiting for before it takes part. Clones share it.
@@ -89,7 +89,8 @@ pub async fn run<RT: Runtime>(replica: Replica<RT>) {
             replica.joining.set(waits_for.filter(|_| !replica.is_settled()));
         }
         let now = replica.peer_progress.appends();
-        let is_silent = now == appends && replica.leading() != Leading::Here;
+        // The leader of a lost cluster never steps down by itself, so it has to ask too.
+        let is_silent = now == appends && !replica.has_majority();
         silent = if is_silent && !replica.log.is_empty() { silent + 1 } else { 0 };
         appends = now;
         if silent >= SILENT_CHECKS {
